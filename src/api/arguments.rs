@@ -5,7 +5,7 @@ use crate::api::error::ClusterError;
 use sim_engine::network::Site;
 use sim_engine::world::interception::Interception;
 use sim_engine::world::{Fault, FaultError, World};
-use sim_scenario::plan::continuation::END_OF_TIME;
+use sim_scenario::plan::continuation::TIME_MAX;
 use sim_scenario::units::is_supported_date;
 use sim_store::id::Endpoint;
 use sim_store::time::Wall;
@@ -48,8 +48,8 @@ fn violated_requirement(fault: &Fault, world: &World) -> Option<&'static str> {
             "the drift must be at most one second per second"
         }
         Fault::Delay(_, _, delay) if delay.low > delay.high => "`low` must not exceed `high`",
-        Fault::Delay(_, _, delay) if delay.high.0 > END_OF_TIME.0 => TOO_LONG,
-        Fault::SlowDisk(_, time) if time.0 > END_OF_TIME.0 => TOO_LONG,
+        Fault::Delay(_, _, delay) if delay.high.0 > TIME_MAX.0 => TOO_LONG,
+        Fault::SlowDisk(_, time) if time.0 > TIME_MAX.0 => TOO_LONG,
         Fault::Loss(_, _, 1_001..) => "the loss must be at most 1000 parts per thousand",
         Fault::Trap(_, Interception::Lose(0)) => "at least one message must be dropped",
         Fault::Move(_, to) if !(1..=PORT_MAX).contains(&to.port()) => {

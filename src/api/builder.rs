@@ -162,7 +162,7 @@ impl ClusterBuilder {
         if !self.has_option("seed") {
             plan.header.seed = self.seed;
         }
-        if let Some(formation) = &mut plan.formation
+        if let Some(formation) = &mut plan.initial_cluster
             && !self.has_option("cluster.start")
         {
             formation.start = StartState::Cold;

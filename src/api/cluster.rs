@@ -20,7 +20,7 @@ use sim_runner::report::StableOutput;
 use sim_runner::runner::Halt;
 use sim_runner::runner::open_run::{NoReply, OpenRun, Redirections};
 use sim_scenario::diagnostic::one_line;
-use sim_scenario::plan::continuation::END_OF_TIME;
+use sim_scenario::plan::continuation::TIME_MAX;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::resp::{Args, Reply, args};
 use sim_store::rng::Seed;
@@ -91,7 +91,7 @@ impl Cluster {
         let mut cluster =
             Cluster::new(plan).map_err(|error| ClusterError::invalid("nodes", nodes, error))?;
 
-        if cluster.run.plan().formation.is_some() {
+        if cluster.run.plan().initial_cluster.is_some() {
             let is_quiescent = cluster.stage().run_until_quiescent(Time::ZERO + TIME_LIMIT)?;
             // A cluster has started even if a setting makes it refuse writes.
             if !is_quiescent || served_ignoring_pauses(&cluster.view()).len() < SLOTS {
@@ -188,7 +188,7 @@ impl Cluster {
     /// Returns an error if a scheduled step fails, or if the run would exceed 366 days.
     pub fn run_for(&mut self, time: Span) -> Result<(), ClusterError> {
         let end = self.now() + time;
-        if end > END_OF_TIME {
+        if end > TIME_MAX {
             return Err(ClusterError::invalid("time", time, "a run can last at most 366 days"));
         }
         self.run.pass_until(end).map_err(|halt| self.interrupted(halt))
@@ -235,7 +235,7 @@ impl Cluster {
     /// must not be zero. To check a condition without waiting, use the step `expect CONDITION`.
     pub fn wait_until(&mut self, timeout: Span, condition: &str) -> Result<Span> {
         let start = self.now();
-        let timeout = timeout.min(END_OF_TIME.since(start));
+        let timeout = timeout.min(TIME_MAX.since(start));
         let steps = self.parse(&[&format!("wait until {condition} within {timeout}")])?;
         if steps.len() > 1 {
             let message = format!("invalid condition `{condition}`: use `step` for a sequence");

@@ -7,7 +7,7 @@ use sim_node::effect::notice::NodeRole;
 use sim_runner::story::Story;
 use sim_runner::story::narration::{Names, count, the_slots};
 use sim_runner::story::playback::Playback;
-use sim_scenario::condition::{Comparison, Condition, State};
+use sim_scenario::condition::{ClusterInfoState, Comparison, Condition};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
@@ -54,7 +54,7 @@ pub(super) fn describe_failure(story: &Story<'_>, names: &Names, failure: &Diagn
         }
         _ => None,
     };
-    sentence.unwrap_or_else(|| format!("The goal is not met at the end: {}", failure.finding()))
+    sentence.unwrap_or_else(|| format!("The goal is not met at the end: {}", failure.bare_label()))
 }
 
 /// Names the responsive nodes whose cluster state differs from `goal`, if there are any.
@@ -62,9 +62,9 @@ fn describe_cluster_state(
     story: &Story<'_>,
     names: &Names,
     end: &Playback<'_>,
-    goal: State,
+    goal: ClusterInfoState,
 ) -> Option<String> {
-    let wants_ok = goal == State::Ok;
+    let wants_ok = goal == ClusterInfoState::Ok;
     let differing: Vec<NodeNo> = story
         .plan
         .roster
@@ -85,7 +85,7 @@ fn describe_cluster_state(
 
 /// Returns the node and the role that a step such as `expect 7000 info role = master` requires.
 fn wanted_role(query: &ClientQuery) -> Option<(NodeNo, &'static str)> {
-    let (QueryTarget::Nodes(nodes), ReplyCheck::Equal(role)) = (&query.asked, &query.test) else {
+    let (QueryTarget::Nodes(nodes), ReplyCheck::Equal(role)) = (&query.target, &query.check) else {
         return None;
     };
     let &[node] = nodes.as_slice() else { return None };
@@ -99,17 +99,17 @@ fn describe_workload(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) ->
     let workload = story.workloads.iter().rfind(|workload| workload.name == name)?;
     let wanted = match goal.operand {
         WorkloadOperand::Number(number) => number,
-        WorkloadOperand::Figure(counter) => workload.counter(counter),
+        WorkloadOperand::Counter(counter) => workload.counter(counter),
     };
     let (bound, wanted) = match goal.comparison {
         Comparison::Equal => ("exactly", wanted),
         Comparison::Less => ("less than", wanted),
         Comparison::AtMost => ("at most", wanted),
-        Comparison::More => ("at least", wanted.saturating_add(1)),
+        Comparison::Greater => ("at least", wanted.saturating_add(1)),
         Comparison::AtLeast => ("at least", wanted),
     };
 
-    let found = match (goal.figure, workload.counter(goal.figure)) {
+    let found = match (goal.counter, workload.counter(goal.counter)) {
         (Counter::Lost, 0) => "No acknowledged write was lost".to_owned(),
         (Counter::Lost, 1) => "One acknowledged write was lost".to_owned(),
         (Counter::Lost, lost) => format!("{} acknowledged writes were lost", count(lost)),

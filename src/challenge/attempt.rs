@@ -13,7 +13,7 @@ use sim_runner::story::Story;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
 use sim_scenario::step::Step;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_scenario::{load, reject};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
@@ -205,7 +205,8 @@ fn too_late(challenge: &Challenge, step: &PlayerStep) -> Option<Diagnostic> {
     if step.at < end {
         return None;
     }
-    let message = format!("this step is too late: the challenge ends after {}", human(end));
+    let message =
+        format!("this step is too late: the challenge ends after {}", human_readable(end));
     Some(Diagnostic::new(message, step.span.clone(), "expected an earlier time"))
 }
 

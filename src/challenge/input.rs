@@ -9,7 +9,7 @@ use sim_scenario::plan::Plan;
 use sim_scenario::source::{ByteSpan, Source};
 use sim_scenario::step::detached::wait_duration;
 use sim_scenario::step::{Command, RedisCli, Step};
-use sim_scenario::units::{self, human};
+use sim_scenario::units::{self, human_readable};
 use sim_scenario::{load, parse, reject};
 use sim_store::resp::args;
 use sim_store::time::Span;
@@ -112,7 +112,7 @@ pub(super) fn parse_steps(
 fn split_delay(text: &str) -> Result<(Span, &str), units::InvalidValue> {
     let Some(rest) = text.strip_prefix("after ") else { return Ok((Span::ZERO, text)) };
     let (delay, step) = rest.trim_start().split_once(' ').unwrap_or((rest, ""));
-    Ok((units::positive(delay)?, step.trim()))
+    Ok((units::positive_duration(delay)?, step.trim()))
 }
 
 /// Classifies a step. `nodes` lists the valid node names.
@@ -186,7 +186,7 @@ pub(super) fn scenario_with(
             .iter()
             .take_while(|other| due(&other.value).is_some_and(|due| due <= step.at))
             .count();
-        script.insert(index, line(&format!("after {} {}", human(step.at), step.text)));
+        script.insert(index, line(&format!("after {} {}", human_readable(step.at), step.text)));
     }
     script.extend(closing.iter().map(|step| line(step)));
     to_toml(&file)
@@ -195,5 +195,5 @@ pub(super) fn scenario_with(
 /// Returns the delay of an `after` step.
 fn due(step: &ScriptStep) -> Option<Span> {
     let ScriptStep::Line(text) = step else { return None };
-    units::positive(text.strip_prefix("after ")?.split(' ').next()?).ok()
+    units::positive_duration(text.strip_prefix("after ")?.split(' ').next()?).ok()
 }

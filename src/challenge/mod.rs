@@ -164,7 +164,7 @@ impl Challenge {
         let (time_limit, setup_end) = durations(&plan);
         // The player may act from `begins` on, which defaults to shortly after the setup.
         let begins = match &table.begins {
-            Some(time) => units::positive(time).map_err(|error| error.problem)?,
+            Some(time) => units::positive_duration(time).map_err(|error| error.problem)?,
             None => setup_end.map_or(Span::ZERO, |end| end + Span::secs(1)),
         };
         if setup_end.is_some_and(|end| begins <= end) || begins >= time_limit {

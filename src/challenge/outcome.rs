@@ -114,8 +114,8 @@ fn met_since(story: &Story<'_>, step: &Step, settled: Time) -> Time {
 /// Returns the time at which a workload met a goal such as `lost >= 10`, or `None` for other goals.
 fn enough_lost_at(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) -> Option<Time> {
     let WorkloadOperand::Number(wanted) = goal.operand else { return None };
-    let is_minimum = matches!(goal.comparison, Comparison::More | Comparison::AtLeast);
-    if goal.figure != Counter::Lost || !is_minimum {
+    let is_minimum = matches!(goal.comparison, Comparison::Greater | Comparison::AtLeast);
+    if goal.counter != Counter::Lost || !is_minimum {
         return None;
     }
 

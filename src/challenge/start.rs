@@ -49,11 +49,11 @@ impl ChallengeStart {
 
 /// Returns one sentence for each node, without a full stop.
 pub(crate) fn describe_nodes(story: &Story<'_>, state: &Playback<'_>) -> Vec<String> {
-    let roster = &story.plan.roster;
-    let names = Names::of(roster);
+    let directory = &story.plan.roster;
+    let names = Names::of(directory);
     let mut sentences = Vec::new();
-    for node in roster.members() {
-        let is_marked = roster
+    for node in directory.members() {
+        let is_marked = directory
             .members()
             .any(|peer| state.unhealthy_peers(peer).get(&node) == Some(&PeerHealth::Failed));
         let mark = if is_marked { "; it is marked as FAIL" } else { "" };

@@ -75,7 +75,7 @@ fn word_matches(pattern: &str, word: &str, nodes: &[String]) -> bool {
             Some(name) => nodes.iter().any(|node| node == name),
             None => is_id(word),
         },
-        "TIME" => units::positive(word).is_ok(),
+        "TIME" => units::positive_duration(word).is_ok(),
         "SLOT" => word.parse::<u16>().is_ok(),
         // Reject characters that are special to the shell, to templates or to redis-cli's option
         // parser.

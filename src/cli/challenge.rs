@@ -19,8 +19,8 @@ use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
 use sim_runner::story::narration::duration;
 use sim_scenario::durations::rounded_seconds;
-use sim_scenario::units::human;
-use sim_scenario::visible::Visible;
+use sim_scenario::units::human_readable;
+use sim_scenario::visible::Escaped;
 use sim_store::time::Span;
 
 impl From<ChallengeError> for CliError {
@@ -78,7 +78,7 @@ fn report_review(
     }
     // A typo may be the reason for the failure, so it is reported as bad input.
     if let Some(step) = &review.first_invalid {
-        let message = format!("invalid step `{}`", Visible(step));
+        let message = format!("invalid step `{}`", Escaped(step));
         let hint = format!("`sim challenge {}` lists the allowed steps", challenge.name);
         return Err(CliError::Usage { message, hint });
     }
@@ -157,7 +157,7 @@ fn describe(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult<Ch
 fn describe_with_usage(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult {
     let start = describe(challenge, sheet)?;
     let example = challenge.tools.first().map(|tool| tool.example(&start)).unwrap_or_default();
-    let at = human(challenge.begins.max(Span::secs(5)));
+    let at = human_readable(challenge.begins.max(Span::secs(5)));
     writeln!(sheet.out, "\n  sim challenge {} \"after {at} {example}\"", challenge.name)?;
     writeln!(
         sheet.out,
@@ -173,9 +173,9 @@ fn export(challenge: &Challenge, file: &Path, out: &mut dyn io::Write) -> CliRes
             out,
             "Created {0}. Add your steps before its last `wait`, then run:\n  sim challenge \
                 {1} --solution {2}",
-            Visible(&name),
+            Escaped(&name),
             challenge.name,
-            Visible(&shell::quote(&name))
+            Escaped(&shell::quote(&name))
         )?;
     }
     Ok(ExitStatus::Success)

@@ -13,8 +13,8 @@ use crate::cli::load::{load, name};
 use crate::cli::test::discover;
 use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::{human, plural};
-use sim_scenario::visible::Visible;
+use sim_scenario::units::{human_readable, plural};
+use sim_scenario::visible::Escaped;
 
 pub(super) fn run(args: &CheckArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let mut status = ExitStatus::Success;
@@ -64,7 +64,7 @@ fn check_file(
     if status == ExitStatus::Success {
         let nodes = plural(plan.nodes.len(), "node");
         let steps = plural(plan.steps.iter().filter(|step| !step.is_auto_wait()).count(), "step");
-        writeln!(out, "{}: ok, {nodes}, {steps}", Visible(&name(path)))?;
+        writeln!(out, "{}: ok, {nodes}, {steps}", Escaped(&name(path)))?;
     }
     Ok(status)
 }
@@ -77,7 +77,7 @@ fn describe_stop(plan: &Plan, stop: &EarlyStop) -> String {
         ),
         EarlyStop::OverBudget(elapsed) => format!(
             "{name} was only simulated up to +{}; `sim run` may show more warnings",
-            human(*elapsed)
+            human_readable(*elapsed)
         ),
         EarlyStop::Failed(failure) => {
             let place = plan.source.location(failure.span.start);

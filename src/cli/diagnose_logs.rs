@@ -219,7 +219,7 @@ fn add_remainders(
 /// Returns the first reason why the listing reader rejects `files`.
 fn listing_error<'f>(files: impl IntoIterator<Item = &'f NamedText>) -> Option<ListingErrorKind> {
     let errors =
-        draft::read_all(&compact(files), |texts| Ok(listing::survey(texts).err())).ok()??;
+        draft::read_all(&compact(files), |texts| Ok(listing::read_merged(texts).err())).ok()??;
     errors.into_iter().next().map(|error| error.problem)
 }
 
@@ -247,8 +247,8 @@ fn survey(files: &[NamedText]) -> Option<(ListedCluster, Vec<NodeListing>)> {
     if !has_text {
         return None;
     }
-    let (survey, views) = draft::read_all(files, listing::survey).ok()?;
-    Some((survey.cluster, views))
+    let (listings, views) = draft::read_all(files, listing::read_merged).ok()?;
+    Some((listings.cluster, views))
 }
 
 /// Recognises compressed files and the logs of other programs, which would otherwise get a

@@ -19,7 +19,7 @@ use crate::cli::error::os_message;
 use sim_scenario::FileSource;
 use sim_scenario::plan::recording;
 use sim_scenario::text;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 /// The maximum size of an input file. Without a limit, reading a file such as `/dev/zero` would
 /// exhaust memory.
@@ -93,12 +93,12 @@ fn is_same_file(input: &Path, file: &Handle) -> bool {
 
 /// Prints a note on stderr, unless it has been printed before. Many commands load a scenario more than once.
 pub(super) fn note(text: &str) {
-    print_once(&format!("note: {}", Visible(text)));
+    print_once(&format!("note: {}", Escaped(text)));
 }
 
 /// Prints a warning on stderr, unless it has been printed before.
 pub(super) fn warn(text: &str) {
-    print_once(&format!("warning: {}", Visible(text)));
+    print_once(&format!("warning: {}", Escaped(text)));
 }
 
 /// Prints text that is already escaped on stderr, unless it has been printed before.

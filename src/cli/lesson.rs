@@ -33,7 +33,7 @@ use sim_runner::report::width::Width;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::{Check, Lesson, QuizQuestion};
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_scenario::{load_from, parse};
 
 struct OpenLesson {
@@ -96,7 +96,7 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
 
     let plan = load_text(&path, &bytes, &[])?;
     let Some(lesson) = plan.lesson.clone() else {
-        let message = format!("`{}` is not a lesson", Visible(requested));
+        let message = format!("`{}` is not a lesson", Escaped(requested));
         let hint = "a lesson is a scenario with a `[lesson]` table (see `sim help lessons`)";
         return Err(CliError::usage(message, hint));
     };
@@ -117,7 +117,7 @@ fn lesson_path(requested: &str) -> CliResult<PathBuf> {
 
     // Treat a bare word as a mistyped lesson number rather than a missing file.
     if !requested.contains(['.', '/', '@', '-']) && !Path::new(requested).exists() {
-        let message = format!("no lesson `{}`", Visible(requested));
+        let message = format!("no lesson `{}`", Escaped(requested));
         let hint = format!("lessons are numbered from 1 to {count}; run `sim lesson` to list them");
         return Err(CliError::Usage { message, hint });
     }
@@ -139,14 +139,14 @@ fn teach(
     let sheet = &mut LessonWriter { out: pager, width: width() };
     let OpenLesson { lesson, plan, .. } = open_lesson;
     sheet.heading(&plan.header.title)?;
-    sheet.paragraph(&lesson.begin)?;
+    sheet.paragraph(&lesson.introduction)?;
 
     sheet.heading("Make a prediction")?;
-    let prediction = ask(&lesson.predict, sheet)?;
+    let prediction = ask(&lesson.prediction_question, sheet)?;
     let summary = demonstrate(plan, color, sheet)?;
 
     sheet.heading("The answer")?;
-    reveal(&lesson.predict, &prediction, sheet)?;
+    reveal(&lesson.prediction_question, &prediction, sheet)?;
     sheet.paragraph(&lesson.answer)?;
     print_statistics(open_lesson, runs, sheet)?;
 
@@ -161,7 +161,7 @@ fn teach(
         }
         None => {}
     }
-    if !lesson.more.is_empty() {
+    if !lesson.further_experiments.is_empty() {
         practise("Try it", &LessonExercise::try_it(open_lesson), pager)?;
     }
     Ok(summary.ending.into())
@@ -188,7 +188,7 @@ fn practise(
     let exit = prompt.run(&mut LessonWriter { out: pager.unpaged()?, width })?;
 
     if exercise.goal.is_some() && exit != PromptExit::Solved {
-        let lesson = Visible(&exercise.open.argument);
+        let lesson = Escaped(&exercise.open.argument);
         writeln!(pager, "\nTo work on this goal in a file:")?;
         writeln!(pager, "  sim lesson {lesson} --export mine.toml")?;
         writeln!(pager, "  sim lesson {lesson} --solution mine.toml")?;
@@ -216,7 +216,7 @@ fn ask(question: &QuizQuestion, sheet: &mut LessonWriter<'_>) -> CliResult<Strin
 
 /// Prints the correct answer, and whether the user gave it.
 fn reveal(question: &QuizQuestion, answer: &str, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
-    let verdict = if question.is_right(answer) {
+    let verdict = if question.is_correct(answer) {
         "Correct"
     } else if answer.is_empty() {
         "The answer is"
@@ -234,7 +234,7 @@ fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult
     let scenario = exercise.scenario(&[], TIME_TO_ACT).map_err(CliError::Rejected)?;
     let scenario = format!("{}\n{scenario}", task(found, &exercise, file));
     if let Some(name) = write_new(file, &scenario, out)? {
-        writeln!(out, "Created {}. Add your steps before its last `wait`.", Visible(&name))?;
+        writeln!(out, "Created {}. Add your steps before its last `wait`.", Escaped(&name))?;
     }
     Ok(ExitStatus::Success)
 }
@@ -247,10 +247,10 @@ fn task(open_lesson: &OpenLesson, exercise: &LessonExercise<'_>, file: &Path) ->
     let mut paragraphs: Vec<String> = exercise.task().iter().map(|text| for_script(text)).collect();
     let instructions = "Add steps before the last `wait` (`sim help steps` lists them), then run:";
     paragraphs.push(instructions.to_owned());
-    paragraphs.push(format!("  sim run {}", Visible(&file)));
+    paragraphs.push(format!("  sim run {}", Escaped(&file)));
     if exercise.goal.is_some() {
-        let lesson = Visible(&open_lesson.argument);
-        paragraphs.push(format!("  sim lesson {lesson} --solution {}", Visible(&file)));
+        let lesson = Escaped(&open_lesson.argument);
+        paragraphs.push(format!("  sim lesson {lesson} --solution {}", Escaped(&file)));
     }
 
     let width = Width::default().minus("# ".len());
@@ -265,7 +265,7 @@ fn task(open_lesson: &OpenLesson, exercise: &LessonExercise<'_>, file: &Path) ->
 
 fn check(found: &OpenLesson, file: &Path, sheet: &mut LessonWriter<'_>) -> CliResult {
     let Some(Check::Goal(goal)) = &found.lesson.check else {
-        let message = format!("lesson {} has no goal to reach", Visible(&found.argument));
+        let message = format!("lesson {} has no goal to reach", Escaped(&found.argument));
         return Err(CliError::usage(message, "this lesson ends with a question instead"));
     };
     let result =

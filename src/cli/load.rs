@@ -17,7 +17,7 @@ use sim_scenario::listing::{self, ListingErrorKind};
 use sim_scenario::plan::recording::revision_note;
 use sim_scenario::plan::{Plan, ServerChoice};
 use sim_scenario::step_lines::STEP_BYTES_MAX;
-use sim_scenario::steps_only::{self, KEEP_COMMANDS};
+use sim_scenario::steps_only::{self, KEEP_COMMANDS_HINT};
 
 /// Loads a scenario with the overrides given on the command line.
 pub(super) fn load_to_run(args: &ScenarioArgs) -> CliResult<Plan> {
@@ -56,7 +56,7 @@ fn explain_rejection(path: &Path, text: &[u8], mut rejected: Box<Rejected>) -> C
     };
 
     // A document can quote logs and listings, and its author may want either them or its commands.
-    let both_uses = format!("{KEEP_COMMANDS}; or, for its {kind}: {use_of_kind}");
+    let both_uses = format!("{KEEP_COMMANDS_HINT}; or, for its {kind}: {use_of_kind}");
     if steps_only::is_document(&rejected) {
         rejected.diagnostics[0].hint = Some(both_uses);
         return CliError::Rejected(rejected);

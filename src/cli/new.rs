@@ -11,7 +11,7 @@ use crate::cli::output;
 use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
 use sim_scenario::draft;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 const TEMPLATE: &str = include_str!("new.toml");
 
@@ -47,14 +47,14 @@ fn scenario_from_listing(nodes: &Path, with: &[PathBuf]) -> CliResult<String> {
 }
 
 fn print_next_steps(name: &str, out: &mut dyn io::Write) -> io::Result<()> {
-    let file = Visible(&shell::quote(name)).to_string();
+    let file = Escaped(&shell::quote(name)).to_string();
     let rows = [
         [&format!("  sim run {file}"), "# run it"],
         [&format!("  sim test {file} --update"), "# save its output as a snapshot"],
         ["  sim help steps", "# list the steps"],
     ];
     let commands = table(&[Column::left(0), Column::left(0).gap(3)], &rows);
-    write!(out, "Created {}. Next:\n\n{commands}", Visible(name))
+    write!(out, "Created {}. Next:\n\n{commands}", Escaped(name))
 }
 
 /// Creates a file and returns its name, failing if it exists. For `-`, writes to standard output

@@ -25,7 +25,7 @@ use sim_runner::runner::warnings::{self, CollectOptions};
 use sim_runner::runner::{self, Finished, LiveLogs, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_servers::virtual_time::{DebuggerStop, RealFinished, Repetition, run_with_stop};
 use sim_store::time::Span;
 
@@ -162,7 +162,7 @@ fn report_repetition(
     };
 
     let name = plan.name(node);
-    let offset = human(Span(time.0));
+    let offset = human_readable(Span(time.0));
     let (cause, hint) = if real.servers().has_random_addresses() {
         (
             "this machine does not allow address randomisation to be disabled",

@@ -70,7 +70,7 @@ pub(super) fn keep_only_invariant_checks(plan: &mut Plan) {
             Step::Expect(_)
                 | Step::ExpectAlways(_)
                 | Step::ExpectReply(_)
-                | Step::ExpectHeard(_)
+                | Step::ExpectMessage(_)
                 | Step::ExpectWorkload(..)
         )
     });

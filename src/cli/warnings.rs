@@ -7,7 +7,7 @@ use crate::cli::input::print_once;
 use crate::cli::terminal::width;
 use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_scenario::plan::Plan;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(super) struct WarningArgs {
@@ -43,7 +43,7 @@ pub(super) fn print_run_notes(notes: &[String]) {
         let mut text = String::new();
         for line in note.lines() {
             let prefix = if text.is_empty() { "note: " } else { "      " };
-            text += &width().hanging(prefix, &Visible(line).to_string());
+            text += &width().hanging(prefix, &Escaped(line).to_string());
         }
         print_once(text.trim_end());
     }

@@ -163,7 +163,7 @@ fn requests_of(plan: &Plan, run: &ToolRun) -> Option<Vec<PageRequest>> {
 
 impl PageRequest {
     fn new(cli: &RedisCli, at: u64, node: NodeNo, words: &[String]) -> PageRequest {
-        let beside = cli.beside().map(|node| node.0);
+        let beside = cli.same_side_node().map(|node| node.0);
         PageRequest {
             at,
             node: node.0,

@@ -70,16 +70,16 @@ struct PageNode<'a> {
 
 impl<'a> PageNode<'a> {
     fn new(run: &PageRun<'a>, node: NodeNo, selected: &ShownNodes) -> PageNode<'a> {
-        let roster = &run.story.plan.roster;
-        let mut zones = roster.group_names(GroupKind::Zone);
+        let directory = &run.story.plan.roster;
+        let mut zones = directory.group_names(GroupKind::Zone);
         PageNode {
             name: run.timeline.names.of_node(node),
-            address: roster.address(node).to_string(),
+            address: directory.address(node).to_string(),
             id: run.story.id(node).map(|id| id.to_string()).unwrap_or_default(),
-            zone: zones.find(|zone| roster.group(GroupKind::Zone, zone).contains(&node)),
+            zone: zones.find(|zone| directory.group(GroupKind::Zone, zone).contains(&node)),
             timeout: run.story.plan.nodes[node.index()].config.node_timeout.0,
-            plain: !roster.is_member(node),
-            left_out: roster.is_member(node) && !selected.has(node),
+            plain: !directory.is_member(node),
+            left_out: directory.is_member(node) && !selected.has(node),
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::page::terminals::ToolRun;
 use sim_runner::runner::record::{StepDuration, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, Step};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::Time;
 
 /// One step of the script, with loops unrolled.
@@ -31,7 +31,7 @@ pub(crate) struct ScriptRow {
 impl ScriptRow {
     fn new(step: &PlannedStep) -> ScriptRow {
         let text = match step.after {
-            Some(delay) => format!("after {} {}", human(delay), step.text),
+            Some(delay) => format!("after {} {}", human_readable(delay), step.text),
             None => step.text.clone(),
         };
         ScriptRow {
@@ -41,7 +41,7 @@ impl ScriptRow {
                 step.step,
                 Step::Process(..)
                     | Step::RestartAt(..)
-                    | Step::Disturb(_)
+                    | Step::Faults(_)
                     | Step::Pattern(_)
                     | Step::Pods(_)
             ),
@@ -99,7 +99,10 @@ impl ScriptTimes {
 
     fn begin(&mut self, row: usize, at: Time, step: &PlannedStep) {
         self.rows[row].at = Some(at.0);
-        self.active.push(ActiveStep { row, text: (!step.has_names).then(|| step.text.clone()) });
+        self.active.push(ActiveStep {
+            row,
+            text: (!step.has_runtime_placeholders).then(|| step.text.clone()),
+        });
     }
 
     pub(super) fn add_command(&mut self, command: usize) {

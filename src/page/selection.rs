@@ -17,9 +17,9 @@ impl ShownNodes {
     /// Selects whole shards, up to `NODES_MAX` nodes. If `chosen` is not empty, only the shards of
     /// those nodes are selected.
     pub(super) fn of(story: &Story<'_>, timeline: &Timeline, chosen: &[NodeNo]) -> ShownNodes {
-        let roster = &story.plan.roster;
-        if chosen.is_empty() && roster.members().count() <= NODES_MAX {
-            return ShownNodes(roster.members().collect());
+        let directory = &story.plan.roster;
+        if chosen.is_empty() && directory.members().count() <= NODES_MAX {
+            return ShownNodes(directory.members().collect());
         }
 
         let mut wanted =

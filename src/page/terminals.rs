@@ -58,7 +58,7 @@ impl Terminals {
         if let Some(line) = &start.delayed_step {
             let index = self.begin(start.at.0, line);
             self.beside.push(index);
-        } else if start.cli.manner == CliRunMode::Background {
+        } else if start.cli.mode == CliRunMode::Background {
             self.background = self.foreground;
         }
         if let Some(command) = self.commands.last_mut() {

@@ -9,7 +9,7 @@ use sim_scenario::plan::PlannedStep;
 use sim_scenario::source::Source;
 use sim_scenario::step::detached::wait_duration;
 use sim_scenario::step::{NodeCount, Pattern, Step};
-use sim_scenario::units::{self, human};
+use sim_scenario::units::{self, human_readable};
 use sim_scenario::{load, parse, steps_only};
 use sim_store::time::Span;
 
@@ -44,7 +44,7 @@ pub(super) fn act(
     let index = insertion_index(&steps.texts(), delay, max_preceding);
     let mut lines = step.lines();
     let command = lines.next().unwrap_or_default();
-    steps.insert(index, &format!("after {} {command}", human(delay)));
+    steps.insert(index, &format!("after {} {command}", human_readable(delay)));
     for (position, input) in (index + 1..).zip(lines) {
         steps.insert(position, input);
     }
@@ -100,15 +100,17 @@ pub(super) fn extend_script(text: &str) -> Result<String, PageErrors> {
 fn due(step: &str) -> Option<Span> {
     let mut words = step.split_whitespace();
     words.next().filter(|&word| word == "after")?;
-    units::positive(words.next()?).ok()
+    units::positive_duration(words.next()?).ok()
 }
 
 /// Extends the script's final `wait`, or appends one if there is none.
 fn wait_longer(steps: &mut StepList<'_>, more: Span) {
     let texts = steps.texts();
     match texts.last().and_then(|last| wait_duration(last)) {
-        Some(already) => steps.replace(texts.len() - 1, &format!("wait {}", human(already + more))),
-        None => steps.insert(texts.len(), &format!("wait {}", human(more))),
+        Some(already) => {
+            steps.replace(texts.len() - 1, &format!("wait {}", human_readable(already + more)))
+        }
+        None => steps.insert(texts.len(), &format!("wait {}", human_readable(more))),
     }
 }
 

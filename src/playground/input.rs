@@ -6,7 +6,7 @@ use crate::playground::error::PageError;
 use crate::playground::{PageErrors, load_to_run};
 use sim_node::clients::command;
 use sim_scenario::step::{self, CliRunMode, Command, Context, Entry, Step};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_scenario::words::Line;
 use sim_store::resp::args;
 use sim_store::time::Span;
@@ -38,8 +38,8 @@ pub(super) fn interpret(text: &str, line: &str) -> Result<TypedInput, PageErrors
 
     match step {
         Step::Command(Command::RedisCli(cli))
-            if matches!(cli.manner, CliRunMode::Whole | CliRunMode::Direct(None))
-                && cli.on_each.is_none() =>
+            if matches!(cli.mode, CliRunMode::Foreground | CliRunMode::Direct(None))
+                && cli.targets.is_none() =>
         {
             Ok(TypedInput::Command)
         }
@@ -53,7 +53,7 @@ pub(super) fn interpret(text: &str, line: &str) -> Result<TypedInput, PageErrors
         _ => {
             let hint = format!(
                 "edit the scenario, or type a fault, a Redis command or a fixed wait of up to {}",
-                human(WAIT_MAX)
+                human_readable(WAIT_MAX)
             );
             Err(vec![PageError::plain(format!("`{line}` only works in a script")).hint(hint)])
         }
@@ -64,7 +64,7 @@ fn parse(line: &str, context: Context<'_>) -> Option<Step> {
     let line = step::normalise_with_names(Line::detached(line), context.roster).ok()?;
     match step::parse(&line, context).ok()? {
         Entry::Step { step, .. } => Some(step),
-        Entry::Typed(_) => None,
+        Entry::Input(_) => None,
     }
 }
 

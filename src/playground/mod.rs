@@ -155,13 +155,13 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::Answer { lesson, question, answer } => {
             let (_, lesson) = lesson_named(&lesson)?;
             let asked = match (question, &lesson.check) {
-                (LessonQuestion::Predict, _) => &lesson.predict,
+                (LessonQuestion::Predict, _) => &lesson.prediction_question,
                 (LessonQuestion::Check, Some(Check::Question(question))) => question,
                 (LessonQuestion::Check, _) => {
                     return Err(vec![PageError::plain("this lesson has no check question")]);
                 }
             };
-            to_json(&json!({ "right": asked.is_right(&answer), "answer": asked.answer }))
+            to_json(&json!({ "right": asked.is_correct(&answer), "answer": asked.answer }))
         }
         PageRequest::Judge { lesson, text } => to_json(&judge(&lesson, &text)?),
         PageRequest::Tradeoff { under } => to_json(&tradeoff::outline(under)),
@@ -224,20 +224,22 @@ fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
         Check::Question(question) => {
             json!({ "text": question.text, "choices": question.choices, "typed": true })
         }
-        Check::Goal(goal) => json!({ "text": goal.text, "typed": false, "without": goal.without }),
+        Check::Goal(goal) => {
+            json!({ "text": goal.text, "typed": false, "without": goal.forbidden_keywords })
+        }
     });
     Ok(json!({
         "text": initial,
         "shown": shown,
         "lesson": {
-            "begin": lesson.begin,
-            "predict": { "text": lesson.predict.text, "choices": lesson.predict.choices },
+            "begin": lesson.introduction,
+            "predict": { "text": lesson.prediction_question.text, "choices": lesson.prediction_question.choices },
             "do": lesson.task,
-            "see": lesson.see,
+            "see": lesson.watch_hint,
             "answer": lesson.answer,
-            "try": lesson.more,
+            "try": lesson.further_experiments,
             "check": check,
-            "figures": lesson.figures.len(),
+            "figures": lesson.statistics.len(),
             "statistics": LessonStatistics::stored_for(text),
         },
     }))
@@ -271,7 +273,7 @@ fn figure(
     }
 
     let (text, lesson) = lesson_named(name)?;
-    let figure = usize::try_from(number).ok().and_then(|number| lesson.figures.get(number));
+    let figure = usize::try_from(number).ok().and_then(|number| lesson.statistics.get(number));
     let figure = figure
         .ok_or_else(|| vec![PageError::plain(format!("this lesson has no figure {number}"))])?;
     let prepared = prepare_figure(figure, name, text)

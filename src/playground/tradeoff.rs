@@ -10,7 +10,7 @@ use crate::tradeoff::{
     DEFAULT_RUNS, DEFAULT_TIMEOUTS, FIRST_SEED, RUNS_MAX, TradeoffCase, TradeoffError,
     TradeoffPoint, TradeoffRun, TradeoffSample,
 };
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
@@ -25,7 +25,7 @@ pub(super) struct Disturbances {
 /// Returns the timeouts and the number of runs that the page should measure, and the command that
 /// gives the same numbers.
 pub(super) fn outline(Disturbances { jitter_us, pause_us }: Disturbances) -> Value {
-    let (jitter, pause) = (human(Span(jitter_us.0)), human(Span(pause_us.0)));
+    let (jitter, pause) = (human_readable(Span(jitter_us.0)), human_readable(Span(pause_us.0)));
     json!({
         "timeouts_us": DEFAULT_TIMEOUTS.map(Span::as_micros),
         "runs": DEFAULT_RUNS,

@@ -20,7 +20,7 @@ pub(crate) use crate::tradeoff::scenario::{PAUSE_RUN, TradeoffRun};
 
 use sim_runner::runner::record::Ending;
 use sim_runner::sweep::{Measure, Seeds, Sweep};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
@@ -49,8 +49,8 @@ const PAUSE_RANGE: RangeInclusive<Span> = Span::ZERO..=Span::secs(15);
 pub(crate) enum TradeoffError {
     #[error(
         "invalid {name}: expected a whole number of milliseconds from {} to {}",
-        human(*.range.start()),
-        human(*.range.end())
+        human_readable(*.range.start()),
+        human_readable(*.range.end())
     )]
     OutOfRange { name: &'static str, range: RangeInclusive<Span> },
     /// A generated scenario was rejected or did not finish, which indicates a bug.

@@ -2,7 +2,7 @@
 //! can be replayed.
 
 use crate::tradeoff::TradeoffCase;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::Span;
 
@@ -64,7 +64,7 @@ impl TradeoffCase {
         let (title, network, steps) = match run {
             TradeoffRun::Crash => ("A master crashes", String::new(), self.crash_steps()),
             TradeoffRun::Pauses => {
-                let highest = human(Span::millis(1) + self.jitter);
+                let highest = human_readable(Span::millis(1) + self.jitter);
                 let network = format!("[network]\nlatency = \"200us..{highest}\"\n\n");
                 ("No master crashes", network, self.pause_steps(seed))
             }
@@ -76,7 +76,7 @@ impl TradeoffCase {
              [config]\ncluster-node-timeout = {}\n\n{network}\
              [cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n{}\n\
              [script]\nsteps = [\n{steps}]\n",
-            human(self.timeout),
+            human_readable(self.timeout),
             seed.0,
             self.timeout.as_millis(),
             version.unwrap_or_default(),
@@ -90,19 +90,23 @@ impl TradeoffCase {
         if self.jitter > Span::ZERO {
             steps.extend(SURVIVORS.map(|from| {
                 let others: Vec<&str> = SURVIVORS.into_iter().filter(|to| *to != from).collect();
-                format!("delay {from} -> {} 0ms..{}", others.join(" "), human(self.jitter))
+                format!("delay {from} -> {} 0ms..{}", others.join(" "), human_readable(self.jitter))
             }));
         }
-        steps.push(format!("wait until 7003 is master within {}", human(FAILOVER_LIMIT)));
+        steps.push(format!("wait until 7003 is master within {}", human_readable(FAILOVER_LIMIT)));
         steps
     }
 
     fn pause_steps(&self, seed: Seed) -> Vec<String> {
         let mut steps = Vec::new();
         for ScheduledPause { at, port, length } in self.pauses(seed) {
-            steps.push(format!("after {} pause {port} for {}", human(at), human(length)));
+            steps.push(format!(
+                "after {} pause {port} for {}",
+                human_readable(at),
+                human_readable(length)
+            ));
         }
-        steps.push(format!("wait {}", human(PAUSE_RUN)));
+        steps.push(format!("wait {}", human_readable(PAUSE_RUN)));
         steps
     }
 }

@@ -74,7 +74,7 @@ fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> 
         let label = "this could be the total or the number per master";
         let hint = format!("write `{PER_MASTER} = {per_master}` for {total} in total");
         return Some(
-            Diagnostic::new(message, key.span(), label).hint(hint).about(Topic::Structure),
+            Diagnostic::new(message, key.span(), label).hint(hint).with_topic(Topic::Structure),
         );
     }
 
@@ -95,7 +95,7 @@ fn expand_node_count(cluster: &mut TreeTable<'_>) -> Option<Diagnostic> {
         let message = format!("`nodes = {count}` can only be used for empty nodes");
         let error = Diagnostic::new(message, key.span(), "does not specify how many are masters");
         let hint = format!("use `masters = 3` and `{PER_MASTER} = 1`, for example");
-        return Some(error.hint(hint).about(Topic::Structure));
+        return Some(error.hint(hint).with_topic(Topic::Structure));
     }
 
     cluster.insert(Spanned::new(key.span(), "masters".into()), value);
@@ -155,7 +155,8 @@ fn durations_to_numbers(parent: &mut TreeTable<'_>) {
     let keys: Vec<_> = config.keys().cloned().collect();
     for key in keys {
         let Some(value) = config.get_mut(&key).map(Spanned::get_mut) else { continue };
-        let number = value.as_str().and_then(|text| directive::in_own_unit(key.get_ref(), text));
+        let number =
+            value.as_str().and_then(|text| directive::to_directive_unit(key.get_ref(), text));
         if let Some(number) = number {
             *value = DeValue::String(number.to_string().into());
         }

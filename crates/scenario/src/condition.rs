@@ -7,7 +7,7 @@ pub(super) mod fields;
 
 use crate::condition::fields::CLUSTER_INFO;
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::units::{self, InvalidValue};
@@ -20,11 +20,11 @@ use sim_store::slot::{SLOTS, Slot};
 pub enum Condition {
     Not(Box<Condition>),
     /// The condition holds for each of these nodes. Nodes that are not running are skipped.
-    Every(Vec<(NodeNo, Condition)>),
+    EachRunning(Vec<(NodeNo, Condition)>),
     /// The condition holds for each of these nodes, including nodes that are not running.
     Each(Vec<(NodeNo, Condition)>),
     /// Every running node reports this `cluster_state`.
-    Cluster(State),
+    Cluster(ClusterInfoState),
     /// All running nodes agree on the owner of every slot.
     NodesAgree,
     /// No running node sees two masters with the same config epoch.
@@ -35,13 +35,13 @@ pub enum Condition {
     /// Whether the node's process is running and accepts clients.
     Running(NodeNo, bool),
     /// The node reports this `cluster_state`.
-    State(NodeNo, State),
+    State(NodeNo, ClusterInfoState),
     /// The node knows this many nodes, including itself.
-    Knows(NodeNo, u64),
+    KnownNodes(NodeNo, u64),
     /// The first node lists the second with this status in CLUSTER NODES.
-    Sees(NodeNo, NodeNo, PeerStatus),
+    PeerStatus(NodeNo, NodeNo, PeerStatus),
     /// Compares a numeric field of the node's CLUSTER INFO.
-    Field(NodeNo, Field, Comparison, Operand),
+    Field(NodeNo, Field, Comparison, FieldOperand),
     /// The node stores a key with this string value. `(nil)` also matches a missing key.
     Key(NodeNo, String, String),
     /// The output of the previous command contains this text.
@@ -79,7 +79,7 @@ impl Condition {
         }
         match self {
             Condition::Not(inner) => inner.contains(is_match),
-            Condition::Every(each) | Condition::Each(each) => {
+            Condition::EachRunning(each) | Condition::Each(each) => {
                 each.iter().any(|(_, part)| part.contains(is_match))
             }
             Condition::All(parts) => parts.iter().any(|part| part.contains(is_match)),
@@ -92,7 +92,7 @@ impl Condition {
     pub fn elementary_parts(&self) -> Vec<&Condition> {
         match self {
             Condition::Not(inner) => inner.elementary_parts(),
-            Condition::Every(each) | Condition::Each(each) => {
+            Condition::EachRunning(each) | Condition::Each(each) => {
                 each.iter().flat_map(|(_, part)| part.elementary_parts()).collect()
             }
             Condition::All(parts) => parts.iter().flat_map(Condition::elementary_parts).collect(),
@@ -112,8 +112,8 @@ impl Condition {
     /// without ever being listed as `fail?`.
     pub fn with_pfail_as_fail(&self) -> Option<Condition> {
         match self {
-            Condition::Sees(node, peer, PeerStatus::Pfail) => {
-                Some(Condition::Sees(*node, *peer, PeerStatus::Fail))
+            Condition::PeerStatus(node, peer, PeerStatus::Pfail) => {
+                Some(Condition::PeerStatus(*node, *peer, PeerStatus::Fail))
             }
             Condition::Each(each) => {
                 let mut replaced = Vec::new();
@@ -155,24 +155,24 @@ impl Condition {
     ///
     /// The node must report `cluster_state:ok`, and its handshake with every running node must be
     /// complete on both sides. Other new nodes that have no peers yet are ignored.
-    pub fn joined(node: NodeNo, roster: &Roster) -> Condition {
+    pub fn joined(node: NodeNo, directory: &NodeDirectory) -> Condition {
         let mut parts = Vec::new();
-        for peer in roster.members().filter(|peer| *peer != node) {
+        for peer in directory.members().filter(|peer| *peer != node) {
             parts.push((peer, Condition::Running(node, true)));
             for (observer, seen) in [(peer, node), (node, peer)] {
-                let peer_is_alone = Condition::Knows(peer, 1);
-                let handshake_is_done = Condition::Sees(observer, seen, PeerStatus::Ok);
+                let peer_is_alone = Condition::KnownNodes(peer, 1);
+                let handshake_is_done = Condition::PeerStatus(observer, seen, PeerStatus::Ok);
                 parts.push((peer, Condition::any_of(vec![peer_is_alone, handshake_is_done])));
             }
         }
-        parts.push((node, Condition::State(node, State::Ok)));
-        Condition::Every(parts)
+        parts.push((node, Condition::State(node, ClusterInfoState::Ok)));
+        Condition::EachRunning(parts)
     }
 }
 
 /// The value of `cluster_state` in CLUSTER INFO.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub enum ClusterInfoState {
     Ok,
     Fail,
 }
@@ -216,7 +216,7 @@ impl Field {
 
 /// The right-hand side of a comparison.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Operand {
+pub enum FieldOperand {
     Number(u64),
     /// Another field of the same CLUSTER INFO reply.
     Field(Field),
@@ -227,12 +227,13 @@ pub enum Comparison {
     Equal,
     Less,
     AtMost,
-    More,
+    Greater,
     AtLeast,
 }
 
 /// The keywords for `cluster_state` values.
-pub(crate) const STATES: [(&str, State); 2] = [("ok", State::Ok), ("fail", State::Fail)];
+pub(crate) const STATES: [(&str, ClusterInfoState); 2] =
+    [("ok", ClusterInfoState::Ok), ("fail", ClusterInfoState::Fail)];
 
 /// The keywords that can follow `sees NODE`.
 pub const PEER_STATUSES: [(&str, PeerStatus); 9] = [
@@ -251,7 +252,7 @@ pub(crate) const COMPARISONS: [(&str, Comparison); 5] = [
     ("=", Comparison::Equal),
     ("<", Comparison::Less),
     ("<=", Comparison::AtMost),
-    (">", Comparison::More),
+    (">", Comparison::Greater),
     (">=", Comparison::AtLeast),
 ];
 
@@ -268,7 +269,7 @@ impl Comparison {
             Comparison::Equal => left == right,
             Comparison::Less => left < right,
             Comparison::AtMost => left <= right,
-            Comparison::More => left > right,
+            Comparison::Greater => left > right,
             Comparison::AtLeast => left >= right,
         }
     }
@@ -287,15 +288,15 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
             cursor.keyword("healthy").map(|_| Condition::Healthy)
         }
         "cluster" if cursor.peek_is("settles") => {
-            Err(settles_needs_wait(cursor.keyword("settles")?.span.clone()))
+            Err(misplaced_settles_error(cursor.keyword("settles")?.span.clone()))
         }
         "cluster" => Ok(Condition::Cluster(cursor.one_of("`ok` or `fail`", &STATES)?)),
         "nodes" => cursor.keyword("agree").map(|_| Condition::NodesAgree),
         "epochs" => cursor.keyword("differ").map(|_| Condition::EpochsDiffer),
         "slot" if cursor.peek_is("served") => cursor.keyword("served").map(|_| Condition::Served),
         "slot" => slot_owner(cursor),
-        "all" => predicate_for_each(cursor.roster().members(), cursor).map(Condition::Every),
-        "others" => others(cursor),
+        "all" => predicate_for_each(cursor.roster().members(), cursor).map(Condition::EachRunning),
+        "others" => parse_others(cursor),
         "output" => {
             cursor.keyword("contains")?;
             Ok(Condition::Output(cursor.take("a quoted string")?.text.clone()))
@@ -303,7 +304,7 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
         _ => {
             // The word is not a keyword, so read it again as the start of a node list.
             let mut rewound = start;
-            let condition = of_nodes(word, &mut rewound)?;
+            let condition = parse_node_condition(word, &mut rewound)?;
             *cursor = rewound;
             Ok(condition)
         }
@@ -311,7 +312,7 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
 }
 
 /// Returns the error for `cluster settles` in any place but directly after `wait until`.
-pub(crate) fn settles_needs_wait(span: ByteSpan) -> Diagnostic {
+pub(crate) fn misplaced_settles_error(span: ByteSpan) -> Diagnostic {
     let message = "`cluster settles` only works as a wait of its own";
     Diagnostic::new(message, span, "no single instant shows this")
         .hint("write `wait until cluster settles` as a separate step")
@@ -350,7 +351,7 @@ fn predicate_for_each(
     if conditions.is_empty() {
         let message = "this condition applies to no nodes";
         let error = Diagnostic::new(message, cursor.last_span(), "no nodes are left to check");
-        return Err(error.about(Topic::UnknownNode));
+        return Err(error.with_topic(Topic::UnknownNode));
     }
     *cursor = after_predicate;
     Ok(conditions)
@@ -363,18 +364,18 @@ fn is_negation(cursor: &Cursor<'_>) -> bool {
 /// Returns true if the next word is followed by `=`. Such a word is always parsed as a key, so that
 /// adding a keyword does not break existing scenarios.
 fn is_key(cursor: &Cursor<'_>) -> bool {
-    cursor.ahead().get(1).is_some_and(|word| word.text == "=")
+    cursor.remaining().get(1).is_some_and(|word| word.text == "=")
 }
 
 /// Parses `others sees NODE… FLAG`. The observers are all running nodes except the listed ones,
 /// since a node never flags itself.
-fn others(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
-    let mut ahead = cursor.clone();
-    ahead.take_if("not");
-    ahead.keyword("sees")?;
-    let seen = ahead.node_list()?;
+fn parse_others(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
+    let mut lookahead = cursor.clone();
+    lookahead.take_if("not");
+    lookahead.keyword("sees")?;
+    let seen = lookahead.node_list()?;
     let observers = cursor.roster().members().filter(|node| !seen.contains(node));
-    predicate_for_each(observers, cursor).map(Condition::Every)
+    predicate_for_each(observers, cursor).map(Condition::EachRunning)
 }
 
 /// Parses the rest of `slot 0 owner 7000` or `slot 0-999 owner none`.
@@ -389,7 +390,7 @@ fn slot_owner(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     match bounds.map(|number| u16::try_from(number).ok().and_then(Slot::new)) {
         [Some(first), Some(last)] if first == last => Ok(Condition::SlotOwner(first, owner)),
         [Some(first), Some(last)] => Ok(Condition::RangeOwner(first, last, owner)),
-        _ => Err(cursor.missing("a slot")),
+        _ => Err(cursor.missing_word_error("a slot")),
     }
 }
 
@@ -406,7 +407,10 @@ fn slot_range(text: &str) -> Result<[u64; 2], InvalidValue> {
 }
 
 /// Parses a condition that starts with one or more nodes. `first_word` is the cursor's next word.
-fn of_nodes(first_word: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
+fn parse_node_condition(
+    first_word: &Word,
+    cursor: &mut Cursor<'_>,
+) -> Result<Condition, Diagnostic> {
     let looks_like_node = first_word.text.starts_with(|c: char| c.is_ascii_digit() || c == '[')
         || matches!(first_word.text.as_str(), "zone" | "host")
         || cursor.begins_with_node(first_word);
@@ -453,9 +457,9 @@ fn predicate(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Di
     let condition = match word.text.as_str() {
         // A quoted word is always a key, even if it matches a keyword.
         _ if word.quoted => key(node, word, cursor)?,
-        "sees" => return sees(node, cursor),
+        "sees" => return parse_sees(node, cursor),
         "state" => Condition::State(node, cursor.one_of("`ok` or `fail`", &STATES)?),
-        "knows" => return knows(node, cursor),
+        "knows" => return parse_knows(node, cursor),
         "owns" if !precedes_equals_sign => slot_count(node, cursor)?,
         "running" => Condition::Running(node, true),
         "stopped" => Condition::Running(node, false),
@@ -470,7 +474,7 @@ fn predicate(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Di
 }
 
 /// Parses `sees NODE… FLAG`, `sees myself FLAG` or `sees NODE… replica of NODE`.
-fn sees(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
+fn parse_sees(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
     let seen = match cursor.take_if("myself") {
         Some(_) => vec![node],
         None => cursor.node_list()?,
@@ -479,11 +483,11 @@ fn sees(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnos
     if status == PeerStatus::Replica && cursor.take_if("of").is_some() {
         status = PeerStatus::ReplicaOf(cursor.node()?);
     }
-    Ok(seen.into_iter().map(|seen| Condition::Sees(node, seen, status)).collect())
+    Ok(seen.into_iter().map(|seen| Condition::PeerStatus(node, seen, status)).collect())
 }
 
 /// Parses `knows COUNT` or `knows NODE…`.
-fn knows(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
+fn parse_knows(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
     // A number that is valid as a count is never read as a port.
     let max = cursor.roster().len() as u64;
     if let Some(word) = cursor.peek()
@@ -491,12 +495,13 @@ fn knows(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagno
         && cursor.begins_with_node(word)
     {
         let peers = cursor.node_list()?.into_iter();
-        let known = peers.map(|peer| Condition::Sees(node, peer, PeerStatus::Unknown).negated());
+        let known =
+            peers.map(|peer| Condition::PeerStatus(node, peer, PeerStatus::Unknown).negated());
         return Ok(known.collect());
     }
 
     let count = cursor.value("the number of known nodes", |text| units::count(text, 1, max))?;
-    Ok(vec![Condition::Knows(node, count)])
+    Ok(vec![Condition::KnownNodes(node, count)])
 }
 
 /// Parses the rest of `owns 4096 slots` or `owns > 0 slots`.
@@ -545,12 +550,12 @@ fn field_or_key(
 }
 
 /// Parses a CLUSTER INFO field, or a number up to `max`.
-fn operand(cursor: &mut Cursor<'_>, max: u64) -> Result<Operand, Diagnostic> {
+fn operand(cursor: &mut Cursor<'_>, max: u64) -> Result<FieldOperand, Diagnostic> {
     let word = cursor.take("a number")?;
     if fields::is_counter(&word.text) {
-        return Ok(Operand::Field(Field(word.text.clone())));
+        return Ok(FieldOperand::Field(Field(word.text.clone())));
     }
-    word.parse_with("a number", |text| units::count(text, 0, max)).map(Operand::Number)
+    word.parse_with("a number", |text| units::count(text, 0, max)).map(FieldOperand::Number)
 }
 
 fn key(node: NodeNo, word: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
@@ -561,13 +566,13 @@ fn key(node: NodeNo, word: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, 
 
 /// Parses the name of a numeric CLUSTER INFO field.
 pub(super) fn field(cursor: &mut Cursor<'_>) -> Result<Field, Diagnostic> {
-    const WHAT: &str = "a CLUSTER INFO field";
-    let word = cursor.take(WHAT)?;
+    const EXPECTED: &str = "a CLUSTER INFO field";
+    let word = cursor.take(EXPECTED)?;
     if fields::is_counter(&word.text) {
         return Ok(Field(word.text.clone()));
     }
     let names = CLUSTER_INFO.iter().map(|(name, _)| name.as_str()).collect();
-    Err(unknown_name(word, WHAT, names))
+    Err(unknown_name(word, EXPECTED, names))
 }
 
 fn bad_predicate(word: &Word) -> Diagnostic {

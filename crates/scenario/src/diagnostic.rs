@@ -17,7 +17,7 @@ use crate::visible::sanitised;
 const MAX_SHOWN: usize = 20;
 
 /// The prefix of the label for a failed condition.
-pub const FOUND: &str = "found: ";
+pub const FOUND_PREFIX: &str = "found: ";
 
 /// An error or a warning with a location in the source text.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub struct Diagnostic {
 pub enum Topic {
     /// A standalone error.
     #[default]
-    Own,
+    Standalone,
     /// A reference to an unknown node. Suppressed if the node definitions themselves are invalid.
     UnknownNode,
     /// An error in the node definitions or the script's structure. Checks that need all nodes and
@@ -55,7 +55,7 @@ pub enum Topic {
     NeverStarted,
     /// The step uses a phrase that is known to be ambiguous. The hint for this error takes
     /// precedence over generic hints.
-    Wording,
+    AmbiguousPhrase,
 }
 
 /// The error returned for an invalid scenario.
@@ -80,15 +80,15 @@ impl Diagnostic {
             label: label.into(),
             context: Vec::new(),
             hint: None,
-            topic: Topic::Own,
+            topic: Topic::Standalone,
         }
     }
 
     /// Returns the label without its "found: " prefix, for use inside a sentence.
     #[doc(hidden)]
     #[must_use]
-    pub fn finding(&self) -> &str {
-        self.label.strip_prefix(FOUND).unwrap_or(&self.label)
+    pub fn bare_label(&self) -> &str {
+        self.label.strip_prefix(FOUND_PREFIX).unwrap_or(&self.label)
     }
 
     /// Sets the suggestion for how to fix the error.
@@ -110,14 +110,14 @@ impl Diagnostic {
     /// Adds a secondary span with a label.
     #[doc(hidden)]
     #[must_use]
-    pub fn see(mut self, span: ByteSpan, label: impl Into<String>) -> Diagnostic {
+    pub fn with_secondary(mut self, span: ByteSpan, label: impl Into<String>) -> Diagnostic {
         self.context.push((span, label.into()));
         self
     }
 
     #[doc(hidden)]
     #[must_use]
-    pub fn about(mut self, topic: Topic) -> Diagnostic {
+    pub fn with_topic(mut self, topic: Topic) -> Diagnostic {
         self.topic = topic;
         self
     }
@@ -132,14 +132,15 @@ impl Diagnostic {
             let Some((name, replacement)) = characters::describe(c) else { continue };
             let label = format!("this is {name} (U+{:04X})", u32::from(c));
             let hint = match replacement {
-                characters::NOTHING => "delete it".to_owned(),
+                characters::EMPTY_REPLACEMENT => "delete it".to_owned(),
                 plain => format!("write {plain}"),
             };
 
             // Within a longer word, the character gets a label of its own.
             if self.span.len() > c.len_utf8() {
                 let start = self.span.start + offset;
-                return self.see(start..start + c.len_utf8(), format!("{label}: {hint}"));
+                return self
+                    .with_secondary(start..start + c.len_utf8(), format!("{label}: {hint}"));
             }
 
             // Only this character is underlined, so an existing hint already refers to it.

@@ -3,7 +3,7 @@
 use crate::diagnostic::Rejected;
 use crate::listing::{self, ListedCluster, ListedNode, ListingError};
 use crate::located::Located;
-use crate::plan::listing_mistakes;
+use crate::plan::listing_diagnostics;
 use crate::source::Source;
 use crate::units::plural;
 use crate::{reject, text};
@@ -61,7 +61,7 @@ pub fn read_all<T>(
         // Offsets are relative to the start of the first file.
         let start_of_source = Located { span: 0..0, value: String::new() };
         // Invalid bytes are harmless in the text around a listing, but may be why it was rejected.
-        encoding_errors.extend(listing_mistakes(&start_of_source, errors));
+        encoding_errors.extend(listing_diagnostics(&start_of_source, errors));
         reject(source, encoding_errors)
     })
 }
@@ -92,9 +92,9 @@ pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> 
     let counts = format!("{}, {}", plural(nodes.len(), "node"), plural(hosts.len(), "host"));
 
     let (title, steps) = match victim(cluster) {
-        Some((victim, witness)) => {
+        Some((victim, observer)) => {
             let title = format!("Failover after {} is killed", victim.display_name());
-            (title, failover(cluster, victim, witness))
+            (title, failover(cluster, victim, observer))
         }
         None => ("Current state of the cluster".to_owned(), inspection_steps(nodes)),
     };
@@ -137,8 +137,8 @@ fn victim(cluster: &ListedCluster) -> Option<(&ListedNode, &ListedNode)> {
         .iter()
         .find(|master| has_remote_replica(nodes, master))
         .or_else(|| running.iter().find(|master| eligible_replicas(nodes, master).count() > 0))?;
-    let witness = running.iter().find(|master| master.id != victim.id)?;
-    Some((victim, witness))
+    let observer = running.iter().find(|master| master.id != victim.id)?;
+    Some((victim, observer))
 }
 
 fn has_remote_replica(nodes: &[ListedNode], master: &ListedNode) -> bool {
@@ -150,20 +150,18 @@ fn eligible_replicas<'n>(
     master: &ListedNode,
 ) -> impl Iterator<Item = &'n ListedNode> {
     let id = master.id;
-    nodes
-        .iter()
-        .filter(move |node| node.master() == Some(id) && node.is_up && !node.never_takes_over)
+    nodes.iter().filter(move |node| node.master() == Some(id) && node.is_up && !node.nofailover)
 }
 
-/// Returns the steps that kill `victim` and follow the failover from `witness`.
-fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) -> Vec<String> {
+/// Returns the steps that kill `victim` and follow the failover from `observer`.
+fn failover(cluster: &ListedCluster, victim: &ListedNode, observer: &ListedNode) -> Vec<String> {
     let victim_name = victim.display_name();
-    let witness_name = witness.display_name();
-    let address = witness.address;
+    let observer_name = observer.display_name();
+    let address = observer.address;
     let mut steps = vec![
         "wait 5s".to_owned(),
         format!("kill {victim_name}"),
-        format!("wait until {witness_name} sees {victim_name} fail within 1m"),
+        format!("wait until {observer_name} sees {victim_name} fail within 1m"),
         "wait until cluster recovers within 1m".to_owned(),
         "wait until cluster settles".to_owned(),
         format!("redis-cli -h {} -p {} cluster nodes", address.ip(), address.port()),

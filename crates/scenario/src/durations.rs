@@ -2,7 +2,7 @@
 //!
 //! | function | example | use |
 //! |---|---|---|
-//! | [`human`] | `4.424s` | transcripts and hints, where it can be pasted into a scenario |
+//! | [`human_readable`] | `4.424s` | transcripts and hints, where it can be pasted into a scenario |
 //! | [`duration`] | `4.42 s` | sentences about one run |
 //! | [`approx_duration`] | `4.4 s` | predictions and estimates |
 //! | [`seconds`], [`offset`] | `4.424` | columns and timestamps |
@@ -17,14 +17,14 @@ const DAY: u64 = 24 * HOUR;
 
 /// Formats a duration in scenario syntax, choosing a suitable unit and dropping excess precision.
 #[must_use]
-pub fn human(span: Span) -> String {
+pub fn human_readable(span: Span) -> String {
     match span.as_micros() {
         0 => "0s".to_owned(),
         us @ ..MILLISECOND => format!("{us}us"),
         us @ ..SECOND => format!("{}ms", us / MILLISECOND),
         us if us % HOUR == 0 => format!("{}h", us / HOUR),
         us if us % MINUTE == 0 => format!("{}m", us / MINUTE),
-        _ => format!("{}s", trimmed(&seconds(span, 3))),
+        _ => format!("{}s", trim_zeros(&seconds(span, 3))),
     }
 }
 
@@ -33,11 +33,11 @@ pub fn human(span: Span) -> String {
 pub fn duration(span: Span) -> String {
     match span.as_micros() {
         us @ ..MILLISECOND => format!("{us} us"),
-        us if us < 10 * MILLISECOND => format!("{} ms", trimmed(&decimal(us, MILLISECOND, 1))),
+        us if us < 10 * MILLISECOND => format!("{} ms", trim_zeros(&decimal(us, MILLISECOND, 1))),
         us @ ..SECOND => format!("{} ms", us / MILLISECOND),
-        ..MINUTE => format!("{} s", trimmed(&seconds(span, 2))),
-        us @ ..HOUR => sexagesimal(us / SECOND, "min", "s"),
-        us => sexagesimal(us / MINUTE, "h", "min"),
+        ..MINUTE => format!("{} s", trim_zeros(&seconds(span, 2))),
+        us @ ..HOUR => format_two_units(us / SECOND, "min", "s"),
+        us => format_two_units(us / MINUTE, "h", "min"),
     }
 }
 
@@ -48,7 +48,7 @@ pub fn approx_duration(span: Span) -> String {
     match span.as_micros() {
         ..MILLISECOND => "0 s".to_owned(),
         us if us < 95 * MILLISECOND => format!("{} ms", us / MILLISECOND),
-        us if us < 10 * SECOND => format!("{} s", trimmed(&rounded_seconds(span, 1))),
+        us if us < 10 * SECOND => format!("{} s", trim_zeros(&rounded_seconds(span, 1))),
         us if us < 2 * MINUTE => format!("{} s", whole(SECOND)),
         us if us < 2 * HOUR => format!("{} min", whole(MINUTE)),
         us if us < 2 * DAY => format!("{} h", whole(HOUR)),
@@ -86,11 +86,11 @@ fn decimal(micros: u64, unit: u64, decimals: u32) -> String {
     format!("{}.{fraction:0width$}", micros / unit, width = decimals as usize)
 }
 
-fn trimmed(decimal: &str) -> &str {
+fn trim_zeros(decimal: &str) -> &str {
     decimal.trim_end_matches('0').trim_end_matches('.')
 }
 
-fn sexagesimal(count: u64, large: &str, small: &str) -> String {
+fn format_two_units(count: u64, large: &str, small: &str) -> String {
     match count % 60 {
         0 => format!("{} {large}", count / 60),
         rest => format!("{} {large} {rest} {small}", count / 60),
@@ -115,7 +115,7 @@ mod tests {
             (3 * DAY, ["72h", "72 h", "3 days"]),
         ] {
             let span = Span(micros);
-            assert_eq!([human(span), duration(span), approx_duration(span)], expected);
+            assert_eq!([human_readable(span), duration(span), approx_duration(span)], expected);
         }
     }
 

@@ -9,7 +9,7 @@ use crate::diagnostic::Diagnostic;
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::units;
-use crate::words::{ArgTemplate, Cursor, Word, expand, unknown};
+use crate::words::{ArgTemplate, Cursor, Word, expand, unknown_word_error};
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 use sim_store::resp::args;
@@ -29,12 +29,12 @@ pub struct ClientQuery {
     pub times: u64,
     /// Whether the step has an explicit `N times`. If so, `{n}` in the command and in the assertion
     /// expands to the repetition number, starting at 0.
-    pub counts: bool,
-    pub asked: QueryTarget,
+    pub has_explicit_count: bool,
+    pub target: QueryTarget,
     pub command: Vec<ArgTemplate>,
     /// The INFO field to check, for the form `NODE info FIELD`.
     pub field: Option<String>,
-    pub test: ReplyCheck,
+    pub check: ReplyCheck,
 }
 
 impl ClientQuery {
@@ -44,11 +44,11 @@ impl ClientQuery {
         ClientQuery {
             negated: false,
             times: 1,
-            counts: false,
-            asked: target,
+            has_explicit_count: false,
+            target,
             command: command.into_iter().map(ArgTemplate::plain).collect(),
             field: None,
-            test: ReplyCheck::Answered,
+            check: ReplyCheck::NoError,
         }
     }
 
@@ -77,19 +77,23 @@ impl ClientQuery {
     /// condition can be tracked exactly, whereas a query has to be polled.
     #[must_use]
     pub fn role_condition(&self) -> Option<Condition> {
-        let ReplyCheck::Equal(value) = &self.test else { return None };
-        let QueryTarget::Nodes(nodes) = &self.asked else { return None };
+        let ReplyCheck::Equal(value) = &self.check else { return None };
+        let QueryTarget::Nodes(nodes) = &self.target else { return None };
         let [node] = nodes.as_slice() else { return None };
         let status = match (self.field.as_deref()?, value.at(0).as_str()) {
             ("role", "master") => PeerStatus::Master,
             ("role", "slave") => PeerStatus::Replica,
             _ => return None,
         };
-        Some(Condition::Sees(*node, *node, status))
+        Some(Condition::PeerStatus(*node, *node, status))
     }
 
     fn template(&self, word: &Word) -> ArgTemplate {
-        if self.counts { ArgTemplate::new(word) } else { ArgTemplate::plain(word.text.clone()) }
+        if self.has_explicit_count {
+            ArgTemplate::new(word)
+        } else {
+            ArgTemplate::plain(word.text.clone())
+        }
     }
 }
 
@@ -109,7 +113,7 @@ pub enum QueryTarget {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplyCheck {
     /// Any reply except an error.
-    Answered,
+    NoError,
     Equal(ArgTemplate),
     /// The reply is an integer that satisfies this comparison.
     Number(Comparison, i64),
@@ -119,17 +123,17 @@ pub enum ReplyCheck {
     /// The reply matches this glob pattern.
     Matches(ArgTemplate),
     /// All nodes return the same reply.
-    Same,
+    AllEqual,
     /// Every node returns a different reply.
-    Different,
+    AllDistinct,
     /// Every reply differs from this text, whereas a negated `Equal` needs only one that does.
     NotEqual(ArgTemplate),
 }
 
 /// Returns true if the cursor is at the start of a query, optionally preceded by `not`.
 #[must_use]
-pub fn begins(cursor: &Cursor<'_>) -> bool {
-    let words = match cursor.ahead() {
+pub fn is_at_query(cursor: &Cursor<'_>) -> bool {
+    let words = match cursor.remaining() {
         [first, rest @ ..] if first.text == "not" => rest,
         words => words,
     };
@@ -157,9 +161,9 @@ pub fn begins(cursor: &Cursor<'_>) -> bool {
 pub fn parse(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let negated = cursor.take_if("not").is_some();
     let query = parse_target(cursor)?;
-    let (command, test) = split_assertion(cursor, cursor.ahead(), &query)?;
+    let (command, check) = split_assertion(cursor, cursor.remaining(), &query)?;
     cursor.rest_words();
-    finish(cursor, ClientQuery { negated, test, ..query }, command)
+    finish(cursor, ClientQuery { negated, check, ..query }, command)
 }
 
 /// Parses a query with an optional timeout, such as `within 5s`.
@@ -175,13 +179,13 @@ pub fn parse_with_limit(
     // The command can have any length, so parse the rest of the line from its end.
     let (words, limit) = match cursor.rest_words() {
         [before @ .., keyword, duration] if keyword.is_keyword("within") => {
-            (before, Some(duration.parse_with("a duration", units::positive)?))
+            (before, Some(duration.parse_with("a duration", units::positive_duration)?))
         }
         words => (words, None),
     };
-    let (command, test) = split_assertion(cursor, words, &query)?;
+    let (command, check) = split_assertion(cursor, words, &query)?;
 
-    let query = finish(cursor, ClientQuery { negated, test, ..query }, command)?;
+    let query = finish(cursor, ClientQuery { negated, check, ..query }, command)?;
     Ok((query, limit))
 }
 
@@ -189,32 +193,32 @@ pub fn parse_with_limit(
 ///
 /// # Errors
 /// Fails if the command is missing or invalid.
-pub fn parse_untested(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
-    let words = cursor.ahead();
+pub fn parse_command(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
+    let words = cursor.remaining();
     let repeated = words.get(1).is_some_and(|word| word.text == "times");
     if let Some(word) = words.get(if repeated { 2 } else { 0 })
         && !matches!(word.text.as_str(), "on" | "via")
     {
-        return Err(unknown(word, EXPECTED_TARGET, &TARGET_KEYWORDS));
+        return Err(unknown_word_error(word, EXPECTED_TARGET, &TARGET_KEYWORDS));
     }
-    let inquiry = parse_target(cursor)?;
+    let query = parse_target(cursor)?;
     let command = cursor.rest_words();
-    refuse_listening(command)?;
-    finish(cursor, inquiry, command)
+    reject_subscription(command)?;
+    finish(cursor, query, command)
 }
 
 /// The commands that `listen` accepts.
-const SUBSCRIBING: [&str; 2] = ["subscribe", "psubscribe"];
+const SUBSCRIBE_COMMANDS: [&str; 2] = ["subscribe", "psubscribe"];
 
 /// Parses a SUBSCRIBE or PSUBSCRIBE command, up to the end of the line.
 ///
 /// # Errors
 /// Fails if the command is missing or is not a subscription.
-pub fn parse_listening(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
-    let inquiry = parse_target(cursor)?;
+pub fn parse_subscription(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
+    let query = parse_target(cursor)?;
     let words = cursor.rest_words();
-    match words.first().filter(|word| !subscribes(word)) {
-        None => finish(cursor, inquiry, words),
+    match words.first().filter(|word| !is_subscribe_command(word)) {
+        None => finish(cursor, query, words),
         Some(word) => {
             let message = format!("`{}` is not a subscription command", word.text);
             let label = "expected `subscribe` or `psubscribe`";
@@ -223,14 +227,14 @@ pub fn parse_listening(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnosti
     }
 }
 
-fn subscribes(word: &Word) -> bool {
-    SUBSCRIBING.iter().any(|name| word.text.eq_ignore_ascii_case(name))
+fn is_subscribe_command(word: &Word) -> bool {
+    SUBSCRIBE_COMMANDS.iter().any(|name| word.text.eq_ignore_ascii_case(name))
 }
 
 /// Rejects SUBSCRIBE, PSUBSCRIBE and MONITOR, which need a connection that stays open.
-fn refuse_listening(words: &[Word]) -> Result<(), Diagnostic> {
+fn reject_subscription(words: &[Word]) -> Result<(), Diagnostic> {
     let Some(word) = words.first() else { return Ok(()) };
-    if !subscribes(word) && !word.text.eq_ignore_ascii_case("monitor") {
+    if !is_subscribe_command(word) && !word.text.eq_ignore_ascii_case("monitor") {
         return Ok(());
     }
 
@@ -243,7 +247,7 @@ fn refuse_listening(words: &[Word]) -> Result<(), Diagnostic> {
 /// Parses the start of a query: `[N times] on NODE…`, `[N times] via NODE` or `NODE… info FIELD`.
 fn parse_target(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let mut times = 1;
-    let has_count = cursor.ahead().get(1).is_some_and(|word| word.text == "times");
+    let has_count = cursor.remaining().get(1).is_some_and(|word| word.text == "times");
     if has_count {
         times = cursor.value("a repeat count", |text| units::count(text, 1, TIMES_MAX))?;
         cursor.keyword("times")?;
@@ -265,10 +269,15 @@ fn parse_target(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
         target
     } else {
         let word = cursor.take(EXPECTED_TARGET)?;
-        return Err(unknown(word, EXPECTED_TARGET, &TARGET_KEYWORDS));
+        return Err(unknown_word_error(word, EXPECTED_TARGET, &TARGET_KEYWORDS));
     };
 
-    Ok(ClientQuery { times, counts: has_count, field, ..ClientQuery::new(target, Vec::new()) })
+    Ok(ClientQuery {
+        times,
+        has_explicit_count: has_count,
+        field,
+        ..ClientQuery::new(target, Vec::new())
+    })
 }
 
 /// Parses `all` or a list of nodes.
@@ -287,12 +296,12 @@ fn split_assertion<'a>(
 ) -> Result<(&'a [Word], ReplyCheck), Diagnostic> {
     match words {
         [command @ .., last] if last.is_keyword("same") => {
-            require_several_nodes(&query.asked, last)?;
-            Ok((command, ReplyCheck::Same))
+            require_several_nodes(&query.target, last)?;
+            Ok((command, ReplyCheck::AllEqual))
         }
         [command @ .., last] if last.is_keyword("different") => {
-            require_several_nodes(&query.asked, last)?;
-            Ok((command, ReplyCheck::Different))
+            require_several_nodes(&query.target, last)?;
+            Ok((command, ReplyCheck::AllDistinct))
         }
         // `contains TEXT >= 2 times`
         [command @ .., contains, text, comparison, number, times]
@@ -334,7 +343,7 @@ fn occurrence_check(
     count: &Word,
 ) -> Result<ReplyCheck, Diagnostic> {
     let Some((_, comparison)) = COMPARISONS.iter().find(|(sign, _)| *sign == operator.text) else {
-        return Err(unknown(operator, "a comparison", &COMPARISONS));
+        return Err(unknown_word_error(operator, "a comparison", &COMPARISONS));
     };
     let count =
         count.parse_with("a number of occurrences", |number| units::count(number, 0, u64::MAX))?;
@@ -376,7 +385,7 @@ fn expected_value(value: &Word, query: &ClientQuery) -> ArgTemplate {
 }
 
 fn missing_assertion(cursor: &Cursor<'_>) -> Diagnostic {
-    cursor.missing("an assertion on the reply").hint(
+    cursor.missing_word_error("an assertion on the reply").hint(
         "add one of `= VALUE`, `< NUMBER` (or `<=`, `>`, `>=`), `contains TEXT`, `contains \
             TEXT >= NUMBER times`, `matches PATTERN`, `same` or `different`",
     )
@@ -406,7 +415,7 @@ fn finish(
 
 /// Rejects a command that is missing, unknown or not modelled.
 fn check_command(cursor: &Cursor<'_>, words: &[Word]) -> Result<(), Diagnostic> {
-    let Some(name) = words.first() else { return Err(cursor.missing("a command")) };
+    let Some(name) = words.first() else { return Err(cursor.missing_word_error("a command")) };
 
     // Commands added after 6.2 are checked at run time, against the node's version.
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
@@ -421,13 +430,13 @@ fn check_command(cursor: &Cursor<'_>, words: &[Word]) -> Result<(), Diagnostic> 
             .maybe_hint(near.map(|near| format!("did you mean `{near}`?"))));
     }
     if !command::is_modelled(&name.text) {
-        return Err(not_modelled(&name.text, name.span.clone()));
+        return Err(not_modelled_error(&name.text, name.span.clone()));
     }
     Ok(())
 }
 
 /// Returns the error for a Redis command that the simulator does not model.
-pub(crate) fn not_modelled(name: &str, span: ByteSpan) -> Diagnostic {
+pub(crate) fn not_modelled_error(name: &str, span: ByteSpan) -> Diagnostic {
     let label = "a simulated node would reply with an error";
     Diagnostic::new(format!("`{name}` is not modelled"), span, label)
 }

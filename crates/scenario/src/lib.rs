@@ -60,7 +60,7 @@ pub use crate::pasted::tool::is_same_kubectl_command;
 use crate::plan::Plan;
 use crate::source::Source;
 use crate::tree::TreeTable;
-pub use crate::written_waits::with_written_waits;
+pub use crate::written_waits::with_explicit_waits;
 use sim_store::shared_sort::SharedSort;
 
 /// Parses and validates a scenario.
@@ -156,7 +156,7 @@ fn finish(
     match plan::build(file, source, errors) {
         Ok(mut plan) => {
             plan.notes.splice(0..0, notes);
-            plan.unknown_directives = std::mem::take(&mut imports.not_understood);
+            plan.unknown_directives = std::mem::take(&mut imports.unrecognised);
             let mut no_errors = Vec::new();
             imports.redact(&mut plan.source, &mut no_errors);
             Ok(plan)
@@ -170,7 +170,7 @@ fn finish(
 
 /// Parses a scenario without validating its values, so that it can be edited and [serialised
 /// again](ScenarioFile::to_toml). Comments are not preserved, and each step of a sequence such as
-/// `kill 7002, restart` gets its own line. With `auto-wait`, that is left to [`with_written_waits`].
+/// `kill 7002, restart` gets its own line. With `auto-wait`, that is left to [`with_explicit_waits`].
 ///
 /// # Errors
 /// Fails on invalid TOML, unknown keys and values of the wrong type.
@@ -186,8 +186,9 @@ pub fn parse(
 
     plan::implied::make_explicit(&mut file, &source);
     if !file.script.value.has_auto_wait() {
-        let roster = plan::roster(&file, &source);
-        file.script.value.steps = plan::split_sequences(&file.script.value.steps, &source, &roster);
+        let directory = plan::roster(&file, &source);
+        file.script.value.steps =
+            plan::split_sequences(&file.script.value.steps, &source, &directory);
     }
     Ok(file)
 }
@@ -226,8 +227,11 @@ fn read(
     bytes: &[u8],
     overrides: &[String],
 ) -> Result<(ScenarioFile, Source, Vec<Diagnostic>), Box<Rejected>> {
-    let form =
-        FileKind { schema: &schema::SCHEMA, description: "the scenario", if_empty: Some(empty) };
+    let form = FileKind {
+        schema: &schema::SCHEMA,
+        description: "the scenario",
+        empty_file_error: Some(empty_scenario_error),
+    };
     let source = steps_only::detect(decode_source(name, bytes, &form)?);
     if let Some(error) = steps_only::misplaced_line(&source) {
         return Err(Box::new(Rejected { source, diagnostics: vec![error] }));
@@ -242,7 +246,7 @@ pub struct FileKind<'a> {
     /// The name of the format in diagnostics, such as "the scenario".
     pub description: &'static str,
     /// Builds the error for an empty file. `None` if an empty file is valid.
-    pub if_empty: Option<fn() -> Diagnostic>,
+    pub empty_file_error: Option<fn() -> Diagnostic>,
 }
 
 /// Parses a TOML file against its schema. Invalid entries are dropped and returned as diagnostics.
@@ -320,7 +324,7 @@ fn decode_source(name: &str, bytes: &[u8], kind: &FileKind<'_>) -> Result<Source
     if let Some(error) = encoding_error {
         return reject(source, vec![error]);
     }
-    if let Some(empty_error) = kind.if_empty
+    if let Some(empty_error) = kind.empty_file_error
         && source.file().text.trim().is_empty()
     {
         return reject(source, vec![empty_error()]);
@@ -337,7 +341,7 @@ fn deserialize<T: DeserializeOwned>(table: TreeTable<'_>) -> Result<T, Diagnosti
     })
 }
 
-fn empty() -> Diagnostic {
+fn empty_scenario_error() -> Diagnostic {
     Diagnostic::new("the scenario is empty", 0..0, "expected at least a `[script]` table")
         .hint("a scenario needs nodes (`[cluster]` or `[[node]]`) and a `[script]` of steps")
 }

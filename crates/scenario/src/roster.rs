@@ -23,7 +23,7 @@ pub(crate) const DEFAULT_PORT: u16 = 6379;
 /// Unless the scenario gives it a name, a node is named by its port (`7000`), or by address and port
 /// (`10.0.0.1:6379`) if several nodes share the port.
 #[derive(Debug, Clone, Default)]
-pub struct Roster {
+pub struct NodeDirectory {
     addresses: Vec<SocketAddr>,
     by_address: BTreeMap<SocketAddr, NodeNo>,
     by_port: BTreeMap<u16, Vec<NodeNo>>,
@@ -66,7 +66,7 @@ impl GroupKind {
 
     /// Returns the keyword used in steps.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn keyword(self) -> &'static str {
         match self {
             GroupKind::Zone => "zone",
             GroupKind::Host => "host",
@@ -82,7 +82,7 @@ pub enum NodeLookupError {
     Ambiguous,
 }
 
-impl Roster {
+impl NodeDirectory {
     /// Adds a node. If the address is taken, returns the existing node as the error.
     ///
     /// # Panics
@@ -131,7 +131,7 @@ impl Roster {
     }
 
     /// Returns the node at another address to which this port of the loopback address leads.
-    pub(crate) fn forwarded(&self, port: u16) -> Option<NodeNo> {
+    pub(crate) fn forwarded_node(&self, port: u16) -> Option<NodeNo> {
         let &[node] = self.by_port.get(&port)?.as_slice() else { return None };
         (self.is_runbook && self.address(node).ip() != DEFAULT_IP).then_some(node)
     }
@@ -179,7 +179,7 @@ impl Roster {
     /// Records a node's Kubernetes worker, which steps can then use as a host.
     pub fn set_machine(&mut self, node: NodeNo, worker: &str) {
         if !self.group(GroupKind::Host, worker).contains(&node) {
-            self.join(GroupKind::Host, worker, node);
+            self.add_to_group(GroupKind::Host, worker, node);
         }
         self.workers.insert(node, worker.to_owned());
     }
@@ -300,12 +300,12 @@ impl Roster {
         }
     }
 
-    pub fn join(&mut self, kind: GroupKind, name: &str, node: NodeNo) {
+    pub fn add_to_group(&mut self, kind: GroupKind, name: &str, node: NodeNo) {
         self.groups.entry((kind, name.to_owned())).or_default().push(node);
     }
 
     /// Removes a node from its zone or host.
-    pub(crate) fn leave(&mut self, kind: GroupKind, node: NodeNo) {
+    pub(crate) fn remove_from_group(&mut self, kind: GroupKind, node: NodeNo) {
         self.groups.retain(|(group_kind, _), nodes| {
             if *group_kind == kind {
                 nodes.retain(|&other| other != node);
@@ -351,37 +351,37 @@ pub(crate) fn looks_like_name(word: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn roster(addresses: &[&str]) -> Roster {
-        let mut roster = Roster::default();
+    fn roster(addresses: &[&str]) -> NodeDirectory {
+        let mut directory = NodeDirectory::default();
         for address in addresses {
-            roster.add(address.parse().unwrap()).unwrap();
+            directory.add(address.parse().unwrap()).unwrap();
         }
-        roster
+        directory
     }
 
     #[test]
     fn node_is_named_by_port_if_unique() {
-        let roster = roster(&["127.0.0.1:7000", "10.0.0.1:6379", "10.0.0.2:6379"]);
-        assert_eq!(roster.find("7000"), Ok(NodeNo(0)));
-        assert_eq!(roster.find("6379"), Err(NodeLookupError::Ambiguous));
-        assert_eq!(roster.find("10.0.0.2:6379"), Ok(NodeNo(2)));
-        assert_eq!(roster.find("7001"), Err(NodeLookupError::Unknown));
-        assert_eq!(roster.find("all"), Err(NodeLookupError::Unknown));
-        assert_eq!(roster.names(), ["7000", "10.0.0.1:6379", "10.0.0.2:6379"]);
+        let directory = roster(&["127.0.0.1:7000", "10.0.0.1:6379", "10.0.0.2:6379"]);
+        assert_eq!(directory.find("7000"), Ok(NodeNo(0)));
+        assert_eq!(directory.find("6379"), Err(NodeLookupError::Ambiguous));
+        assert_eq!(directory.find("10.0.0.2:6379"), Ok(NodeNo(2)));
+        assert_eq!(directory.find("7001"), Err(NodeLookupError::Unknown));
+        assert_eq!(directory.find("all"), Err(NodeLookupError::Unknown));
+        assert_eq!(directory.names(), ["7000", "10.0.0.1:6379", "10.0.0.2:6379"]);
     }
 
     #[test]
     fn standalone_server_is_not_a_member() {
-        let mut roster = roster(&["127.0.0.1:7000", "127.0.0.1:7001", "127.0.0.1:7002"]);
-        roster.set_standalone(NodeNo(1));
-        assert_eq!(roster.members().collect::<Vec<_>>(), [NodeNo(0), NodeNo(2)]);
-        assert_eq!(roster.all().count(), 3);
+        let mut directory = roster(&["127.0.0.1:7000", "127.0.0.1:7001", "127.0.0.1:7002"]);
+        directory.set_standalone(NodeNo(1));
+        assert_eq!(directory.members().collect::<Vec<_>>(), [NodeNo(0), NodeNo(2)]);
+        assert_eq!(directory.all().count(), 3);
     }
 
     #[test]
     fn duplicate_address_is_rejected() {
-        let mut roster = roster(&["127.0.0.1:7000"]);
-        assert_eq!(roster.add("127.0.0.1:7000".parse().unwrap()), Err(NodeNo(0)));
-        assert_eq!(roster.len(), 1);
+        let mut directory = roster(&["127.0.0.1:7000"]);
+        assert_eq!(directory.add("127.0.0.1:7000".parse().unwrap()), Err(NodeNo(0)));
+        assert_eq!(directory.len(), 1);
     }
 }

@@ -16,11 +16,11 @@ use crate::tree::{TreeKey, TreeTable, TreeValue, article};
 use sim_node::config;
 
 /// The keys that define the nodes and the script.
-const STRUCTURE: [&str; 3] = ["cluster", "node", "script"];
+const STRUCTURAL_KEYS: [&str; 3] = ["cluster", "node", "script"];
 
 /// The tables whose keys are everyday words, such as `name` and `wait`. Finding such a key in
 /// another table does not suggest that it was meant for one of these.
-const SELF_CONTAINED: [&str; 2] = ["workload", "lesson"];
+const SELF_CONTAINED_TABLES: [&str; 2] = ["workload", "lesson"];
 
 /// Checks a whole file and returns its errors. Missing top-level keys are reported at `end`.
 /// `description` is the name used for the file in error messages.
@@ -30,17 +30,17 @@ pub(super) fn check(
     end: ByteSpan,
     description: &str,
 ) -> Vec<Diagnostic> {
-    let mut shape = Shape { root: schema, errors: Vec::new() };
-    shape.check_table(table, schema, &end, description);
-    shape.errors
+    let mut checker = SchemaChecker { root: schema, errors: Vec::new() };
+    checker.check_table(table, schema, &end, description);
+    checker.errors
 }
 
-struct Shape<'a> {
+struct SchemaChecker<'a> {
     root: &'a Json,
     errors: Vec<Diagnostic>,
 }
 
-impl<'a> Shape<'a> {
+impl<'a> SchemaChecker<'a> {
     /// Resolves a `$ref` to its definition.
     fn resolve(&self, schema: &'a Json) -> &'a Json {
         let Some(path) = schema["$ref"].as_str() else { return schema };
@@ -178,7 +178,7 @@ impl<'a> Shape<'a> {
         // unknown table counts, because it may be a misspelt `[cluster]` or `[[node]]`.
         let is_table = value.get_ref().is_table() || value.get_ref().is_array();
         let is_unknown_table = is_table && properties.is_object() && property.is_none();
-        if STRUCTURE.contains(&name) || is_unknown_table {
+        if STRUCTURAL_KEYS.contains(&name) || is_unknown_table {
             for error in &mut self.errors[first_new_error..] {
                 error.topic = Topic::Structure;
             }
@@ -221,12 +221,12 @@ impl<'a> Shape<'a> {
         if let Some(near) = suggest::nearest(key, with_same_type.map(|(name, _)| name.as_str())) {
             return Some(format!("did you mean `{near}`?"));
         }
-        self.misplaced(key, value, table)
+        self.misplaced_key_hint(key, value, table)
             .or_else(|| suggest::hint(key, known.keys().map(String::as_str)))
     }
 
     /// Returns a hint that names the place in which an unknown key of `table` would be valid.
-    fn misplaced(&self, key: &str, value: &TreeValue<'_>, table: &str) -> Option<String> {
+    fn misplaced_key_hint(&self, key: &str, value: &TreeValue<'_>, table: &str) -> Option<String> {
         let top_level = self.root["properties"].as_object()?;
         if let Some(schema) = top_level.get(key) {
             if self.allows_table(schema) && value.get_ref().is_table() {
@@ -244,7 +244,7 @@ impl<'a> Shape<'a> {
 
         let mut places = Vec::new();
         for (name, schema) in top_level {
-            if table != TOP_LEVEL && SELF_CONTAINED.contains(&name.as_str()) {
+            if table != TOP_LEVEL && SELF_CONTAINED_TABLES.contains(&name.as_str()) {
                 continue;
             }
             if self.allows_key(&schema["items"], key) {
@@ -317,9 +317,9 @@ fn missing_key(key: &str, schema: &Json, span: &ByteSpan, table_name: &str) -> D
 
 /// Returns true if a top-level table of a schema, or each table of an array, has this key.
 pub(super) fn table_has_key(root: &Json, table: &str, key: &str) -> bool {
-    let shape = Shape { root, errors: Vec::new() };
+    let checker = SchemaChecker { root, errors: Vec::new() };
     let schema = &root["properties"][table];
-    shape.allows_key(schema, key) || shape.allows_key(&schema["items"], key)
+    checker.allows_key(schema, key) || checker.allows_key(&schema["items"], key)
 }
 
 /// Finds a directive by name, accepting underscores and a missing `cluster-` prefix.

@@ -102,7 +102,7 @@ fn to_array<'t>(whole: &Line, errors: &mut Vec<Diagnostic>) -> DeArray<'t> {
     for step in split(&whole.text) {
         let span = whole.source_span(step.span);
         match line_error(&step.value, &span) {
-            Some(error) => errors.push(error.about(Topic::Structure)),
+            Some(error) => errors.push(error.with_topic(Topic::Structure)),
             None => array.push(Spanned::new(span, DeValue::String(step.value.into()))),
         }
     }

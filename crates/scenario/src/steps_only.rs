@@ -33,7 +33,7 @@ auto-wait = true
 const TITLE: &str = "Default cluster: 3 masters with a replica each, default config, auto-wait";
 
 /// The hint for a Markdown page or a saved terminal session.
-pub const KEEP_COMMANDS: &str = "keep only its commands, one on each line";
+pub const KEEP_COMMANDS_HINT: &str = "keep only its commands, one on each line";
 
 /// Returns true if `text` is read as steps rather than as TOML.
 #[must_use]
@@ -150,13 +150,16 @@ pub(super) fn summarise_document(rejected: &mut Rejected) {
 
     let message = format!("this looks like {kind}, not a scenario");
     let summary = Diagnostic::new(message, error.span.clone(), error.message.clone());
-    rejected.diagnostics = vec![summary.hint(KEEP_COMMANDS)];
+    rejected.diagnostics = vec![summary.hint(KEEP_COMMANDS_HINT)];
 }
 
 /// Returns true if the input was rejected as a Markdown page or a saved terminal session.
 #[must_use]
 pub fn is_document(rejected: &Rejected) -> bool {
-    rejected.diagnostics.first().is_some_and(|error| error.hint.as_deref() == Some(KEEP_COMMANDS))
+    rejected
+        .diagnostics
+        .first()
+        .is_some_and(|error| error.hint.as_deref() == Some(KEEP_COMMANDS_HINT))
 }
 
 /// Returns the first error in a line that is not a command, but follows one with a prompt. `errors`

@@ -4,7 +4,7 @@
 //! Other braces in a command are left unchanged, because keys can have hash tags and `{n}` is the
 //! repeat counter. Doubled braces, as in `{{tag}}`, are always literal.
 
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use sim_engine::network::NodeNo;
 use sim_store::id::NodeId;
 
@@ -36,7 +36,7 @@ pub enum PlaceholderValue {
 /// looks up the names defined by `let`.
 pub fn resolve(
     text: &str,
-    roster: &Roster,
+    directory: &NodeDirectory,
     named: impl Fn(&str) -> Option<BoundValue>,
 ) -> Option<PlaceholderValue> {
     if text == "round" {
@@ -54,7 +54,7 @@ pub fn resolve(
     let node = match named(name) {
         Some(BoundValue::Node(node)) => node,
         Some(BoundValue::Number(_) | BoundValue::Id(_)) => return None,
-        None => roster.find(name).ok()?,
+        None => directory.find(name).ok()?,
     };
     match attribute {
         "id" => Some(PlaceholderValue::Id(node)),
@@ -69,9 +69,9 @@ pub enum TemplatePiece<'t> {
     /// Literal text.
     Plain(&'t str),
     /// A potential placeholder: the offset of the `{`, and the text inside the braces.
-    Pair(usize, &'t str),
+    Braced(usize, &'t str),
     /// The text inside doubled braces, which expand to literal single braces.
-    Doubled(&'t str),
+    Escaped(&'t str),
 }
 
 /// Splits `text` into literal text and pairs of braces.
@@ -83,17 +83,17 @@ pub fn pieces(text: &str) -> Vec<TemplatePiece<'_>> {
         pieces.push(TemplatePiece::Plain(&text[offset..open]));
 
         let rest = &text[open..];
-        if let Some(inner) = inside(rest, "{{{", "}}}") {
+        if let Some(inner) = split_delimited(rest, "{{{", "}}}") {
             // A placeholder inside literal braces, such as a hash tag.
             pieces.push(TemplatePiece::Plain("{"));
-            pieces.push(TemplatePiece::Pair(open + "{{".len(), inner));
+            pieces.push(TemplatePiece::Braced(open + "{{".len(), inner));
             pieces.push(TemplatePiece::Plain("}"));
             offset = open + inner.len() + "{{{}}}".len();
-        } else if let Some(inner) = inside(rest, "{{", "}}") {
-            pieces.push(TemplatePiece::Doubled(inner));
+        } else if let Some(inner) = split_delimited(rest, "{{", "}}") {
+            pieces.push(TemplatePiece::Escaped(inner));
             offset = open + inner.len() + "{{}}".len();
-        } else if let Some(inner) = inside(rest, "{", "}") {
-            pieces.push(TemplatePiece::Pair(open, inner));
+        } else if let Some(inner) = split_delimited(rest, "{", "}") {
+            pieces.push(TemplatePiece::Braced(open, inner));
             offset = open + inner.len() + "{}".len();
         } else {
             // An unmatched brace is literal.
@@ -108,7 +108,7 @@ pub fn pieces(text: &str) -> Vec<TemplatePiece<'_>> {
 
 /// If `text` starts with `opening`, returns the text between `opening` and `closing`. Returns
 /// `None` if that text contains a brace.
-fn inside<'t>(text: &'t str, opening: &str, closing: &str) -> Option<&'t str> {
+fn split_delimited<'t>(text: &'t str, opening: &str, closing: &str) -> Option<&'t str> {
     let inner = text.strip_prefix(opening)?;
     let end = inner.find(['{', '}'])?;
     inner[end..].starts_with(closing).then_some(&inner[..end])
@@ -116,31 +116,31 @@ fn inside<'t>(text: &'t str, opening: &str, closing: &str) -> Option<&'t str> {
 
 /// A string whose placeholders have been expanded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Expanded {
+pub struct ExpandedText {
     pub text: String,
     /// The offsets of opening braces that were escaped by doubling.
-    pub meant: Vec<usize>,
+    pub literal_braces: Vec<usize>,
 }
 
 /// Expands placeholders and unescapes doubled braces. A placeholder is left unchanged if `value`
 /// returns `None`.
-pub fn expand(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> Expanded {
+pub fn expand(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> ExpandedText {
     let mut expanded = String::with_capacity(text.len());
     let mut resolved = Vec::new();
     for piece in pieces(text) {
         match piece {
             TemplatePiece::Plain(text) => expanded.push_str(text),
-            TemplatePiece::Doubled(inner) => {
+            TemplatePiece::Escaped(inner) => {
                 resolved.push(expanded.len());
                 expanded.extend(["{", inner, "}"]);
             }
-            TemplatePiece::Pair(_, inner) => match value(inner) {
+            TemplatePiece::Braced(_, inner) => match value(inner) {
                 Some(value) => expanded.push_str(&value),
                 None => expanded.extend(["{", inner, "}"]),
             },
         }
     }
-    Expanded { text: expanded, meant: resolved }
+    ExpandedText { text: expanded, literal_braces: resolved }
 }
 
 #[cfg(test)]
@@ -161,26 +161,30 @@ mod tests {
         let expand = |text| super::expand(text, value);
         let expanded = expand("{{a}} {{b}} {{a} {a}}");
         assert_eq!(expanded.text, "{a} {b} {1 1}");
-        assert_eq!(expanded.meant, [0, 4]);
-        assert_eq!(expand("{{{a}}}"), Expanded { text: "{1}".into(), meant: vec![] }, "a hash tag");
+        assert_eq!(expanded.literal_braces, [0, 4]);
+        assert_eq!(
+            expand("{{{a}}}"),
+            ExpandedText { text: "{1}".into(), literal_braces: vec![] },
+            "a hash tag"
+        );
         let json = r#"{"x":{"y":{}}} {{}}"#;
         assert_eq!(expand(json).text, r#"{"x":{"y":{}}} {}"#);
-        let is_pair = |piece: &TemplatePiece<'_>| matches!(piece, TemplatePiece::Pair(..));
+        let is_pair = |piece: &TemplatePiece<'_>| matches!(piece, TemplatePiece::Braced(..));
         let pairs: Vec<TemplatePiece<'_>> =
             pieces("{{a}} {b} {{c} {").into_iter().filter(is_pair).collect();
-        assert_eq!(pairs, [TemplatePiece::Pair(6, "b"), TemplatePiece::Pair(11, "c")]);
+        assert_eq!(pairs, [TemplatePiece::Braced(6, "b"), TemplatePiece::Braced(11, "c")]);
     }
 
     #[test]
     fn placeholders_resolve_to_nodes_and_numbers() {
-        let mut roster = Roster::default();
-        let node = roster.add("127.0.0.1:7000".parse().unwrap()).unwrap();
+        let mut directory = NodeDirectory::default();
+        let node = directory.add("127.0.0.1:7000".parse().unwrap()).unwrap();
         let named = |name: &str| match name {
             "victim" => Some(BoundValue::Node(node)),
             "epoch" => Some(BoundValue::Number(7)),
             _ => None,
         };
-        let meaning = |text: &str| resolve(text, &roster, named);
+        let meaning = |text: &str| resolve(text, &directory, named);
         assert_eq!(meaning("victim"), Some(PlaceholderValue::Name(node)));
         assert_eq!(meaning("victim.id"), Some(PlaceholderValue::Id(node)));
         assert_eq!(meaning("7000.port"), Some(PlaceholderValue::Port(node)));

@@ -2,13 +2,13 @@
 
 use crate::diagnostic::Diagnostic;
 
-const SAVE_AS_UTF_8: &str = "save the file as UTF-8";
+const ENCODING_HINT: &str = "save the file as UTF-8";
 
 /// Like [`decode_verbatim`], and normalises line endings to LF or CRLF.
 #[must_use]
 pub fn decode(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     let (text, error) = decode_verbatim(bytes);
-    (with_newlines(text), error)
+    (normalise_newlines(text), error)
 }
 
 /// Returns the text without its byte-order mark, and the first encoding error.
@@ -23,7 +23,7 @@ pub fn decode_verbatim(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     if text.chars().take(2).any(|c| c == '\0') {
         let message = "the file is neither UTF-8 text nor UTF-16 with a byte-order mark";
         let error = Diagnostic::new(message, 0..0, "found a zero byte at the start of the file");
-        return (String::new(), Some(error.hint(SAVE_AS_UTF_8)));
+        return (String::new(), Some(error.hint(ENCODING_HINT)));
     }
     if !has_errors {
         return (text.into_owned(), None);
@@ -32,19 +32,19 @@ pub fn decode_verbatim(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     let start = text.find(char::REPLACEMENT_CHARACTER).unwrap_or_default();
     let span = start..start + char::REPLACEMENT_CHARACTER.len_utf8();
     let message = format!("the file is not valid {}", encoding.name());
-    let error = Diagnostic::new(message, span, "invalid character").hint(SAVE_AS_UTF_8);
+    let error = Diagnostic::new(message, span, "invalid character").hint(ENCODING_HINT);
     (text.into_owned(), Some(error))
 }
 
 /// Returns a hint for an error about `text`, if invalid bytes were replaced in it.
 pub(crate) fn replacement_hint(text: &str) -> Option<String> {
-    let hint = format!("`\u{fffd}` stands for bytes that could not be decoded; {SAVE_AS_UTF_8}");
+    let hint = format!("`\u{fffd}` stands for bytes that could not be decoded; {ENCODING_HINT}");
     text.contains(char::REPLACEMENT_CHARACTER).then_some(hint)
 }
 
 /// Converts lone carriage returns, the line ending of classic Mac OS, to newlines. A lone carriage
 /// return is invalid in TOML.
-fn with_newlines(text: String) -> String {
+fn normalise_newlines(text: String) -> String {
     if !text.contains('\r') {
         return text;
     }
@@ -98,7 +98,7 @@ mod tests {
         for bytes in [&little_endian, &big_endian, utf_32[0], utf_32[1]] {
             let (text, error) = decode(bytes);
             assert_eq!(text, "");
-            assert_eq!(error.unwrap().hint.as_deref(), Some(SAVE_AS_UTF_8));
+            assert_eq!(error.unwrap().hint.as_deref(), Some(ENCODING_HINT));
         }
     }
 

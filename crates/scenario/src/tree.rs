@@ -37,7 +37,7 @@ pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
         };
         let hint = directive_hint(text, span.start, title);
         let error = Diagnostic::new(format!("invalid TOML: {title}"), span, label);
-        diagnostics.push(error.maybe_hint(hint).about(Topic::Syntax));
+        diagnostics.push(error.maybe_hint(hint).with_topic(Topic::Syntax));
     }
     (table.into_inner(), diagnostics)
 }

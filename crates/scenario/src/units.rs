@@ -9,7 +9,7 @@ use jiff::civil;
 use jiff::tz::TimeZone;
 
 use crate::characters::is_dash;
-pub use crate::durations::human;
+pub use crate::durations::human_readable;
 use sim_engine::network::kernel::Kernel;
 use sim_engine::world::disk::DurationModel;
 use sim_store::time::{Span, Time, Wall};
@@ -63,11 +63,14 @@ pub struct SpanRange {
     pub high: Span,
 }
 
-fn bad<T>(problem: impl Into<String>) -> Result<T, InvalidValue> {
+fn invalid<T>(problem: impl Into<String>) -> Result<T, InvalidValue> {
     Err(InvalidValue { problem: problem.into(), hint: None })
 }
 
-fn bad_hint<T>(problem: impl Into<String>, hint: impl Into<String>) -> Result<T, InvalidValue> {
+fn invalid_with_hint<T>(
+    problem: impl Into<String>,
+    hint: impl Into<String>,
+) -> Result<T, InvalidValue> {
     Err(InvalidValue { problem: problem.into(), hint: Some(hint.into()) })
 }
 
@@ -77,7 +80,7 @@ fn bad_hint<T>(problem: impl Into<String>, hint: impl Into<String>) -> Result<T,
 /// Fails if the duration is malformed, finer than a microsecond, or too large.
 pub fn duration(text: &str) -> Result<Span, InvalidValue> {
     if let Some((low, _)) = text.split_once("..") {
-        return bad_hint(
+        return invalid_with_hint(
             "a range is not allowed here",
             format!("use a single duration, such as `{low}`"),
         );
@@ -85,7 +88,7 @@ pub fn duration(text: &str) -> Result<Span, InvalidValue> {
 
     let (number, unit) = split_unit(text);
     if number.is_empty() {
-        return bad_hint("not a duration", "write a number and a unit, such as `250ms`");
+        return invalid_with_hint("not a duration", "write a number and a unit, such as `250ms`");
     }
     if unit.is_empty() {
         // Only suggest a unit if the result would be valid.
@@ -94,7 +97,10 @@ pub fn duration(text: &str) -> Result<Span, InvalidValue> {
     }
 
     let Some(&(_, scale)) = UNITS.iter().find(|(names, _)| names.contains(&unit)) else {
-        return bad_hint(format!("unknown time unit `{unit}`"), "use one of: us, ms, s, m, h");
+        return invalid_with_hint(
+            format!("unknown time unit `{unit}`"),
+            "use one of: us, ms, s, m, h",
+        );
     };
     scaled(number, scale).map(Span)
 }
@@ -103,7 +109,7 @@ pub fn duration(text: &str) -> Result<Span, InvalidValue> {
 ///
 /// # Errors
 /// Fails if the duration is invalid or zero.
-pub fn positive(text: &str) -> Result<Span, InvalidValue> {
+pub fn positive_duration(text: &str) -> Result<Span, InvalidValue> {
     match duration(text)? {
         Span::ZERO => {
             Err(InvalidValue { problem: "must be greater than zero".to_owned(), hint: None })
@@ -116,7 +122,7 @@ pub fn positive(text: &str) -> Result<Span, InvalidValue> {
 ///
 /// # Errors
 /// Fails if the duration is invalid.
-pub fn takes(text: &str) -> Result<DurationModel, InvalidValue> {
+pub fn disk_latency(text: &str) -> Result<DurationModel, InvalidValue> {
     match text.strip_prefix("about ") {
         Some(span) => duration(span.trim_start()).map(DurationModel::Jittered),
         None => duration(text).map(DurationModel::Fixed),
@@ -127,14 +133,17 @@ pub fn takes(text: &str) -> Result<DurationModel, InvalidValue> {
 ///
 /// # Errors
 /// Fails if the version is malformed or too old to be modelled.
-pub fn kernel(text: &str) -> Result<Kernel, InvalidValue> {
+pub fn kernel_version(text: &str) -> Result<Kernel, InvalidValue> {
     let mut numbers = text.split(|character: char| !character.is_ascii_digit()).map(str::parse);
     let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next()) else {
-        return bad_hint("not a Linux version", "write the major and minor version, such as `6.5`");
+        return invalid_with_hint(
+            "not a Linux version",
+            "write the major and minor version, such as `6.5`",
+        );
     };
     match Kernel::of_version(major, minor) {
         Some(kernel) => Ok(kernel),
-        None => bad_hint("this kernel is not modelled", "use `3.10` or later"),
+        None => invalid_with_hint("this kernel is not modelled", "use `3.10` or later"),
     }
 }
 
@@ -148,7 +157,7 @@ pub fn span_range(text: &str) -> Result<SpanRange, InvalidValue> {
         None => (duration(text)?, duration(text)?),
     };
     if low > high {
-        return bad_hint(
+        return invalid_with_hint(
             format!("the minimum ({low}) is greater than the maximum ({high})"),
             format!("did you mean `{high}..{low}`?"),
         );
@@ -163,7 +172,7 @@ pub fn span_range(text: &str) -> Result<SpanRange, InvalidValue> {
 pub fn nonzero_span_range(text: &str) -> Result<SpanRange, InvalidValue> {
     let range = span_range(text)?;
     match range.high {
-        Span::ZERO => bad_hint("must be greater than zero", "use at least `1us`"),
+        Span::ZERO => invalid_with_hint("must be greater than zero", "use at least `1us`"),
         _ => Ok(range),
     }
 }
@@ -179,7 +188,7 @@ pub fn signed_duration(text: &str) -> Result<i64, InvalidValue> {
     };
     match i64::try_from(duration(rest)?.as_micros()) {
         Ok(us) => Ok(sign * us),
-        Err(_) => bad("too large"),
+        Err(_) => invalid("too large"),
     }
 }
 
@@ -190,12 +199,15 @@ pub fn signed_duration(text: &str) -> Result<i64, InvalidValue> {
 pub fn drift(text: &str) -> Result<i32, InvalidValue> {
     const MAX: i32 = 100_000;
     let Some(number) = text.strip_suffix("ppm") else {
-        return bad_hint("missing unit `ppm`", "write a drift such as `50ppm` or `-200ppm`");
+        return invalid_with_hint(
+            "missing unit `ppm`",
+            "write a drift such as `50ppm` or `-200ppm`",
+        );
     };
     match number.parse::<i32>() {
         Ok(drift) if (-MAX..=MAX).contains(&drift) => Ok(drift),
-        Ok(_) => bad(format!("must be between -{MAX}ppm and {MAX}ppm")),
-        Err(_) => bad("not an integer"),
+        Ok(_) => invalid(format!("must be between -{MAX}ppm and {MAX}ppm")),
+        Err(_) => invalid("not an integer"),
     }
 }
 
@@ -206,12 +218,12 @@ pub fn drift(text: &str) -> Result<i32, InvalidValue> {
 /// Fails if the percentage is malformed or exceeds 100%.
 pub fn per_mille(text: &str) -> Result<u16, InvalidValue> {
     let Some(number) = text.strip_suffix('%') else {
-        return bad_hint("missing `%`", "write a percentage, such as `10%` or `0.5%`");
+        return invalid_with_hint("missing `%`", "write a percentage, such as `10%` or `0.5%`");
     };
     match scaled(number, 10) {
         Ok(share @ 0..=1_000) => Ok(share as u16),
-        Ok(_) => bad("must be at most 100%"),
-        Err(_) if is_decimal(number) => bad("must be a multiple of 0.1%"),
+        Ok(_) => invalid("must be at most 100%"),
+        Err(_) if is_decimal(number) => invalid("must be a multiple of 0.1%"),
         Err(error) => Err(error),
     }
 }
@@ -224,8 +236,8 @@ pub fn count(text: &str, min: u64, max: u64) -> Result<u64, InvalidValue> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     match text.parse::<u64>() {
         Ok(number) if (min..=max).contains(&number) => Ok(number),
-        _ if digits => bad(format!("must be between {min} and {max}")),
-        _ => bad("not an integer"),
+        _ if digits => invalid(format!("must be between {min} and {max}")),
+        _ => invalid("not an integer"),
     }
 }
 
@@ -244,7 +256,7 @@ pub fn instant(text: &str, start: Wall) -> Result<Time, InvalidValue> {
         let wall = date(text)?;
         return match wall.0.checked_sub(start.0) {
             Some(us) => Ok(Time(us)),
-            None => bad("before the start of the scenario"),
+            None => invalid("before the start of the scenario"),
         };
     }
 
@@ -252,13 +264,16 @@ pub fn instant(text: &str, start: Wall) -> Result<Time, InvalidValue> {
     if !is_time_of_day {
         if duration(text).is_ok() {
             let hint = format!("write `+{text}` for an offset from the start");
-            return bad_hint("this is a duration", hint);
+            return invalid_with_hint("this is a duration", hint);
         }
-        return bad_hint("invalid time", "write `+90s`, `05:17:41` or `2021-05-27T05:17:41Z`");
+        return invalid_with_hint(
+            "invalid time",
+            "write `+90s`, `05:17:41` or `2021-05-27T05:17:41Z`",
+        );
     }
 
     // A time of day that is earlier than the start wraps around to the next day.
-    let Ok(time) = text.parse::<civil::Time>() else { return bad("invalid time of day") };
+    let Ok(time) = text.parse::<civil::Time>() else { return invalid("invalid time of day") };
     let since_midnight = time.duration_since(civil::Time::midnight()).as_micros() as u64;
     let start_since_midnight = start.0 % DAY;
     Ok(Time((since_midnight + DAY - start_since_midnight) % DAY))
@@ -273,14 +288,16 @@ pub fn date(text: &str) -> Result<Wall, InvalidValue> {
     let Some(timestamp) = timestamp(text) else {
         // The last hours of the year 9999 are a valid civil date, but overflow `jiff::Timestamp`.
         return match text.trim_end_matches('Z').parse::<civil::DateTime>() {
-            Ok(_) => bad(OUT_OF_RANGE),
-            Err(_) => bad_hint("invalid date", "write a date such as `2021-05-27T04:44:38.997Z`"),
+            Ok(_) => invalid(OUT_OF_RANGE),
+            Err(_) => {
+                invalid_with_hint("invalid date", "write a date such as `2021-05-27T04:44:38.997Z`")
+            }
         };
     };
 
     match u64::try_from(timestamp.as_microsecond()).map(Wall) {
         Ok(wall) if is_supported_date(wall) => Ok(wall),
-        _ => bad(OUT_OF_RANGE),
+        _ => invalid(OUT_OF_RANGE),
     }
 }
 
@@ -298,10 +315,12 @@ fn timestamp(text: &str) -> Option<jiff::Timestamp> {
 /// Fails if the address is malformed, unspecified, multicast or broadcast.
 pub fn address(text: &str) -> Result<IpAddr, InvalidValue> {
     const EXAMPLES: &str = "use an address such as 127.0.0.1 or 10.0.0.7";
-    let Ok(ip) = text.parse::<IpAddr>() else { return bad_hint("invalid IP address", EXAMPLES) };
+    let Ok(ip) = text.parse::<IpAddr>() else {
+        return invalid_with_hint("invalid IP address", EXAMPLES);
+    };
     let is_broadcast = ip == IpAddr::V4(Ipv4Addr::BROADCAST);
     if ip.is_unspecified() || ip.is_multicast() || is_broadcast {
-        return bad_hint("not a unicast address", EXAMPLES);
+        return invalid_with_hint("not a unicast address", EXAMPLES);
     }
     Ok(ip)
 }
@@ -340,17 +359,17 @@ fn is_decimal(number: &str) -> bool {
 /// Multiplies a decimal number by `scale`, and fails if the result is not an integer.
 fn scaled(number: &str, scale: u64) -> Result<u64, InvalidValue> {
     if !is_decimal(number) {
-        return bad(format!("`{number}` is not a number"));
+        return invalid(format!("`{number}` is not a number"));
     }
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let Some(fraction) = scaled_fraction(fraction, scale) else {
-        return bad("finer than a microsecond");
+        return invalid("finer than a microsecond");
     };
 
     let whole = whole.parse::<u64>().ok().and_then(|whole| whole.checked_mul(scale));
     match whole.and_then(|whole| whole.checked_add(fraction)) {
         Some(total) => Ok(total),
-        None => bad("too large"),
+        None => invalid("too large"),
     }
 }
 
@@ -457,7 +476,7 @@ mod tests {
     fn durations_are_formatted_for_display() {
         let formatted =
             [0, 250, 3_500, 5_000_000, 3_157_400, 120_000_000, 7_200_000_000, 90_000_000]
-                .map(|us| human(Span(us)));
+                .map(|us| human_readable(Span(us)));
         assert_eq!(formatted, ["0s", "250us", "3ms", "5s", "3.157s", "2m", "2h", "90s"]);
     }
 

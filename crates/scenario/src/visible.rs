@@ -8,9 +8,9 @@ use std::fmt;
 
 /// Escapes control characters when displaying a string. Line endings and tabs are left as is.
 #[derive(Debug, Clone, Copy)]
-pub struct Visible<'t>(pub &'t str);
+pub struct Escaped<'t>(pub &'t str);
 
-impl fmt::Display for Visible<'_> {
+impl fmt::Display for Escaped<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0;
         while let Some((at, c)) = first_control(rest) {
@@ -31,15 +31,15 @@ impl fmt::Display for Visible<'_> {
 pub fn sanitised(text: &str) -> String {
     /// Longer words are truncated. Real names and paths are much shorter than this.
     const WORD_MAX: usize = 300;
-    const SHOWN: usize = 60;
+    const SHOWN_MAX: usize = 60;
     let words = text.split_inclusive(char::is_whitespace).map(|word| {
         if word.len() <= WORD_MAX || word.chars().count() <= WORD_MAX {
             return word.to_owned();
         }
         let end = if word.ends_with(char::is_whitespace) { " " } else { "" };
-        word.chars().take(SHOWN).chain(['…']).collect::<String>() + end
+        word.chars().take(SHOWN_MAX).chain(['…']).collect::<String>() + end
     });
-    Visible(&words.collect::<String>()).to_string()
+    Escaped(&words.collect::<String>()).to_string()
 }
 
 /// Returns the first control character in `text` and its offset.
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     fn visible(text: &str) -> String {
-        Visible(text).to_string()
+        Escaped(text).to_string()
     }
 
     #[test]

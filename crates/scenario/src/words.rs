@@ -11,10 +11,10 @@ pub use ranges::expand;
 pub(crate) use ranges::{RangeBudget, numbers_in};
 
 pub(crate) use groups::port_range;
-pub(crate) use line::written_words;
+pub(crate) use line::raw_words;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::{NodeLookupError, Roster};
+use crate::roster::{NodeDirectory, NodeLookupError};
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::units::InvalidValue;
@@ -28,7 +28,7 @@ pub struct Cursor<'a> {
     line: &'a Line,
     words: &'a [Word],
     next: usize,
-    roster: &'a Roster,
+    roster: &'a NodeDirectory,
     remarks: Remarks,
 }
 
@@ -49,8 +49,8 @@ impl Remarks {
 
 impl<'a> Cursor<'a> {
     #[must_use]
-    pub fn new(line: &'a Line, words: &'a [Word], roster: &'a Roster) -> Cursor<'a> {
-        Cursor { line, words, next: 0, roster, remarks: Remarks::default() }
+    pub fn new(line: &'a Line, words: &'a [Word], directory: &'a NodeDirectory) -> Cursor<'a> {
+        Cursor { line, words, next: 0, roster: directory, remarks: Remarks::default() }
     }
 
     /// Records a note that tells the user how the line was interpreted.
@@ -66,7 +66,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Takes over the remarks of a cursor that has parsed a part or a rewording of this line.
-    pub(crate) fn adopt_remarks(&mut self, other: Cursor<'_>) {
+    pub(crate) fn merge_remarks(&mut self, other: Cursor<'_>) {
         self.add_note(other.remarks.note);
         self.remarks.warnings.extend(other.remarks.warnings);
     }
@@ -76,7 +76,7 @@ impl<'a> Cursor<'a> {
     }
 
     #[must_use]
-    pub fn roster(&self) -> &'a Roster {
+    pub fn roster(&self) -> &'a NodeDirectory {
         self.roster
     }
 
@@ -94,7 +94,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns the remaining words without consuming them.
     #[must_use]
-    pub fn ahead(&self) -> &'a [Word] {
+    pub fn remaining(&self) -> &'a [Word] {
         &self.words[self.next..]
     }
 
@@ -121,14 +121,14 @@ impl<'a> Cursor<'a> {
                 self.next += 1;
                 Ok(word)
             }
-            None => Err(self.missing(expected)),
+            None => Err(self.missing_word_error(expected)),
         }
     }
 
     /// Returns the error for an unexpected end of line. `expected` describes what is missing.
     #[must_use]
-    pub fn missing(&self, expected: &str) -> Diagnostic {
-        incomplete(self.line.whole().end, expected)
+    pub fn missing_word_error(&self, expected: &str) -> Diagnostic {
+        incomplete_step_error(self.line.full_span().end, expected)
     }
 
     /// Consumes the keyword `text`.
@@ -151,7 +151,7 @@ impl<'a> Cursor<'a> {
     pub fn one_of<T: Copy>(&mut self, what: &str, choices: &[(&str, T)]) -> Result<T, Diagnostic> {
         let word = self.take(what)?;
         let found = choices.iter().find(|(name, _)| *name == word.text);
-        found.map(|(_, value)| *value).ok_or_else(|| unknown(word, what, choices))
+        found.map(|(_, value)| *value).ok_or_else(|| unknown_word_error(word, what, choices))
     }
 
     /// Consumes either name of an invariant.
@@ -162,7 +162,7 @@ impl<'a> Cursor<'a> {
         let word = self.take(what)?;
         Invariant::named(&word.text).ok_or_else(|| {
             let names = Invariant::ALL.map(|invariant| (invariant.display_name(), ()));
-            unknown(word, what, &names)
+            unknown_word_error(word, what, &names)
         })
     }
 
@@ -230,7 +230,7 @@ impl<'a> Cursor<'a> {
     #[must_use]
     pub fn last_span(&self) -> ByteSpan {
         let word = self.next.checked_sub(1).and_then(|last| self.words.get(last));
-        word.map_or_else(|| self.line.whole(), |word| word.span.clone())
+        word.map_or_else(|| self.line.full_span(), |word| word.span.clone())
     }
 
     /// Checks that all words have been consumed.
@@ -243,19 +243,19 @@ impl<'a> Cursor<'a> {
 
     /// Consumes the words that `read` removes from the front of the remaining ones.
     pub(crate) fn consume<T>(&mut self, read: impl FnOnce(&mut &'a [Word]) -> T) -> T {
-        let mut rest = self.ahead();
+        let mut rest = self.remaining();
         let result = read(&mut rest);
         self.next = self.words.len() - rest.len();
         result
     }
 }
 
-fn incomplete(end: usize, expected: &str) -> Diagnostic {
+fn incomplete_step_error(end: usize, expected: &str) -> Diagnostic {
     Diagnostic::new("incomplete step", end..end, format!("expected {expected}"))
 }
 
 /// Returns the words of a line, skipping any `at TIME` and `after DURATION` prefix.
-pub fn from_verb(line: &str) -> impl Iterator<Item = &str> {
+pub fn words_from_verb(line: &str) -> impl Iterator<Item = &str> {
     let mut words = line.split_whitespace().peekable();
     for time in ["at", "after"] {
         if words.next_if(|&word| word == time).is_some() {
@@ -271,7 +271,7 @@ pub(crate) fn offset_in(text: &str, part: &str) -> usize {
 }
 
 /// Returns the error for a word that is not one of `choices`.
-pub fn unknown<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic {
+pub fn unknown_word_error<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic {
     unknown_name(word, what, choices.iter().map(|(name, _)| *name).collect())
 }
 
@@ -298,9 +298,9 @@ pub fn bad_value(what: &str, text: &str, span: ByteSpan, error: InvalidValue) ->
 ///
 /// # Errors
 /// Fails if the node is unknown or ambiguous.
-pub fn node(word: &Word, roster: &Roster) -> Result<NodeNo, Diagnostic> {
+pub fn node(word: &Word, directory: &NodeDirectory) -> Result<NodeNo, Diagnostic> {
     let name = &word.text;
-    let error = match roster.find(name) {
+    let error = match directory.find(name) {
         Ok(node) => return Ok(node),
         Err(NodeLookupError::Unknown) => {
             let message = format!("unknown node `{name}`");
@@ -312,11 +312,11 @@ pub fn node(word: &Word, roster: &Roster) -> Result<NodeNo, Diagnostic> {
             Diagnostic::new(message, word.span.clone(), "expected `ADDRESS:PORT`")
         }
     };
-    Err(error.hint(unresolved_node_hint(name, roster)).about(Topic::UnknownNode))
+    Err(error.hint(unresolved_node_hint(name, directory)).with_topic(Topic::UnknownNode))
 }
 
 /// Returns the hint for a word that does not identify a node.
-fn unresolved_node_hint(word: &str, roster: &Roster) -> String {
+fn unresolved_node_hint(word: &str, directory: &NodeDirectory) -> String {
     let hint = if word.starts_with('{') && word.contains("..") {
         "write a range of nodes as `7000-7002`"
     } else if word.starts_with('{') {
@@ -332,9 +332,9 @@ fn unresolved_node_hint(word: &str, roster: &Roster) -> String {
         "`rest` can be a whole side of a path, as in `cut 7000 <-> rest`, or part of a group in \
          `partition`"
     } else if crate::roster::looks_like_name(word) {
-        return roster.naming_hint(word, 1);
+        return directory.naming_hint(word, 1);
     } else {
-        return suggest::node_hint(word, &roster.names());
+        return suggest::node_hint(word, &directory.names());
     };
     hint.to_owned()
 }

@@ -13,7 +13,7 @@ use crate::step::{Command, Step};
 /// Returns an equivalent scenario without `auto-wait`, in which no line depends on another. `plan`
 /// must have been loaded from a [serialisation](ScenarioFile::to_toml) of the same script.
 #[must_use]
-pub fn with_written_waits(file: &ScenarioFile, plan: &Plan) -> ScenarioFile {
+pub fn with_explicit_waits(file: &ScenarioFile, plan: &Plan) -> ScenarioFile {
     let mut written = file.clone();
     if !plan.has_dependent_lines() {
         return written;
@@ -51,7 +51,7 @@ pub fn with_written_waits(file: &ScenarioFile, plan: &Plan) -> ScenarioFile {
 }
 
 impl Plan {
-    /// Returns true if [`with_written_waits`] would change the script.
+    /// Returns true if [`with_explicit_waits`] would change the script.
     #[doc(hidden)]
     #[must_use]
     pub fn has_dependent_lines(&self) -> bool {
@@ -60,7 +60,7 @@ impl Plan {
 }
 
 fn is_dependent(planned: &PlannedStep) -> bool {
-    matches!(planned.context, LineContext::Completed | LineContext::OpensShell)
+    matches!(planned.context, LineContext::HasImplicitParts | LineContext::OpensShell)
 }
 
 impl PlannedStep {
@@ -70,7 +70,7 @@ impl PlannedStep {
     pub fn unrolled_lines(&self) -> Vec<String> {
         let mut lines = self.lines();
         if let Step::Command(Command::RedisCli(cli)) = &self.step {
-            for (index, typed) in cli.typed.iter().enumerate().rev() {
+            for (index, typed) in cli.stdin.iter().enumerate().rev() {
                 if typed.follows_auto_wait {
                     lines.insert(index + 1, WAIT.to_owned());
                 }
@@ -117,7 +117,7 @@ mod tests {
         let file = parse("auto-wait = true,", steps);
         let plan = crate::load("a.toml", file.to_toml().unwrap().as_bytes(), &[]).unwrap();
         let expected = parse("", &expected.replace('*', &format!("'{WAIT}'")));
-        assert_eq!(with_written_waits(&file, &plan).script, expected.script);
+        assert_eq!(with_explicit_waits(&file, &plan).script, expected.script);
     }
 
     #[test]

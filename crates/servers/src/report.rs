@@ -11,7 +11,7 @@ use crate::comparison::{BackendKind, Comparison, LineDifference, TextRow, TimeRo
 use sim_runner::report::table::{Column, padded_row, table};
 use sim_runner::sweep::Distribution;
 use sim_scenario::durations::{rounded_seconds, seconds};
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::time::Span;
 
 /// The maximum number of differing lines to show per topic.
@@ -85,7 +85,7 @@ impl VerifyReport<'_> {
     fn write_heading(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Comparison { backend, reference, runs, took, seeds, .. } = self.comparison;
         if !self.title.is_empty() {
-            writeln!(f, "{}", Visible(self.title))?;
+            writeln!(f, "{}", Escaped(self.title))?;
         }
 
         let run_count = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
@@ -152,13 +152,13 @@ impl VerifyReport<'_> {
         let ended = &self.comparison.ended;
         if let Some(failure) = &ended.real_failure {
             match ended.real_failure_seed {
-                Some(seed) => writeln!(f, "\nreal servers, seed {}: {}", seed.0, Visible(failure))?,
-                None => writeln!(f, "\nreal servers: {}", Visible(failure))?,
+                Some(seed) => writeln!(f, "\nreal servers, seed {}: {}", seed.0, Escaped(failure))?,
+                None => writeln!(f, "\nreal servers: {}", Escaped(failure))?,
             }
         }
         if let Some(failure) = &ended.simulated_failure {
             let [_, simulated_side] = self.sides();
-            writeln!(f, "\n{simulated_side}: {}", Visible(failure))?;
+            writeln!(f, "\n{simulated_side}: {}", Escaped(failure))?;
         }
         Ok(())
     }
@@ -169,7 +169,7 @@ impl VerifyReport<'_> {
             Topic::Nodes(node) => format!("final state of {node}"),
             Topic::Log(node) => format!("log of {node}"),
         };
-        writeln!(f, "\n{}", Visible(&topic))?;
+        writeln!(f, "\n{}", Escaped(&topic))?;
 
         for difference in row.differences.iter().take(LINES_MAX) {
             self.write_line(f, difference)?;
@@ -189,7 +189,7 @@ impl VerifyReport<'_> {
         // This compares `real / runs` with `simulated / seeds`.
         let side = if real * seeds > simulated * runs { left } else { right };
         let width = left.len().max(right.len());
-        write!(f, "  {side:<width$} | {}", Visible(&difference.line))?;
+        write!(f, "  {side:<width$} | {}", Escaped(&difference.line))?;
 
         let are_unanimous = (real == 0 || real == runs) && (simulated == 0 || simulated == seeds);
         if !are_unanimous {

@@ -217,7 +217,7 @@ fn limits(args: &SearchArgs, campaign: &Campaign) -> CliResult<Limits> {
 }
 
 fn parse_time_limit(text: &str) -> CliResult<Duration> {
-    let span = units::positive(text).map_err(|error| {
+    let span = units::positive_duration(text).map_err(|error| {
         let message = format!("invalid `--for {text}`: {}", error.problem);
         CliError::Usage { message, hint: error.hint.unwrap_or_default() }
     })?;
@@ -500,7 +500,7 @@ fn shrunk_text(args: &ShrinkArgs) -> CliResult<String> {
     let file = sim_scenario::parse(&name, &text, &[]).map_err(CliError::Rejected)?;
     let file = embed_files(file.clone(), &input::ScenarioFiles::of(&args.file)).unwrap_or(file);
     let as_written = trial::load(&file).map_err(CliError::Rejected)?;
-    let file = sim_scenario::with_written_waits(&file, &as_written);
+    let file = sim_scenario::with_explicit_waits(&file, &as_written);
     let plan = trial::load(&file).map_err(CliError::Rejected)?;
     let Some(failure) = trial::first_failure(&plan) else {
         let message = format!("{name} does not violate any invariant or expectation");

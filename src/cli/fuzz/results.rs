@@ -18,7 +18,7 @@ use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
 use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, migrate};
 use sim_fuzz::report::verdict::random_bounds;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::Span;
 
 const REPORTS: OutputKind = OutputKind {
@@ -159,7 +159,7 @@ fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
     } else if let Some(seeds) = state.seed_range() {
         notes.push(random_bounds(campaign, seeds));
         if state.tally.longest_fault_us > 0 {
-            let longest = human(Span::micros(state.tally.longest_fault_us));
+            let longest = human_readable(Span::micros(state.tally.longest_fault_us));
             notes.push(format!("The longest temporary fault lasted {longest}."));
         }
     }

@@ -16,7 +16,7 @@ use sim_fuzz::driver::migrate::{LAST_WITH_ALL_GENERATORS, RetiredCases};
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::{GENERATOR, Profile};
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
 
 /// Prints the test case of a seed, or the shrunk scenario of a finding ID.
@@ -33,7 +33,7 @@ pub(super) fn run(
     if !io::stdout().is_terminal() {
         for line in text.lines().take_while(|line| line.starts_with('#')) {
             // The message is only informational, so ignore write errors.
-            let _ = writeln!(err, "{}", Visible(line));
+            let _ = writeln!(err, "{}", Escaped(line));
         }
     }
     out.write_all(text.as_bytes())?;

@@ -13,7 +13,7 @@ use sim_fuzz::driver::{
 };
 use sim_fuzz::trial::PhaseProgress;
 use sim_scenario::durations::approx_duration;
-use sim_scenario::units::{human, plural};
+use sim_scenario::units::{human_readable, plural};
 use sim_store::time::Span;
 
 /// Where a campaign keeps its state. Only one with a directory can be resumed.
@@ -28,7 +28,7 @@ pub(super) enum CampaignStorage {
 /// States what a random search is about to run.
 pub(super) fn announcement(run: &CampaignRun, limits: &Limits) -> String {
     let cases = plural(run.state.remaining(limits.last) as usize, "random test case");
-    let length = |time: Duration| human(Span(time.as_micros() as u64));
+    let length = |time: Duration| human_readable(Span(time.as_micros() as u64));
     let work = match limits.time {
         None => cases,
         Some(time) if limits.last == u64::MAX => format!("random test cases for {}", length(time)),

@@ -38,7 +38,9 @@ impl<'l> LessonExercise<'l> {
 
     pub(super) fn try_it(open: &'l OpenLesson) -> LessonExercise<'l> {
         let actions = experiment_lines(&open.lesson.task);
-        let start = if open.lesson.more.is_empty() || starts_over(&open.lesson.more) {
+        let start = if open.lesson.further_experiments.is_empty()
+            || starts_over(&open.lesson.further_experiments)
+        {
             ExerciseStart::Question
         } else if actions.is_empty() {
             ExerciseStart::EndOfScript
@@ -65,10 +67,13 @@ impl<'l> LessonExercise<'l> {
 
     /// Returns the paragraphs that state the task.
     pub(super) fn task(&self) -> Vec<String> {
-        let Some(goal) = self.goal else { return vec![for_terminal(&self.open.lesson.more)] };
+        let Some(goal) = self.goal else {
+            return vec![for_terminal(&self.open.lesson.further_experiments)];
+        };
         let mut paragraphs = vec![for_terminal(&goal.text)];
-        if !goal.without.is_empty() {
-            paragraphs.push(format!("Do not use these steps: {}.", goal.without.join(", ")));
+        if !goal.forbidden_keywords.is_empty() {
+            paragraphs
+                .push(format!("Do not use these steps: {}.", goal.forbidden_keywords.join(", ")));
         }
         paragraphs
     }

@@ -4,7 +4,7 @@
 
 use crate::cli::prompt::START_OVER;
 use sim_runner::report::width::Width;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 const START_OVER_WORDS: &str = "Start over";
 const NO_BREAK_SPACE: &str = "\u{a0}";
@@ -111,7 +111,7 @@ pub(super) fn for_script(text: &str) -> String {
 
 /// Wraps a text, but keeps each code span on one line so that it can be copied.
 pub(super) fn wrap(text: &str, width: Width) -> Vec<String> {
-    let text = map_code(&Visible(text).to_string(), |code| code.replace(' ', NO_BREAK_SPACE));
+    let text = map_code(&Escaped(text).to_string(), |code| code.replace(' ', NO_BREAK_SPACE));
     let options = textwrap::Options::new(width.columns())
         .break_words(false)
         .word_separator(textwrap::WordSeparator::AsciiSpace)

@@ -23,7 +23,7 @@ pub(super) fn print_statistics(
 ) -> CliResult<()> {
     let stored = LessonStatistics::stored_for(&open.bytes);
     let runs = runs.or(stored.as_ref().map(|stored| stored.runs)).unwrap_or(DEFAULT_RUNS);
-    if runs == 0 || open.lesson.figures.is_empty() {
+    if runs == 0 || open.lesson.statistics.is_empty() {
         return Ok(());
     }
 
@@ -43,7 +43,7 @@ fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliRes
     sheet.out.flush()?;
     let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
 
-    for figure in &lesson.figures {
+    for figure in &lesson.statistics {
         let prepared = prepare_figure_with(figure, &name(path), bytes, &loader(path));
         let prepared = prepared.map_err(|error| match error {
             FigureError::Rejected(rejected) => CliError::Rejected(rejected),

@@ -38,7 +38,7 @@ impl Sink for LessonLog<'_> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let RecordEvent::Note(text) = &record.what
             && let Some(lesson) = &self.view.plan.lesson
-            && lesson.predict.lines().next().as_ref() == Some(text)
+            && lesson.prediction_question.lines().next().as_ref() == Some(text)
         {
             self.asked_at.get_or_insert(record.at);
         }

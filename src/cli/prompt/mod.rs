@@ -13,7 +13,7 @@ pub(super) use crate::cli::prompt::replay::{PRESENT_MARKER, StepRefusal};
 use sim_runner::report::lesson::LessonWriter;
 use sim_scenario::plan::Plan;
 use sim_scenario::text;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::time::{Span, Time};
 
 pub(super) const START_OVER: &str = "start over";
@@ -181,7 +181,7 @@ pub(super) fn read_line(prompt: &str, out: &mut dyn io::Write) -> CliResult<Opti
     let line = text::decode_verbatim(&bytes).0.trim().to_owned();
     // A terminal has already echoed the line.
     if !io::stdin().is_terminal() {
-        writeln!(out, "{}", Visible(&line))?;
+        writeln!(out, "{}", Escaped(&line))?;
     }
     Ok(Some(line))
 }

@@ -15,10 +15,10 @@ use sim_runner::story::Story;
 use sim_runner::story::narration::Names;
 use sim_runner::story::playback::Playback;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::durations::{human, seconds};
+use sim_scenario::durations::{human_readable, seconds};
 use sim_scenario::plan::Plan;
 use sim_scenario::units::plural;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
@@ -37,7 +37,10 @@ pub(in crate::cli) enum StepRefusal {
     EarlierStep(String, Box<StepRefusal>),
     #[error("`{0}` is not allowed in this exercise")]
     Forbidden(String),
-    #[error("the step did not finish within {} of simulated time", human(LINE_DURATION_MAX))]
+    #[error(
+        "the step did not finish within {} of simulated time",
+        human_readable(LINE_DURATION_MAX)
+    )]
     Unfinished,
     #[error("the step would reach the time limit")]
     TimeLimit,
@@ -201,7 +204,7 @@ impl Replay {
         }
         for (at, text) in &events[omitted..] {
             let time = format!("{:>9}  ", self.time(*at));
-            write!(sheet.out, "{}", sheet.width.hanging(&time, &Visible(text).to_string()))?;
+            write!(sheet.out, "{}", sheet.width.hanging(&time, &Escaped(text).to_string()))?;
         }
         Ok(())
     }

@@ -27,7 +27,7 @@ use sim_runner::sweep::Seeds;
 use sim_scenario::diagnostic::{Rejected, render};
 use sim_scenario::plan::Plan;
 use sim_scenario::revision::{self, MODEL_REVISION};
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
 
 /// The options that apply to every case.
@@ -138,7 +138,7 @@ impl<'a> TestCase<'a> {
             return None;
         }
         let denial = self.mode.warnings.denial(&ready.plan, &ready.warnings())?;
-        Some(format!("{}, so `--update` stores nothing yet.\n", Visible(&denial)))
+        Some(format!("{}, so `--update` stores nothing yet.\n", Escaped(&denial)))
     }
 
     /// Runs the case. `Err` is the outcome of a failure that ends the check early.

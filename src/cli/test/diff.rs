@@ -6,7 +6,7 @@ use std::time::Duration;
 use anstyle::{AnsiColor, Style};
 use similar::{ChangeTag, DiffOp, DiffTag, InlineChange, TextDiff};
 
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 const CONTEXT_LINES: usize = 3;
 /// The maximum number of lines in a diff. Longer diffs are truncated, because one early change
@@ -45,7 +45,7 @@ fn hunk_label(ops: &[DiffOp], old_lines: &[&str]) -> Option<String> {
     let first_change = ops.iter().find(|op| op.tag() != DiffTag::Equal)?;
     let above = &old_lines[..first_change.old_range().start];
     let heading = above.iter().rfind(|line| line.starts_with("$ ") || line.starts_with("# "))?;
-    Some(format!(" {}", Visible(heading.trim_end())))
+    Some(format!(" {}", Escaped(heading.trim_end())))
 }
 
 fn render_line(change: &InlineChange<'_, str>) -> String {
@@ -58,7 +58,7 @@ fn render_line(change: &InlineChange<'_, str>) -> String {
     let mut line = format!("{style}{sign}{style:#}");
     for (is_changed, words) in change.iter_strings_lossy() {
         let style = if is_changed { style.invert() } else { style };
-        let _ = write!(line, "{style}{}{style:#}", Visible(words.trim_end_matches('\n')));
+        let _ = write!(line, "{style}{}{style:#}", Escaped(words.trim_end_matches('\n')));
     }
     line
 }

@@ -10,7 +10,7 @@ use crate::cli::test::outcome::{CaseOutcome, CaseResult};
 use crate::cli::test::seeds::FailedSeeds;
 use sim_runner::report::shell;
 use sim_runner::report::snapshot::have_same_stable_form;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 /// The maximum number of failed seeds to list.
 const LISTED_MAX: usize = 10;
@@ -33,7 +33,7 @@ pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFai
     }
 
     let version = mode.version.map_or(String::new(), |version| format!(" --as {version}"));
-    let update = format!("sim test {}{version} --update", Visible(&shell::quote(&result.name)));
+    let update = format!("sim test {}{version} --update", Escaped(&shell::quote(&result.name)));
     match &result.outcome {
         CaseOutcome::Missing(_) | CaseOutcome::Mismatch { .. } if !mode.set.is_empty() => {
             details += "To store this output, move the settings of `--set` into the scenario.\n";
@@ -82,10 +82,10 @@ fn describe(outcome: &CaseOutcome, snapshot: &str) -> Option<TestFailure> {
         | CaseOutcome::Updated
         | CaseOutcome::Ignored(_) => return None,
         CaseOutcome::Missing(actual) => {
-            (format!("the snapshot {} does not exist", Visible(snapshot)), diff::render("", actual))
+            (format!("the snapshot {} does not exist", Escaped(snapshot)), diff::render("", actual))
         }
         CaseOutcome::Mismatch { stored, actual } => (
-            format!("the output (+) differs from {} (-)", Visible(snapshot)),
+            format!("the output (+) differs from {} (-)", Escaped(snapshot)),
             diff::render(stored, actual),
         ),
         CaseOutcome::Disagreement { own_seed, expected, actual } => (
@@ -99,7 +99,7 @@ fn describe(outcome: &CaseOutcome, snapshot: &str) -> Option<TestFailure> {
             format!("the run ended with exit code {}, expected {expected}", *actual as u8),
             error.as_ref().map_or(String::new(), |error| format!("{error}\n")),
         ),
-        CaseOutcome::WarningsDenied(message) => (Visible(message).to_string(), String::new()),
+        CaseOutcome::WarningsDenied(message) => (Escaped(message).to_string(), String::new()),
         CaseOutcome::Crashed(error) => ("a server crashed".to_owned(), error.clone()),
         CaseOutcome::Seeds(failed) => {
             let TestFailure { summary, details } = describe(&failed.first, snapshot)?;

@@ -13,7 +13,7 @@ use crate::cli::test::discover::display_name;
 use crate::cli::test::failure::{TestFailure, failure};
 use crate::cli::test::outcome::{CaseOutcome, CaseResult};
 use sim_scenario::units::plural;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 const GOOD: Style = AnsiColor::Green.on_default();
 const BAD: Style = AnsiColor::Red.on_default();
@@ -63,8 +63,8 @@ impl<'o> TestPrinter<'o> {
             CaseOutcome::Ignored(reason) => (NOTICE, "ignored", format!(", {reason}")),
             _ => (BAD, "FAILED", String::new()),
         };
-        let name = Visible(&result.name);
-        let detail = Visible(&detail);
+        let name = Escaped(&result.name);
+        let detail = Escaped(&detail);
         self.print(format_args!("test {name} ... {style}{word}{style:#}{detail}\n"));
     }
 
@@ -76,7 +76,7 @@ impl<'o> TestPrinter<'o> {
                 self.print(format_args!("\nfailures:\n"));
             }
             let note = result.denial_note.as_deref().unwrap_or_default();
-            self.print(format_args!("\n---- {} ----\n{details}{note}", Visible(&result.name)));
+            self.print(format_args!("\n---- {} ----\n{details}{note}", Escaped(&result.name)));
         }
     }
 
@@ -85,7 +85,7 @@ impl<'o> TestPrinter<'o> {
             self.print(format_args!("\n{NOTICE}stale snapshots{NOTICE:#}, whose scenario no longer exists (delete them):\n"));
         }
         for snapshot in snapshots {
-            self.print(format_args!("    {}\n", Visible(&display_name(snapshot))));
+            self.print(format_args!("    {}\n", Escaped(&display_name(snapshot))));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Draws false failovers against detection time as text.
 
 use crate::tradeoff::TradeoffPoint;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::Span;
 
 /// The number of intervals on each axis, and the number of cells in each interval.
@@ -56,7 +56,7 @@ impl PlotMarker {
             x: point.detection_median_us? as f64 / 1e6,
             y: point.per_hour,
             symbol: if point.unreplaced > 0 { '○' } else { '●' },
-            label: human(Span(point.timeout_us)),
+            label: human_readable(Span(point.timeout_us)),
         })
     }
 

@@ -13,7 +13,7 @@ use sim_runner::report::json::VERSION;
 use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::write_json_line;
 use sim_scenario::durations::rounded_seconds;
-use sim_scenario::units::{human, plural};
+use sim_scenario::units::{human_readable, plural};
 use sim_store::time::Span;
 
 /// The fields of [`TradeoffPoint`], in the order of the CSV columns.
@@ -95,7 +95,7 @@ fn table_cells(point: &TradeoffPoint) -> [String; 8] {
     let p10 = detection_time(point.detection_p10_us);
     let p90 = detection_time(point.detection_p90_us);
     [
-        human(Span(point.timeout_us)),
+        human_readable(Span(point.timeout_us)),
         detection_time(point.detection_median_us),
         format!("{p10} to {p90}"),
         point.undetected.to_string(),
@@ -136,11 +136,13 @@ impl TradeoffReport<'_> {
         let TradeoffArgs { jitter, pause, runs, seed, .. } = *self.args;
         let jitter = match jitter {
             Span::ZERO => "There is no jitter".to_owned(),
-            jitter => format!("Messages are delayed by up to {}", human(jitter)),
+            jitter => format!("Messages are delayed by up to {}", human_readable(jitter)),
         };
         let pauses = match pause {
             Span::ZERO => "no node pauses".to_owned(),
-            pause => format!("each master pauses once a minute for up to {}", human(pause)),
+            pause => {
+                format!("each master pauses once a minute for up to {}", human_readable(pause))
+            }
         };
         format!(
             "{}, three masters with one replica each. {jitter}, and {pauses}. The detection time \
@@ -160,7 +162,7 @@ impl TradeoffReport<'_> {
             return Ok(());
         };
         let [timeout, jitter, pause] =
-            [Span(timeout), self.args.jitter, self.args.pause].map(human);
+            [Span(timeout), self.args.jitter, self.args.pause].map(human_readable);
         let version = self.version.map(|name| format!(" --as {name}")).unwrap_or_default();
         writeln!(
             out,

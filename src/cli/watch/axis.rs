@@ -1,7 +1,7 @@
 //! The time axis of the lanes. Every column covers the same duration.
 
 use crate::cli::watch::line::{FAINT, StyledLine};
-use sim_scenario::durations::human;
+use sim_scenario::durations::human_readable;
 use sim_store::time::{Span, Time};
 
 /// The number of columns between two ticks.
@@ -44,12 +44,12 @@ impl LaneAxis {
 
     /// Renders the scale, and the ticks for lanes that start at the screen column `left`.
     pub(super) fn ruler(self, left: usize) -> StyledLine {
-        let scale = format!("one column = {}", human(self.column_duration));
+        let scale = format!("one column = {}", human_readable(self.column_duration));
         let mut line = StyledLine::default();
         line.fill_to(left.saturating_sub(scale.len() + 2));
         line.push(&scale, FAINT);
         for column in (0..self.columns).step_by(TICK_COLUMNS) {
-            let label = human(self.start(column).since(self.zero));
+            let label = human_readable(self.start(column).since(self.zero));
             if column + label.len() < self.columns {
                 line.fill_to(left + column);
                 line.push(&format!("|{label}"), FAINT);

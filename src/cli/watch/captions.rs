@@ -9,7 +9,7 @@ use sim_runner::story::narration::duration;
 use sim_runner::story::narrator::{self, Narrator, Status};
 use sim_runner::story::phases::Outage;
 use sim_runner::story::playback::Playback;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::time::{Span, Time};
 
 /// The number of lines reserved for each of the two captions (the event and its cause).
@@ -45,7 +45,7 @@ impl Caption {
     fn render(&self, size: FrameSize) -> Vec<StyledLine> {
         let indent = AGE_COLUMNS.max(self.age.len() + 1);
         let width = Width::of_terminal(size.columns).minus(indent);
-        let mut wrapped = wrap(&Visible(&self.text).to_string(), width);
+        let mut wrapped = wrap(&Escaped(&self.text).to_string(), width);
         if wrapped.len() > SENTENCE_LINES {
             // Put the overflow on the last line, where it is truncated with an ellipsis.
             let overflow = wrapped.split_off(SENTENCE_LINES - 1).join(" ");
@@ -79,7 +79,7 @@ impl WatchedRun<'_> {
         size: FrameSize,
     ) -> Vec<StyledLine> {
         let headline = playback.service_moment().headline(&self.timeline.names);
-        let headline = truncate(&Visible(&headline).to_string(), size.columns);
+        let headline = truncate(&Escaped(&headline).to_string(), size.columns);
 
         let mut lines =
             vec![self.title_line(playback.now(), size), StyledLine::of(&headline, STRONG)];
@@ -113,7 +113,7 @@ impl WatchedRun<'_> {
     fn title(&self) -> String {
         let plan = self.story.plan;
         let about = format!("seed {}, {}", plan.header.seed.0, plan.servers());
-        let title = Visible(&plan.header.title).to_string();
+        let title = Escaped(&plan.header.title).to_string();
         if title.is_empty() { about } else { format!("{title} · {about}") }
     }
 
@@ -131,7 +131,7 @@ impl WatchedRun<'_> {
     /// Renders the outcome of the whole run, in the words of the timeline's heading.
     pub(super) fn outcome(&self, columns: usize) -> Vec<StyledLine> {
         let summary = account::opening(self.story, &self.outages, &self.timeline.names);
-        let summary = wrap(&Visible(&summary).to_string(), Width::of_terminal(columns));
+        let summary = wrap(&Escaped(&summary).to_string(), Width::of_terminal(columns));
 
         let mut lines: Vec<_> = summary.iter().map(|line| StyledLine::of(line, STRONG)).collect();
 
@@ -147,7 +147,7 @@ impl WatchedRun<'_> {
         )
         .expect("writing to a vector cannot fail");
         for line in String::from_utf8_lossy(&account).lines().filter(|line| !line.is_empty()) {
-            lines.push(StyledLine::of(&truncate(&Visible(line).to_string(), columns), PLAIN));
+            lines.push(StyledLine::of(&truncate(&Escaped(line).to_string(), columns), PLAIN));
         }
 
         lines
@@ -237,7 +237,7 @@ impl WatchedRun<'_> {
         let count = end.min(room.saturating_sub(1));
         let mut lines = vec![StyledLine::default(); room - count];
         for moment in &self.moments[end - count..end] {
-            let text = format!("{:>11}  {}", self.clock(moment.at), Visible(&moment.text));
+            let text = format!("{:>11}  {}", self.clock(moment.at), Escaped(&moment.text));
             lines.push(StyledLine::of(&truncate(&text, columns), FAINT));
         }
         lines
@@ -248,7 +248,7 @@ fn bullets(sentences: &[String], columns: usize) -> Vec<StyledLine> {
     let width = Width::of_terminal(columns).minus(2);
     let mut lines = Vec::new();
     for sentence in sentences {
-        for (number, text) in wrap(&Visible(sentence).to_string(), width).iter().enumerate() {
+        for (number, text) in wrap(&Escaped(sentence).to_string(), width).iter().enumerate() {
             let bullet = if number == 0 { "- " } else { "  " };
             lines.push(StyledLine::of(bullet, FAINT).with(&truncate(text, width.columns()), PLAIN));
         }

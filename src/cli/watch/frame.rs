@@ -18,7 +18,7 @@ use sim_runner::story::service_moment::ServiceMoment;
 use sim_runner::story::timeline::{Shard, Timeline};
 use sim_runner::story::{Moment, Story};
 use sim_scenario::durations::offset;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
@@ -120,7 +120,7 @@ impl<'s> WatchedRun<'s> {
     }
 
     pub(super) fn name(&self, node: NodeNo) -> String {
-        Visible(self.timeline.names.of_node(node)).to_string()
+        Escaped(self.timeline.names.of_node(node)).to_string()
     }
 
     /// Renders a frame, after moving `playback` to the time shown.

@@ -17,7 +17,7 @@ use sim_runner::story::playback::{ElectionProgress, PeerHealth, Playback, ShardS
 use sim_runner::story::service_moment::ServiceMoment;
 use sim_runner::story::timeline::Shard;
 use sim_scenario::units::plural;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::time::{Span, Time};
 
 /// The minimum and maximum width of the node name column.
@@ -178,7 +178,7 @@ impl WatchedRun<'_> {
             return StyledLine::of(&the_slots(&claimed), PLAIN);
         };
 
-        let label = Visible(&state.label(&self.timeline.names)).to_string();
+        let label = Escaped(&state.label(&self.timeline.names)).to_string();
         let served_twice = playback.served_twice(&state.slots);
         // Show the worst condition: an outage, or else the slots that two masters serve.
         let (slots, label, style) = if !state.service.is_served() {
@@ -211,7 +211,7 @@ impl WatchedRun<'_> {
             PLAIN
         };
         // A long state must leave enough of the title to identify the lane.
-        let label = Visible(&state.label(&self.timeline.names)).to_string();
+        let label = Escaped(&state.label(&self.timeline.names)).to_string();
         let label = truncate(&label, width / 2);
         let title = truncate(STAYED_TITLE, width - label.chars().count() - 1);
         StyledLine::of(&format!("{title} "), PLAIN).with(&label, style)
@@ -300,7 +300,7 @@ impl WatchedRun<'_> {
 
     /// Renders whether a workload can write at `now`, and how many writes it has lost so far.
     fn workload_row(&self, workload: &WorkloadSummary, now: Time) -> StyledLine {
-        let mut line = StyledLine::of(&format!("clients {}: ", Visible(&workload.name)), PLAIN);
+        let mut line = StyledLine::of(&format!("clients {}: ", Escaped(&workload.name)), PLAIN);
 
         let begun = workload.outages.iter().filter(|outage| outage.from <= now);
         let ongoing = begun.filter(|outage| now < outage.to || !outage.recovered);

@@ -11,7 +11,7 @@ use crate::live::server::commands::{FAST_FORWARDS, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
 use sim_runner::runner::session::{ParsedStep, StepError, StepResult};
 use sim_scenario::step::{Command, Step};
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::resp::Reply;
 use sim_store::time::Span;
 
@@ -183,7 +183,7 @@ impl LiveCluster<'_> {
         let Some(report) = self.on_note else { return };
         for failure in self.session.take_failed_steps() {
             let note = format!("the step `{}` failed. {}", failure.name, failure.evidence());
-            report(&Visible(&note).to_string());
+            report(&Escaped(&note).to_string());
         }
     }
 
@@ -227,7 +227,7 @@ fn may_move_slots(step: &Step) -> bool {
         Step::Command(Command::RedisCli(cli)) => {
             matches!(cli.cluster_command(), Some("reshard" | "rebalance" | "fix"))
         }
-        Step::WaitForTool(_) => true,
+        Step::WaitForCli(_) => true,
         _ => false,
     }
 }

@@ -107,14 +107,14 @@ impl<'a> Run<'a> {
             }
         }
 
-        let roster = &source.story.plan.roster;
+        let directory = &source.story.plan.roster;
         Run {
             source,
             events: source.events,
             narrator: Narrator::new(&source.timeline.names, source.story),
-            members: roster.members().filter(|&node| source.selected.has(node)).collect(),
-            hides_nodes: roster.members().any(|node| !source.selected.has(node)),
-            is_large: roster.members().count() > UNGROUPED_MAX,
+            members: directory.members().filter(|&node| source.selected.has(node)).collect(),
+            hides_nodes: directory.members().any(|node| !source.selected.has(node)),
+            is_large: directory.members().count() > UNGROUPED_MAX,
             handovers: handovers::find(source.events),
             rows,
             timeouts,

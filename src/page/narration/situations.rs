@@ -106,18 +106,18 @@ struct Moment<'a> {
 
 impl Moment<'_> {
     fn advance(&mut self, now: u64, count: usize) {
-        let roster = &self.run.source.story.plan.roster;
+        let directory = &self.run.source.story.plan.roster;
         let mut has_fault = false;
         for event in &self.run.events[self.state.applied..count] {
             if let Some(Act::Fault(fault)) = self.run.act(event) {
-                self.cuts.apply(fault, roster.members());
+                self.cuts.apply(fault, directory.members());
                 has_fault = true;
             }
         }
         if self.cuts.is_empty() {
             self.network = None;
         } else if has_fault {
-            let is_split = self.cuts.splits(roster.members());
+            let is_split = self.cuts.splits(directory.members());
             self.network = Some(if is_split { Status::Partitioned } else { Status::PartlyCut });
         }
 

@@ -15,7 +15,7 @@ use sim_runner::story::in_flight::InFlight;
 use sim_runner::story::narration::Names;
 use sim_runner::story::narrator::Narrator;
 use sim_scenario::plan::Plan;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::Defects;
 use sim_store::shared_sort::SharedSort;
@@ -74,7 +74,7 @@ pub(super) struct MessageRecorder {
     from: Time,
     only: Option<NodeNo>,
     names: Names,
-    roster: Roster,
+    roster: NodeDirectory,
     defects: Vec<Defects>,
     view: View,
     /// The node that has or had each ID.

@@ -301,7 +301,7 @@ fn takeover_is_a_promotion_but_reset_is_not() {
 #[test]
 fn command_is_shown_if_the_cluster_becomes_ready_while_it_runs() {
     let mut run = Run::new(&[]);
-    run.plan.formation = None;
+    run.plan.initial_cluster = None;
     let last_ready = run.trace.events.remove(5).1;
     run.command(3, "cluster failover");
     // The command reaches its node just after the last master has become ready.

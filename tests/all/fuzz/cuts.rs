@@ -62,7 +62,7 @@ fn long_cuts_heal_before_a_quiet_period_that_decides_liveness() {
         let [end, quiet_period] = waits(&plan);
         assert!(quiet_period >= settling_bound(Span::secs(1)));
         for cut in faults(&plan).filter(|step| !cut_paths(step).is_empty()) {
-            let lasts = cut.lasts.unwrap();
+            let lasts = cut.duration.unwrap();
             assert!((Span::secs(4)..=Span::secs(30)).contains(&lasts), "{}", cut.text);
             assert!(cut.after.unwrap() + lasts <= end, "{}", cut.text);
             longest = longest.max(lasts);
@@ -78,7 +78,7 @@ fn permanent_cut_spares_a_core_and_keeps_the_other_faults() {
     let mut shapes = BTreeSet::new();
     for (plan, plain) in plans([0, 0, 100]).iter().zip(&plans([0, 0, 0])) {
         let is_permanent =
-            |step: &&PlannedStep| step.lasts.is_none() && !cut_paths(step).is_empty();
+            |step: &&PlannedStep| step.duration.is_none() && !cut_paths(step).is_empty();
         let (permanent, others): (Vec<_>, Vec<_>) = faults(plan).partition(is_permanent);
         assert!(others.iter().map(|it| it.lines()).eq(faults(plain).map(PlannedStep::lines)));
         let [cut] = permanent[..] else { panic!("{permanent:?}") };
@@ -91,7 +91,7 @@ fn permanent_cut_spares_a_core_and_keeps_the_other_faults() {
         let start = cut.after.unwrap();
         for other in others.iter().filter(|step| !cut_paths(step).is_empty()) {
             let from = other.after.unwrap();
-            has_overlap |= (from..from + other.lasts.unwrap()).contains(&start);
+            has_overlap |= (from..from + other.duration.unwrap()).contains(&start);
         }
         shapes.insert((cut.text.starts_with("cut"), cut.text.contains(" and ")));
     }

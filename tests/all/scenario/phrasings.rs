@@ -66,7 +66,7 @@ fn assert_synonyms(verb: &str, table: &[(&str, &str)]) {
         let parse = |words: &str| {
             let plan = plan(&[&format!("{verb}{words}")]);
             let step = &plan.steps[0];
-            (step.step.clone(), step.after, step.lasts)
+            (step.step.clone(), step.after, step.duration)
         };
         let expected = parse(canonical);
         for wording in wordings.split("; ") {
@@ -455,7 +455,7 @@ fn all_errors_are_reported_at_once() {
 #[test]
 fn formed_is_inferred_only_if_unambiguous() {
     let head = "[cluster]\nmasters = 3\n";
-    let is_formed = |steps: &[&str]| load(&text(head, steps)).formation.is_some();
+    let is_formed = |steps: &[&str]| load(&text(head, steps)).initial_cluster.is_some();
     assert!(is_formed(&["kill 7002", "start 7002"]));
     assert!(is_formed(&["restart 7000", "kill 7001"]));
     assert!(!is_formed(&["start all", "cluster info"]));

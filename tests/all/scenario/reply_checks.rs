@@ -352,9 +352,9 @@ fn assert_checks_have_no_effect(name: &str) {
         fewer.steps.retain(|step| {
             let at_once = step.text.starts_with(WAIT) && waits.next() == Some(&true);
             let is_harmless = match &step.step {
-                Step::Expect(_) | Step::ExpectHeard(_) | Step::ExpectWorkload(..) => true,
+                Step::Expect(_) | Step::ExpectMessage(_) | Step::ExpectWorkload(..) => true,
                 Step::ExpectReply(inquiry) => inquiry.is_read_only(),
-                Step::WaitUntil(..) | Step::WaitHeard(..) => at_once,
+                Step::WaitUntil(..) | Step::WaitMessage(..) => at_once,
                 _ => false,
             };
             let is_harmless = is_harmless && step.at.is_none();

@@ -293,7 +293,7 @@ fn addresses_declare_members_and_empty_nodes() {
     let plan = self::plan("cluster.addresses = '10.0.0.{1..2}:{7000..7001}'", &["start all"]);
     let addresses: Vec<String> = plan.nodes.iter().map(|node| node.address.to_string()).collect();
     assert_eq!(addresses, ["10.0.0.1:7000", "10.0.0.1:7001", "10.0.0.2:7000", "10.0.0.2:7001"]);
-    assert!(plan.formation.is_none());
+    assert!(plan.initial_cluster.is_none());
 
     for (keys, fix) in [
         ("addresses = 'redis-{1..3}:6379'", "host names go in `names`"),

@@ -202,7 +202,7 @@ fn a_lasting_expectation_that_holds_is_like_a_wait() {
     ] {
         let plan = plan(&["pause 7001 for 200ms", step]);
         assert_eq!(common::run(&plan).1.fingerprint, waited, "{step}");
-        let written = plan.steps[1].step.clone().lasting(plan.steps[1].lasts.unwrap());
+        let written = plan.steps[1].step.clone().with_duration(plan.steps[1].duration.unwrap());
         assert!(written.line(&plan.roster).unwrap().ends_with(" for 2s"));
     }
     assert!(error("expect output contains a for 2s").message.contains("does not accept"));

@@ -26,22 +26,22 @@ macro_rules! examples {
 
 // The unresponsive node is 7002, which owns the key `foo`.
 examples! {
-    Step::Command(Command::RedisCli(RedisCli { manner: CliRunMode::Whole, .. })) => [
+    Step::Command(Command::RedisCli(RedisCli { mode: CliRunMode::Foreground, .. })) => [
         "redis-cli --cluster check 127.0.0.1:7000",
         "redis-cli --cluster fix 127.0.0.1:7000 --cluster-fix-with-unreachable-masters",
     ],
-    Step::Command(Command::RedisCli(RedisCli { manner: CliRunMode::Direct(_), .. })) =>
+    Step::Command(Command::RedisCli(RedisCli { mode: CliRunMode::Direct(_), .. })) =>
         ["get foo", "on 7002 blpop foo 0"],
-    Step::Command(Command::RedisCli(RedisCli { manner: CliRunMode::Aborted(_), .. })) =>
+    Step::Command(Command::RedisCli(RedisCli { mode: CliRunMode::Aborted(_), .. })) =>
         ["abort after 50: redis-cli --cluster info 127.0.0.1:7002"],
-    Step::Command(Command::RedisCli(RedisCli { manner: CliRunMode::Background, .. })) =>
+    Step::Command(Command::RedisCli(RedisCli { mode: CliRunMode::Background, .. })) =>
         ["in background: redis-cli -p 7002 ping"],
-    Step::Command(Command::RedisCli(RedisCli { manner: CliRunMode::Beside(_), .. })) =>
+    Step::Command(Command::RedisCli(RedisCli { mode: CliRunMode::SameSideAsNode(_), .. })) =>
         ["beside 7000: redis-cli -p 7002 ping"],
     Step::Command(Command::Version) => ["redis-server --version"],
     Step::Command(Command::Server(_)) => ["kill 7001; redis-server 7001/redis.conf"],
-    Step::Command(Command::Show(_)) => ["cat 7002/nodes.conf"],
-    Step::Command(Command::Nothing) => ["mkdir 7002"],
+    Step::Command(Command::Cat(_)) => ["cat 7002/nodes.conf"],
+    Step::Command(Command::NoOp) => ["mkdir 7002"],
     Step::Command(Command::Password(_)) => ["export REDISCLI_AUTH=secret"],
     Step::Command(Command::PipedLogs(..)) => ["log 7001 7002 | grep Ready"],
     Step::Process(ProcessAction::Start, _) => ["start 7002"],
@@ -58,7 +58,7 @@ examples! {
     Step::Pods(PodStep { action: PodAction::Drain, .. }) => ["drain 7002"],
     Step::Pods(PodStep { action: PodAction::RollingRestart, .. }) => ["rolling restart"],
     Step::WaitForPods => ["after 1s delete pod 7002; wait for pods"],
-    Step::Disturb(_) => ["slow disk 7002 1s", "delay 7002 -> clients 1s for 1h"],
+    Step::Faults(_) => ["slow disk 7002 1s", "delay 7002 -> clients 1s for 1h"],
     Step::Pattern(Pattern::Flap { .. }) => ["flap 7002 | rest every 1s for 3s"],
     Step::Pattern(Pattern::FlapPaths { .. }) => ["after 1s flap 7002 -> 7000 every 1s for 2h"],
     Step::Pattern(Pattern::Swizzle { .. }) => ["swizzle 7001 7002 every 1s"],
@@ -66,15 +66,15 @@ examples! {
     Step::Wait(_) => ["wait 1s..2s"],
     Step::WaitUntil(..) =>
         ["wait until 7002 knows 1 within 1s", "wait until cluster settles within 1s"],
-    Step::WaitForTool(_) => ["in background: redis-cli -p 7002 ping; wait for redis-cli"],
+    Step::WaitForCli(_) => ["in background: redis-cli -p 7002 ping; wait for redis-cli"],
     Step::Expect(_) => ["expect 7002 running", "expect 7002 running for 2s"],
     Step::ExpectAlways(_) => ["expect always 7000 running"],
     Step::Send(_) => ["send via 7000 set foo 1"],
     Step::ExpectReply(_) => ["expect on 7002 ping = PONG", "expect on 7002 incr foo = 1"],
     Step::WaitReply(..) => ["wait until on 7002 ping = PONG within 1s"],
-    Step::Listen(_) => ["listen on 7002 subscribe news"],
-    Step::ExpectHeard(_) => ["listen on 7002 subscribe news; expect listeners heard hello"],
-    Step::WaitHeard(..) =>
+    Step::Subscribe(_) => ["listen on 7002 subscribe news"],
+    Step::ExpectMessage(_) => ["listen on 7002 subscribe news; expect listeners heard hello"],
+    Step::WaitMessage(..) =>
         ["listen on 7002 subscribe news; wait until listeners heard hello within 1s"],
     Step::StartWorkload(_) => ["start workload shop"],
     Step::StopWorkload(_) => ["start workload shop; wait 1s; stop workload shop"],
@@ -84,7 +84,7 @@ examples! {
     Step::Let(..) => ["let epoch = cluster_my_epoch of 7002"],
     Step::Log(_) => ["log 7002"],
     Step::Note(_) => ["note hello"],
-    Step::Ask => ["ask"],
+    Step::AskQuestion => ["ask"],
 }
 
 /// Runs an example after `fault`. Its last step is the one under test.

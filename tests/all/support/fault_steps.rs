@@ -168,7 +168,7 @@ fn kind_of(step: &Step) -> Option<&'static str> {
         Step::Pattern(Pattern::Random(_)) => "random partitions",
         Step::RestartAt(..) => "restart at",
         Step::Pods(_) => "pods",
-        Step::Disturb(faults) => match faults.first()? {
+        Step::Faults(faults) => match faults.first()? {
             Fault::Arm(..) => "crash point",
             Fault::Disarm(_) => "disarm",
             Fault::ClockJump(..) => "clock jump",

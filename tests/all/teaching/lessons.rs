@@ -88,9 +88,9 @@ fn each_goal_needs_and_accepts_its_solution() {
 #[test]
 fn each_figure_can_be_measured() {
     for shipped in sample(1, BuiltIn::lessons()) {
-        for figure in lesson(&shipped).figures {
+        for figure in lesson(&shipped).statistics {
             let prepared = prepare_figure(&figure, &shipped.name(), shipped.text());
-            let prepared = prepared.unwrap_or_else(|error| panic!("{}: {error}", figure.says));
+            let prepared = prepared.unwrap_or_else(|error| panic!("{}: {error}", figure.sentence));
             let (plan, measures) = (&prepared.plan, &prepared.measures[..]);
             let sweep = Sweep { plan, measures, seeds: "0..1".parse().expect("seeds") };
             let values = [0, 1].map(|seed| prepared.value(&sweep.run_one(Seed(seed))));
@@ -109,7 +109,7 @@ fn stored_statistics_are_current() {
     let mut measured = json!({});
     for shipped in BuiltIn::lessons() {
         let mut sentences = Vec::new();
-        for figure in lesson(&shipped).figures {
+        for figure in lesson(&shipped).statistics {
             let prepared = prepare_figure(&figure, &shipped.name(), shipped.text()).unwrap();
             let seeds = Seeds::up_to(Seed(RUNS - 1));
             let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };

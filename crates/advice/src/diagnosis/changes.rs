@@ -17,7 +17,7 @@ pub(super) fn is_repeat(first: &NodeListing, second: &NodeListing) -> bool {
 }
 
 fn is_complete_reply(listing: &NodeListing) -> bool {
-    listing.has_epochs() && !listing.is_saved && listing.filter.is_none()
+    listing.has_epochs() && !listing.is_nodes_conf && listing.filter.is_none()
 }
 
 /// Describes each member whose state differs between successive listings of one node.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::diagnosis::evidence::host_text;
 use crate::diagnosis::{Diagnosis, Problem, Symptom, symptoms, union};
 use crate::start::CredentialError;
-use sim_scenario::listing::{ListedHost, NodeListing, Signal, SignalKind};
+use sim_scenario::listing::{Evidence, EvidenceKind, ListedHost, NodeListing};
 use sim_store::id::NodeId;
 use sim_store::slot::{SLOTS, SlotSet};
 
@@ -14,7 +14,7 @@ use sim_store::slot::{SLOTS, SlotSet};
 #[non_exhaustive]
 pub enum Concern {
     /// A warning, an error or a counter, with the number of its occurrences.
-    Signal(Signal, usize),
+    Signal(Evidence, usize),
     /// These nodes are listed as `disconnected`, without a PFAIL or FAIL flag.
     Disconnected(Vec<NodeId>),
     /// The listings show different roles or masters for these nodes.
@@ -63,9 +63,9 @@ impl Diagnosis {
         let private = self.ids(|node| node.facts.has_private_own_address);
         concerns.extend(private.into_iter().map(Concern::PrivateAddress));
         concerns.extend(self.evidence_gaps(problems).into_iter().map(Concern::Gap));
-        for (signal, count) in count_distinct(&self.signals) {
-            if !self.is_explained(signal, problems) {
-                concerns.push(Concern::Signal(signal.clone(), count));
+        for (evidence, count) in count_distinct(&self.signals) {
+            if !self.is_explained(evidence, problems) {
+                concerns.push(Concern::Signal(evidence.clone(), count));
             }
         }
 
@@ -104,8 +104,8 @@ impl Diagnosis {
     pub fn ignored_lines(&self) -> Vec<(&str, usize)> {
         let lines = count_distinct(&self.signals)
             .into_iter()
-            .filter(|(signal, _)| signal.kind == SignalKind::Text);
-        lines.map(|(signal, count)| (signal.quote.as_str(), count)).collect()
+            .filter(|(evidence, _)| evidence.kind == EvidenceKind::Text);
+        lines.map(|(evidence, count)| (evidence.quote.as_str(), count)).collect()
     }
 
     /// Returns the symptoms that point to a cause which `problems` do not name.
@@ -141,8 +141,8 @@ impl Diagnosis {
 
     /// Returns true if unowned slots could also be due to lines that were not pasted.
     pub(crate) fn may_lack_lines(&self) -> bool {
-        let listed = SignalKind::AssignedSlots(usize::from(SLOTS - self.survey.unowned.len()));
-        let is_confirmed = self.signals.iter().any(|signal| signal.kind == listed);
+        let listed = EvidenceKind::AssignedSlots(usize::from(SLOTS - self.survey.unowned.len()));
+        let is_confirmed = self.signals.iter().any(|evidence| evidence.kind == listed);
         self.views.len() == 1 && !is_confirmed
     }
 
@@ -172,76 +172,76 @@ impl Diagnosis {
         gaps
     }
 
-    /// Returns true if `signal` is routine, or adds nothing to the listings and `problems`.
-    fn is_explained(&self, signal: &Signal, problems: &[Problem]) -> bool {
+    /// Returns true if `evidence` is routine, or adds nothing to the listings and `problems`.
+    fn is_explained(&self, evidence: &Evidence, problems: &[Problem]) -> bool {
         let mut listings = self.views.iter().chain(&self.outsiders);
         let has_uncovered_slots =
             !self.survey.unowned.is_empty() || self.shards().any(|master| !master.is_up);
 
-        match signal.kind {
-            SignalKind::ClusterUp | SignalKind::MessagesSent(_) | SignalKind::Redirected(..) => {
-                true
-            }
+        match evidence.kind {
+            EvidenceKind::ClusterUp
+            | EvidenceKind::MessagesSent(_)
+            | EvidenceKind::Redirected(..) => true,
 
             // These are reported as ignored lines or as symptoms.
-            SignalKind::Text
-            | SignalKind::MessagesReceived(_)
-            | SignalKind::JoinPending
-            | SignalKind::NodeNotEmpty
-            | SignalKind::RebalanceUnfinished
-            | SignalKind::MigrationFailed => true,
+            EvidenceKind::Text
+            | EvidenceKind::MessagesReceived(_)
+            | EvidenceKind::JoinPending
+            | EvidenceKind::NodeNotEmpty
+            | EvidenceKind::RebalanceUnfinished
+            | EvidenceKind::MigrationFailed => true,
 
             // States and counters must agree with the combined view or with one of the listings.
-            SignalKind::ClusterDown => {
+            EvidenceKind::ClusterDown => {
                 has_uncovered_slots || listings.any(NodeListing::implies_cluster_down)
             }
-            SignalKind::UncoveredSlots => has_uncovered_slots,
-            SignalKind::SuspectedSlots | SignalKind::FailedSlots => {
+            EvidenceKind::UncoveredSlots => has_uncovered_slots,
+            EvidenceKind::SuspectedSlots | EvidenceKind::FailedSlots => {
                 has_uncovered_slots || listings.any(|listing| failing_owners(listing) > 0)
             }
-            SignalKind::AssignedSlots(count) => {
+            EvidenceKind::AssignedSlots(count) => {
                 count == usize::from(SLOTS - self.survey.unowned.len())
                     || listings.any(|listing| usize::from(listing.assigned_slots().len()) == count)
             }
-            SignalKind::KnownNodes(count) => {
+            EvidenceKind::KnownNodes(count) => {
                 listings.any(|listing| listing.entries.len() + listing.unreachable.len() == count)
             }
-            SignalKind::SlotOwners(count) => {
+            EvidenceKind::SlotOwners(count) => {
                 self.shards().count() == count || listings.any(|listing| owners(listing) == count)
             }
 
             // The listing that follows this summary shows the same.
-            SignalKind::EmptyMaster | SignalKind::NoReplica => !problems.is_empty(),
-            SignalKind::Disagreement => {
+            EvidenceKind::EmptyMaster | EvidenceKind::NoReplica => !problems.is_empty(),
+            EvidenceKind::Disagreement => {
                 problems.iter().any(|problem| matches!(problem, Problem::TwoOwners { .. }))
             }
-            SignalKind::OpenSlots => problems.iter().any(|problem| {
+            EvidenceKind::OpenSlots => problems.iter().any(|problem| {
                 matches!(problem, Problem::OpenSlots(_) | Problem::OpenOnReplica(..))
             }),
-            SignalKind::ConnectionFailed(ref host, port) => {
+            EvidenceKind::ConnectionFailed(ref host, port) => {
                 self.is_known_to_be_down(host, port)
-                    || symptoms::of_signal(signal, &self.signals).is_some()
+                    || symptoms::of_signal(evidence, &self.signals).is_some()
             }
-            SignalKind::NotInSync => signal.node.is_some_and(|node| {
+            EvidenceKind::NotInSync => evidence.node.is_some_and(|node| {
                 self.is_known_to_be_out_of_sync(node, problems)
                     || self.misses_only_reported_replicas(node, problems)
             }),
 
-            SignalKind::RoleDiffers => {
-                signal.quote.starts_with("master_")
-                    && signal.node.is_some_and(|id| self.misdirected_replicas().contains(&id))
+            EvidenceKind::RoleDiffers => {
+                evidence.quote.starts_with("master_")
+                    && evidence.node.is_some_and(|id| self.misdirected_replicas().contains(&id))
             }
 
             // A pod's status is worth showing even if its node is known to be down.
-            SignalKind::PodNotReady
-            | SignalKind::WorkerNotReady
-            | SignalKind::CommandRejected
-            | SignalKind::PersistenceError
-            | SignalKind::WritesBlocked
-            | SignalKind::UnexpectedErrors
-            | SignalKind::DamagedEntry { .. }
-            | SignalKind::ClusterDisabled => false,
-            SignalKind::Error => self.is_about_failed_master(&signal.quote),
+            EvidenceKind::PodNotReady
+            | EvidenceKind::WorkerNotReady
+            | EvidenceKind::CommandRejected
+            | EvidenceKind::PersistenceError
+            | EvidenceKind::WritesBlocked
+            | EvidenceKind::UnexpectedErrors
+            | EvidenceKind::DamagedEntry { .. }
+            | EvidenceKind::ClusterDisabled => false,
+            EvidenceKind::Error => self.is_about_failed_master(&evidence.quote),
         }
     }
 
@@ -292,9 +292,10 @@ impl Diagnosis {
     fn disconnected_nodes(&self) -> Vec<NodeId> {
         let mut disconnected = BTreeSet::new();
         let mut flagged = BTreeSet::new();
-        for entry in self.views.iter().filter(|view| !view.is_saved).flat_map(|view| &view.entries)
+        for entry in
+            self.views.iter().filter(|view| !view.is_nodes_conf).flat_map(|view| &view.entries)
         {
-            if entry.flags.failing() || entry.flags.is_transient() {
+            if entry.flags.is_failing() || entry.flags.is_transient() {
                 flagged.insert(entry.id);
             } else if entry.details.is_connected == Some(false) {
                 disconnected.insert(entry.id);
@@ -325,13 +326,13 @@ impl Diagnosis {
 }
 
 /// Returns the distinct signals with their counts, in the order of the input.
-pub(super) fn count_distinct(signals: &[Signal]) -> Vec<(&Signal, usize)> {
+pub(super) fn count_distinct(evidences: &[Evidence]) -> Vec<(&Evidence, usize)> {
     let mut counted = Vec::new();
     let mut indexes = BTreeMap::new();
-    for signal in signals {
-        let index = *indexes.entry((&signal.quote, signal.node)).or_insert(counted.len());
+    for evidence in evidences {
+        let index = *indexes.entry((&evidence.quote, evidence.node)).or_insert(counted.len());
         if index == counted.len() {
-            counted.push((signal, 0));
+            counted.push((evidence, 0));
         }
         counted[index].1 += 1;
     }
@@ -354,5 +355,9 @@ fn owners(listing: &NodeListing) -> usize {
 }
 
 fn failing_owners(listing: &NodeListing) -> usize {
-    listing.entries.iter().filter(|entry| !entry.slots.is_empty() && entry.flags.failing()).count()
+    listing
+        .entries
+        .iter()
+        .filter(|entry| !entry.slots.is_empty() && entry.flags.is_failing())
+        .count()
 }

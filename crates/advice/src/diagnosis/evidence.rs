@@ -7,8 +7,8 @@ use crate::diagnosis::advice::append_new;
 use crate::diagnosis::{Diagnosis, Problem};
 use crate::remedy::NodeAccess;
 use sim_scenario::listing::{
-    ClusterSurvey, ListedEntry, ListedHost, ListedNode, ListedRole, NodeListing, Signal,
-    SignalKind, is_synthetic,
+    Evidence, EvidenceKind, ListedEntry, ListedHost, ListedNode, ListedRole, MergedListings,
+    NodeListing, is_synthetic,
 };
 use sim_store::id::NodeId;
 use sim_store::shared_sort::SharedSort;
@@ -19,18 +19,18 @@ const SKEW_FACTOR: usize = 4;
 
 /// Undoes the assumptions that the survey makes so that a cluster can be simulated, and moves each
 /// node that is known to be running but unreachable to the address of its pod.
-pub(super) fn correct(survey: &mut ClusterSurvey, views: &[NodeListing]) {
-    if let [lone_node] = &survey.cluster.nodes[..]
+pub(super) fn correct(listings: &mut MergedListings, views: &[NodeListing]) {
+    if let [lone_node] = &listings.cluster.nodes[..]
         && lone_node.facts.is_address_unknown
     {
         // The assumed address of a lone node is never shown.
-        survey.cluster.notes.retain(|note| !note.contains("127.0.0.1"));
+        listings.cluster.notes.retain(|note| !note.contains("127.0.0.1"));
     }
 
-    for node in &mut survey.cluster.nodes {
+    for node in &mut listings.cluster.nodes {
         // Take back the unowned slots, which were only assigned for the simulation.
         if let ListedRole::Master(slots) = &mut node.role {
-            slots.subtract(&survey.unowned);
+            slots.subtract(&listings.unowned);
         }
         if is_abandoned(views, node.id) {
             node.is_up = false;
@@ -39,7 +39,7 @@ pub(super) fn correct(survey: &mut ClusterSurvey, views: &[NodeListing]) {
         // A node that produced a listing is running, even if its peers flag it as failing.
         if let Some(ip) = node.facts.pod_ip
             && entries_for(views, node.id).any(|entry| entry.flags.myself)
-            && entries_for(views, node.id).any(|entry| entry.flags.failing())
+            && entries_for(views, node.id).any(|entry| entry.flags.is_failing())
         {
             node.address.set_ip(ip);
         }
@@ -48,18 +48,18 @@ pub(super) fn correct(survey: &mut ClusterSurvey, views: &[NodeListing]) {
 
 /// Marks a node as down if every listing suspects it, and the operator could not connect either.
 pub(super) fn confirm_suspects(
-    survey: &mut ClusterSurvey,
+    listings: &mut MergedListings,
     views: &[NodeListing],
-    signals: &[Signal],
+    evidences: &[Evidence],
 ) {
-    for signal in signals {
-        let SignalKind::ConnectionFailed(host, port) = &signal.kind else { continue };
+    for evidence in evidences {
+        let EvidenceKind::ConnectionFailed(host, port) = &evidence.kind else { continue };
         let host = host_text(host);
-        for node in &mut survey.cluster.nodes {
+        for node in &mut listings.cluster.nodes {
             if node.is_on(&host)
                 && node.address.port() == *port
-                && survey.suspected.contains(&node.id)
-                && entries_for(views, node.id).all(|entry| entry.flags.failing())
+                && listings.suspected.contains(&node.id)
+                && entries_for(views, node.id).all(|entry| entry.flags.is_failing())
             {
                 node.is_up = false;
             }
@@ -68,12 +68,12 @@ pub(super) fn confirm_suspects(
 }
 
 /// Orders the nodes by address, so that the advice does not depend on the order of a listing's lines.
-pub(super) fn sort(survey: &mut ClusterSurvey, views: &mut [NodeListing]) {
-    survey.lost.sort_unstable();
-    survey.leftovers.sort_unstable();
-    survey.cluster.nodes.shared_sort_by_key(|node| {
+pub(super) fn sort(listings: &mut MergedListings, views: &mut [NodeListing]) {
+    listings.without_address.sort_unstable();
+    listings.stale_entries.sort_unstable();
+    listings.cluster.nodes.shared_sort_by_key(|node| {
         // Made-up addresses are assigned in the order of the lines.
-        if survey.lost.contains(&node.id) {
+        if listings.without_address.contains(&node.id) {
             return (true, None, None, 0, node.id);
         }
         let ip = Some(node.address.ip()).filter(|ip| !is_synthetic(*ip));
@@ -81,7 +81,7 @@ pub(super) fn sort(survey: &mut ClusterSurvey, views: &mut [NodeListing]) {
     });
 
     let positions: BTreeMap<NodeId, usize> =
-        survey.cluster.nodes.iter().map(|node| node.id).zip(0..).collect();
+        listings.cluster.nodes.iter().map(|node| node.id).zip(0..).collect();
     for view in views {
         view.entries.shared_sort_by_key(|entry| (positions.get(&entry.id).copied(), entry.id));
     }
@@ -102,7 +102,7 @@ fn is_abandoned(views: &[NodeListing], id: NodeId) -> bool {
         .filter(|view| view.has_epochs() && view.entries.len() > 1)
         .any(|view| view.entries.iter().all(|entry| entry.id != id));
     let is_dropped = is_forgotten || entries_for(views, id).any(|entry| entry.flags.noaddr);
-    is_dropped && entries_for(views, id).all(|entry| entry.flags.failing() || entry.flags.noaddr)
+    is_dropped && entries_for(views, id).all(|entry| entry.flags.is_failing() || entry.flags.noaddr)
 }
 
 /// Returns a node's entry from each listing that has one.
@@ -117,7 +117,7 @@ pub(super) fn address_in(entry: &ListedEntry) -> Option<SocketAddr> {
 }
 
 pub(super) fn author(view: &NodeListing) -> Option<NodeId> {
-    view.author()
+    view.queried_node()
 }
 
 /// Returns how to reach the node that produced a listing with a single entry.
@@ -160,14 +160,14 @@ impl Diagnosis {
 
     pub(super) fn lone_node(&self) -> Option<NodeId> {
         let [only] = &self.cluster().nodes[..] else { return None };
-        if self.survey.unowned.is_empty() || !self.survey.leftovers.is_empty() {
+        if self.survey.unowned.is_empty() || !self.survey.stale_entries.is_empty() {
             return None;
         }
         Some(only.id)
     }
 
     pub(super) fn orphans(&self) -> Vec<NodeId> {
-        self.ids(|node| node.facts.is_orphan)
+        self.ids(|node| node.facts.has_unknown_master)
     }
 
     pub(super) fn outsider_name(&self, id: NodeId) -> Option<String> {
@@ -182,7 +182,12 @@ impl Diagnosis {
 
     /// Returns the number of keys in the INFO of a node outside the cluster.
     pub(crate) fn keys_of_outsider(&self, id: NodeId) -> Option<u64> {
-        self.outsiders.iter().find(|view| author(view) == Some(id))?.lone_info.as_ref()?.keys
+        self.outsiders
+            .iter()
+            .find(|view| author(view) == Some(id))?
+            .isolated_node_info
+            .as_ref()?
+            .keys
     }
 
     /// Returns the slots that a node outside the cluster claims.
@@ -196,7 +201,7 @@ impl Diagnosis {
     pub(super) fn moved(&self) -> Vec<NodeId> {
         self.with_entry(|node, entry| {
             let is_elsewhere = address_in(entry).is_some_and(|address| address != node.address);
-            entry.flags.noaddr || (is_elsewhere && entry.flags.failing())
+            entry.flags.noaddr || (is_elsewhere && entry.flags.is_failing())
         })
     }
 
@@ -204,7 +209,7 @@ impl Diagnosis {
     pub(super) fn unreachable(&self) -> Vec<NodeId> {
         let authors: BTreeSet<NodeId> = self.views.iter().filter_map(author).collect();
         let mut nodes =
-            self.with_entry(|_, entry| entry.flags.failing() && authors.contains(&entry.id));
+            self.with_entry(|_, entry| entry.flags.is_failing() && authors.contains(&entry.id));
         let moved = self.moved();
         nodes.retain(|id| !moved.contains(id) && !self.is_reached(*id));
         nodes

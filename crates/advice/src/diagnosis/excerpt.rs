@@ -4,7 +4,7 @@ use crate::diagnosis::concerns::count_distinct;
 use crate::diagnosis::symptoms::{self, Symptom, Symptoms};
 use crate::diagnosis::{Diagnosis, changes, cluster_info, shared_addresses};
 use sim_scenario::listing::{
-    self, ListingError, ListingErrorKind, NodeListing, Signal, SignalKind,
+    self, Evidence, EvidenceKind, ListingError, ListingErrorKind, NodeListing,
 };
 
 /// The symptoms in input from which no cluster can be modelled. It never justifies an all-clear.
@@ -22,10 +22,10 @@ impl Excerpt {
     /// there are none.
     #[must_use]
     pub fn read(texts: &[(usize, &str)], error: &ListingError) -> Option<Excerpt> {
-        let (listings, signals) = listing::fragments(texts);
+        let (listings, evidences) = listing::fragments(texts);
         let has_only_proposed_layouts = listings.iter().all(|listing| listing.is_planned);
         let has_address_conflict = error.problem == ListingErrorKind::SameAddress;
-        let mut excerpt = Excerpt::of(listings, &signals, has_address_conflict)?;
+        let mut excerpt = Excerpt::of(listings, &evidences, has_address_conflict)?;
 
         // The parse error is only worth reporting if there is a listing to correct, and if no
         // symptom already accounts for it.
@@ -34,7 +34,7 @@ impl Excerpt {
                 error.problem,
                 ListingErrorKind::OtherCommand(_)
                     | ListingErrorKind::NoNodes
-                    | ListingErrorKind::Refused(..)
+                    | ListingErrorKind::ErrorReply(..)
             );
         if has_no_listing
             || excerpt.symptoms.contains_key(&Symptom::SharedId)
@@ -43,7 +43,7 @@ impl Excerpt {
             return Some(excerpt);
         }
 
-        if let Some(line) = line_number(texts, error.place.start) {
+        if let Some(line) = line_number(texts, error.span.start) {
             excerpt.defect = Some((error.problem.clone(), line));
         }
         Some(excerpt)
@@ -53,23 +53,25 @@ impl Excerpt {
     /// node's listings differ, or masters that share an address were treated as replaced.
     #[must_use]
     pub fn of_false_merge(texts: &[(usize, &str)], diagnosis: &Diagnosis) -> Option<Excerpt> {
-        let has_address_conflict =
-            shared_addresses::explains_lost_addresses(&diagnosis.views, &diagnosis.survey.lost);
+        let has_address_conflict = shared_addresses::explains_lost_addresses(
+            &diagnosis.views,
+            &diagnosis.survey.without_address,
+        );
         if !has_address_conflict && changes::find(&diagnosis.views).is_empty() {
             return None;
         }
-        let (listings, signals) = listing::fragments(texts);
-        Excerpt::of(listings, &signals, has_address_conflict)
+        let (listings, evidences) = listing::fragments(texts);
+        Excerpt::of(listings, &evidences, has_address_conflict)
     }
 
-    /// Collects the symptoms in partial listings and in the `signals` around them, and keeps the
+    /// Collects the symptoms in partial listings and in the `evidences` around them, and keeps the
     /// unexplained lines for quoting. Returns `None` if there is no symptom.
     ///
     /// Shared addresses only count with `has_address_conflict`, because the merge resolves harmless
     /// ones, such as a node's outdated entry for itself.
     fn of(
         listings: Vec<NodeListing>,
-        signals: &[Signal],
+        evidences: &[Evidence],
         has_address_conflict: bool,
     ) -> Option<Excerpt> {
         let changes = changes::find(&listings);
@@ -81,7 +83,7 @@ impl Excerpt {
             latest.push(listing);
         }
 
-        let mut symptoms = symptoms::find(&latest, signals);
+        let mut symptoms = symptoms::find(&latest, evidences);
         if !changes.is_empty() {
             symptoms.insert(Symptom::ViewChanged, changes);
         }
@@ -96,20 +98,20 @@ impl Excerpt {
         }
 
         let mut other_lines = Vec::new();
-        for (signal, count) in count_distinct(signals) {
-            let is_cluster_info_field = cluster_info::position(&signal.kind).is_some();
+        for (evidence, count) in count_distinct(evidences) {
+            let is_cluster_info_field = cluster_info::position(&evidence.kind).is_some();
             let is_interpreted = is_cluster_info_field
-                || matches!(signal.kind, SignalKind::Redirected(..))
-                || symptoms::of_signal(signal, signals).is_some();
+                || matches!(evidence.kind, EvidenceKind::Redirected(..))
+                || symptoms::of_signal(evidence, evidences).is_some();
             if is_interpreted {
                 continue;
             }
             // On its own, a failed connection is only the reason why there is no listing.
-            if matches!(signal.kind, SignalKind::ConnectionFailed(..)) {
-                let quotes = std::iter::repeat_n(signal.quote.clone(), count);
+            if matches!(evidence.kind, EvidenceKind::ConnectionFailed(..)) {
+                let quotes = std::iter::repeat_n(evidence.quote.clone(), count);
                 symptoms.entry(Symptom::ConnectionFailed).or_default().extend(quotes);
             } else {
-                other_lines.push((signal.quote.clone(), count));
+                other_lines.push((evidence.quote.clone(), count));
             }
         }
         Some(Excerpt { symptoms, other_lines, defect: None })

@@ -109,7 +109,7 @@ impl Diagnosis {
 
     /// Returns true if nothing but its data can keep `replica` from being elected.
     pub(super) fn can_be_elected(&self, shard: &BrokenShard, replica: &ListedNode) -> bool {
-        self.can_vote(shard) && shard.symptom == MasterSymptom::Failing && !replica.never_takes_over
+        self.can_vote(shard) && shard.symptom == MasterSymptom::Failing && !replica.nofailover
     }
 
     /// Returns true if `replica` will not start an election, because it has never had a link.

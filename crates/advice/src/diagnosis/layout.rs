@@ -23,7 +23,7 @@ impl Diagnosis {
         let empty = self.ids(|node| node.is_up && is_slotless_master(node));
         push_if_any(&mut problems, Problem::Down, down);
         push_if_any(&mut problems, Problem::Empty, empty);
-        push_if_any(&mut problems, Problem::Leftovers, self.survey.leftovers.clone());
+        push_if_any(&mut problems, Problem::Leftovers, self.survey.stale_entries.clone());
         problems
     }
 
@@ -68,7 +68,7 @@ impl Diagnosis {
     fn masters_with_failover_disabled(&self) -> Vec<NodeId> {
         self.shards()
             .filter(|master| master.is_up && !self.held_back(&[master.id]).is_empty())
-            .filter(|master| self.replicas(master.id).all(|replica| replica.never_takes_over))
+            .filter(|master| self.replicas(master.id).all(|replica| replica.nofailover))
             .map(|master| master.id)
             .collect()
     }
@@ -81,7 +81,9 @@ impl Diagnosis {
     /// Returns true for the replicas of a shard that is reported as completely down.
     fn is_reported_with_master(&self, node: &ListedNode) -> bool {
         let Some(master) = self.master_of(node) else { return false };
-        master.slots().is_some() && self.is_lost(master) && !self.survey.lost.contains(&master.id)
+        master.slots().is_some()
+            && self.is_lost(master)
+            && !self.survey.without_address.contains(&master.id)
     }
 
     /// Returns true if several members have a loopback address. A single one may only be the
@@ -94,7 +96,8 @@ impl Diagnosis {
     /// Returns false if the node's host is a placeholder, which is no evidence of its placement.
     pub(crate) fn has_host(&self, node: &ListedNode) -> bool {
         let is_alone = self.cluster().nodes.len() == 1;
-        is_alone || (!node.facts.is_address_unknown && !self.survey.lost.contains(&node.id))
+        is_alone
+            || (!node.facts.is_address_unknown && !self.survey.without_address.contains(&node.id))
     }
 
     /// Finds a host whose failure would leave the masters without a quorum.

@@ -39,7 +39,7 @@ impl Diagnosis {
             }
 
             let mut predicted = Diagnosis::of(&plan.layout);
-            predicted.survey.leftovers.clone_from(&self.survey.leftovers);
+            predicted.survey.stale_entries.clone_from(&self.survey.stale_entries);
             predicted.directives.clone_from(&self.directives);
 
             // The earlier remedies may have removed a risk from the layout, or a part of it.
@@ -188,7 +188,7 @@ impl Diagnosis {
             }
             Action::ConfigSet { on, name: NO_FAILOVER, value } => {
                 for node in layout.nodes.iter_mut().filter(|node| on.contains(&node.address)) {
-                    node.never_takes_over = value == "yes";
+                    node.nofailover = value == "yes";
                 }
             }
             Action::Failover(replica, _) => predict_failover(layout, *replica),

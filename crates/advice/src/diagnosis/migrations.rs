@@ -34,7 +34,7 @@ impl Diagnosis {
     }
 
     fn has_mark(&self, node: &ListedNode, open: &OpenSlotMove) -> bool {
-        let mut marks = entries_for(&self.views, node.id).flat_map(|entry| &entry.open);
+        let mut marks = entries_for(&self.views, node.id).flat_map(|entry| &entry.open_slots);
         marks.any(|mark| mark.slot == open.slot)
     }
 

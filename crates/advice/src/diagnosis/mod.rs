@@ -56,7 +56,7 @@ use std::net::{IpAddr, SocketAddr};
 use crate::start::CredentialError;
 use sim_scenario::file::Directives;
 use sim_scenario::listing::{
-    ClusterSurvey, ListedCluster, ListedNode, ListingError, NodeListing, Origin, Signal,
+    Evidence, ListedCluster, ListedNode, ListingError, MergedListings, NodeListing, Origin,
 };
 use sim_store::id::NodeId;
 use sim_store::rules::Version;
@@ -65,9 +65,9 @@ use sim_store::slot::{Slot, SlotSet};
 /// The node listings collected from a cluster, and the combined view derived from them.
 #[derive(Debug)]
 pub struct Diagnosis {
-    survey: ClusterSurvey,
+    survey: MergedListings,
     views: Vec<NodeListing>,
-    signals: Vec<Signal>,
+    signals: Vec<Evidence>,
     has_log_warnings: bool,
     /// The listings of nodes that know no peer, and that no member knows.
     outsiders: Vec<NodeListing>,
@@ -216,34 +216,41 @@ impl Diagnosis {
     /// # Errors
     /// Fails if any input is not a valid listing, or if the listings describe different clusters.
     pub fn read(texts: &[(usize, &str)]) -> Result<Diagnosis, Vec<ListingError>> {
-        let (mut survey, views, signals) = sim_scenario::listing::survey_with_signals(texts)?;
+        let (mut listings, views, evidences) =
+            sim_scenario::listing::read_merged_with_evidence(texts)?;
         let (outsiders, mut views): (Vec<_>, Vec<_>) =
-            views.into_iter().partition(|view| is_from_outsider(view, &survey.cluster));
-        evidence::correct(&mut survey, &views);
-        evidence::confirm_suspects(&mut survey, &views, &signals);
-        evidence::sort(&mut survey, &mut views);
+            views.into_iter().partition(|view| is_from_outsider(view, &listings.cluster));
+        evidence::correct(&mut listings, &views);
+        evidence::confirm_suspects(&mut listings, &views, &evidences);
+        evidence::sort(&mut listings, &mut views);
 
         let origin = texts.iter().find_map(|(_, text)| Origin::of(text));
         let version = origin.map_or_else(Version::newest, Origin::version);
-        Ok(Diagnosis { views, signals, outsiders, version, ..Diagnosis::of_survey(survey) })
+        Ok(Diagnosis {
+            views,
+            signals: evidences,
+            outsiders,
+            version,
+            ..Diagnosis::of_survey(listings)
+        })
     }
 
     /// Creates a diagnosis for a cluster whose layout is fully known.
     #[must_use]
     pub fn of(cluster: &ListedCluster) -> Diagnosis {
-        Diagnosis::of_survey(ClusterSurvey {
+        Diagnosis::of_survey(MergedListings {
             cluster: cluster.clone(),
             unowned: SlotSet::default(),
-            lost: Vec::new(),
+            without_address: Vec::new(),
             missing: Vec::new(),
-            leftovers: Vec::new(),
+            stale_entries: Vec::new(),
             suspected: Vec::new(),
         })
     }
 
-    fn of_survey(survey: ClusterSurvey) -> Diagnosis {
+    fn of_survey(listings: MergedListings) -> Diagnosis {
         Diagnosis {
-            survey,
+            survey: listings,
             views: Vec::new(),
             signals: Vec::new(),
             has_log_warnings: false,
@@ -382,7 +389,7 @@ impl Diagnosis {
     #[must_use]
     pub fn held_back(&self, masters: &[NodeId]) -> Vec<NodeId> {
         let replicas = masters.iter().flat_map(|master| self.replicas(*master));
-        replicas.filter(|node| node.is_up && node.never_takes_over).map(|node| node.id).collect()
+        replicas.filter(|node| node.is_up && node.nofailover).map(|node| node.id).collect()
     }
 
     /// Returns true if a master and all of its replicas are down.

@@ -46,7 +46,8 @@ impl Diagnosis {
     pub(super) fn proposal(&self, problem: &Problem, layout: &Diagnosis) -> ProposedRemedy {
         let via = self.entry_point()?;
         // redis-cli also counts the stale entry of a master as unreachable.
-        let skips_failed_masters = self.has_failed_master() || !self.survey.leftovers.is_empty();
+        let skips_failed_masters =
+            self.has_failed_master() || !self.survey.stale_entries.is_empty();
 
         let (kind, actions) = match problem {
             // Slots.

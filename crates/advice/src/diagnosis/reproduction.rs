@@ -61,7 +61,7 @@ impl Diagnosis {
             // `save_copies` writes a key to each of these slots. Skip the open ones, whose key
             // counts decide how they are repaired.
             let mut slots = staging.first_slots();
-            for open in self.entries().flat_map(|entry| &entry.open) {
+            for open in self.entries().flat_map(|entry| &entry.open_slots) {
                 slots.retain(|slot| *slot != open.slot);
             }
             let copies: Vec<_> = down.iter().map(|address| (*address, disk_state)).collect();
@@ -82,7 +82,7 @@ impl Diagnosis {
     /// Returns the cluster with a node for each stale entry, and owners for the unowned slots.
     fn cluster_before_problems(&self) -> ListedCluster {
         let mut cluster = self.cluster().clone();
-        for (number, id) in self.survey.leftovers.iter().enumerate() {
+        for (number, id) in self.survey.stale_entries.iter().enumerate() {
             let template = ListedNode { config_epoch: 0, ..cluster.nodes[0].clone() };
             cluster.nodes.push(absent_node(&template, *id, number, SlotSet::default()));
         }

@@ -6,7 +6,7 @@ use crate::diagnosis::staging::StandIn;
 use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind};
 use crate::remedy::NodeAccess;
 use sim_scenario::argv;
-use sim_scenario::listing::{ListedHealth, ListedNode, SignalKind};
+use sim_scenario::listing::{EvidenceKind, ListedHealth, ListedNode};
 use sim_store::id::NodeId;
 use sim_store::slot::SLOTS;
 
@@ -58,7 +58,7 @@ impl Diagnosis {
     /// Returns true if every listing is known to lack lines or not to show the current state.
     fn lacks_full_listing(&self) -> bool {
         let fewest_known = self.signals.iter().filter_map(|signal| match signal.kind {
-            SignalKind::KnownNodes(count) => Some(count),
+            EvidenceKind::KnownNodes(count) => Some(count),
             _ => None,
         });
         let fewest_known = fewest_known.min().unwrap_or(0);
@@ -116,7 +116,8 @@ impl Diagnosis {
     /// Returns true if only one node's view speaks against the masters without an address. Unlike
     /// FAIL, `noaddr` needs no quorum, so they may be serving at other addresses.
     pub(crate) fn may_have_outdated_addresses(&self) -> bool {
-        let lost = self.ids(|node| node.slots().is_some() && self.survey.lost.contains(&node.id));
+        let lost = self
+            .ids(|node| node.slots().is_some() && self.survey.without_address.contains(&node.id));
         let is_unconfirmed = self.entries().any(|entry| {
             lost.contains(&entry.id)
                 && entry.flags.noaddr

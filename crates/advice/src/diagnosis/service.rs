@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::{author, push_if_any};
 use crate::diagnosis::{Concern, Diagnosis, OpenSlotMove, Problem};
-use sim_scenario::listing::{ListedNode, SignalKind};
+use sim_scenario::listing::{EvidenceKind, ListedNode};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
@@ -38,7 +38,8 @@ impl Diagnosis {
             return Availability::Uncovered(uncovered.len());
         }
 
-        let down = self.views.iter().filter(|view| !view.is_saved && view.implies_cluster_down());
+        let down =
+            self.views.iter().filter(|view| !view.is_nodes_conf && view.implies_cluster_down());
         let down = Vec::from_iter(down.filter_map(author));
         let refusing = self.ids(|node| node.slots().is_some() && down.contains(&node.id));
         if !refusing.is_empty() {
@@ -52,7 +53,7 @@ impl Diagnosis {
 
         let has_concerns = self.concerns(problems).iter().any(|concern| match concern {
             Concern::Signal(signal, _) => {
-                !matches!(signal.kind, SignalKind::NotInSync | SignalKind::UnexpectedErrors)
+                !matches!(signal.kind, EvidenceKind::NotInSync | EvidenceKind::UnexpectedErrors)
             }
             _ => !matches!(concern, Concern::Credentials(..)),
         });
@@ -108,7 +109,7 @@ impl Diagnosis {
     /// Returns the problems that currently make slots unavailable.
     pub(super) fn service(&self) -> Vec<Problem> {
         // A master with a lost address only counts as down if redis-cli also failed to reach it.
-        let mut without_address = self.survey.lost.clone();
+        let mut without_address = self.survey.without_address.clone();
         without_address.retain(|id| self.survey.missing.iter().all(|(missing, _)| missing != id));
         let down: Vec<&ListedNode> = self
             .shards()
@@ -144,7 +145,7 @@ impl Diagnosis {
         for master in down {
             if self.is_lost(master) {
                 without_replica.push(master.id);
-            } else if self.live_replicas(master.id).all(|replica| replica.never_takes_over) {
+            } else if self.live_replicas(master.id).all(|replica| replica.nofailover) {
                 failover_disabled.push(master.id);
             } else {
                 waiting.push(master.id);
@@ -178,9 +179,9 @@ impl Diagnosis {
             problems.push(Problem::OpenSlots(moves));
         }
         for replica in
-            self.entries().filter(|entry| entry.master.is_some() && !entry.open.is_empty())
+            self.entries().filter(|entry| entry.master.is_some() && !entry.open_slots.is_empty())
         {
-            let mut slots: SlotSet = replica.open.iter().map(|open| open.slot).collect();
+            let mut slots: SlotSet = replica.open_slots.iter().map(|open| open.slot).collect();
             slots.subtract(&open_on_masters);
             if !slots.is_empty() {
                 problems.push(Problem::OpenOnReplica(replica.id, slots));
@@ -195,7 +196,7 @@ impl Diagnosis {
         let mut importers = BTreeSet::new();
         let mut named_targets = BTreeSet::new();
         for master in self.entries().filter(|entry| entry.master.is_none()) {
-            for mark in &master.open {
+            for mark in &master.open_slots {
                 let slot = mark.slot;
                 let open = moves.entry(slot).or_insert(OpenSlotMove { slot, from: None, to: None });
 
@@ -203,11 +204,11 @@ impl Diagnosis {
                 if mark.is_importing {
                     importers.insert((slot, master.id));
                     open.to = Some(master.id);
-                    open.from = open.from.or(mark.other);
+                    open.from = open.from.or(mark.peer);
                 } else {
-                    named_targets.extend(mark.other.map(|target| (slot, target)));
+                    named_targets.extend(mark.peer.map(|target| (slot, target)));
                     open.from = Some(master.id);
-                    open.to = open.to.or(mark.other);
+                    open.to = open.to.or(mark.peer);
                 }
             }
         }

@@ -97,7 +97,7 @@ impl Diagnosis {
         }
 
         let orphans: Vec<&ListedNode> =
-            self.cluster().nodes.iter().filter(|node| node.facts.is_orphan).collect();
+            self.cluster().nodes.iter().filter(|node| node.facts.has_unknown_master).collect();
         if !orphans.is_empty() {
             return self.forgotten_shards(&orphans);
         }
@@ -176,9 +176,7 @@ impl Diagnosis {
         // The best candidate has the greatest offset, and preferably has failover enabled.
         let (mut live, stopped): (Vec<ListedNode>, _) =
             replicas.into_iter().cloned().partition(|node| node.is_up);
-        live.shared_sort_by_key(|node| {
-            (Reverse(self.replication_offset(node)), node.never_takes_over)
-        });
+        live.shared_sort_by_key(|node| (Reverse(self.replication_offset(node)), node.nofailover));
 
         // A node outside the cluster that claims these slots may be the master under a new ID.
         let outsider_index = self.outsiders.iter().position(|view| {

@@ -11,7 +11,7 @@ pub(super) fn find(listings: &[NodeListing]) -> Vec<String> {
     let mut shared = Vec::new();
     for (address, entries) in entries_by_address(listings) {
         // A replaced node leaves a failing entry at the address of its successor.
-        let running = entries.values().filter(|entry| !entry.flags.failing()).count();
+        let running = entries.values().filter(|entry| !entry.flags.is_failing()).count();
         if running > 1 || failing_owners(&entries).count() > 1 {
             let ids =
                 Vec::from_iter(entries.keys().map(|id| format!("{}...", &id.to_string()[..8])));
@@ -34,7 +34,7 @@ pub(super) fn explains_lost_addresses(listings: &[NodeListing], lost: &[NodeId])
 type EntriesById<'a> = BTreeMap<NodeId, &'a ListedEntry>;
 
 fn failing_owners<'a>(entries: &EntriesById<'a>) -> impl Iterator<Item = &'a ListedEntry> {
-    entries.values().copied().filter(|entry| entry.flags.failing() && !entry.slots.is_empty())
+    entries.values().copied().filter(|entry| entry.flags.is_failing() && !entry.slots.is_empty())
 }
 
 /// Returns one entry for each node at each address: its own if possible, or else a failing one.
@@ -45,7 +45,7 @@ fn entries_by_address(listings: &[NodeListing]) -> BTreeMap<String, EntriesById<
             continue;
         }
         let chosen = by_address.entry(name(entry)).or_default().entry(entry.id).or_insert(entry);
-        if entry.flags.myself || (entry.flags.failing() && !chosen.flags.myself) {
+        if entry.flags.myself || (entry.flags.is_failing() && !chosen.flags.myself) {
             *chosen = entry;
         }
     }

@@ -48,7 +48,7 @@ impl<'p> MasterPlacement<'p> {
         let mut candidates = Vec::new();
         for master in diagnosis.shards() {
             let mut nodes = vec![master];
-            nodes.extend(diagnosis.live_replicas(master.id).filter(|node| !node.never_takes_over));
+            nodes.extend(diagnosis.live_replicas(master.id).filter(|node| !node.nofailover));
             candidates.push(nodes);
         }
         MasterPlacement { chosen: vec![None; candidates.len()], candidates, max_per_host }

@@ -78,7 +78,7 @@ pub(super) fn absent_node(
         host_name: None,
         role: ListedRole::Master(Box::new(slots)),
         is_up: false,
-        never_takes_over: false,
+        nofailover: false,
         facts: NodeFacts::default(),
         ..like.clone()
     }
@@ -191,7 +191,7 @@ impl Diagnosis {
 
             // The key counts of an open slot decide how it is repaired.
             let open: SlotSet =
-                self.entries().flat_map(|entry| &entry.open).map(|open| open.slot).collect();
+                self.entries().flat_map(|entry| &entry.open_slots).map(|open| open.slot).collect();
             if let Some(slot) = slots.iter().find(|slot| !open.contains(*slot)) {
                 staging.write_key(slot, "missed");
             }
@@ -292,7 +292,7 @@ impl Staging {
 
     pub(super) fn send(&mut self, nodes: &[SocketAddr], words: &[String]) {
         for node in nodes {
-            self.script.push(RedisCli::to(*node, words.to_vec()));
+            self.script.push(RedisCli::for_address(*node, words.to_vec()));
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::diagnosis::cluster_info;
 use sim_scenario::listing::{
-    ListedEntry, ListedFlags, ListedHealth, ListedHost, NodeListing, Signal, SignalKind,
+    Evidence, EvidenceKind, ListedEntry, ListedFlags, ListedHealth, ListedHost, NodeListing,
 };
 use sim_store::slot::SLOTS;
 
@@ -74,11 +74,11 @@ pub enum Symptom {
 /// The evidence for each symptom: lines of the input, or the names of nodes.
 pub type Symptoms = BTreeMap<Symptom, Vec<String>>;
 
-/// Returns the symptoms in `listings` and `signals`, each with its evidence.
-pub(super) fn find(listings: &[NodeListing], signals: &[Signal]) -> Symptoms {
-    let mut found = cluster_info::symptoms(signals);
-    for signal in signals {
-        if let Some(symptom) = of_signal(signal, signals) {
+/// Returns the symptoms in `listings` and `evidences`, each with its evidence.
+pub(super) fn find(listings: &[NodeListing], evidences: &[Evidence]) -> Symptoms {
+    let mut found = cluster_info::symptoms(evidences);
+    for signal in evidences {
+        if let Some(symptom) = of_signal(signal, evidences) {
             found.push((symptom, signal.quote.clone()));
         }
     }
@@ -104,33 +104,33 @@ pub(super) fn find(listings: &[NodeListing], signals: &[Signal]) -> Symptoms {
     symptoms
 }
 
-/// Returns the symptom that `signal`, which is one of `signals`, proves.
-pub(super) fn of_signal(signal: &Signal, signals: &[Signal]) -> Option<Symptom> {
-    Some(match &signal.kind {
-        SignalKind::ClusterDisabled => Symptom::ClusterDisabled,
-        SignalKind::NodeNotEmpty => Symptom::NodeNotEmpty,
-        SignalKind::JoinPending => Symptom::JoinPending,
-        SignalKind::UncoveredSlots => Symptom::UncoveredSlots,
-        SignalKind::MigrationFailed => Symptom::MigrationFailed,
-        SignalKind::RebalanceUnfinished => Symptom::RebalanceUnfinished,
-        SignalKind::OpenSlots => Symptom::OpenSlots,
-        SignalKind::Disagreement => Symptom::Disagreement,
-        SignalKind::ClusterDown => Symptom::ClusterDown,
-        SignalKind::PersistenceError => Symptom::PersistenceError,
-        SignalKind::WritesBlocked => Symptom::WritesBlocked,
-        SignalKind::NotInSync => Symptom::NotInSync,
-        SignalKind::UnexpectedErrors => Symptom::UnexpectedErrors,
-        SignalKind::EmptyMaster => Symptom::EmptyMaster,
-        SignalKind::NoReplica => Symptom::NoReplica,
-        SignalKind::PodNotReady => Symptom::PodNotReady,
-        SignalKind::WorkerNotReady => Symptom::WorkerNotReady,
-        SignalKind::DamagedEntry { flags, has_slots } => {
+/// Returns the symptom that `evidence`, which is one of `evidences`, proves.
+pub(super) fn of_signal(evidence: &Evidence, evidences: &[Evidence]) -> Option<Symptom> {
+    Some(match &evidence.kind {
+        EvidenceKind::ClusterDisabled => Symptom::ClusterDisabled,
+        EvidenceKind::NodeNotEmpty => Symptom::NodeNotEmpty,
+        EvidenceKind::JoinPending => Symptom::JoinPending,
+        EvidenceKind::UncoveredSlots => Symptom::UncoveredSlots,
+        EvidenceKind::MigrationFailed => Symptom::MigrationFailed,
+        EvidenceKind::RebalanceUnfinished => Symptom::RebalanceUnfinished,
+        EvidenceKind::OpenSlots => Symptom::OpenSlots,
+        EvidenceKind::Disagreement => Symptom::Disagreement,
+        EvidenceKind::ClusterDown => Symptom::ClusterDown,
+        EvidenceKind::PersistenceError => Symptom::PersistenceError,
+        EvidenceKind::WritesBlocked => Symptom::WritesBlocked,
+        EvidenceKind::NotInSync => Symptom::NotInSync,
+        EvidenceKind::UnexpectedErrors => Symptom::UnexpectedErrors,
+        EvidenceKind::EmptyMaster => Symptom::EmptyMaster,
+        EvidenceKind::NoReplica => Symptom::NoReplica,
+        EvidenceKind::PodNotReady => Symptom::PodNotReady,
+        EvidenceKind::WorkerNotReady => Symptom::WorkerNotReady,
+        EvidenceKind::DamagedEntry { flags, has_slots } => {
             // A single entry cannot show that the majority is lost.
             of_flags(*flags, *has_slots, Majority::NotShownLost)?
         }
-        SignalKind::ConnectionFailed(host, port) => {
-            let redirect = SignalKind::Redirected(host.clone(), *port);
-            if !signals.iter().any(|other| other.kind == redirect) {
+        EvidenceKind::ConnectionFailed(host, port) => {
+            let redirect = EvidenceKind::Redirected(host.clone(), *port);
+            if !evidences.iter().any(|other| other.kind == redirect) {
                 return None;
             }
             Symptom::UnreachableRedirect
@@ -155,7 +155,7 @@ fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
     let mut found = Vec::new();
     for entry in &listing.entries {
         let mut symptoms = Vec::from_iter(of_flags(entry.flags, !entry.slots.is_empty(), majority));
-        if !entry.open.is_empty() && listing.has_epochs() {
+        if !entry.open_slots.is_empty() && listing.has_epochs() {
             symptoms.push(Symptom::OpenSlots);
         }
 
@@ -169,7 +169,9 @@ fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
             if entry.host.is_none() {
                 symptoms.push(Symptom::NoOwnAddress);
             }
-            if peers.len() > 1 && peers.iter().all(|peer| peer.flags.failing()) && covers_all_slots
+            if peers.len() > 1
+                && peers.iter().all(|peer| peer.flags.is_failing())
+                && covers_all_slots
             {
                 symptoms.push(Symptom::Isolated);
             }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::author;
 use crate::diagnosis::{Diagnosis, Problem};
-use sim_scenario::listing::{NodeListing, SignalKind};
+use sim_scenario::listing::{EvidenceKind, NodeListing};
 use sim_store::id::NodeId;
 use sim_store::slot::{SLOTS, SlotSet};
 
@@ -13,7 +13,7 @@ impl Diagnosis {
     pub(super) fn disagreements(&self) -> Vec<Problem> {
         let mut problems = self.two_owners();
         // A node that learns of a peer through gossip does not save its table (§15.29).
-        for view in self.views.iter().filter(|view| view.has_epochs() && !view.is_saved) {
+        for view in self.views.iter().filter(|view| view.has_epochs() && !view.is_nodes_conf) {
             let known: BTreeSet<NodeId> = view.entries.iter().map(|entry| entry.id).collect();
             let unknown = self.ids(|node| node.is_up && !known.contains(&node.id));
             if !unknown.is_empty() {
@@ -32,7 +32,7 @@ impl Diagnosis {
             let flagged = view
                 .entries
                 .iter()
-                .filter(|entry| entry.flags.failing() && !already_reported.contains(&entry.id))
+                .filter(|entry| entry.flags.is_failing() && !already_reported.contains(&entry.id))
                 .map(|entry| entry.id)
                 .filter(|id| self.node(*id).is_some_and(|node| node.is_up));
 
@@ -56,7 +56,7 @@ impl Diagnosis {
 
     /// Returns the first `cluster_state:fail` or CLUSTERDOWN in the input.
     pub(crate) fn down_report(&self) -> Option<&str> {
-        let signal = self.signals.iter().find(|signal| signal.kind == SignalKind::ClusterDown)?;
+        let signal = self.signals.iter().find(|signal| signal.kind == EvidenceKind::ClusterDown)?;
         Some(&signal.quote)
     }
 
@@ -65,7 +65,7 @@ impl Diagnosis {
         self.entries().any(|entry| {
             entry.id == id
                 && !entry.flags.myself
-                && !entry.flags.failing()
+                && !entry.flags.is_failing()
                 && !entry.flags.is_transient()
         })
     }

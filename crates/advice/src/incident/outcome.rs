@@ -395,7 +395,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
         let Some(listing) = self.listing else { return false };
         let Some(id) = self.episode.node.id else { return false };
         let mut replicas = listing.nodes.iter().filter(|node| node.master() == Some(id)).peekable();
-        replicas.peek().is_some() && replicas.all(|replica| replica.never_takes_over)
+        replicas.peek().is_some() && replicas.all(|replica| replica.nofailover)
     }
 
     fn had_slots(&self) -> bool {

@@ -13,7 +13,7 @@ use sim_runner::runner::WorldView;
 use sim_runner::runner::interpreter::ClusterView;
 use sim_scenario::argv;
 use sim_scenario::plan::Plan;
-use sim_scenario::step::{ProcessAction, RedisCli, Step, TypedLine};
+use sim_scenario::step::{InputLine, ProcessAction, RedisCli, Step};
 use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Span;
@@ -183,7 +183,7 @@ impl Action {
             Action::MoveKeys { from, to, slot } => {
                 let mut words = argv!["migrate", to.ip(), to.port(), "", 0, 5_000, "keys"];
                 words.extend(OPEN_SLOT_KEYS.map(|suffix| key_in(*slot) + suffix));
-                vec![RedisCli::to(*from, words).into()]
+                vec![RedisCli::for_address(*from, words).into()]
             }
             Action::Sleep(seconds) => vec![Step::wait(Span::secs(*seconds))],
             Action::AwaitPromotion(replica) => {
@@ -192,7 +192,7 @@ impl Action {
             Action::AddSlots(master, slots) => {
                 let slots = slots.iter().map(|slot| slot.to_string());
                 let words = argv!["cluster", "addslots"].into_iter().chain(slots).collect();
-                vec![RedisCli::to(*master, words).into()]
+                vec![RedisCli::for_address(*master, words).into()]
             }
             _ => self.calls().into_iter().map(|call| self.step(call)).collect(),
         }
@@ -200,7 +200,7 @@ impl Action {
 
     fn step(&self, call: CliCall) -> Step {
         let mut cli = match call {
-            CliCall::Node(address, words) => RedisCli::to(address, simulated(words)),
+            CliCall::Node(address, words) => RedisCli::for_address(address, simulated(words)),
             CliCall::Manager(name, addresses, options) => {
                 let addresses = addresses.iter().map(SocketAddr::to_string).collect();
                 RedisCli::cluster_manager([argv![name], addresses, simulated(options)].concat())
@@ -208,7 +208,7 @@ impl Action {
         };
         if matches!(self, Action::Cover { .. }) {
             // redis-cli asks once about the slots without keys, and once about those with keys.
-            cli.typed = vec![TypedLine::new("yes".to_owned(), 0..0); 2];
+            cli.stdin = vec![InputLine::new("yes".to_owned(), 0..0); 2];
         }
         cli.into()
     }

@@ -206,9 +206,12 @@ fn port_of_override(text: &str) -> Option<u16> {
 /// Breaks a replica's link, so that it stays down even after a restart.
 fn disconnect(script: &mut ScriptBuilder, replica: SocketAddr, age: LinkAge) {
     let Some(node) = script.plan.roster.at(replica) else { return };
-    script.push(RedisCli::to(replica, argv!["config", "set", "masterauth", REJECTED_PASSWORD]));
-    script.push(RedisCli::to(replica, argv!["config", "rewrite"]));
-    script.push(RedisCli::to(replica, argv!["client", "kill", "type", "master"]));
+    script.push(RedisCli::for_address(
+        replica,
+        argv!["config", "set", "masterauth", REJECTED_PASSWORD],
+    ));
+    script.push(RedisCli::for_address(replica, argv!["config", "rewrite"]));
+    script.push(RedisCli::for_address(replica, argv!["client", "kill", "type", "master"]));
 
     // A replica measures the age of its data on its own clock (§8.2.2), so a jump has the same
     // effect on elections as simulating the whole time.

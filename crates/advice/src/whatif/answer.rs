@@ -111,16 +111,16 @@ impl Answer {
     }
 
     fn promotion_checks(&self, replica: SocketAddr, mode: FailoverMode) -> Vec<Instruction> {
-        let roster = &self.plan.roster;
+        let directory = &self.plan.roster;
         let node = match mode {
-            FailoverMode::Planned => roster.at(replica),
+            FailoverMode::Planned => directory.at(replica),
             // These follow the fault, which may have moved the node.
             FailoverMode::Force | FailoverMode::Takeover => {
-                roster.all().find(|&node| self.address(node) == replica)
+                directory.all().find(|&node| self.address(node) == replica)
             }
         };
         let Some(node) = node else { return Vec::new() };
-        let address = roster.address(node);
+        let address = directory.address(node);
 
         let mut checks = Vec::new();
         if self.start.link(address) != Some(Link::Up) {

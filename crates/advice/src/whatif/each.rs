@@ -58,7 +58,7 @@ impl WhatifQuestion<'_> {
         const RUNS: u32 = 40;
         let master = self.running_masters().next()?;
         let master = self.settings(&self.files).ok()?.roster.at(master.address)?;
-        let pause = Step::Process(ProcessAction::Pause, vec![master]).lasting(Span::secs(4));
+        let pause = Step::Process(ProcessAction::Pause, vec![master]).with_duration(Span::secs(4));
 
         let without_faults = WhatifQuestion { faults: Vec::new(), ..self.clone() };
         let plan = without_faults.plan_of(&Mitigation::default(), &[pause]).ok()?;

@@ -25,7 +25,7 @@ impl Extent {
             let begins = step.after.unwrap_or(Span::ZERO);
             extent.last_start = extent.last_start.max(begins);
             extent.last_end =
-                extent.last_end.max(begins + step.lasts.unwrap_or(Span::ZERO) + length(step));
+                extent.last_end.max(begins + step.duration.unwrap_or(Span::ZERO) + length(step));
         }
         extent
     }
@@ -34,8 +34,12 @@ impl Extent {
 /// Returns how long a pattern runs.
 fn length(step: &PlannedStep) -> Span {
     match &step.step {
-        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => *lasts,
-        Step::Pattern(Pattern::Swizzle { nodes, every }) => every.times(2 * nodes.len() as u64),
+        Step::Pattern(Pattern::Flap { duration, .. } | Pattern::FlapPaths { duration, .. }) => {
+            *duration
+        }
+        Step::Pattern(Pattern::Swizzle { nodes, interval }) => {
+            interval.times(2 * nodes.len() as u64)
+        }
         _ => Span::ZERO,
     }
 }
@@ -48,8 +52,8 @@ pub(super) fn steps(plan: &Plan) -> impl Iterator<Item = &PlannedStep> {
 /// Returns true if the faults create a partition and never heal it.
 pub(super) fn stays_cut(plan: &Plan) -> bool {
     let mut is_cut = false;
-    for step in steps(plan).filter(|step| step.lasts.is_none()) {
-        if let Step::Disturb(faults) = &step.step {
+    for step in steps(plan).filter(|step| step.duration.is_none()) {
+        if let Step::Faults(faults) = &step.step {
             for fault in faults {
                 match fault {
                     Fault::Partition(_) | Fault::Cut(_) => is_cut = true,
@@ -71,7 +75,7 @@ pub(super) fn only_kills(plan: &Plan) -> bool {
 /// Returns true if a fault restarts a process without saying how long it stays down.
 pub(super) fn restarts_at_once(plan: &Plan) -> bool {
     steps(plan).any(|step| {
-        step.lasts.is_none()
+        step.duration.is_none()
             && matches!(step.step, Step::Process(ProcessAction::Restart, _) | Step::RestartAt(..))
     })
 }
@@ -94,13 +98,13 @@ pub(super) fn stops_processes(plan: &Plan) -> bool {
 pub(super) fn reboot_time(plan: &Plan) -> Option<Span> {
     let reboots =
         steps(plan).filter(|step| matches!(step.step, Step::Process(ProcessAction::Reboot, _)));
-    reboots.filter_map(|step| step.lasts).max()
+    reboots.filter_map(|step| step.duration).max()
 }
 
 /// Returns the downtime of the nodes that restart at another address, if they have one.
 pub(super) fn move_time(plan: &Plan) -> Option<Span> {
     let moves = steps(plan).filter(|step| matches!(step.step, Step::RestartAt(..)));
-    moves.filter_map(|step| step.lasts).max()
+    moves.filter_map(|step| step.duration).max()
 }
 
 /// Returns the nodes that the faults stop or pause, whether temporarily or permanently.

@@ -59,7 +59,7 @@ fn hint(
     fault: &str,
     diagnostic: &Diagnostic,
 ) -> Option<String> {
-    let verb = step::from_verb(fault).next().unwrap_or_default();
+    let verb = step::words_from_verb(fault).next().unwrap_or_default();
     let example_host = question.host_names().into_iter().next()?;
     let rejected_word = source.text(&diagnostic.span);
 

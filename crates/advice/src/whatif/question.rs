@@ -163,7 +163,7 @@ impl WhatifQuestion<'_> {
             script.push(step.clone());
         }
         // The meaning of `host 10.0.0.5` depends on the cluster, which a mitigation may have changed.
-        let faults = self.faults.iter().map(|text| ExtraStep { place: FAULT, text });
+        let faults = self.faults.iter().map(|text| ExtraStep { source_name: FAULT, text });
         script.parse(&faults.collect::<Vec<_>>());
         reject_counts(&script.plan)?;
         super::pods::start_in_background(&mut script);
@@ -334,9 +334,9 @@ mod tests {
             runs: 1,
             files: &|_| Err(String::new()),
         };
-        let Plan { roster, masters, .. } = question.plan().unwrap();
+        let Plan { roster: directory, masters, .. } = question.plan().unwrap();
         let replica = masters[0].replicas[0];
-        let address = roster.address(replica);
+        let address = directory.address(replica);
         let change = Mitigation {
             first: vec![
                 Action::Failover(address, FailoverMode::Planned),
@@ -345,7 +345,7 @@ mod tests {
             after: vec![Action::Sleep(1)],
             ..Mitigation::default()
         };
-        let faults = vec![format!("partition {} | rest", roster.name(replica))];
+        let faults = vec![format!("partition {} | rest", directory.name(replica))];
         let typed = WhatifQuestion { faults, ..question.clone() }.plan_with(&change).unwrap();
 
         let mut file = sim_scenario::parse("", question.head().as_bytes(), &question.set).unwrap();

@@ -45,7 +45,7 @@ pub(super) struct CanonicalForm(Vec<CanonicalShard>);
 fn groups(step: &Step) -> Option<Vec<Vec<NodeNo>>> {
     match step {
         Step::Process(_, nodes) => Some(vec![nodes.clone()]),
-        Step::Disturb(faults) => match faults.as_slice() {
+        Step::Faults(faults) => match faults.as_slice() {
             [Fault::Partition(sides)] => Some(sides.clone()),
             [Fault::Heal] => Some(Vec::new()),
             all if all.iter().all(loses_files) => {
@@ -70,7 +70,7 @@ fn loses_files(fault: &Fault) -> bool {
 fn node_parts(plan: &Plan, start: &StartingState) -> Option<Vec<NodePart>> {
     let mut all_groups = Vec::new();
     for planned in faults::steps(plan) {
-        if planned.has_names {
+        if planned.has_runtime_placeholders {
             return None;
         }
         all_groups.extend(groups(&planned.step)?);

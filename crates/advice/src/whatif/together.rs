@@ -46,20 +46,20 @@ fn overlap_moves(faults: &mut [&mut PlannedStep]) {
     for step in moves {
         let simultaneous = delays.iter().filter(|&&delay| delay == step.after).count();
         if simultaneous > 1 {
-            step.lasts.get_or_insert(MOVE_TAKES);
+            step.duration.get_or_insert(MOVE_TAKES);
         }
     }
 }
 
 /// Returns the nodes that a fault acts on, or `None` for other kinds of steps.
 fn targets(step: &PlannedStep) -> Option<Vec<NodeNo>> {
-    if step.has_names || step.at.is_some() {
+    if step.has_runtime_placeholders || step.at.is_some() {
         return None;
     }
     match &step.step {
         Step::Process(_, nodes) => Some(nodes.clone()),
         Step::RestartAt(node, _) => Some(vec![*node]),
-        Step::Disturb(faults) => Some(faults.iter().flat_map(|fault| fault.nodes()).collect()),
+        Step::Faults(faults) => Some(faults.iter().flat_map(|fault| fault.nodes()).collect()),
         Step::Pods(pods) => Some(pods.nodes.clone()),
         Step::Pattern(_) => Some(Vec::new()),
         _ => None,

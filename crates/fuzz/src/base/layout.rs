@@ -6,7 +6,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_runner::runner::WorldView;
 use sim_runner::runner::interpreter::ClusterView;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
@@ -28,11 +28,11 @@ struct Member {
 }
 
 impl Layout {
-    pub(crate) fn of(world: &World, roster: &Roster) -> Layout {
+    pub(crate) fn of(world: &World, directory: &NodeDirectory) -> Layout {
         let view = WorldView(world);
-        let mut layout = Layout { members: Vec::with_capacity(roster.len()), is_agreed: true };
+        let mut layout = Layout { members: Vec::with_capacity(directory.len()), is_agreed: true };
         let mut first_size = None;
-        for node in roster.all() {
+        for node in directory.all() {
             let size = view.known_nodes(node).filter(|&size| size > 1 && view.is_up(node));
             let myself = size.and_then(|_| view.myself(node));
             layout.members.push(myself.map(|myself| Member {
@@ -167,8 +167,8 @@ pub(crate) struct MasterCount {
 }
 
 impl ClusterState {
-    pub(crate) fn of(world: &World, roster: &Roster) -> ClusterState {
-        let layout = Layout::of(world, roster);
+    pub(crate) fn of(world: &World, directory: &NodeDirectory) -> ClusterState {
+        let layout = Layout::of(world, directory);
         let view = WorldView(world);
         let mut masters = Vec::new();
         if let Some(node) = layout.owners().next() {

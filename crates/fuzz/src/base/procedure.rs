@@ -124,7 +124,7 @@ impl UserScript {
 /// Returns the lines that take a test case through a step exactly as `sim run` does. They are none
 /// for a check that has no effect on the run.
 pub(crate) fn replayed_lines(planned: &PlannedStep) -> Vec<String> {
-    let has_effect = planned.lasts.is_some() || matches!(planned.step, Step::ExpectReply(_));
+    let has_effect = planned.duration.is_some() || matches!(planned.step, Step::ExpectReply(_));
     if planned.step.kind() == StepKind::Assertion && !has_effect {
         return if planned.at.is_some() { left_out(planned) } else { Vec::new() };
     }
@@ -134,7 +134,7 @@ pub(crate) fn replayed_lines(planned: &PlannedStep) -> Vec<String> {
 fn needs_logs(step: &Step) -> bool {
     match step {
         Step::Log(_) | Step::Command(Command::PipedLogs(..)) => true,
-        Step::Command(Command::Show(document)) => document.file == NodeFile::Log,
+        Step::Command(Command::Cat(document)) => document.file == NodeFile::Log,
         _ => false,
     }
 }

@@ -125,7 +125,7 @@ impl BaseScenario {
         self.promised_steps().any(|step| {
             let Step::ExpectWorkload(_, assertion) = step else { return false };
             let counts_commands =
-                !matches!(assertion.figure, Failovers | LongestOutage | SlotSeconds);
+                !matches!(assertion.counter, Failovers | LongestOutage | SlotSeconds);
             let has_limit = matches!(assertion.operand, WorkloadOperand::Number(_));
             counts_commands && has_limit && !tests_for_zero(assertion)
         })
@@ -156,7 +156,7 @@ impl BaseScenario {
         let mut tail = ClientTail::default();
         for step in promises {
             let Step::ExpectWorkload(_, assertion) = step else { continue };
-            if is_audited(assertion.figure) {
+            if is_audited(assertion.counter) {
                 continue;
             }
             let tolerated = tolerated_outage(*assertion);
@@ -172,7 +172,7 @@ impl BaseScenario {
 /// Returns true if a promise is about stored data, rather than about availability or the nodes.
 pub(crate) fn concerns_data(promise: &Step) -> bool {
     match promise {
-        Step::ExpectWorkload(_, WorkloadAssertion { figure: counter, .. }) => match counter {
+        Step::ExpectWorkload(_, WorkloadAssertion { counter, .. }) => match counter {
             Counter::Writes | Counter::Acknowledged => false,
             Counter::DetectedLost | Counter::DetectedUnacked | Counter::StaleReads => true,
             _ => is_audited(*counter),
@@ -191,7 +191,7 @@ pub(crate) fn concerns_service(promise: &Step) -> bool {
 
     match promise {
         Step::ExpectWorkload(_, assertion) => {
-            matches!(assertion.figure, LongestOutage | SlotSeconds | Refused)
+            matches!(assertion.counter, LongestOutage | SlotSeconds | Refused)
         }
         Step::Expect(condition) => {
             matches!(condition, Condition::Cluster(_) | Condition::Healthy | Condition::Served)
@@ -242,21 +242,19 @@ fn is_audited(counter: Counter) -> bool {
 /// Returns true if an assertion only depends on whether its figure is zero.
 pub(crate) fn tests_for_zero(assertion: &WorkloadAssertion) -> bool {
     let boundary = match assertion.comparison {
-        Comparison::Equal | Comparison::AtMost | Comparison::More => 0,
+        Comparison::Equal | Comparison::AtMost | Comparison::Greater => 0,
         Comparison::Less | Comparison::AtLeast => 1,
     };
     assertion.operand == WorkloadOperand::Number(boundary)
 }
 
-fn counts_only_failures(
-    WorkloadAssertion { figure: counter, operand, .. }: WorkloadAssertion,
-) -> bool {
+fn counts_only_failures(WorkloadAssertion { counter, operand, .. }: WorkloadAssertion) -> bool {
     use Counter::{Acknowledged, DetectedLost, DetectedUnacked, Kept, Reads, StaleReads, Writes};
 
     match (counter, operand) {
         // Each successful write adds to both sides.
-        (Kept, WorkloadOperand::Figure(Acknowledged)) => true,
-        (_, WorkloadOperand::Figure(_)) => false,
+        (Kept, WorkloadOperand::Counter(Acknowledged)) => true,
+        (_, WorkloadOperand::Counter(_)) => false,
         (Writes | Acknowledged | Kept | Reads, _) => false,
         // Only a later read reveals these.
         (StaleReads | DetectedLost | DetectedUnacked, _) => false,
@@ -265,9 +263,7 @@ fn counts_only_failures(
 }
 
 /// Returns the longest outage that an assertion may allow, or zero if it sets no such limit.
-fn tolerated_outage(
-    WorkloadAssertion { figure: counter, comparison, operand }: WorkloadAssertion,
-) -> Span {
+fn tolerated_outage(WorkloadAssertion { counter, comparison, operand }: WorkloadAssertion) -> Span {
     let (Comparison::Less | Comparison::AtMost, WorkloadOperand::Number(limit)) =
         (comparison, operand)
     else {

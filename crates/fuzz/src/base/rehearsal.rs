@@ -22,7 +22,7 @@ use sim_runner::runner::interpreter::ClusterView;
 use sim_runner::runner::record::{Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary};
 use sim_runner::runner::{self, Options, Sampler, WorldView};
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_store::id::Ids;
 use sim_store::rng::Seed;
 use sim_store::slot::SlotSet;
@@ -235,7 +235,7 @@ impl SinkHooks for RunLog {
 }
 
 struct StateSampler<'a> {
-    roster: &'a Roster,
+    roster: &'a NodeDirectory,
     due: Time,
     seen: Vec<SeenState>,
 }

@@ -32,10 +32,10 @@ impl PromiseScope {
     /// Finds the permanent kills and cuts in a schedule that is sorted by time.
     pub(crate) fn of(faults: &[TimedStep]) -> PromiseScope {
         let mut scope = PromiseScope::default();
-        for timed in faults.iter().filter(|timed| timed.lasts.is_none()) {
+        for timed in faults.iter().filter(|timed| timed.duration.is_none()) {
             match &timed.step {
                 Step::Process(ProcessAction::Kill, nodes) => scope.dead.extend(nodes),
-                Step::Disturb(faults) => match faults[..] {
+                Step::Faults(faults) => match faults[..] {
                     [Fault::Partition(_) | Fault::Cut(_), ..] => scope.leaves_outsiders = true,
                     [Fault::Heal] => scope.leaves_outsiders = false,
                     _ => {}
@@ -65,7 +65,7 @@ impl PromiseScope {
             Step::Expect(condition) | Step::ExpectAlways(condition) => {
                 keeps_all_nodes || condition.elementary_parts().into_iter().all(skips_dead_nodes)
             }
-            Step::ExpectReply(query) => match query.asked {
+            Step::ExpectReply(query) => match query.target {
                 QueryTarget::AnyNode => true,
                 QueryTarget::Cluster(node) => !self.dead.contains(&node),
                 QueryTarget::Nodes(_) | QueryTarget::Running => keeps_all_nodes,

@@ -132,7 +132,7 @@ impl UserScript {
             self.lines.iter().rposition(|line| line.role == LineRole::Setup && line.is(test))
         };
         let Some(start) = find_last(starts_background_tool) else { return };
-        let Some(join) = find_last(|step| matches!(step, Step::WaitForTool(_))) else { return };
+        let Some(join) = find_last(|step| matches!(step, Step::WaitForCli(_))) else { return };
         let last_action = find_last(|step| !is_wait(step) && !is_promise(step));
         if last_action != Some(join) || self.lines[start].is(creates_cluster) {
             return;
@@ -178,7 +178,7 @@ impl UserScript {
     /// Returns true if a promise takes time, as `expect cluster ok for 20s` does.
     pub(crate) fn has_lasting_promise(&self) -> bool {
         let promises = self.lines.iter().filter(|line| line.role == LineRole::Promise);
-        promises.filter_map(|line| line.step.as_ref()).any(|step| step.lasts.is_some())
+        promises.filter_map(|line| line.step.as_ref()).any(|step| step.duration.is_some())
     }
 
     pub(crate) fn has(&self, role: LineRole) -> bool {
@@ -224,7 +224,7 @@ impl UserScript {
 }
 
 pub(crate) fn starts_background_tool(step: &Step) -> bool {
-    matches!(step, Step::Command(Command::RedisCli(cli)) if cli.manner == CliRunMode::Background)
+    matches!(step, Step::Command(Command::RedisCli(cli)) if cli.mode == CliRunMode::Background)
 }
 
 fn creates_cluster(step: &Step) -> bool {
@@ -233,7 +233,7 @@ fn creates_cluster(step: &Step) -> bool {
 
 /// Returns true for a wait for the cluster, as opposed to one for a step that is still running.
 fn is_wait(step: &Step) -> bool {
-    step.is_wait() && !matches!(step, Step::WaitForTool(_) | Step::WaitForPods)
+    step.is_wait() && !matches!(step, Step::WaitForCli(_) | Step::WaitForPods)
 }
 
 /// The facts about the earlier lines that decide the role of the next one.
@@ -268,8 +268,8 @@ impl RoleContext {
     fn is_setup(&self, step: &Step) -> bool {
         match step {
             // Promises may depend on these steps, wherever they are.
-            Step::Let(..) | Step::Listen(_) | Step::Command(Command::Password(_)) => true,
-            Step::WaitForTool(_) => self.has_background_tool,
+            Step::Let(..) | Step::Subscribe(_) | Step::Command(Command::Password(_)) => true,
+            Step::WaitForCli(_) => self.has_background_tool,
             // For all other steps, the setup ends at the first fault.
             _ if self.has_fault => false,
             Step::Command(Command::RedisCli(cli)) if is_always_setup(cli) => true,
@@ -293,7 +293,7 @@ impl RoleContext {
         self.has_setup = true;
         match &planned.step {
             step if starts_background_tool(step) => self.has_background_tool = true,
-            Step::WaitForTool(_) => self.has_background_tool = false,
+            Step::WaitForCli(_) => self.has_background_tool = false,
             _ => {}
         }
     }
@@ -319,7 +319,7 @@ fn role_of_output_check(sources: &mut [ScriptLine]) -> LineRole {
 fn is_always_setup(cli: &RedisCli) -> bool {
     match cli.cluster_command() {
         Some(name) => !matches!(name, "check" | "info"),
-        None => cli.manner == CliRunMode::Background || cli.is_session(),
+        None => cli.mode == CliRunMode::Background || cli.is_session(),
     }
 }
 

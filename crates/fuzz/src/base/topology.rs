@@ -7,7 +7,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::{InitialMaster, InitialTopology};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
 use sim_scenario::plan::Plan;
-use sim_scenario::roster::{DEFAULT_IP, GroupKind, Roster};
+use sim_scenario::roster::{DEFAULT_IP, GroupKind, NodeDirectory};
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::SlotSet;
 
@@ -45,14 +45,14 @@ impl Topology {
 
     /// Returns the cluster that is already formed when `plan` starts. It may have no shards.
     pub(crate) fn formed(plan: &Plan) -> Topology {
-        let running = plan.formation.map_or(0, |topology| topology.running);
+        let running = plan.initial_cluster.map_or(0, |topology| topology.running);
         Topology::new(shards(&plan.masters, running), &plan.roster)
     }
 
     /// Returns the cluster that the nodes report during a run.
-    pub(crate) fn observed(view: &impl ClusterView, roster: &Roster) -> Topology {
+    pub(crate) fn observed(view: &impl ClusterView, directory: &NodeDirectory) -> Topology {
         let mut members: Vec<(NodeNo, PeerEntry)> = Vec::new();
-        for node in roster.members() {
+        for node in directory.members() {
             let has_joined =
                 view.is_up(node) && view.known_nodes(node).is_some_and(|known| known > 1);
             if has_joined && let Some(myself) = view.myself(node) {
@@ -77,7 +77,7 @@ impl Topology {
             }
             shards.push(TopologyShard { nodes, slots });
         }
-        Topology::new(shards, roster)
+        Topology::new(shards, directory)
     }
 
     /// Adds the nodes that replicate a replica, as one can after a manual failover.
@@ -97,11 +97,14 @@ impl Topology {
         Topology::new(self.shards, &plan.roster)
     }
 
-    fn new(shards: Vec<TopologyShard>, roster: &Roster) -> Topology {
+    fn new(shards: Vec<TopologyShard>, directory: &NodeDirectory) -> Topology {
         Topology {
-            hosts: member_groups(&shards, roster, GroupKind::Host),
-            zones: member_groups(&shards, roster, GroupKind::Zone),
-            roster: roster.all().map(|node| (roster.name(node), roster.address(node))).collect(),
+            hosts: member_groups(&shards, directory, GroupKind::Host),
+            zones: member_groups(&shards, directory, GroupKind::Zone),
+            roster: directory
+                .all()
+                .map(|node| (directory.name(node), directory.address(node)))
+                .collect(),
             shards,
         }
     }
@@ -130,10 +133,14 @@ fn shards(masters: &[InitialMaster], running: u32) -> Vec<TopologyShard> {
 }
 
 /// Groups the nodes of `shards` by host or by zone.
-fn member_groups(shards: &[TopologyShard], roster: &Roster, kind: GroupKind) -> Vec<Vec<NodeNo>> {
+fn member_groups(
+    shards: &[TopologyShard],
+    directory: &NodeDirectory,
+    kind: GroupKind,
+) -> Vec<Vec<NodeNo>> {
     let mut groups = Vec::new();
-    for name in roster.group_names(kind) {
-        let mut members = roster.group(kind, name).to_vec();
+    for name in directory.group_names(kind) {
+        let mut members = directory.group(kind, name).to_vec();
         members.retain(|node| shards.iter().any(|shard| shard.nodes.contains(node)));
         if !members.is_empty() {
             groups.push(members);

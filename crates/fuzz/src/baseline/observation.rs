@@ -5,7 +5,7 @@ use std::fmt;
 
 use crate::model_check::outcome::Outcome;
 use crate::model_check::{Aspect, Fact, TimedEvent};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::Span;
 
 /// A property that a run of the new build had, and the baseline's run with the same seed did not.
@@ -89,7 +89,11 @@ impl fmt::Display for Observation {
             }
             Observation::Time { event, limit, occurs } => {
                 let verb = if *occurs { "occurs" } else { "does not occur" };
-                write!(f, "{event} {verb} within {} of the initial random wait", human(*limit))
+                write!(
+                    f,
+                    "{event} {verb} within {} of the initial random wait",
+                    human_readable(*limit)
+                )
             }
         }
     }

@@ -167,7 +167,7 @@ impl ComparedCase {
 fn is_comparable(step: &PlannedStep) -> bool {
     let is_fixed = match &step.step {
         Step::Send(_) | Step::Command(Command::RedisCli(_)) => true,
-        Step::ExpectReply(_) => step.lasts.is_none(),
+        Step::ExpectReply(_) => step.duration.is_none(),
         _ => false,
     };
     if !is_fixed || step.after.is_some() {
@@ -287,7 +287,7 @@ impl SinkHooks for ReplyRecorder {
 
     fn cli_started(&mut self, start: &CliStart) {
         if start.delayed_step.is_none() {
-            self.is_detaching = start.cli.manner == CliRunMode::Background;
+            self.is_detaching = start.cli.mode == CliRunMode::Background;
             self.begin_output(|step| format!("the output of `{step}`"));
         }
     }

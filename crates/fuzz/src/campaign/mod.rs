@@ -252,7 +252,7 @@ impl Campaign {
         let mut tally = self.tally_of(seed, kinds, &trial.result);
         let faults = plan.steps.iter().filter(|planned| planned.after.is_some());
         tally.longest_fault_us =
-            faults.filter_map(|planned| planned.lasts).max().unwrap_or_default().0;
+            faults.filter_map(|planned| planned.duration).max().unwrap_or_default().0;
         self.record_outcome(seed, &plan, &trial, &mut tally);
 
         let LoggedTrial { result, log, summary, .. } = trial;

@@ -32,7 +32,7 @@ impl Setup {
         settings.title = None;
         settings.limit = None;
         for workload in &mut settings.workload {
-            workload.value.stopped_for_good = None;
+            workload.value.counts_stopped_copies_as_lost = None;
             workload.value.endless_after = None;
         }
         Setup { settings, lines: steps.iter().flat_map(PlannedStep::unrolled_lines).collect() }

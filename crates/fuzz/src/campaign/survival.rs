@@ -81,7 +81,7 @@ impl Campaign {
     pub(crate) fn run_single_fault(&self, seed: Seed, plan: &Plan) -> LoggedTrial {
         let trial = self.judge_loss(seed, plan);
         let failed = promise::failed_step(plan, &trial.summary);
-        if !failed.is_some_and(|failed| matches!(failed.step, Step::WaitForTool(_))) {
+        if !failed.is_some_and(|failed| matches!(failed.step, Step::WaitForCli(_))) {
             return LoggedTrial { redis_cli_hangs: false, ..trial };
         }
         let Ok(plan) = trial::load(&self.without_join(seed)) else { return trial };
@@ -121,7 +121,7 @@ impl Campaign {
         if !self.profile.takes_shortcuts {
             return;
         }
-        plan.ignores_outsiders = self.searches_script();
+        plan.ignores_non_members = self.searches_script();
 
         let counts_only_failures = self.ground.iter().all(BaseScenario::counts_only_failures);
         for workload in &mut plan.workloads {

@@ -52,7 +52,7 @@ pub(super) fn names_nodes(plan: &Plan) -> bool {
 }
 
 fn names_node(planned: &PlannedStep) -> bool {
-    planned.has_names || !is_anonymous(&planned.step)
+    planned.has_runtime_placeholders || !is_anonymous(&planned.step)
 }
 
 /// Returns the settings of a node in a form that can be compared with those of other nodes.

@@ -274,7 +274,7 @@ impl Survival {
     /// Returns the steps that inject a loss at once, and the time that the cluster gets to recover.
     pub(crate) fn faults(&self, loss: &Loss, client_tail: Span) -> (Vec<TimedStep>, Span) {
         let length = self.length(loss);
-        let lasts = match loss.kind {
+        let duration = match loss.kind {
             LossKind::Kill => None,
             LossKind::Restart => Some(RESTART_DELAY),
             // The cut outlasts the clients, so that healing cannot keep a promise.
@@ -283,7 +283,7 @@ impl Survival {
             }
             _ => Some(length),
         };
-        let steps = loss.steps().into_iter().map(|step| TimedStep { after: None, lasts, step });
+        let steps = loss.steps().into_iter().map(|step| TimedStep { after: None, duration, step });
         (steps.collect(), length)
     }
 

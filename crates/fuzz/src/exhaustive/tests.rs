@@ -201,11 +201,11 @@ fn every_timing_of_a_pair_is_distinct_and_on_the_grid() {
     let durations = ["1", "forever"].map(|text| text.parse().unwrap()).into();
     let gaps = ["0", "2", "overlap"].map(|text| text.parse().unwrap()).into();
     let timings = Timings::new(2, &durations, &gaps, Span::secs(2));
-    let roster = plan(THREE_PAIRS).roster;
+    let directory = plan(THREE_PAIRS).roster;
     let script = |index| {
         let faults = [0, 1].map(|node| Fault::Partition(vec![vec![NodeNo(node)]]));
         let (steps, end) = timings.steps(index, faults.into());
-        let lines: Vec<String> = steps.iter().map(|step| step.line(&roster).unwrap()).collect();
+        let lines: Vec<String> = steps.iter().map(|step| step.line(&directory).unwrap()).collect();
         format!("{}; end {end}", lines.join("; ").replace("partition ", "").replace(" | rest", ""))
     };
     assert_eq!(
@@ -231,7 +231,7 @@ fn case_numbers_cover_each_schedule_once_per_seed() {
     assert_eq!((space.schedules(), space.cases()), (7 + 2 * 12, 7 * 3 + 2 * 12));
     let faults = |number| -> Vec<TimedStep> {
         let steps = campaign.case(Seed(number)).steps.into_iter();
-        steps.filter(|step| matches!(step.step, Step::Disturb(_))).collect()
+        steps.filter(|step| matches!(step.step, Step::Faults(_))).collect()
     };
     let all: Vec<_> = (0..space.cases()).map(faults).collect();
     for schedule in &all {

@@ -117,6 +117,6 @@ impl Timings {
 /// Sets the durations of `steps` so that they all last until `end`.
 fn heal_at(end: Span, steps: &mut [TimedStep]) {
     for step in steps {
-        step.lasts = step.after.map(|start| Span(end.0 - start.0));
+        step.duration = step.after.map(|start| Span(end.0 - start.0));
     }
 }

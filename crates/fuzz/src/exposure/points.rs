@@ -14,7 +14,7 @@ use sim_engine::stage::Simulation;
 use sim_engine::world::World;
 use sim_runner::runner::Sampler;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_scenario::step::{CliRunMode, Command, Operation, Step, StepKind};
 use sim_store::time::{Span, Time};
 
@@ -163,7 +163,7 @@ impl Surveyor<'_> {
     /// Adds the points within the step at `index`, which runs from `before` until `end`.
     fn look_into_step(&mut self, index: usize, before: &Checkpoint, end: Time) {
         let planned = &self.procedure.plan.steps[index];
-        if planned.waits() && !planned.step.kind().changes_cluster() {
+        if planned.is_waiting_step() && !planned.step.kind().changes_cluster() {
             return self.watch(Stop::after(index), index, before, end);
         }
         if let Some(launch) = launch_lines(planned) {
@@ -180,14 +180,14 @@ impl Surveyor<'_> {
             launch: with_first_inputs(planned, count).unrolled_lines(),
             is_running: false,
         };
-        for (count, line) in (1..cli.typed.len()).zip(&cli.typed) {
+        for (count, line) in (1..cli.stdin.len()).zip(&cli.stdin) {
             if StepKind::of_command(&line.words()).changes_cluster() {
                 match stop_after(count).reach(self.procedure, before) {
                     Some(run) => self.add_stop_with_point(stop_after(count), index, &run),
                     None => self.survey.closed_steps.push(index),
                 }
             }
-            if cli.typed[count].follows_auto_wait
+            if cli.stdin[count].follows_auto_wait
                 && let Some(next) = stop_after(count + 1).reach(self.procedure, before)
             {
                 self.watch(stop_after(count), index, before, next.world().now());
@@ -196,8 +196,8 @@ impl Surveyor<'_> {
     }
 
     fn look_after_step(&mut self, index: usize, after: &Checkpoint) {
-        let Plan { steps, roster, .. } = &self.procedure.plan;
-        let has_changed = Layout::of(after.world(), roster) != self.layout;
+        let Plan { steps, roster: directory, .. } = &self.procedure.plan;
+        let has_changed = Layout::of(after.world(), directory) != self.layout;
         if has_changed || steps[index].step.kind().changes_cluster() {
             self.add_stop_with_point(Stop::after(index + 1), index, after);
         }
@@ -315,7 +315,7 @@ impl Surveyor<'_> {
 fn with_first_inputs(session: &PlannedStep, count: usize) -> PlannedStep {
     let mut session = session.clone();
     if let Step::Command(Command::RedisCli(cli)) = &mut session.step {
-        cli.typed.truncate(count);
+        cli.stdin.truncate(count);
     }
     session
 }
@@ -330,7 +330,7 @@ fn launch_lines(planned: &PlannedStep) -> Option<Vec<String>> {
     let prefix = match &planned.step {
         Step::Pods(_) => "after 1ms",
         Step::Command(Command::RedisCli(cli))
-            if cli.manner == CliRunMode::Whole && cli.cluster_command().is_some() =>
+            if cli.mode == CliRunMode::Foreground && cli.cluster_command().is_some() =>
         {
             "in background:"
         }
@@ -359,14 +359,14 @@ enum Cause {
 }
 
 impl Sighting {
-    fn of(world: &World, roster: &Roster, cause: Cause) -> Sighting {
-        Sighting { at: world.now(), state: ClusterState::of(world, roster), cause }
+    fn of(world: &World, directory: &NodeDirectory, cause: Cause) -> Sighting {
+        Sighting { at: world.now(), state: ClusterState::of(world, directory), cause }
     }
 }
 
 /// Looks at a run after each event.
 struct Watcher<'a> {
-    roster: &'a Roster,
+    roster: &'a NodeDirectory,
     layout: Layout,
     recheck: Option<(Time, Span)>,
     /// The latest redis-cli, and the number of its requests.

@@ -176,7 +176,7 @@ impl<'a> Procedure<'a> {
         extend_limit(&mut file, clients_end + self.quiet_period);
         if matches!(fault, Some((ScriptFault::Kill, _))) {
             for workload in &mut file.workload {
-                workload.value.stopped_for_good = Some(Located::new(true));
+                workload.value.counts_stopped_copies_as_lost = Some(Located::new(true));
             }
         }
         ScriptCase { file, first_fault_step, first_fault_line }
@@ -271,7 +271,7 @@ fn promises(base: &BaseScenario) -> Vec<ScriptPromise> {
         let Some(planned) = &line.step else { continue };
         let is_wanted = (concerns_service(&planned.step) || concerns_data(&planned.step))
             && after_kill.admits(line)
-            && !planned.has_names;
+            && !planned.has_runtime_placeholders;
         if !is_wanted || promises.iter().any(|earlier| earlier.text == planned.text) {
             continue;
         }

@@ -7,7 +7,7 @@ use crate::exposure::points::Targets;
 use sim_engine::admin::tools::{SentRequest, resolve};
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_scenario::step::StepKind;
 
 /// A request of redis-cli.
@@ -29,7 +29,7 @@ enum Action {
 }
 
 impl Request {
-    pub(super) fn of(sent: &SentRequest, world: &World, roster: &Roster) -> Request {
+    pub(super) fn of(sent: &SentRequest, world: &World, directory: &NodeDirectory) -> Request {
         let words = sent.command.iter().take(4);
         let words = Vec::from_iter(words.map(|word| String::from_utf8_lossy(word).to_lowercase()));
         let name = || words.iter().take(2).cloned().collect();
@@ -42,7 +42,7 @@ impl Request {
             _ => Action::Other(name()),
         };
         let address = resolve(&sent.to).ok().map(SocketAddr::from);
-        let node = roster.all().find(|&node| address == Some(world.address(node)));
+        let node = directory.all().find(|&node| address == Some(world.address(node)));
         Request { node, action }
     }
 

@@ -20,12 +20,12 @@ impl FaultKind {
     }
 
     pub(crate) fn of_planned(planned: &PlannedStep) -> Option<FaultKind> {
-        of_step(&planned.step, planned.lasts.is_some())
+        of_step(&planned.step, planned.duration.is_some())
     }
 
     pub(crate) fn of_entry(entry: &Entry) -> Option<FaultKind> {
-        let Entry::Step { step, lasts, .. } = entry else { return None };
-        of_step(step, lasts.is_some())
+        let Entry::Step { step, duration, .. } = entry else { return None };
+        of_step(step, duration.is_some())
     }
 }
 
@@ -53,7 +53,7 @@ fn of_step(step: &Step, is_temporary: bool) -> Option<FaultKind> {
         Step::Pattern(Pattern::Flap { .. } | Pattern::FlapPaths { .. }) => FaultKind::Flap,
         Step::Pattern(Pattern::Swizzle { .. }) => FaultKind::Swizzle,
         Step::Pattern(Pattern::Random(_)) => FaultKind::Partition,
-        Step::Disturb(faults) => of_fault(faults.first()?)?,
+        Step::Faults(faults) => of_fault(faults.first()?)?,
         Step::Command(Command::RedisCli(cli)) => of_command(cli)?,
         _ => return None,
     })
@@ -86,7 +86,7 @@ fn of_command(cli: &RedisCli) -> Option<FaultKind> {
     let adds_replica =
         cli.words.iter().any(|word| word == "--cluster-slave" || word == "--cluster-replica");
     Some(match cli.cluster_command() {
-        _ if matches!(cli.manner, CliRunMode::Aborted(_)) => FaultKind::AbortReshard,
+        _ if matches!(cli.mode, CliRunMode::Aborted(_)) => FaultKind::AbortReshard,
         Some("add-node") if adds_replica => FaultKind::AddReplica,
         Some("add-node") => FaultKind::AddMaster,
         Some("del-node") => FaultKind::RemoveNode,

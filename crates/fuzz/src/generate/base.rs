@@ -44,7 +44,7 @@ impl BaseScenario {
                 .or_else(|_| trial::load(&loadable_file));
             match as_written {
                 Ok(as_written) if as_written.has_dependent_lines() => {
-                    return BaseScenario::of(sim_scenario::with_written_waits(&file, &as_written));
+                    return BaseScenario::of(sim_scenario::with_explicit_waits(&file, &as_written));
                 }
                 Err(_) if file.script.value.has_auto_wait() => {
                     return Err(InvalidBaseScenario::Invalid);

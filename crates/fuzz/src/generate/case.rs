@@ -69,11 +69,14 @@ impl TestCase {
     /// when the scenario is loaded.
     pub(crate) fn into_file(self) -> ScenarioFile {
         let TestCase { mut settings, steps, script, scope, has_short_lines } = self;
-        let Some(Plan { roster, .. }) = trial::load_nodes(&settings) else { return settings };
+        let Some(Plan { roster: directory, .. }) = trial::load_nodes(&settings) else {
+            return settings;
+        };
 
         let write = if has_short_lines { TimedStep::short_line } else { TimedStep::line };
-        let lines =
-            steps.iter().map(|step| write(step, &roster).unwrap_or_else(UnwritableStep::into_line));
+        let lines = steps
+            .iter()
+            .map(|step| write(step, &directory).unwrap_or_else(UnwritableStep::into_line));
         let mut steps = lines.collect::<ScriptTable>().steps;
 
         // The generated steps end by stopping each workload, waiting, and checking the invariants.
@@ -238,7 +241,7 @@ impl BaseScenario {
         let scope = PromiseScope::of(&faults);
         if !scope.dead.is_empty() && self.has_promises() {
             for workload in &mut self.file.workload {
-                workload.value.stopped_for_good = Some(Located::new(true));
+                workload.value.counts_stopped_copies_as_lost = Some(Located::new(true));
             }
         }
 

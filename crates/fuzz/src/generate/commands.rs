@@ -63,7 +63,7 @@ impl ScheduleBuilder<'_> {
         let completed_requests = setup_requests + self.rng.below(move_requests);
 
         let mut reshard = self.reshard_from_to(self.shard, target, slots);
-        reshard.manner = CliRunMode::Aborted(NonZeroU32::MIN.saturating_add(completed_requests));
+        reshard.mode = CliRunMode::Aborted(NonZeroU32::MIN.saturating_add(completed_requests));
         self.emit(reshard);
 
         if one_in(self.rng, 2) {

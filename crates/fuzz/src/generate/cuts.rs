@@ -15,7 +15,7 @@ use sim_store::time::Span;
 
 /// Returns the only fault of a step.
 pub(super) fn sole_fault(timed: &mut TimedStep) -> Option<&mut Fault> {
-    let Step::Disturb(faults) = &mut timed.step else { return None };
+    let Step::Faults(faults) = &mut timed.step else { return None };
     let [fault] = faults.as_mut_slice() else { return None };
     Some(fault)
 }
@@ -23,8 +23,8 @@ pub(super) fn sole_fault(timed: &mut TimedStep) -> Option<&mut Fault> {
 /// Returns the duration of a timed partition or cut.
 fn cut_duration(timed: &TimedStep) -> Option<Span> {
     match &timed.step {
-        Step::Disturb(faults) if matches!(faults[..], [Fault::Partition(_) | Fault::Cut(_)]) => {
-            timed.lasts
+        Step::Faults(faults) if matches!(faults[..], [Fault::Partition(_) | Fault::Cut(_)]) => {
+            timed.duration
         }
         _ => None,
     }
@@ -70,7 +70,7 @@ impl ScheduleBuilder<'_> {
             if one_in(&mut rng, 2) {
                 self.delay_steps_except(index, Span(new_duration.0 - old_duration.0));
             }
-            self.steps[index].lasts = Some(new_duration);
+            self.steps[index].duration = Some(new_duration);
             self.end = self.end.max(start + new_duration);
         }
     }

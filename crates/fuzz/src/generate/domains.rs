@@ -40,7 +40,7 @@ impl ScheduleBuilder<'_> {
     fn lose_domain(&mut self, domains: &[Vec<NodeNo>], percent: u32, rng: &mut SmallRngStream) {
         let [death] = self.dead.as_slice() else { return };
         let kill = self.process(Kill, death.node);
-        let is_death = |timed: &TimedStep| timed.step == kill && timed.lasts.is_none();
+        let is_death = |timed: &TimedStep| timed.step == kill && timed.duration.is_none();
         let Some(index) = self.steps.iter().position(is_death) else { return };
 
         let node = self.nodes.number(death.node);
@@ -65,13 +65,13 @@ impl ScheduleBuilder<'_> {
         match &earlier.step {
             Step::Process(_, stopped) => {
                 // Allow extra time, because a process restarts only after writing its crash report.
-                let is_over = match (earlier.after, earlier.lasts, time) {
+                let is_over = match (earlier.after, earlier.duration, time) {
                     (Some(start), Some(lasts), Some(time)) => start + lasts + self.timeout < time,
                     _ => false,
                 };
                 !is_over && stopped.iter().any(|node| nodes.contains(node))
             }
-            Step::Disturb(faults) => {
+            Step::Faults(faults) => {
                 matches!(faults[..], [Fault::Arm(node, _)] if nodes.contains(&node))
             }
             // `del-node` shuts a node down.
@@ -97,8 +97,8 @@ fn pick_domain<'a>(
 
 /// Returns the nodes of a temporary fault that can affect a whole host or zone.
 fn affected_nodes(timed: &mut TimedStep) -> Option<&mut Vec<NodeNo>> {
-    timed.lasts?;
-    if matches!(timed.step, Step::Disturb(_)) {
+    timed.duration?;
+    if matches!(timed.step, Step::Faults(_)) {
         let Fault::Partition(groups) = sole_fault(timed)? else { return None };
         let [side] = groups.as_mut_slice() else { return None };
         return Some(side);

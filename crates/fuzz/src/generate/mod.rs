@@ -255,7 +255,11 @@ mod tests {
         // Steps with placeholders hold dummy values until they run, so only their text is compared.
         let steps = |plan: Plan| -> Vec<_> {
             let steps = plan.steps.into_iter();
-            steps.map(|it| (it.lines(), it.lasts, (!it.has_names).then_some(it.step))).collect()
+            steps
+                .map(|it| {
+                    (it.lines(), it.duration, (!it.has_runtime_placeholders).then_some(it.step))
+                })
+                .collect()
         };
         for (seed, ground) in (0..seeds).zip([None, Some(&base)].into_iter().cycle()) {
             let case = case(Seed(seed), &Profile::default(), ground);

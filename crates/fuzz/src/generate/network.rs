@@ -33,10 +33,14 @@ impl ScheduleBuilder<'_> {
         self.emit_for(lasts, Fault::Cut(paths));
     }
 
-    pub(super) fn flap(&mut self, node: u32, lasts: Span) {
+    pub(super) fn flap(&mut self, node: u32, duration: Span) {
         let side = self.pick_subset(node);
         let groups = vec![self.nodes.numbers(&side)];
-        self.emit(Step::Pattern(Pattern::Flap { groups, every: pattern_interval(lasts), lasts }));
+        self.emit(Step::Pattern(Pattern::Flap {
+            groups,
+            interval: pattern_interval(duration),
+            duration,
+        }));
     }
 
     pub(super) fn lose_messages(&mut self, node: u32) {
@@ -89,9 +93,9 @@ impl ScheduleBuilder<'_> {
         }
 
         // Each node takes one interval to disconnect and one to reconnect.
-        let every = pattern_interval(lasts);
-        self.extend_by(every.times(2 * subset.len() as u64));
-        self.emit(Step::Pattern(Pattern::Swizzle { nodes: self.nodes.numbers(&subset), every }));
+        let interval = pattern_interval(lasts);
+        self.extend_by(interval.times(2 * subset.len() as u64));
+        self.emit(Step::Pattern(Pattern::Swizzle { nodes: self.nodes.numbers(&subset), interval }));
     }
 
     /// Picks a random peer of `node` as the other end of a network fault.

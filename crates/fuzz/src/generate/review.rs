@@ -125,7 +125,7 @@ fn quote_steps(script: &UserScript, source: &Source, role: LineRole) -> Vec<Stri
             continue;
         }
         // Of the setup steps, only the end of a background step is worth a note.
-        if role == LineRole::Setup && !matches!(planned.step, Step::WaitForTool(_)) {
+        if role == LineRole::Setup && !matches!(planned.step, Step::WaitForCli(_)) {
             continue;
         }
         let number = source.location(line.span.start).line;

@@ -164,7 +164,7 @@ impl ScheduleBuilder<'_> {
 
     /// Emits a temporary fault that ends after `lasts`.
     pub(super) fn emit_for(&mut self, lasts: Span, fault: impl Into<Step>) {
-        self.emit(fault.into().lasting(lasts));
+        self.emit(fault.into().with_duration(lasts));
     }
 
     pub(super) fn process(&self, action: ProcessAction, node: u32) -> Step {
@@ -175,9 +175,9 @@ impl ScheduleBuilder<'_> {
     pub(super) fn command(&self, node: u32, command: Vec<String>) -> RedisCli {
         let address = self.nodes.address(node);
         if address.ip() != DEFAULT_IP {
-            return RedisCli::to(address, command);
+            return RedisCli::for_address(address, command);
         }
-        RedisCli::new([argv!["-p", address.port()], command].concat(), CliRunMode::Whole)
+        RedisCli::new([argv!["-p", address.port()], command].concat(), CliRunMode::Foreground)
     }
 
     pub(super) fn meet(&self, node: u32, other: u32) -> RedisCli {

@@ -12,7 +12,7 @@ use crate::model_check::outcome::{Aspect, Fact, Moment, Outcome};
 use crate::model_check::sides::{Abort, Sides};
 use crate::model_check::timing::TimedEvent;
 use crate::trial::statistics::fisher;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::rng::Seed;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
@@ -104,7 +104,7 @@ impl Tally {
 
     fn of_times(event: TimedEvent, limit: Span, outcomes: &[Outcome]) -> Tally {
         let (early, runs) = count_by(event, limit, outcomes);
-        let limit = human(limit);
+        let limit = human_readable(limit);
         let mut counts = vec![
             (Some(format!("within {limit}")), early),
             (Some(format!("not within {limit}")), runs - early),

@@ -61,8 +61,11 @@ pub(crate) fn lines(case: &ScenarioFile) -> Vec<String> {
 pub(crate) fn runnable(case: &ScenarioFile, steps: Vec<String>) -> ScenarioFile {
     let text = |text: &str| Some(Located::new(text.to_owned()));
     let mut file = case.clone();
-    let instant =
-        || DiskTable { write_takes: text("0ms"), sync_takes: text("0ms"), ..DiskTable::default() };
+    let instant = || DiskTable {
+        write_latency: text("0ms"),
+        sync_takes: text("0ms"),
+        ..DiskTable::default()
+    };
     file.disk.get_or_insert_with(instant);
     file.session.get_or_insert(SessionTable { typing: text("1ms"), start_up: None });
     let script: ScriptTable = std::iter::once(RANDOM_PHASE.to_owned()).chain(steps).collect();

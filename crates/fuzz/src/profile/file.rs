@@ -103,7 +103,7 @@ enum CountRange {
 /// Parses a profile. `name` is the file name to show in errors.
 pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
     let schema = schemars::schema_for!(ProfileFile).into();
-    let form = FileKind { schema: &schema, description: "the profile", if_empty: None };
+    let form = FileKind { schema: &schema, description: "the profile", empty_file_error: None };
     let (file, source, mut errors) = sim_scenario::tables::<ProfileFile>(name, bytes, &[], &form)?;
     let profile = ProfileReader { source: &source, errors: &mut errors }.profile(&file);
     if errors.is_empty() { Ok(profile) } else { sim_scenario::reject(source, errors) }
@@ -166,7 +166,7 @@ fn string_list(items: impl IntoIterator<Item: ToString>) -> Located<Vec<Located<
 fn parse_duration(text: &str, longest: Span) -> Result<Span, InvalidValue> {
     let span = units::duration(text)?;
     if !(Span::millis(1)..=longest).contains(&span) {
-        let problem = format!("must be between 1ms and {}", units::human(longest));
+        let problem = format!("must be between 1ms and {}", units::human_readable(longest));
         return Err(InvalidValue { problem, hint: None });
     }
     Ok(span)
@@ -175,7 +175,7 @@ fn parse_duration(text: &str, longest: Span) -> Result<Span, InvalidValue> {
 fn parse_latency(text: &str) -> Result<(Span, Span), InvalidValue> {
     let SpanRange { low, high } = units::nonzero_span_range(text)?;
     if high > TIMEOUT_MAX {
-        let problem = format!("must be at most {}", units::human(TIMEOUT_MAX));
+        let problem = format!("must be at most {}", units::human_readable(TIMEOUT_MAX));
         return Err(InvalidValue { problem, hint: None });
     }
     Ok((low, high))
@@ -273,14 +273,14 @@ impl ProfileReader<'_> {
 
     fn read_server_options(&mut self, profile: &mut Profile, file: &ProfileFile) {
         if let Some(name) = &file.version {
-            profile.version = versions::named(name, self.source, self.errors);
+            profile.version = versions::canonical_name(name, self.source, self.errors);
         }
         if let Some(changes) = &file.rules {
             profile.rules =
                 changes.value.iter().filter_map(|change| self.rule_change(change)).collect();
         }
         if let Some(names) = &file.defects {
-            profile.defects = defects::named(&names.value, self.source, self.errors);
+            profile.defects = defects::look_up_all(&names.value, self.source, self.errors);
         }
 
         let version = profile.version.and_then(Version::named).unwrap_or_default();

@@ -14,7 +14,7 @@ use crate::report::survival::{SurvivalReport, full_paragraphs};
 use crate::report::{CampaignReport, ReplayCommand, directory_name_in, remedy, replay, summary};
 use crate::trial::harm::HarmFigure;
 use sim_scenario::units::plural;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 /// Writes the report. Each finding ends with the path of its scenario in `folder`, or with the
 /// scenario itself if `folder` is `None`.
@@ -54,7 +54,7 @@ pub(super) fn write(
     lines.extend(totals(report));
 
     for line in lines {
-        writeln!(out, "{}", Visible(line.trim_end()))?;
+        writeln!(out, "{}", Escaped(line.trim_end()))?;
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use sim_engine::world::StartState;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
-use sim_scenario::units::{human, plural};
+use sim_scenario::units::{human_readable, plural};
 
 /// The most steps in an entry.
 const STEPS_MAX: usize = 6;
@@ -72,13 +72,16 @@ pub(super) fn operator_sentence(finding: &Finding) -> Option<String> {
 fn describe_cluster(finding: &Finding) -> Option<String> {
     let plan = trial::load_nodes(&finding.shrunk.file)?;
     let replicas = plan.masters.iter().map(|master| master.replicas.len()).sum();
-    let start =
-        if plan.formation?.start == StartState::Cold { ", just after a cold start" } else { "" };
+    let start = if plan.initial_cluster?.start == StartState::Cold {
+        ", just after a cold start"
+    } else {
+        ""
+    };
     Some(format!(
         "With {}, {} and a node timeout of {}{start}:",
         plural(plan.masters.len(), "master"),
         plural(replicas, "replica"),
-        human(plan.nodes.first()?.config.node_timeout.span()),
+        human_readable(plan.nodes.first()?.config.node_timeout.span()),
     ))
 }
 
@@ -129,7 +132,7 @@ fn actions(file: &ScenarioFile) -> Vec<PlannedStep> {
 
     let is_ending = |step: &Step| {
         step.is_assertion()
-            || matches!(step, Step::Wait(_) | Step::WaitForTool(_) | Step::StopWorkload(_))
+            || matches!(step, Step::Wait(_) | Step::WaitForCli(_) | Step::StopWorkload(_))
     };
     let end =
         plan.steps.iter().rposition(|planned| !is_ending(&planned.step)).map_or(0, |last| last + 1);

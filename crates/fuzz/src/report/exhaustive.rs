@@ -3,7 +3,7 @@
 use crate::campaign::tally::Tally;
 use crate::exhaustive::{Equivalence, KEY_SKEW_PERCENT, ScheduleSpace};
 use crate::report::survival::SearchScope;
-use sim_scenario::units::{human, plural};
+use sim_scenario::units::{human_readable, plural};
 
 /// Returns the lines that state what the search has established, and within which bounds.
 #[must_use]
@@ -70,7 +70,7 @@ pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
         alternatives(&bounds.shapes),
         space.units(),
         bounds.unit,
-        human(space.base().timeout())
+        human_readable(space.base().timeout())
     ));
     lines.extend(assumption(space.equivalence()));
     lines

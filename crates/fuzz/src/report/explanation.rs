@@ -128,7 +128,7 @@ fn outage_reason(story: &Story<'_>, answer: &why::Answer) -> Option<String> {
 fn explain_promise(promise: &Step, story: &Story<'_>) -> Option<why::Answer> {
     // The outage that affects the most slots need not be the longest.
     if let Step::ExpectWorkload(_, assertion) = promise
-        && assertion.figure == Counter::LongestOutage
+        && assertion.counter == Counter::LongestOutage
     {
         let slot = slot_of_longest_outage(story)?;
         return why::answer(story, &Question::Outage(Some(slot)), None).ok();
@@ -186,7 +186,7 @@ fn question_for(promise: &Step) -> Option<Question> {
             _ => None,
         },
         Step::ExpectReply(_) => Some(Question::Lost(None)),
-        Step::ExpectWorkload(_, assertion) => match assertion.figure {
+        Step::ExpectWorkload(_, assertion) => match assertion.counter {
             Kept | Lost | LostByFailover | LostByStaleMaster | LostUnexplained | DetectedLost => {
                 Some(Question::Lost(None))
             }

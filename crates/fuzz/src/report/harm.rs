@@ -5,7 +5,7 @@ use crate::report::ReplayCache;
 use crate::trial::aftermath::Aftermath;
 use crate::trial::harm::HarmFigure;
 use sim_runner::story::narration::capitalize;
-use sim_scenario::units::{human, plural};
+use sim_scenario::units::{human_readable, plural};
 use sim_store::time::Span;
 
 /// Describes harm as in `loses 3 writes`. `aftermath` is called only for an outage.
@@ -60,5 +60,5 @@ pub(super) fn harm_sentence(finding: &Finding, replays: &ReplayCache) -> Option<
 /// Formats a duration, with at most one decimal if it is in seconds.
 pub(super) fn rounded(span: Span) -> String {
     const TENTH: u64 = 100_000;
-    human(if span < Span::secs(1) { span } else { Span(span.0 - span.0 % TENTH) })
+    human_readable(if span < Span::secs(1) { span } else { Span(span.0 - span.0 % TENTH) })
 }

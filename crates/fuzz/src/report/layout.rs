@@ -3,7 +3,7 @@
 use textwrap::core::display_width;
 
 use sim_runner::report::width::Width;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 pub(super) const COLUMNS: usize = 80;
 
@@ -49,5 +49,5 @@ pub(super) fn indented(text: &str, first: &str, rest: &str) -> Vec<String> {
 
 /// Escapes control characters. Promises and paths come from the user.
 pub(super) fn printable(text: &str) -> String {
-    Visible(&text.replace(['\n', '\r', '\t'], " ")).to_string()
+    Escaped(&text.replace(['\n', '\r', '\t'], " ")).to_string()
 }

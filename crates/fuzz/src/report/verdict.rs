@@ -12,7 +12,7 @@ use crate::report::survival::{ScriptReport, SurvivalReport, numbered_step};
 use crate::report::{CampaignReport, entry, list};
 use crate::trial::signature::Signature;
 use sim_runner::runner::interpreter::ALWAYS_PERIOD;
-use sim_scenario::units::{human, plural};
+use sim_scenario::units::{human_readable, plural};
 
 /// The most kinds of faults that are listed by name.
 const NAMED_KINDS_MAX: usize = 5;
@@ -158,11 +158,11 @@ impl CampaignReport<'_> {
             }
             PromiseCheck::BeforeFaults => "checked only before the faults".to_owned(),
             PromiseCheck::AfterRecovery => {
-                format!("checked only {} after the faults", human(self.verdict.recovery))
+                format!("checked only {} after the faults", human_readable(self.verdict.recovery))
             }
             PromiseCheck::Counter => "counted during the faults".to_owned(),
             PromiseCheck::Sampled => {
-                format!("checked every {}, also during the faults", human(ALWAYS_PERIOD))
+                format!("checked every {}, also during the faults", human_readable(ALWAYS_PERIOD))
             }
             PromiseCheck::Invariants(_) => "checked throughout".to_owned(),
         };

@@ -72,7 +72,7 @@ impl ExtraNodes {
 fn fewer_upgraded(case: &ParsedCase) -> Vec<ParsedCase> {
     let mut candidates = Vec::new();
     for (index, parsed) in case.steps.iter().enumerate() {
-        let Some(Entry::Step { at, after, lasts, begin, ref step }) = parsed.entry else {
+        let Some(Entry::Step { at, after, duration, start_offset, ref step }) = parsed.entry else {
             continue;
         };
         let Step::Upgrade(nodes, version) = step else { continue };
@@ -84,7 +84,7 @@ fn fewer_upgraded(case: &ParsedCase) -> Vec<ParsedCase> {
             let mut remaining = nodes.clone();
             remaining.remove(removed);
             let step = Step::Upgrade(remaining, *version);
-            let entry = Entry::Step { at, after, lasts, begin, step };
+            let entry = Entry::Step { at, after, duration, start_offset, step };
             candidates.extend(case.with_entry(index, entry));
         }
     }

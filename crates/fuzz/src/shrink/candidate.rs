@@ -10,7 +10,7 @@ use crate::trial::signature::Signature;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_scenario::source::Source;
 use sim_scenario::step::{self, Context, Entry, Step};
 use sim_scenario::template;
@@ -30,21 +30,21 @@ pub(super) struct ParsedStep {
 }
 
 impl ParsedStep {
-    fn new(written: ScriptStep, roster: &mut Roster, start: Wall) -> ParsedStep {
+    fn new(written: ScriptStep, directory: &mut NodeDirectory, start: Wall) -> ParsedStep {
         let entry = match &written {
-            ScriptStep::Line(line) => read(line, Context { roster, start }),
+            ScriptStep::Line(line) => read(line, Context { roster: directory, start }),
             ScriptStep::Repeat(_) => None,
         };
         let step = ParsedStep { written, entry };
-        step.register_addresses(roster);
+        step.register_addresses(directory);
         step
     }
 
     /// Registers any new node addresses from this step, so that later steps can refer to them.
-    fn register_addresses(&self, roster: &mut Roster) {
+    fn register_addresses(&self, directory: &mut NodeDirectory) {
         let Some(step) = self.step() else { return };
         for (_, address) in step.moves() {
-            roster.add_future_address(address);
+            directory.add_future_address(address);
         }
     }
 
@@ -58,16 +58,19 @@ impl ParsedStep {
     }
 
     /// Formats `entry` as a step, or returns `None` if it cannot be written as a script line.
-    pub(super) fn of(entry: Entry, roster: &Roster) -> Option<ParsedStep> {
-        let line = entry.short_line(roster).ok()?;
+    pub(super) fn of(entry: Entry, directory: &NodeDirectory) -> Option<ParsedStep> {
+        let line = entry.short_line(directory).ok()?;
         // Placeholders were parsed as literal text, so unescape their braces.
         let written = ScriptStep::Line(template::expand(&line, |_| None).text);
         Some(ParsedStep { written, entry: Some(entry) })
     }
 
     /// Formats a step that has neither a delay nor a duration.
-    pub(super) fn immediate(step: Step, roster: &Roster) -> Option<ParsedStep> {
-        ParsedStep::of(Entry::Step { at: None, after: None, lasts: None, begin: 0, step }, roster)
+    pub(super) fn immediate(step: Step, directory: &NodeDirectory) -> Option<ParsedStep> {
+        ParsedStep::of(
+            Entry::Step { at: None, after: None, duration: None, start_offset: 0, step },
+            directory,
+        )
     }
 
     pub(super) fn delay(&self) -> Option<Span> {
@@ -112,7 +115,7 @@ pub(super) struct ParsedCase {
     /// The scenario without its steps.
     pub(super) settings: ScenarioFile,
     pub(super) steps: Vec<ParsedStep>,
-    pub(super) roster: Arc<Roster>,
+    pub(super) roster: Arc<NodeDirectory>,
 }
 
 impl ParsedCase {
@@ -120,13 +123,13 @@ impl ParsedCase {
     pub(super) fn new(file: &ScenarioFile) -> Option<ParsedCase> {
         let mut settings = file.clone();
         let script = std::mem::take(&mut settings.script.value.steps);
-        let Plan { mut roster, header, .. } = trial::load_nodes(&settings)?;
+        let Plan { roster: mut directory, header, .. } = trial::load_nodes(&settings)?;
 
         let mut steps = Vec::with_capacity(script.len());
         for written in script {
-            steps.push(ParsedStep::new(written.value, &mut roster, header.start));
+            steps.push(ParsedStep::new(written.value, &mut directory, header.start));
         }
-        Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
+        Some(ParsedCase { settings, steps, roster: Arc::new(directory) })
     }
 
     pub(super) fn file(&self) -> ScenarioFile {
@@ -181,17 +184,17 @@ impl ParsedCase {
     pub(super) fn with_settings(
         &self,
         settings: ScenarioFile,
-        change: impl Fn(&ParsedStep, &Roster) -> Option<ParsedStep>,
+        change: impl Fn(&ParsedStep, &NodeDirectory) -> Option<ParsedStep>,
     ) -> Option<ParsedCase> {
-        let mut roster = trial::load_nodes(&settings)?.roster;
+        let mut directory = trial::load_nodes(&settings)?.roster;
         let mut steps = Vec::new();
         for step in &self.steps {
-            if let Some(changed) = change(step, &roster) {
-                changed.register_addresses(&mut roster);
+            if let Some(changed) = change(step, &directory) {
+                changed.register_addresses(&mut directory);
                 steps.push(changed);
             }
         }
-        Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
+        Some(ParsedCase { settings, steps, roster: Arc::new(directory) })
     }
 
     /// Returns a copy with one step replaced, or `None` if the new step cannot be written as a

@@ -33,7 +33,7 @@ impl ScriptClock {
             let duration = running_time(&planned.step);
             if is_fault(planned) {
                 let start = clock.now + planned.after.unwrap_or(Span::ZERO);
-                let end = start + planned.lasts.unwrap_or(duration);
+                let end = start + planned.duration.unwrap_or(duration);
                 clock.faults_end = clock.faults_end.max(end);
             }
 
@@ -50,8 +50,12 @@ impl ScriptClock {
 fn running_time(step: &Step) -> Span {
     match step {
         Step::Wait(range) => range.low,
-        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => *lasts,
-        Step::Pattern(Pattern::Swizzle { nodes, every }) => every.times(2 * nodes.len() as u64),
+        Step::Pattern(Pattern::Flap { duration, .. } | Pattern::FlapPaths { duration, .. }) => {
+            *duration
+        }
+        Step::Pattern(Pattern::Swizzle { nodes, interval }) => {
+            interval.times(2 * nodes.len() as u64)
+        }
         _ => Span::ZERO,
     }
 }

@@ -44,8 +44,8 @@ pub(super) fn sooner(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
 fn last_event_before(case: &ParsedCase, time: Span) -> Span {
     let mut events = Vec::new();
     for step in &case.steps {
-        if let Some(Entry::Step { after: Some(start), lasts, .. }) = step.entry {
-            events.extend([start, start + lasts.unwrap_or(Span::ZERO)]);
+        if let Some(Entry::Step { after: Some(start), duration, .. }) = step.entry {
+            events.extend([start, start + duration.unwrap_or(Span::ZERO)]);
         }
     }
     events.into_iter().filter(|&event| event < time).max().unwrap_or(Span::ZERO)
@@ -55,10 +55,10 @@ fn last_event_before(case: &ParsedCase, time: Span) -> Span {
 fn shifted(case: &ParsedCase, from: Span, by: Span) -> ParsedCase {
     let shift = |time: Span| if time >= from { Span(time.0 - by.0) } else { time };
     case.map_entries(ending::start(case), |entry| {
-        let Entry::Step { after, lasts, step, .. } = entry else { return };
+        let Entry::Step { after, duration, step, .. } = entry else { return };
         if let Some(start) = *after {
             *after = Some(shift(start));
-            *lasts = lasts.map(|lasts| Span(shift(start + lasts).0 - shift(start).0));
+            *duration = duration.map(|lasts| Span(shift(start + lasts).0 - shift(start).0));
         } else if let Step::Wait(range) = step {
             *step = Step::wait(shift(range.low));
         }

@@ -91,7 +91,7 @@ fn resize(
 /// queries every node before a reshard, so the request number depends on the cluster size.
 fn adjust_abort_point(mut entry: Entry, before: ClusterSize, now: ClusterSize) -> Entry {
     if let Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. } = &mut entry
-        && let CliRunMode::Aborted(number) = &mut cli.manner
+        && let CliRunMode::Aborted(number) = &mut cli.mode
     {
         let saved_requests = requests_before_a_move(before.nodes())
             .saturating_sub(requests_before_a_move(now.nodes()));

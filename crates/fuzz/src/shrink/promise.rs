@@ -78,7 +78,7 @@ impl<'a> PromiseGuard<'a> {
 /// neither fake a loss nor leave a copy out of reach.
 fn forbids_lost_writes(plan: &Plan, target: &Signature) -> bool {
     let lossless = WorkloadAssertion {
-        figure: Counter::Lost,
+        counter: Counter::Lost,
         comparison: Comparison::Equal,
         operand: WorkloadOperand::Number(0),
     };
@@ -91,7 +91,7 @@ fn forbids_lost_writes(plan: &Plan, target: &Signature) -> bool {
             .steps
             .iter()
             .filter(|planned| is_fault(planned))
-            .all(|planned| planned.lasts.is_some())
+            .all(|planned| planned.duration.is_some())
 }
 
 /// Runs `plan`, and describes the moment at which it first breaks the promise `target`.
@@ -110,7 +110,8 @@ fn failure(plan: &Plan, target: &Signature, options: &Options) -> Option<Promise
 
 /// Returns false for a spare node that no step starts.
 fn has_run(plan: &Plan, node: NodeNo) -> bool {
-    let is_spare = plan.formation.is_some_and(|formation| u64::from(node.0) >= formation.nodes());
+    let is_spare =
+        plan.initial_cluster.is_some_and(|formation| u64::from(node.0) >= formation.nodes());
     let starts_it = |step: &Step| matches!(step, Step::Process(ProcessAction::Start, nodes) if nodes.contains(&node));
     !is_spare || plan.steps.iter().any(|planned| starts_it(&planned.step))
 }
@@ -133,7 +134,7 @@ fn recovery_time(plan: &Plan, target: &Signature) -> Span {
     let mut last = plan.steps.iter().rposition(|step| target.promise() == Some(&step.text));
 
     // An outage only looks endless if the clients stop before its fault has ended.
-    if plan.workloads.iter().any(|workload| workload.endless_after.is_some()) {
+    if plan.workloads.iter().any(|workload| workload.permanent_outage_after.is_some()) {
         last = plan
             .steps
             .iter()

@@ -11,7 +11,7 @@ use sim_engine::world::Fault;
 use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
-use sim_scenario::step::{Command, Entry, LetValue, Pattern, Renaming, Selector, ShownFile, Step};
+use sim_scenario::step::{CatFile, Command, Entry, LetValue, Pattern, Renaming, Selector, Step};
 
 /// Returns a copy of `case` with new settings, renumbering the nodes according to `moved`. `change`
 /// can make further adjustments to each step. Returns `None` if the settings are invalid.
@@ -23,7 +23,7 @@ pub(super) fn with_settings(
 ) -> Option<ParsedCase> {
     case.with_settings(settings, |step, new_roster| {
         let Some(old_entry) = &step.entry else { return Some(step.clone()) };
-        let renaming = Renaming { before: &case.roster, now: new_roster, moved };
+        let renaming = Renaming { before: &case.roster, after: new_roster, moved };
         let new_entry = change(renumber_entry(old_entry, &renaming)?);
 
         // Keep the original text if the step and its node names are unchanged.
@@ -35,10 +35,10 @@ pub(super) fn with_settings(
 
 pub(super) fn renumber_entry(entry: &Entry, renaming: &Renaming<'_>) -> Option<Entry> {
     Some(match *entry {
-        Entry::Step { at, after, lasts, begin, ref step } => {
-            Entry::Step { at, after, lasts, begin, step: renumber_step(step, renaming)? }
+        Entry::Step { at, after, duration, start_offset, ref step } => {
+            Entry::Step { at, after, duration, start_offset, step: renumber_step(step, renaming)? }
         }
-        Entry::Typed(ref text) => Entry::Typed(renaming.typed(text)?),
+        Entry::Input(ref text) => Entry::Input(renaming.input_line(text)?),
     })
 }
 
@@ -53,8 +53,8 @@ fn renumber_step(step: &Step, renaming: &Renaming<'_>) -> Option<Step> {
             pods.nodes = renumber_nodes(&pods.nodes, renaming)?;
             Step::Pods(pods)
         }
-        Step::Disturb(faults) => {
-            Step::Disturb(non_empty(faults, |fault| renumber_fault(fault, renaming))?)
+        Step::Faults(faults) => {
+            Step::Faults(non_empty(faults, |fault| renumber_fault(fault, renaming))?)
         }
         Step::Pattern(pattern) => Step::Pattern(renumber_pattern(pattern, renaming)?),
         Step::WaitUntil(condition, limit) => {
@@ -67,21 +67,21 @@ fn renumber_step(step: &Step, renaming: &Renaming<'_>) -> Option<Step> {
         Step::Send(query) => Step::Send(renumber_query(query, renaming)?),
         Step::ExpectReply(query) => Step::ExpectReply(renumber_query(query, renaming)?),
         Step::WaitReply(query, limit) => Step::WaitReply(renumber_query(query, renaming)?, *limit),
-        Step::Listen(query) => Step::Listen(renumber_query(query, renaming)?),
+        Step::Subscribe(query) => Step::Subscribe(renumber_query(query, renaming)?),
         Step::Let(name, value) => Step::Let(name.clone(), renumber_let_value(value, renaming)?),
         Step::Upgrade(nodes, version) => Step::Upgrade(renumber_nodes(nodes, renaming)?, *version),
         Step::Log(nodes) => Step::Log(renumber_nodes(nodes, renaming)?),
         Step::Wait(_)
-        | Step::WaitForTool(_)
+        | Step::WaitForCli(_)
         | Step::WaitForPods
-        | Step::ExpectHeard(_)
-        | Step::WaitHeard(..)
+        | Step::ExpectMessage(_)
+        | Step::WaitMessage(..)
         | Step::StartWorkload(_)
         | Step::StopWorkload(_)
         | Step::ExpectWorkload(..)
         | Step::ExpectInvariants(_)
         | Step::Note(_)
-        | Step::Ask => step.clone(),
+        | Step::AskQuestion => step.clone(),
     })
 }
 
@@ -104,32 +104,32 @@ fn renumber_command(command: &Command, renaming: &Renaming<'_>) -> Option<Comman
     Some(match command {
         Command::RedisCli(cli) => Command::RedisCli(renaming.redis_cli(cli)?),
         Command::Server(node) => Command::Server(renaming.node(*node)?),
-        Command::Show(document) => {
+        Command::Cat(document) => {
             let node = renaming.node(document.node)?;
             let (_, file) = document.path.rsplit_once('/')?;
-            let path = format!("{}/{file}", renaming.now.name(node));
-            Command::Show(ShownFile { node, path, ..document.clone() })
+            let path = format!("{}/{file}", renaming.after.name(node));
+            Command::Cat(CatFile { node, path, ..document.clone() })
         }
         Command::PipedLogs(nodes, filters) => {
             Command::PipedLogs(renumber_nodes(nodes, renaming)?, filters.clone())
         }
-        Command::Version | Command::Nothing | Command::Password(_) => command.clone(),
+        Command::Version | Command::NoOp | Command::Password(_) => command.clone(),
     })
 }
 
 fn renumber_pattern(pattern: &Pattern, renaming: &Renaming<'_>) -> Option<Pattern> {
     Some(match pattern {
-        Pattern::Flap { groups, every, lasts } => Pattern::Flap {
+        Pattern::Flap { groups, interval, duration } => Pattern::Flap {
             groups: renumber_groups(groups, renaming)?,
-            every: *every,
-            lasts: *lasts,
+            interval: *interval,
+            duration: *duration,
         },
-        Pattern::FlapPaths { paths, every, lasts } => {
+        Pattern::FlapPaths { paths, interval, duration } => {
             let paths = renumber_paths(paths, renaming)?;
-            Pattern::FlapPaths { paths, every: *every, lasts: *lasts }
+            Pattern::FlapPaths { paths, interval: *interval, duration: *duration }
         }
-        Pattern::Swizzle { nodes, every } => {
-            Pattern::Swizzle { nodes: renumber_nodes(nodes, renaming)?, every: *every }
+        Pattern::Swizzle { nodes, interval } => {
+            Pattern::Swizzle { nodes: renumber_nodes(nodes, renaming)?, interval: *interval }
         }
         Pattern::Random(_) => pattern.clone(),
     })
@@ -178,9 +178,11 @@ fn renumber_fault(fault: &Fault, renaming: &Renaming<'_>) -> Option<Fault> {
 fn renumber_condition(condition: &Condition, renaming: &Renaming<'_>) -> Option<Condition> {
     Some(match condition {
         Condition::Not(inner) => Condition::Not(Box::new(renumber_condition(inner, renaming)?)),
-        Condition::Every(each) => Condition::Every(renumber_node_conditions(each, renaming)?),
+        Condition::EachRunning(each) => {
+            Condition::EachRunning(renumber_node_conditions(each, renaming)?)
+        }
         Condition::Each(each) => Condition::Each(renumber_node_conditions(each, renaming)?),
-        Condition::Sees(node, other, PeerStatus::ReplicaOf(master)) => Condition::Sees(
+        Condition::PeerStatus(node, other, PeerStatus::ReplicaOf(master)) => Condition::PeerStatus(
             renaming.node(*node)?,
             renaming.node(*other)?,
             PeerStatus::ReplicaOf(renaming.node(*master)?),
@@ -199,9 +201,9 @@ fn renumber_condition(condition: &Condition, renaming: &Renaming<'_>) -> Option<
         Condition::SlotCount(node, comparison, count) => {
             Condition::SlotCount(renaming.node(*node)?, *comparison, *count)
         }
-        Condition::Knows(node, count) => Condition::Knows(renaming.node(*node)?, *count),
-        Condition::Sees(node, other, status) => {
-            Condition::Sees(renaming.node(*node)?, renaming.node(*other)?, *status)
+        Condition::KnownNodes(node, count) => Condition::KnownNodes(renaming.node(*node)?, *count),
+        Condition::PeerStatus(node, other, status) => {
+            Condition::PeerStatus(renaming.node(*node)?, renaming.node(*other)?, *status)
         }
         Condition::Field(node, field, comparison, value) => {
             Condition::Field(renaming.node(*node)?, field.clone(), *comparison, value.clone())
@@ -222,13 +224,13 @@ fn renumber_condition(condition: &Condition, renaming: &Renaming<'_>) -> Option<
 }
 
 fn renumber_query(query: &ClientQuery, renaming: &Renaming<'_>) -> Option<ClientQuery> {
-    let asked = match &query.asked {
+    let target = match &query.target {
         QueryTarget::Nodes(nodes) => QueryTarget::Nodes(renumber_nodes(nodes, renaming)?),
         QueryTarget::AnyNode => QueryTarget::AnyNode,
         QueryTarget::Running => QueryTarget::Running,
         QueryTarget::Cluster(node) => QueryTarget::Cluster(renaming.node(*node)?),
     };
-    Some(ClientQuery { asked, ..query.clone() })
+    Some(ClientQuery { target, ..query.clone() })
 }
 
 fn renumber_let_value(value: &LetValue, renaming: &Renaming<'_>) -> Option<LetValue> {
@@ -295,9 +297,9 @@ mod tests {
         let cluster = above.cluster.as_mut().unwrap();
         cluster.value.masters.value = 5;
         cluster.value.replicas_per_master = None;
-        let smaller = plan.with_settings(above, |_, now| {
-            let renaming = Renaming { before: &plan.roster, now, moved: &moved };
-            ParsedStep::of(renumber_entry(step.entry.as_ref().unwrap(), &renaming)?, now)
+        let smaller = plan.with_settings(above, |_, after| {
+            let renaming = Renaming { before: &plan.roster, after, moved: &moved };
+            ParsedStep::of(renumber_entry(step.entry.as_ref().unwrap(), &renaming)?, after)
         });
         smaller.unwrap().steps.first().map(|step| step.text().to_owned())
     }

@@ -22,8 +22,7 @@ pub(super) fn without_clients(case: &ParsedCase) -> Vec<ParsedCase> {
 /// Returns a candidate without the redis-cli that runs in the background. Neither its start nor the
 /// wait for it is valid alone.
 pub(super) fn without_background_tool(case: &ParsedCase) -> Vec<ParsedCase> {
-    let is_tool =
-        |step: &Step| starts_background_tool(step) || matches!(step, Step::WaitForTool(_));
+    let is_tool = |step: &Step| starts_background_tool(step) || matches!(step, Step::WaitForCli(_));
     let mut candidate = case.clone();
     candidate.steps.retain(|step| !step.step().is_some_and(is_tool));
     vec![candidate]

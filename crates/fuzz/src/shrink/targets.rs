@@ -36,7 +36,7 @@ fn affected_nodes(step: &Step) -> BTreeSet<NodeNo> {
         Step::Pattern(Pattern::FlapPaths { paths, .. }) => {
             paths.iter().flat_map(|(from, to)| [from.node(), to.node()]).flatten().collect()
         }
-        Step::Disturb(faults) => faults.iter().flat_map(|fault| fault.nodes()).collect(),
+        Step::Faults(faults) => faults.iter().flat_map(|fault| fault.nodes()).collect(),
         _ => BTreeSet::new(),
     }
 }
@@ -70,7 +70,7 @@ pub(super) fn without_nodes(
     }
 
     let moved = |node| Some(node).filter(|node| !removed.contains(node));
-    let renaming = Renaming { before: &case.roster, now: &case.roster, moved: &moved };
+    let renaming = Renaming { before: &case.roster, after: &case.roster, moved: &moved };
     case.with_entry(index, renumber_entry(&entry, &renaming)?)
 }
 
@@ -78,7 +78,7 @@ pub(super) fn without_nodes(
 pub(super) fn shortest_lines(case: &ParsedCase) -> ParsedCase {
     let mut steps = case.steps.clone();
     for parsed in &mut steps {
-        if let Some(Step::Disturb(_) | Step::Pattern(_)) = parsed.step()
+        if let Some(Step::Faults(_) | Step::Pattern(_)) = parsed.step()
             && let Some(entry) = parsed.entry.clone()
             && let Some(short) = ParsedStep::of(entry, &case.roster)
             && short.text().len() < parsed.text().len()

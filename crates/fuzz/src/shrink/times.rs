@@ -14,12 +14,12 @@ pub(super) fn all_rounded(case: &ParsedCase, end: usize) -> Vec<ParsedCase> {
 }
 
 fn round_durations(entry: &mut Entry, grain: Span) {
-    let Entry::Step { after, lasts, step, .. } = entry else { return };
+    let Entry::Step { after, duration: lasts, step, .. } = entry else { return };
     *after = after.map(|delay| round(delay, grain));
     *lasts = lasts.map(|duration| round(duration, grain));
     match step {
         Step::Wait(range) if range.low == range.high => *step = Step::wait(round(range.low, grain)),
-        Step::Pattern(Pattern::Flap { lasts, .. }) => *lasts = round(*lasts, grain),
+        Step::Pattern(Pattern::Flap { duration: lasts, .. }) => *lasts = round(*lasts, grain),
         _ => {}
     }
 }
@@ -39,24 +39,38 @@ pub(super) fn simpler_at(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
 /// Returns variants of a step with a simpler start time, followed by variants with a simpler
 /// duration.
 fn simpler(entry: &Entry) -> Vec<Entry> {
-    let Entry::Step { at, after, lasts, begin, ref step } = *entry else { return Vec::new() };
+    let Entry::Step { at, after, duration: lasts, start_offset, ref step } = *entry else {
+        return Vec::new();
+    };
     let mut variants = Vec::new();
 
     if let Some(delay) = after {
         for delay in simpler_spans(delay) {
             let after = Some(delay);
-            variants.push(Entry::Step { at, after, lasts, begin, step: step.clone() });
+            variants.push(Entry::Step {
+                at,
+                after,
+                duration: lasts,
+                start_offset,
+                step: step.clone(),
+            });
         }
     }
 
     if let Some(duration) = lasts {
         for duration in simpler_spans(duration) {
             let lasts = Some(duration);
-            variants.push(Entry::Step { at, after, lasts, begin, step: step.clone() });
+            variants.push(Entry::Step {
+                at,
+                after,
+                duration: lasts,
+                start_offset,
+                step: step.clone(),
+            });
         }
     } else {
         for step in with_simpler_duration(step) {
-            variants.push(Entry::Step { at, after, lasts, begin, step });
+            variants.push(Entry::Step { at, after, duration: lasts, start_offset, step });
         }
     }
     variants
@@ -68,9 +82,9 @@ fn with_simpler_duration(step: &Step) -> Vec<Step> {
         Step::Wait(range) if range.low == range.high => {
             simpler_spans(range.low).into_iter().map(Step::wait).collect()
         }
-        Step::Pattern(Pattern::Flap { groups, every, lasts }) => simpler_spans(*lasts)
+        Step::Pattern(Pattern::Flap { groups, interval, duration }) => simpler_spans(*duration)
             .into_iter()
-            .map(|lasts| Pattern::Flap { groups: groups.clone(), every: *every, lasts })
+            .map(|duration| Pattern::Flap { groups: groups.clone(), interval: *interval, duration })
             .map(Step::Pattern)
             .collect(),
         _ => Vec::new(),

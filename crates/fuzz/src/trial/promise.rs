@@ -23,7 +23,7 @@ pub(crate) fn is_promise(step: &Step) -> bool {
         Step::Expect(_)
             | Step::ExpectAlways(_)
             | Step::ExpectReply(_)
-            | Step::ExpectHeard(_)
+            | Step::ExpectMessage(_)
             | Step::ExpectWorkload(..)
     )
 }
@@ -163,8 +163,8 @@ impl<'a> PromiseLog<'a> {
         let mut held = BTreeSet::new();
         for planned in self.plan.steps.iter().filter(|planned| is_promise(&planned.step)) {
             // The record of a step with placeholders has their values.
-            let is_met =
-                self.met.contains(&planned.text) || (planned.has_names && ending == Ending::Done);
+            let is_met = self.met.contains(&planned.text)
+                || (planned.has_runtime_placeholders && ending == Ending::Done);
             let has_warning =
                 self.warnings.iter().flatten().any(|warning| warning.span == planned.span);
             if is_met && !(reads_counter(planned) && has_warning) {

@@ -179,7 +179,7 @@ impl<'de> Deserialize<'de> for Signature {
 pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> {
     let Some(promise) = signature.promise() else { return signature.property() };
     match &plan.steps.iter().find(|step| step.text == promise)?.step {
-        Step::ExpectWorkload(_, assertion) => match assertion.figure {
+        Step::ExpectWorkload(_, assertion) => match assertion.counter {
             Counter::Kept
             | Counter::Lost
             | Counter::LostByFailover

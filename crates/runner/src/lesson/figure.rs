@@ -8,7 +8,7 @@ use crate::story::narration::count;
 use crate::sweep::{BadMeasure, Measure, Run, Unit, nearest_rank};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_scenario::plan::lesson::Figure;
+use sim_scenario::plan::lesson::LessonStatistic;
 use sim_scenario::{load, parse};
 
 /// A lesson statistic that is ready to be measured. Run the plan with many seeds, then format the
@@ -42,29 +42,29 @@ impl From<Box<Rejected>> for FigureError {
 /// Returns an error if the figure's overrides make the scenario invalid, or if its measure is
 /// invalid.
 pub fn prepare_figure(
-    figure: &Figure,
+    statistic: &LessonStatistic,
     name: &str,
     bytes: &[u8],
 ) -> Result<PreparedFigure, FigureError> {
-    prepare_figure_with(figure, name, bytes, &|text| load(name, text, &[]))
+    prepare_figure_with(statistic, name, bytes, &|text| load(name, text, &[]))
 }
 
 /// Like [`prepare_figure`], with a loader that can read the files that the lesson refers to.
 pub fn prepare_figure_with(
-    figure: &Figure,
+    statistic: &LessonStatistic,
     name: &str,
     bytes: &[u8],
     load: &ScenarioLoader<'_>,
 ) -> Result<PreparedFigure, FigureError> {
-    let mut file = parse(name, bytes, &figure.set)?;
-    if !figure.steps.is_empty() {
-        file.script.value.steps = figure.steps.iter().map(|step| line(step)).collect();
+    let mut file = parse(name, bytes, &statistic.overrides)?;
+    if !statistic.steps.is_empty() {
+        file.script.value.steps = statistic.steps.iter().map(|step| line(step)).collect();
     }
     strip_lesson(&mut file);
     let plan = load(to_toml(&file)?.as_bytes())?;
-    let measures = figure.measure.iter().map(|measure| Measure::parse(measure, &plan));
+    let measures = statistic.measure.iter().map(|measure| Measure::parse(measure, &plan));
     let measures = measures.collect::<Result<_, _>>()?;
-    Ok(PreparedFigure { plan, measures, template: figure.says.clone() })
+    Ok(PreparedFigure { plan, measures, template: statistic.sentence.clone() })
 }
 
 impl PreparedFigure {
@@ -133,8 +133,8 @@ mod tests {
     #[test]
     fn figures_summarise_their_runs() {
         let lesson = load("lesson", LESSON.as_bytes(), &[]).unwrap().lesson.unwrap();
-        let sentences = lesson.figures.iter().map(|figure| {
-            let measured = prepare_figure(figure, "lesson", LESSON.as_bytes()).unwrap();
+        let sentences = lesson.statistics.iter().map(|statistic| {
+            let measured = prepare_figure(statistic, "lesson", LESSON.as_bytes()).unwrap();
             let (plan, measures) = (&measured.plan, &measured.measures[..]);
             let sweep = Sweep { plan, measures, seeds: "0..4".parse().unwrap() };
             let runs: Vec<_> =

@@ -56,11 +56,12 @@ pub fn judge_with(
 #[must_use]
 pub fn forbidden_step(goal: &Goal, plan: &Plan) -> Option<String> {
     // Each step that the lesson provides is exempt once.
-    let mut setup: Vec<&String> = goal.given.iter().collect();
+    let mut setup: Vec<&String> = goal.setup_steps.iter().collect();
     for step in plan.steps.iter().flat_map(PlannedStep::lines) {
         if let Some(index) = setup.iter().position(|given| **given == step) {
             setup.remove(index);
-        } else if canonical_verb(&step).is_some_and(|verb| goal.without.contains(&verb)) {
+        } else if canonical_verb(&step).is_some_and(|verb| goal.forbidden_keywords.contains(&verb))
+        {
             return Some(step);
         }
     }
@@ -79,7 +80,7 @@ fn describe_failure(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
 
     let is_goal_step = goal.steps.iter().any(|required| required == step);
     if is_goal_step && let Some(condition) = step.strip_prefix("expect ") {
-        return format!("the goal is `{condition}`, but {}.", failure.finding());
+        return format!("the goal is `{condition}`, but {}.", failure.bare_label());
     }
     format!("your step `{step}` failed: {message}, {label}.")
 }
@@ -92,8 +93,8 @@ mod tests {
         let goal = Goal {
             text: "Get 7000 replaced without killing it".to_owned(),
             steps: vec!["expect 7003 info role = master".to_owned()],
-            without: vec!["kill".to_owned()],
-            given: vec!["wait 1s".to_owned()],
+            forbidden_keywords: vec!["kill".to_owned()],
+            setup_steps: vec!["wait 1s".to_owned()],
         };
         let text = format!(
             "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\nreplicas-per-master = 1\n\

@@ -15,8 +15,8 @@ use sim_scenario::inquiry::QueryTarget;
 use sim_scenario::plan::recording::Interruption;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Step, WorkloadOperand};
-use sim_scenario::units::human;
-use sim_scenario::visible::Visible;
+use sim_scenario::units::human_readable;
+use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
@@ -125,7 +125,7 @@ fn quote_step(plan: &Plan, step: &PlannedStep) -> String {
     let written = plan.source.text(&step.span);
     let text = if written.is_empty() || written.contains('\n') { &step.text } else { written };
 
-    let mut quoted = format!("`{}`", Visible(text));
+    let mut quoted = format!("`{}`", Escaped(text));
     if plan.steps.iter().any(|other| other.text == step.text && other.span != step.span) {
         quoted += &format!(" on line {}", plan.source.location(step.span.start).line);
     }
@@ -135,8 +135,8 @@ fn quote_step(plan: &Plan, step: &PlannedStep) -> String {
 fn may_be_redirected_to_dead_node(assertion: &FailedAssertion) -> bool {
     let Step::ExpectReply(query) = &assertion.step.step else { return false };
     let follows_redirections =
-        matches!(query.asked, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
-    let retries = follows_redirections && assertion.step.lasts.is_none();
+        matches!(query.target, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
+    let retries = follows_redirections && assertion.step.duration.is_none();
     retries && matches!(assertion.obstacle, Some(Condition::Running(..)))
 }
 
@@ -147,15 +147,15 @@ fn is_explainable(step: &Step) -> bool {
 
 fn advice(assertion: &FailedAssertion, outlook: Outlook) -> String {
     let delay = match outlook {
-        Outlook::HoldsAfter(delay) => human(delay),
+        Outlook::HoldsAfter(delay) => human_readable(delay),
         Outlook::StillFalseAfter(period) => {
-            return format!("waiting another {} does not help", human(period));
+            return format!("waiting another {} does not help", human_readable(period));
         }
     };
     let fix = match assertion.ending {
         Ending::InVain => "raise `within`",
         Ending::Limit => "raise `limit` at the top of the file",
-        _ if assertion.step.lasts.is_some() => "put a `wait until` before this step",
+        _ if assertion.step.duration.is_some() => "put a `wait until` before this step",
         _ => "write `wait until` instead of `expect` to wait for it",
     };
     format!("the condition holds {delay} later; {fix}")
@@ -174,7 +174,7 @@ fn explain_obstacle(
     // A change that is still spreading may have no notice yet, and would seem not to have happened.
     let is_imminent =
         matches!(assertion.outlook, Some(Outlook::HoldsAfter(delay)) if delay < NOTICE_DELAY);
-    if is_imminent && matches!(obstacle, Condition::SlotOwner(..) | Condition::Sees(..)) {
+    if is_imminent && matches!(obstacle, Condition::SlotOwner(..) | Condition::PeerStatus(..)) {
         return None;
     }
 
@@ -225,7 +225,7 @@ fn is_untraceable(condition: &Condition) -> bool {
         | Condition::Output(_)
         | Condition::SlotCount(..) => true,
         Condition::Field(_, field, ..) => field.0.starts_with("cluster_stats_"),
-        Condition::Sees(.., status) => {
+        Condition::PeerStatus(.., status) => {
             matches!(status, PeerStatus::Connected | PeerStatus::Disconnected)
         }
         _ => false,
@@ -242,8 +242,12 @@ fn waiting_instead(plan: &Plan, assertion: &FailedAssertion, end: Time) -> Plan 
     let mut plan = plan.clone();
     let step = Step::wait(end.since(assertion.began));
     plan.header.limit = plan.header.limit.max(end.since(Time::ZERO));
-    plan.steps[assertion.index] =
-        PlannedStep { step, lasts: None, has_names: false, ..assertion.step.clone() };
+    plan.steps[assertion.index] = PlannedStep {
+        step,
+        duration: None,
+        has_runtime_placeholders: false,
+        ..assertion.step.clone()
+    };
     plan.steps.truncate(assertion.index + 1);
     plan
 }
@@ -268,7 +272,7 @@ fn explain_loss(
         Step::ExpectWorkload(name, check) => {
             let is_upper_bound = matches!(check.comparison, Comparison::Less | Comparison::AtMost)
                 || check.operand == WorkloadOperand::Number(0);
-            if check.figure != Counter::Lost || !is_upper_bound {
+            if check.counter != Counter::Lost || !is_upper_bound {
                 return None;
             }
             workload = Some(name);

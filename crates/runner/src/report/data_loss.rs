@@ -13,7 +13,7 @@ use sim_engine::world::data::{
     DataEvidence, DataRecord, DropCause, KeyName, LostKeyGroup, slots_of_keys,
 };
 use sim_scenario::plan::Plan;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::Span;
 
 /// Writes the totals, and a line for each loss. Writes nothing if all keys are intact.
@@ -34,7 +34,8 @@ pub(super) fn write_lines(
         // A timeline counts from the first fault, whose time of day is in its heading.
         let elapsed = Span(event.at.0);
         let time_of_day = clock(plan.header.start + elapsed);
-        let line = format!("at {time_of_day} UTC ({} into the run), {text}", human(elapsed));
+        let line =
+            format!("at {time_of_day} UTC ({} into the run), {text}", human_readable(elapsed));
         write!(f, "{}", Width::default().hanging("- ", &line))?;
     }
     other_totals.iter().try_for_each(|text| writeln!(f, "{text}"))

@@ -10,7 +10,7 @@ use crate::runner::record::{Record, RecordEvent, Sink};
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::QuizQuestion;
 use sim_scenario::step::Step;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 const HEADING: Style = Style::new().bold();
 
@@ -24,7 +24,7 @@ impl LessonWriter<'_> {
     /// Writes a heading, preceded by a blank line.
     pub fn heading(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.out)?;
-        for line in self.width.lines(&Visible(text).to_string()) {
+        for line in self.width.lines(&Escaped(text).to_string()) {
             writeln!(self.out, "{HEADING}{line}{HEADING:#}")?;
         }
         Ok(())
@@ -49,7 +49,7 @@ impl LessonWriter<'_> {
 
     fn hanging(&mut self, before: &str, text: &str) -> io::Result<()> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        write!(self.out, "{}", self.width.hanging(before, &Visible(&text).to_string()))
+        write!(self.out, "{}", self.width.hanging(before, &Escaped(&text).to_string()))
     }
 }
 
@@ -85,7 +85,9 @@ fn is_shown(plan: &Plan, event: &RecordEvent) -> bool {
 }
 
 fn is_part_of_question(plan: &Plan, note: &str) -> bool {
-    plan.lesson.as_ref().is_some_and(|lesson| lesson.predict.lines().any(|line| line == note))
+    plan.lesson
+        .as_ref()
+        .is_some_and(|lesson| lesson.prediction_question.lines().any(|line| line == note))
 }
 
 fn script_stops_workload(plan: &Plan, workload: &str) -> bool {

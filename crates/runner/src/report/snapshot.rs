@@ -16,7 +16,7 @@ use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::id::NodeId;
 
 /// The result of running a scenario for a snapshot test.
@@ -92,7 +92,7 @@ fn error_text(failure: &Diagnostic, is_stable: bool) -> String {
         message = stable::mask_durations(&message);
         label = stable::mask_durations(&label);
     }
-    format!("\nerror: {}\n  {}\n", Visible(&message), Visible(&label))
+    format!("\nerror: {}\n  {}\n", Escaped(&message), Escaped(&label))
 }
 
 /// Returns true if two exact snapshots differ only in program output that the stable form omits.

@@ -3,7 +3,7 @@
 //! Commands follow a `$ ` prompt, with their output below. Steps that are not commands (faults,
 //! waits, notes) appear as shell comments, with their time of day and their duration in
 //! parentheses. Log lines are printed verbatim, prefixed with the node's name and ` | ` when
-//! several nodes are interleaved. Control characters are escaped throughout ([`Visible`]).
+//! several nodes are interleaved. Control characters are escaped throughout ([`Escaped`]).
 
 use std::io::{self, Write};
 use std::ops::ControlFlow;
@@ -13,8 +13,8 @@ use anstyle::Style;
 use crate::report::width::Width;
 use crate::report::{keep_error, workload};
 use crate::runner::record::{Job, LogLine, Record, RecordEvent, Sink, StepDuration};
-use sim_scenario::units::human;
-use sim_scenario::visible::Visible;
+use sim_scenario::units::human_readable;
+use sim_scenario::visible::Escaped;
 use sim_store::text::log::LogDate;
 use sim_store::time::{Span, Wall};
 
@@ -121,7 +121,7 @@ impl<W: Write> Transcript<W> {
         if self.last != LastOutput::Note {
             self.end_block()?;
         }
-        writeln!(self.out, "{COMMAND}$ {}{COMMAND:#}", Visible(text))?;
+        writeln!(self.out, "{COMMAND}$ {}{COMMAND:#}", Escaped(text))?;
         self.last = LastOutput::Typed;
         Ok(())
     }
@@ -139,7 +139,7 @@ impl<W: Write> Transcript<W> {
         if let Some(node) = node {
             write!(self.out, "{node} | ")?;
         }
-        writeln!(self.out, "{}", Visible(&line.to_string()))?;
+        writeln!(self.out, "{}", Escaped(&line.to_string()))?;
         self.last = LastOutput::Line;
         Ok(())
     }
@@ -171,7 +171,7 @@ impl<W: Write> Transcript<W> {
 
     /// Prints a comment with `before` as a prefix and a hanging indent.
     fn hanging(&mut self, before: &str, text: &str, kind: LastOutput) -> io::Result<()> {
-        let text = Visible(text).to_string();
+        let text = Escaped(text).to_string();
         let lines = match self.width {
             Some(width) => width.minus(COMMENT_PREFIX.len() + before.len()).lines(&text),
             None => vec![text],
@@ -193,7 +193,7 @@ impl<W: Write> Transcript<W> {
         if text.is_empty() {
             return Ok(());
         }
-        write!(self.out, "{}", Visible(text))?;
+        write!(self.out, "{}", Escaped(text))?;
         self.last = if text.ends_with('\n') { whole } else { LastOutput::Open };
         // Flush so that the prompt appears before the input that follows it.
         if self.last == LastOutput::Open { self.out.flush() } else { Ok(()) }
@@ -232,6 +232,6 @@ fn duration_suffix(took: &StepDuration) -> String {
     match &took.already {
         Some(already) => format!(" ({already})"),
         None if took.time == Span::ZERO => String::new(),
-        None => format!(" ({})", human(took.time)),
+        None => format!(" ({})", human_readable(took.time)),
     }
 }

@@ -15,7 +15,7 @@ use crate::report::write_json_line;
 use crate::story::narrator::sentence;
 use crate::story::why::{Answer, Prompt, Reason};
 use sim_scenario::durations::offset;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::time::Time;
 
 /// The width of the time column.
@@ -77,12 +77,12 @@ impl PromptsReport<'_> {
         ];
         for Prompt { at, what, question } in self.prompts {
             let cells = [offset(*at, self.zero), capitalise(what), shell::quote(question)];
-            writeln!(out, "{}", Visible(&padded_row(&columns, &cells)))?;
+            writeln!(out, "{}", Escaped(&padded_row(&columns, &cells)))?;
         }
 
         let mut example_command = vec!["sim", "why", self.scenario, &self.prompts[0].question];
         example_command.extend(options.iter().map(String::as_str));
-        writeln!(out, "\n  {}", Visible(&shell::join(example_command)))
+        writeln!(out, "\n  {}", Escaped(&shell::join(example_command)))
     }
 
     /// Writes one line of JSON per question.
@@ -202,16 +202,16 @@ impl WhyReport<'_> {
     /// Writes the answer as text, wrapped to `width`.
     pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let bold = anstyle::Style::new().bold();
-        for line in width.lines(&Visible(&self.headline()).to_string()) {
+        for line in width.lines(&Escaped(&self.headline()).to_string()) {
             writeln!(out, "{bold}{line}{bold:#}")?;
         }
         for note in self.notes() {
-            write!(out, "{}", width.hanging("- ", &Visible(&note).to_string()))?;
+            write!(out, "{}", width.hanging("- ", &Escaped(&note).to_string()))?;
         }
 
         for reason in &self.answer.reasons {
             let timestamp = offset(reason.at, self.answer.zero);
-            let text = Visible(&self.line(reason)).to_string();
+            let text = Escaped(&self.line(reason)).to_string();
             for (index, part) in width.minus(INDENT).lines(&text).iter().enumerate() {
                 let time = if index == 0 { timestamp.as_str() } else { "" };
                 writeln!(out, "{time:>7}  {part}")?;
@@ -224,7 +224,7 @@ impl WhyReport<'_> {
     #[must_use]
     pub fn summary(&self, label: &str, width: Width) -> String {
         const EVENTS_AT_EACH_END: usize = 2;
-        let mut text = width.hanging(label, &Visible(&self.sentence()).to_string());
+        let mut text = width.hanging(label, &Escaped(&self.sentence()).to_string());
 
         // The middle of the chain is replaced by one line, if that saves any lines.
         let reasons = &self.answer.reasons;
@@ -232,7 +232,7 @@ impl WhyReport<'_> {
         for (index, reason) in reasons.iter().enumerate() {
             if middle.len() < 2 || !middle.contains(&index) {
                 let time = format!("{:>7}  ", offset(reason.at, self.answer.zero));
-                text += &width.hanging(&time, &Visible(&self.line(reason)).to_string());
+                text += &width.hanging(&time, &Escaped(&self.line(reason)).to_string());
             } else if index == middle.start {
                 text += &format!("{:>7}  ({} more events)\n", "…", middle.len());
             }

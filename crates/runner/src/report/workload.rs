@@ -3,7 +3,7 @@
 use crate::runner::record::Outcome;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Counter, WorkloadSummary, WriteLossCause, WriteLossEvent};
-use sim_scenario::units::{human, plural};
+use sim_scenario::units::{human_readable, plural};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
@@ -123,7 +123,7 @@ fn lost_by(event: &WriteLossEvent, nodes: &[String]) -> String {
         WriteLossCause::Flush(node) => format!("a flush of {}", name(node)),
         WriteLossCause::Unknown(node) => format!("{}, for an unknown reason", name(node)),
     };
-    format!("{} lost by {cause_text} (+{})", event.lost, human(Span(event.at.0)))
+    format!("{} lost by {cause_text} (+{})", event.lost, human_readable(Span(event.at.0)))
 }
 
 /// Returns a line of totals, followed by a line for each outage unless there are too many.
@@ -133,7 +133,7 @@ fn outages(summary: &WorkloadSummary) -> Vec<String> {
         return Vec::new();
     }
 
-    let longest = human(summary.longest_outage());
+    let longest = human_readable(summary.longest_outage());
     let slot_seconds = summary.slot_seconds();
     let mut lines = vec![format!(
         "{}, the longest {longest}: {slot_seconds} slot-seconds without a write",
@@ -144,8 +144,8 @@ fn outages(summary: &WorkloadSummary) -> Vec<String> {
     }
 
     for outage in outages {
-        let lasted = human(outage.to.since(outage.from));
-        let begin = human(Span(outage.from.0));
+        let lasted = human_readable(outage.to.since(outage.from));
+        let begin = human_readable(Span(outage.from.0));
         let ongoing = if outage.recovered { "" } else { ", ongoing" };
         lines.push(format!(
             "slots {}-{}: {lasted} from +{begin}{ongoing}",

@@ -14,10 +14,10 @@ use sim_engine::network::NodeNo;
 use sim_engine::stage::Simulation;
 use sim_engine::world::{Fault, FaultError, Observer};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::plan::continuation::{self, END_OF_TIME};
+use sim_scenario::plan::continuation::{self, TIME_MAX};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{AmbiguousWrite, Step};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::resp::{Args, Reply};
 use sim_store::time::{Span, Time};
 
@@ -132,7 +132,7 @@ impl OpenRun {
     /// Fails if the step fails, or a scheduled step that becomes due meanwhile.
     pub fn execute(&mut self, step: PlannedStep) -> RunResult<String> {
         let begin = self.stage().now();
-        let deadline = continuation::stated_end(&step, begin) + self.step_limit;
+        let deadline = continuation::latest_explicit_end(&step, begin) + self.step_limit;
         let index = self.plan.steps.len();
         let number = self.number;
         let mut printed = StepOutput::default();
@@ -144,7 +144,8 @@ impl OpenRun {
 
         // The limit applies to this step alone, so the usual message about the run would be wrong.
         let timed_out = |label: String| {
-            let message = format!("timed out after {}", human(self.stage().now().since(begin)));
+            let message =
+                format!("timed out after {}", human_readable(self.stage().now().since(begin)));
             Err(Halt::Failed(Ending::Limit, Diagnostic::new(message, step.span.clone(), label)))
         };
         match outcome {
@@ -155,7 +156,7 @@ impl OpenRun {
 
         let StepOutput(mut output) = printed;
         // A background redis-cli also prints between steps, when no sink collects its output.
-        if matches!(step.step, Step::WaitForTool(_)) {
+        if matches!(step.step, Step::WaitForCli(_)) {
             output.clone_from(&self.run.as_ref().expect(IS_SUSPENDED).script.output);
         }
         self.remember(step);
@@ -167,7 +168,7 @@ impl OpenRun {
     /// # Errors
     /// Fails if the fault is not applicable.
     pub fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
-        self.with_runner(END_OF_TIME, &mut Silence, |runner| {
+        self.with_runner(TIME_MAX, &mut Silence, |runner| {
             runner.interpreter().apply_permanently(fault)
         })
     }
@@ -177,7 +178,7 @@ impl OpenRun {
     /// # Errors
     /// Fails if a scheduled step fails.
     pub fn pass_until(&mut self, time: Time) -> RunResult {
-        self.with_runner(END_OF_TIME, &mut Silence, |runner| runner.pass_until(time))
+        self.with_runner(TIME_MAX, &mut Silence, |runner| runner.pass_until(time))
     }
 
     /// Advances time until `done` returns true. Returns false if `deadline` is reached first.
@@ -189,7 +190,7 @@ impl OpenRun {
         deadline: Time,
         done: &dyn Fn(&Simulation) -> bool,
     ) -> RunResult<bool> {
-        self.with_runner(END_OF_TIME, &mut Silence, |runner| runner.advance_until(deadline, done))
+        self.with_runner(TIME_MAX, &mut Silence, |runner| runner.advance_until(deadline, done))
     }
 
     /// Sends a command on a new connection, and advances time until it completes.
@@ -203,7 +204,7 @@ impl OpenRun {
         command: Args,
         deadline: Time,
     ) -> RunResult<Result<Reply, NoReply>> {
-        self.with_runner(END_OF_TIME, &mut Silence, |runner| {
+        self.with_runner(TIME_MAX, &mut Silence, |runner| {
             runner.interpreter().request(node, redirections, command, deadline)
         })
     }
@@ -212,7 +213,7 @@ impl OpenRun {
         if !step.step.is_assertion() {
             self.number += 1;
         }
-        if is_context(&step.step) || !AmbiguousWrite::all_in(&step.text).is_empty() {
+        if is_context(&step.step) || !AmbiguousWrite::find_all(&step.text).is_empty() {
             self.plan.steps.push(step);
         }
     }
@@ -224,7 +225,7 @@ impl OpenRun {
         action: impl FnOnce(&mut Runner<'_>) -> T,
     ) -> T {
         let mut run = self.run.take().expect(IS_SUSPENDED);
-        run.script.horizon = horizon.min(END_OF_TIME);
+        run.script.horizon = horizon.min(TIME_MAX);
         // A query on a copy of the world takes its horizon from the plan.
         self.plan.header.limit = run.script.horizon.since(Time::ZERO);
 

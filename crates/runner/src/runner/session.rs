@@ -166,7 +166,7 @@ impl<'a> LiveSession<'a> {
         if plan.has_dependent_lines() {
             // The session adds steps to the script, which must neither get automatic waits nor be read
             // by the script's shell.
-            return LiveSession::begin(&sim_scenario::with_written_waits(file, &plan), load);
+            return LiveSession::begin(&sim_scenario::with_explicit_waits(file, &plan), load);
         }
         let base = without_limit(file);
 
@@ -421,7 +421,7 @@ impl<'a> LiveSession<'a> {
     pub fn condition(&self, text: &str) -> Result<SessionCondition, StepError> {
         let mut plan = self.plan_of(&self.with_node_names(&format!("expect {text}"))?)?;
         if let Some(step) = plan.steps.pop() {
-            if step.lasts.is_some() {
+            if step.duration.is_some() {
                 return Err(StepError::invalid("`for DURATION` only works in an `expect` step"));
             }
             plan.steps.push(self.with_variables(&plan, step)?);
@@ -464,7 +464,7 @@ impl<'a> LiveSession<'a> {
         let mut lines = Vec::new();
         for step in &sequence.steps {
             let line = self.with_node_names(&step.text)?;
-            validator.parse(&[ExtraStep { place: "the step", text: &line }]);
+            validator.parse(&[ExtraStep { source_name: "the step", text: &line }]);
             lines.push(line);
         }
         validator.finish()?;
@@ -477,7 +477,7 @@ impl<'a> LiveSession<'a> {
             return Err(StepError::invalid("expected a single step or condition, not a sequence"));
         }
         let mut script = ScriptBuilder::new(self.context.clone());
-        script.parse(&[ExtraStep { place: "the step", text: line }]);
+        script.parse(&[ExtraStep { source_name: "the step", text: line }]);
         Ok(script.finish()?)
     }
 
@@ -526,14 +526,14 @@ pub(super) fn is_context(step: &Step) -> bool {
         Step::Command(Command::RedisCli(cli)) => {
             let may_stop_node =
                 matches!(step.kind(), StepKind::Fault | StepKind::Operation(Operation::Stop));
-            may_stop_node || cli.manner == CliRunMode::Background
+            may_stop_node || cli.mode == CliRunMode::Background
         }
         Step::Let(..)
-        | Step::WaitForTool(_)
+        | Step::WaitForCli(_)
         | Step::Pods(_)
         | Step::Process(..)
         | Step::Command(Command::Server(_) | Command::Password(_))
-        | Step::Listen(_)
+        | Step::Subscribe(_)
         | Step::StartWorkload(_)
         | Step::StopWorkload(_) => true,
         _ => false,

@@ -12,12 +12,12 @@ use sim_store::rng::Seed;
 /// Returns the world setup for running `plan` with `seed`.
 pub fn of(plan: &Plan, seed: Seed) -> Setup {
     let nodes = plan.nodes.iter().map(|node| node_setup(plan, node)).collect();
-    let initial_topology = plan.formation.map(|planned| InitialTopology {
+    let initial_topology = plan.initial_cluster.map(|planned| InitialTopology {
         masters: plan.masters.clone(),
         absent: plan.absent(),
         current_epoch: planned.current_epoch,
         start: planned.start,
-        start_window: planned.spread,
+        start_window: planned.start_spread,
     });
 
     let header = &plan.header;
@@ -27,7 +27,7 @@ pub fn of(plan: &Plan, seed: Seed) -> Setup {
         disks: header.disks,
         initial_topology,
         crash_report: header.crash_report,
-        input_cost: header.input_takes,
+        input_cost: header.input_cost,
         memory_budget: header.memory_budget,
         ..Setup::new(seed, nodes)
     }

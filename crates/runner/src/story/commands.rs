@@ -66,7 +66,7 @@ impl RunningCommands {
         let job = if start.delayed_step.is_some() {
             self.delayed_count += 1;
             Job::Beside(self.delayed_count - 1)
-        } else if start.cli.manner == CliRunMode::Background {
+        } else if start.cli.mode == CliRunMode::Background {
             Job::Background
         } else {
             Job::Foreground
@@ -90,8 +90,7 @@ impl RunningCommands {
     /// Ends the oldest process that was started with `abort after`.
     pub(super) fn end_aborted(&mut self) -> Option<usize> {
         let mut running = self.running.iter();
-        let command =
-            running.find(|command| matches!(command.cli.manner, CliRunMode::Aborted(_)))?;
+        let command = running.find(|command| matches!(command.cli.mode, CliRunMode::Aborted(_)))?;
         self.end(command.job)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_store::shared_sort::SharedSort;
 
 /// The set of directed paths that are currently cut.
@@ -78,8 +78,8 @@ pub(super) struct Sides(Arc<[Vec<Site>]>);
 impl Sides {
     /// Returns `None` unless `cut` consists of exactly the paths between some groups. The clients
     /// belong to no side if they can reach every node.
-    pub(super) fn of(cut: &PathSet, roster: &Roster) -> Option<Sides> {
-        let mut sites: BTreeSet<Site> = roster.all().map(Site::Node).collect();
+    pub(super) fn of(cut: &PathSet, directory: &NodeDirectory) -> Option<Sides> {
+        let mut sites: BTreeSet<Site> = directory.all().map(Site::Node).collect();
         sites.extend(cut.iter().flat_map(|&(from, to)| [from, to]));
 
         let mut sides = Vec::new();

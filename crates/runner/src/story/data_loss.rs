@@ -13,7 +13,7 @@ use sim_engine::workload::WriteLossCause;
 use sim_engine::world::data::{
     DataEvidence, DataRecord, DropCause, KeyName, LossEvent, LostKeyGroup, slots_of_keys,
 };
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::time::{Span, Time};
 
 /// Losses within this time count as one, as when a master restarts empty and its replica resyncs.
@@ -178,7 +178,7 @@ fn by_workload(story: &Story<'_>) -> String {
         let lost =
             if summary.losses.is_empty() { "none".to_owned() } else { count(summary.losses.len()) };
         let remark = if waits { " (with WAIT)" } else { "" };
-        parts.push(format!("{lost} of \"{}\"{remark}", Visible(&summary.name)));
+        parts.push(format!("{lost} of \"{}\"{remark}", Escaped(&summary.name)));
     }
     format!(": {}", join(parts, "and"))
 }

@@ -2,8 +2,8 @@
 
 use sim_engine::network::NodeNo;
 pub use sim_scenario::durations::duration;
-use sim_scenario::roster::{GroupKind, Roster};
-use sim_scenario::visible::Visible;
+use sim_scenario::roster::{GroupKind, NodeDirectory};
+use sim_scenario::visible::Escaped;
 use sim_store::slot::{SLOTS, SlotSet};
 use sim_store::time::{Millis, Span};
 
@@ -46,8 +46,8 @@ impl FewNodes {
 impl Names {
     /// Computes the display names of a scenario's nodes.
     #[must_use]
-    pub fn of(roster: &Roster) -> Names {
-        let names = roster.names();
+    pub fn of(directory: &NodeDirectory) -> Names {
+        let names = directory.names();
         let shared = common_prefix(&names).to_owned();
         let names = names.iter().map(|name| name[shared.len()..].to_owned()).collect();
         Names { names, shared }
@@ -55,8 +55,8 @@ impl Names {
 
     /// Returns the names with their prefix, for a report that does not state it.
     #[must_use]
-    pub fn in_full(roster: &Roster) -> Names {
-        Names { names: roster.names(), shared: String::new() }
+    pub fn in_full(directory: &NodeDirectory) -> Names {
+        Names { names: directory.names(), shared: String::new() }
     }
 
     #[must_use]
@@ -79,16 +79,16 @@ impl Names {
     }
 
     /// Like [`Self::list`], but adds the name of a zone or a host that has exactly these nodes.
-    pub(super) fn list_with_group(&self, nodes: &[NodeNo], roster: &Roster) -> String {
+    pub(super) fn list_with_group(&self, nodes: &[NodeNo], directory: &NodeDirectory) -> String {
         let list = self.list(nodes);
         if nodes.len() == 1 || nodes.len() == self.names.len() {
             return list;
         }
         for (word, kind) in GroupKind::ALL {
-            for name in roster.group_names(kind) {
-                let group = roster.group(kind, name);
+            for name in directory.group_names(kind) {
+                let group = directory.group(kind, name);
                 if group.len() == nodes.len() && group.iter().all(|node| nodes.contains(node)) {
-                    return format!("{list} ({word} {})", Visible(name));
+                    return format!("{list} ({word} {})", Escaped(name));
                 }
             }
         }
@@ -230,11 +230,11 @@ mod tests {
 
     #[test]
     fn common_address_prefix_is_removed() {
-        let mut roster = Roster::default();
+        let mut directory = NodeDirectory::default();
         for address in ["10.0.0.1:6379", "10.0.0.2:6379", "10.0.0.3:6379"] {
-            roster.add(address.parse().unwrap()).unwrap();
+            directory.add(address.parse().unwrap()).unwrap();
         }
-        let names = Names::of(&roster);
+        let names = Names::of(&directory);
         assert_eq!((names.shared.as_str(), names.of_node(NodeNo(1))), ("10.0.0.", "2:6379"));
         let nodes: Vec<NodeNo> = (0..3).map(NodeNo).collect();
         assert_eq!(names.list(&nodes), "1:6379, 2:6379 and 3:6379");

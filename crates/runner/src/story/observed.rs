@@ -196,14 +196,15 @@ fn parse_cli_start(plan: &Plan, record: &Record) -> Option<CliStart> {
         RecordEvent::Step(text, _) => (text, Some(text.clone())),
         _ => return None,
     };
-    let roster = &plan.roster;
+    let directory = &plan.roster;
     let entry =
-        step::parse(&Line::detached(text), Context { roster, start: plan.header.start }).ok()?;
+        step::parse(&Line::detached(text), Context { roster: directory, start: plan.header.start })
+            .ok()?;
     let Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. } = entry else {
         return None;
     };
 
     let address = cli.server_address();
-    let target = roster.all().find(|&node| Some(roster.address(node)) == address);
+    let target = directory.all().find(|&node| Some(directory.address(node)) == address);
     Some(CliStart { at: record.at, cli, target, delayed_step })
 }

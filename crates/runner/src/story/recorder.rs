@@ -64,9 +64,9 @@ pub(super) struct Recorder {
 
 impl Recorder {
     pub(super) fn new(plan: &Plan, refusals: bool) -> Recorder {
-        let awaited = plan.formation.map_or(0, |formation| formation.nodes() as usize);
-        let roster = &plan.roster;
-        let watch = AddressWatch::new(roster.all().map(|node| roster.address(node)));
+        let awaited = plan.initial_cluster.map_or(0, |formation| formation.nodes() as usize);
+        let directory = &plan.roster;
+        let watch = AddressWatch::new(directory.all().map(|node| directory.address(node)));
         let writes =
             plan.steps.iter().any(|planned| planned.step.may_write()).then(WriteLog::default);
         Recorder { awaited, refusals, watch, writes, ..Recorder::default() }

@@ -3,7 +3,7 @@
 
 use crate::sweep::measure::BadMeasure;
 use sim_engine::network::NodeNo;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 
 /// An event that starts or ends a measured interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,7 +132,7 @@ pub fn words() -> impl Iterator<Item = &'static str> + Clone {
 
 impl Event {
     /// Parses an event such as `crash`, `fail last` or `ok by 7001`.
-    pub(crate) fn parse(text: &str, roster: &Roster) -> Result<Event, BadMeasure> {
+    pub(crate) fn parse(text: &str, directory: &NodeDirectory) -> Result<Event, BadMeasure> {
         let mut words = text.split_whitespace();
         let keyword = words.next().unwrap_or_default();
         let arguments: Vec<&str> = words.collect();
@@ -143,7 +143,7 @@ impl Event {
             let selector = if arguments.is_empty() {
                 default_selector
             } else {
-                parse_selector(text, &arguments, roster)?
+                parse_selector(text, &arguments, directory)?
             };
             if !change.allows(selector) {
                 let message = format!("`{text}`: invalid node selector for `{keyword}`");
@@ -181,10 +181,14 @@ pub(super) fn action_with_victim(word: &str) -> Option<MeasuredAction> {
 }
 
 /// Looks up a node by name.
-pub(super) fn node(text: &str, name: &str, roster: &Roster) -> Result<NodeNo, BadMeasure> {
-    roster.find(name).map_err(|_| {
+pub(super) fn node(
+    text: &str,
+    name: &str,
+    directory: &NodeDirectory,
+) -> Result<NodeNo, BadMeasure> {
+    directory.find(name).map_err(|_| {
         let message = format!("`{text}`: unknown node `{name}`");
-        let names = roster.names();
+        let names = directory.names();
         let names = names.iter().map(String::as_str).collect::<Vec<_>>();
         let hint = sim_scenario::suggest::hint(name, names).unwrap_or_default();
         BadMeasure { message, hint }
@@ -192,12 +196,16 @@ pub(super) fn node(text: &str, name: &str, roster: &Roster) -> Result<NodeNo, Ba
 }
 
 /// Parses a node selector: `first`, `last`, `self` or `by NODE`.
-fn parse_selector(text: &str, words: &[&str], roster: &Roster) -> Result<Who, BadMeasure> {
+fn parse_selector(
+    text: &str,
+    words: &[&str],
+    directory: &NodeDirectory,
+) -> Result<Who, BadMeasure> {
     match words {
         ["first"] => Ok(Who::First),
         ["last"] => Ok(Who::Last),
         ["self"] => Ok(Who::Victim),
-        ["by", name] => node(text, name, roster).map(Who::Node),
+        ["by", name] => node(text, name, directory).map(Who::Node),
         _ => {
             let message = format!("`{text}`: invalid node selector");
             let hint = "one of: `first`, `last`, `self`, `by NODE`".to_owned();

@@ -78,7 +78,7 @@ impl MeasuredScript<'_> {
                 Step::Process(_, nodes) => nodes.clone(),
                 Step::RestartAt(node, _) => vec![*node],
                 Step::Pods(pods) => pods.nodes.clone(),
-                Step::Disturb(faults) => faults.iter().flat_map(Fault::nodes).collect(),
+                Step::Faults(faults) => faults.iter().flat_map(Fault::nodes).collect(),
                 _ => Vec::new(),
             };
             victims.extend(
@@ -147,7 +147,7 @@ impl MeasuredScript<'_> {
 
 /// Returns true if a step has a duration, and performs the action when the duration is over.
 fn performs_on_expiry(step: &PlannedStep, action: MeasuredAction) -> bool {
-    if step.lasts.is_none() {
+    if step.duration.is_none() {
         return false;
     }
     match action {
@@ -171,7 +171,7 @@ fn starts(step: &PlannedStep) -> bool {
 
 /// Returns true if a step that stops a node also starts it again.
 fn stops_and_starts(step: &PlannedStep) -> bool {
-    step.lasts.is_some()
+    step.duration.is_some()
         || matches!(step.step, Step::Pods(_) | Step::Process(ProcessAction::Reboot, _))
 }
 
@@ -183,7 +183,7 @@ fn is_fault(step: &PlannedStep) -> bool {
     }
     match &step.step {
         Step::Process(..) => false,
-        Step::Disturb(faults) => faults.iter().any(is_disruptive),
+        Step::Faults(faults) => faults.iter().any(is_disruptive),
         other => other.kind() == StepKind::Fault,
     }
 }
@@ -193,7 +193,7 @@ fn performs(step: &PlannedStep, action: MeasuredAction) -> bool {
     match &step.step {
         _ if action == MeasuredAction::Fault => is_fault(step),
         Step::Process(process_action, _) => process_action_is(*process_action, action),
-        Step::Disturb(faults) => faults.iter().any(|fault| fault_is(fault, action)),
+        Step::Faults(faults) => faults.iter().any(|fault| fault_is(fault, action)),
         Step::Pattern(_) => matches!(action, MeasuredAction::Partition | MeasuredAction::Heal),
         Step::RestartAt(..) | Step::Pods(_) => action == MeasuredAction::Stop,
         Step::Command(_) | Step::Send(_) => match action {
@@ -238,7 +238,7 @@ fn fault_is(fault: &Fault, action: MeasuredAction) -> bool {
 /// Returns true if a step's commands contain any of the words.
 fn mentions(step: &PlannedStep, words: &[&str]) -> bool {
     let (sent, typed) = match &step.step {
-        Step::Command(Command::RedisCli(cli)) => (cli.words.clone(), &cli.typed[..]),
+        Step::Command(Command::RedisCli(cli)) => (cli.words.clone(), &cli.stdin[..]),
         Step::Send(inquiry) => (inquiry.command_at(0).collect(), &[][..]),
         _ => return false,
     };

@@ -64,7 +64,8 @@ pub struct CheckTable {
 pub struct FigureTable {
     /// The sentence that reports the result, with `{time}`, `{number}` or `{often}` as a
     /// placeholder.
-    pub says: Located<String>,
+    #[serde(rename = "says")]
+    pub sentence: Located<String>,
     /// The measure, in the syntax of `sim sweep --measure`. If omitted, the statistic is the number
     /// of runs that pass.
     pub measure: Option<Located<String>>,

@@ -152,7 +152,8 @@ pub struct DiskTable {
     pub torn_writes: Option<Located<bool>>,
     /// The time to write nodes.conf: fixed (`5ms`) or random with a long tail (`about 5ms`).
     /// Default: `about 30us`.
-    pub write_takes: Option<Located<String>>,
+    #[serde(rename = "write-takes")]
+    pub write_latency: Option<Located<String>>,
     /// The time that an fsync takes: fixed (`5ms`) or random with a long tail (`about 5ms`).
     /// Default: `about 1ms`.
     pub sync_takes: Option<Located<String>>,
@@ -175,7 +176,8 @@ pub struct HostTable {
     pub crash_report: Option<Located<String>>,
     /// The time that a server takes to process each queued message, for example after SIGCONT.
     /// Default: `40us`.
-    pub input_takes: Option<Located<String>>,
+    #[serde(rename = "input-takes")]
+    pub input_cost: Option<Located<String>>,
 }
 
 /// Timing of the simulated terminal session.
@@ -271,7 +273,7 @@ pub struct NodeTable {
     #[serde(default, skip_serializing_if = "Directives::is_empty")]
     pub config: Directives,
     /// The contents of an existing nodes.conf, or true for a file that lists only this node.
-    pub nodes_conf: Option<Located<NodesConf>>,
+    pub nodes_conf: Option<Located<NodesConfValue>>,
     /// The offset of the node's clock, for example `-20ms`.
     pub clock_offset: Option<Located<String>>,
     /// The node's zone. Steps can use the name to refer to all nodes in the zone.
@@ -340,7 +342,8 @@ pub struct WorkloadTable {
     pub endless_after: Option<Located<String>>,
     /// Whether `expect workload NAME lost` treats stopped nodes as gone for good, and so includes the
     /// writes that no running node has. Default: false.
-    pub stopped_for_good: Option<Located<bool>>,
+    #[serde(rename = "stopped-for-good")]
+    pub counts_stopped_copies_as_lost: Option<Located<bool>>,
     /// Whether clients fetch the slot map again after CLUSTERDOWN, as redis-py and ioredis do.
     /// Default: false.
     pub refresh_on_clusterdown: Option<Located<bool>>,
@@ -357,7 +360,8 @@ pub struct WorkloadTable {
 /// The value of `nodes-conf`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
-pub enum NodesConf {
+#[schemars(rename = "NodesConf")]
+pub enum NodesConfValue {
     /// Whether the file exists.
     Exists(bool),
     /// The contents of the file.

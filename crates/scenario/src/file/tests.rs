@@ -114,8 +114,8 @@ fn network() -> impl Strategy<Value = NetworkTable> {
 fn node(port: u16) -> impl Strategy<Value = NodeTable> {
     let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba";
     let conf = vec![
-        NodesConf::Exists(true),
-        NodesConf::Text(format!(
+        NodesConfValue::Exists(true),
+        NodesConfValue::Text(format!(
             "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
         )),
     ];

@@ -52,21 +52,21 @@ pub(super) struct Imports<'a> {
     files: &'a dyn FileSource,
     reads: usize,
     bytes: usize,
-    outside: Vec<OutsideFile>,
+    external_files: Vec<ExternalFile>,
     /// The lines of the redis.conf that were ignored, although they may matter.
-    pub(super) not_understood: Vec<String>,
+    pub(super) unrecognised: Vec<String>,
 }
 
 /// A file outside the scenario's directory.
-struct OutsideFile {
+struct ExternalFile {
     /// The span of the file's text in the source.
     text: ByteSpan,
     /// Where this file was referenced, directly or through includes. The span is always in a file
     /// inside the scenario's directory.
-    named_at: ByteSpan,
+    referenced_at: ByteSpan,
 }
 
-impl OutsideFile {
+impl ExternalFile {
     fn contains(&self, offset: usize) -> bool {
         (self.text.start..=self.text.end).contains(&offset)
     }
@@ -79,7 +79,7 @@ fn cluster_version(file: &ScenarioFile) -> Option<Version> {
 
 impl<'a> Imports<'a> {
     pub(super) fn new(files: &'a dyn FileSource) -> Imports<'a> {
-        Imports { files, reads: 0, bytes: 0, outside: Vec::new(), not_understood: Vec::new() }
+        Imports { files, reads: 0, bytes: 0, external_files: Vec::new(), unrecognised: Vec::new() }
     }
 
     /// Replaces the file names in `file` with the contents of the files. Returns notes about
@@ -96,7 +96,7 @@ impl<'a> Imports<'a> {
             match self.text_of(nodes, listing::is_text(&nodes.value), source) {
                 Ok(text) => *nodes = text,
                 Err(error) => {
-                    errors.push(error.about(Topic::Structure));
+                    errors.push(error.with_topic(Topic::Structure));
                     // Any further error about the cluster would only be a consequence of this one.
                     file.cluster = None;
                 }
@@ -135,7 +135,7 @@ impl<'a> Imports<'a> {
 
         // The directives in `[config]` come last, so that they take precedence.
         file.config.0.splice(0..0, settings.directives);
-        self.not_understood = settings.not_understood;
+        self.unrecognised = settings.unrecognised;
         settings.notes
     }
 
@@ -190,11 +190,11 @@ impl<'a> Imports<'a> {
         // Files outside the scenario's directory are never quoted, so record where to report their
         // errors instead.
         if self.files.is_outside(name) {
-            let named_at = match self.outside_at(reference) {
-                Some(including_file) => including_file.named_at.clone(),
+            let referenced_at = match self.external_file_at(reference) {
+                Some(including_file) => including_file.referenced_at.clone(),
                 None => reference.clone(),
             };
-            self.outside.push(OutsideFile { text: span.clone(), named_at });
+            self.external_files.push(ExternalFile { text: span.clone(), referenced_at });
         }
         Ok(Located { span, value: text })
     }
@@ -218,11 +218,11 @@ impl<'a> Imports<'a> {
 
     /// Returns true if the span lies in a file outside the scenario's directory.
     pub(super) fn is_outside(&self, span: &ByteSpan) -> bool {
-        self.outside_at(span).is_some()
+        self.external_file_at(span).is_some()
     }
 
-    fn outside_at(&self, span: &ByteSpan) -> Option<&OutsideFile> {
-        self.outside.iter().find(|file| file.contains(span.start))
+    fn external_file_at(&self, span: &ByteSpan) -> Option<&ExternalFile> {
+        self.external_files.iter().find(|file| file.contains(span.start))
     }
 
     /// Redacts files outside the scenario's directory from the source and the errors. The errors in
@@ -230,7 +230,7 @@ impl<'a> Imports<'a> {
     /// error.
     pub(super) fn redact(&self, source: &mut Source, errors: &mut Vec<Diagnostic>) {
         let mut replacements = Vec::new();
-        for file in &self.outside {
+        for file in &self.external_files {
             let starts = errors.iter().map(|error| error.span.start);
             let inside = starts.filter(|&start| file.contains(start));
             let Some(first_error) = inside.min() else { continue };
@@ -238,7 +238,8 @@ impl<'a> Imports<'a> {
             let message = format!("error in line {} of {}", location.line, location.name);
             let label = "the file is outside the scenario's directory, so its content is not shown";
             let hint = "copy the file into the scenario's directory to see the details";
-            replacements.push(Diagnostic::new(message, file.named_at.clone(), label).hint(hint));
+            replacements
+                .push(Diagnostic::new(message, file.referenced_at.clone(), label).hint(hint));
         }
 
         errors.retain(|error| !self.is_outside(&error.span));
@@ -247,7 +248,7 @@ impl<'a> Imports<'a> {
         }
         errors.extend(replacements);
 
-        for file in &self.outside {
+        for file in &self.external_files {
             source.blank(file.text.start);
         }
     }

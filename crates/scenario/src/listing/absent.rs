@@ -71,7 +71,7 @@ pub(super) fn add_unreachable(
             estimate_missing_masters(unowned, masters.len()).clamp(1, unreachable.len());
         for (node, slots) in unreachable.iter_mut().zip(split_evenly(unowned, missing_masters)) {
             node.best_entry.slots = slots;
-            masters.insert(node.best_entry.id, Coverage { replicas: 0, is_listed: false });
+            masters.insert(node.best_entry.id, ReplicaCoverage { replicas: 0, is_listed: false });
         }
         *unowned = SlotSet::default();
     }
@@ -91,16 +91,16 @@ pub(super) fn add_unreachable(
 
 /// Orders masters by their number of replicas. On a tie, a master that is not listed comes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Coverage {
+struct ReplicaCoverage {
     replicas: usize,
     is_listed: bool,
 }
 
 /// Counts the replicas of each slot owner.
-fn replica_coverage(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<NodeId, Coverage> {
+fn replica_coverage(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<NodeId, ReplicaCoverage> {
     let mut masters = BTreeMap::new();
     for report in reports.values().filter(|report| !report.best_entry.slots.is_empty()) {
-        masters.insert(report.best_entry.id, Coverage { replicas: 0, is_listed: true });
+        masters.insert(report.best_entry.id, ReplicaCoverage { replicas: 0, is_listed: true });
     }
     for master in reports.values().filter_map(|report| report.best_entry.master) {
         if let Some(coverage) = masters.get_mut(&master) {
@@ -118,7 +118,7 @@ fn unreachable_nodes(
     let end = reports.values().map(|report| report.best_entry.span.end).max().unwrap_or(0);
     let mut nodes = Vec::new();
     for (host, port) in unlisted_addresses(reports, views) {
-        if let Some(id) = ids::of_address(&host, port) {
+        if let Some(id) = ids::id_from_address(&host, port) {
             nodes.push(failed_node(id, Some(host), port, end..end));
         }
     }
@@ -162,13 +162,13 @@ pub(super) fn assign_slots_to_dead_shards(
 
     let with_live_replicas: BTreeSet<NodeId> = reports
         .values()
-        .filter(|report| !report.best_entry.flags.failing())
+        .filter(|report| !report.best_entry.flags.is_failing())
         .filter_map(|report| report.best_entry.master)
         .collect();
     let failed_masters: Vec<&mut ListedEntry> = reports
         .values_mut()
         .map(|report| &mut report.best_entry)
-        .filter(|node| node.flags.failing() && node.master.is_none() && node.slots.is_empty())
+        .filter(|node| node.flags.is_failing() && node.master.is_none() && node.slots.is_empty())
         .filter(|node| !with_live_replicas.contains(&node.id))
         .collect();
     if failed_masters.is_empty() {
@@ -218,9 +218,17 @@ fn failed_node(id: NodeId, host: Option<ListedHost>, port: u16, span: TextRange)
         master: None,
         config_epoch: 0,
         slots: SlotSet::default(),
-        open: Vec::new(),
+        open_slots: Vec::new(),
         span,
         details: EntryDetails { is_id_assumed: true, ..EntryDetails::default() },
     };
-    NodeReports { best_entry, host, port, has_own_listing: false, listed: 1, failing: 1, group: 0 }
+    NodeReports {
+        best_entry,
+        host,
+        port,
+        has_own_listing: false,
+        listed_count: 1,
+        failing_count: 1,
+        group: 0,
+    }
 }

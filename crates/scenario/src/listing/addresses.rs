@@ -40,7 +40,7 @@ fn current_addresses(views: &[NodeListing]) -> BTreeMap<NodeId, (IpAddr, u16)> {
         for entry in &view.entries {
             let Some(ListedHost::Ip(ip)) = entry.host else { continue };
             let has_working_link = entry.details.is_connected == Some(true)
-                && !entry.flags.failing()
+                && !entry.flags.is_failing()
                 && !entry.flags.is_transient();
 
             if entry.flags.myself {
@@ -68,7 +68,7 @@ fn queried_ip_if_isolated(view: &NodeListing) -> Option<IpAddr> {
     }
 
     let mut peers = view.entries.iter().filter(|entry| !entry.flags.myself);
-    let is_isolated = peers.all(|peer| peer.flags.failing() || peer.flags.is_transient());
+    let is_isolated = peers.all(|peer| peer.flags.is_failing() || peer.flags.is_transient());
     is_isolated.then_some(ip)
 }
 
@@ -123,7 +123,7 @@ pub(super) fn replace_masked_hosts(views: &mut [NodeListing]) -> bool {
 
 /// Removes and returns the listings of nodes that know no peer and that no other listing mentions.
 /// At least one listing remains.
-pub(super) fn split_off_lone_nodes(views: &mut Vec<NodeListing>) -> Vec<NodeListing> {
+pub(super) fn split_off_isolated_nodes(views: &mut Vec<NodeListing>) -> Vec<NodeListing> {
     let mut lone = Vec::new();
     for index in (0..views.len()).rev() {
         let [node] = &views[index].entries[..] else { continue };

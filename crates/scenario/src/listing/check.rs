@@ -38,7 +38,7 @@ fn parse_entry(
 ) -> Result<ListedEntry, EntryError> {
     let [id_word, address, ..] = heading else {
         let end = heading.last().map_or(0, |word| word.span().end);
-        return Err((ListingErrorKind::CutOff("the node's address"), end..end));
+        return Err((ListingErrorKind::Truncated("the node's address"), end..end));
     };
 
     let id = ids.read_at(id_word.text, id_word.span())?;
@@ -97,7 +97,7 @@ pub(super) fn open_slots<'t>(line: TextLine<'t>) -> Option<(TextWord<'t>, Vec<Li
         .trim_matches(['.', '(', ')'])
         .split(',')
         .filter_map(|slot| slot.parse().ok().and_then(Slot::new))
-        .map(|slot| ListedOpenSlot { slot, other: None, is_importing })
+        .map(|slot| ListedOpenSlot { slot, peer: None, is_importing })
         .collect();
     Some((address, open))
 }

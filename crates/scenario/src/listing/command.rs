@@ -6,7 +6,7 @@ use crate::listing::{Kubernetes, entry, noise};
 
 /// The node that a command was sent to, as far as the text shows it.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Target {
+pub(super) struct CommandTarget {
     pub(super) pod: Option<String>,
     pub(super) host: Option<ListedHost>,
     pub(super) port: Option<u16>,
@@ -18,20 +18,20 @@ pub(super) struct Target {
 const VALUE_OPTIONS: [&str; 8] =
     ["-n", "--namespace", "-c", "--container", "--context", "--kubeconfig", "-o", "-l"];
 
-impl Target {
+impl CommandTarget {
     /// Reads a prompt, command or heading, and records which pod, host and port the output after it
     /// comes from.
-    pub(super) fn follow(&mut self, line: TextLine<'_>) {
+    pub(super) fn read_line(&mut self, line: TextLine<'_>) {
         let words: Vec<&str> = line.text.split_whitespace().collect();
 
         // A new command replaces the previous target.
         if let Some((_, pod)) = kubectl(line.text) {
             // `kubectl exec POD -- bash` opens a shell, so the next redis-cli runs in that pod.
             let is_in_shell = words.last().is_some_and(|last| last.ends_with("sh"));
-            *self = Target { pod, is_in_shell, ..Target::default() };
+            *self = CommandTarget { pod, is_in_shell, ..CommandTarget::default() };
         } else if line.text.contains("-cli ") {
             let pod = if self.is_in_shell { self.pod.take() } else { None };
-            *self = Target { pod, ..Target::default() };
+            *self = CommandTarget { pod, ..CommandTarget::default() };
         }
 
         // An address in the prompt takes precedence over the command's options.
@@ -143,9 +143,9 @@ mod tests {
     #[test]
     fn a_pod_is_only_the_target_of_local_connections() {
         for (text, pod) in [("redis-cli info", Some("db-0")), ("redis-cli -h db-1 info", None)] {
-            let mut target = Target::default();
-            target.follow(TextLine { text: "kubectl exec -it db-0 -- bash", at: 0 });
-            target.follow(TextLine { text, at: 0 });
+            let mut target = CommandTarget::default();
+            target.read_line(TextLine { text: "kubectl exec -it db-0 -- bash", at: 0 });
+            target.read_line(TextLine { text, at: 0 });
             assert_eq!(target.pod.as_deref(), pod, "{text}");
         }
     }

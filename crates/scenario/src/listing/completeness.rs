@@ -4,7 +4,7 @@
 use crate::listing::sources::Sources;
 use crate::listing::views::ListingKind;
 use crate::listing::{
-    ClusterSurvey, ListedCluster, ListingError, ListingErrorKind, NodeListing, SignalKind,
+    EvidenceKind, ListedCluster, ListingError, ListingErrorKind, MergedListings, NodeListing,
     TextRange,
 };
 use sim_store::id::NodeId;
@@ -32,13 +32,15 @@ pub(super) fn reject_filtered(
 /// that the server or redis-cli would have printed.
 pub(super) fn reject_truncated(
     sources: &Sources,
-    survey: &ClusterSurvey,
+    listings: &MergedListings,
 ) -> Result<(), Vec<ListingError>> {
-    let lacks_masters = !survey.unowned.is_empty() || !survey.missing.is_empty();
+    let lacks_masters = !listings.unowned.is_empty() || !listings.missing.is_empty();
 
     // If something is missing, the unrecognised lines may be fragments of it, so report them.
-    let has_damaged_entry =
-        sources.signals.iter().any(|signal| matches!(signal.kind, SignalKind::DamagedEntry { .. }));
+    let has_damaged_entry = sources
+        .signals
+        .iter()
+        .any(|signal| matches!(signal.kind, EvidenceKind::DamagedEntry { .. }));
     if (lacks_masters || has_damaged_entry) && !sources.errors.is_empty() {
         return Err(sources.errors.clone());
     }
@@ -46,20 +48,20 @@ pub(super) fn reject_truncated(
     // Every CLUSTER NODES listing must be complete.
     for view in sources.views.iter().filter(|view| view.kind == ListingKind::Nodes) {
         reject_unlisted_masters(view)?;
-        let lacks_nodes = view.entries.len() < survey.cluster.nodes.len();
+        let lacks_nodes = view.entries.len() < listings.cluster.nodes.len();
         if view.lacks_own_entry() && (lacks_masters || lacks_nodes) {
-            return reject(ListingErrorKind::Gap, &view.entries[0].span);
+            return reject(ListingErrorKind::OmittedLines, &view.entries[0].span);
         }
     }
 
     // The output of `--cluster check` may be truncated, as long as another listing is not.
     let reports_uncovered =
-        sources.signals.iter().any(|signal| signal.kind == SignalKind::UncoveredSlots);
+        sources.signals.iter().any(|signal| signal.kind == EvidenceKind::UncoveredSlots);
     let has_unreported_gap = lacks_masters && !reports_uncovered;
     if sources.views.iter().all(|view| is_truncated_check(view, has_unreported_gap))
         && let Some(last) = sources.views.last().and_then(|view| view.entries.last())
     {
-        return reject(ListingErrorKind::Gap, &last.span);
+        return reject(ListingErrorKind::OmittedLines, &last.span);
     }
     Ok(())
 }
@@ -95,10 +97,9 @@ pub(super) fn discard_create_proposals(sources: &mut Sources) -> Result<(), Vec<
         return Ok(());
     }
 
-    let has_failed = sources
-        .signals
-        .iter()
-        .any(|signal| matches!(signal.kind, SignalKind::JoinPending | SignalKind::NodeNotEmpty));
+    let has_failed = sources.signals.iter().any(|signal| {
+        matches!(signal.kind, EvidenceKind::JoinPending | EvidenceKind::NodeNotEmpty)
+    });
     match sources.views.first() {
         Some(plan) if has_failed => {
             let command = "an unfinished redis-cli --cluster create";
@@ -113,5 +114,5 @@ fn replica_count(view: &NodeListing, master: NodeId) -> usize {
 }
 
 fn reject(problem: ListingErrorKind, place: &TextRange) -> Result<(), Vec<ListingError>> {
-    Err(vec![ListingError { problem, place: place.clone(), see: None }])
+    Err(vec![ListingError { problem, span: place.clone(), related: None }])
 }

@@ -6,11 +6,11 @@ use crate::listing::TextRange;
 #[derive(Debug, Default)]
 pub(super) struct Concatenation {
     pub(super) text: String,
-    files: Vec<FilePlace>,
+    files: Vec<FileExtent>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct FilePlace {
+struct FileExtent {
     start: usize,
     length: usize,
     /// The offset in the combined source of diagnostics.
@@ -23,7 +23,7 @@ impl Concatenation {
             self.text.push_str("\n\n");
         }
         let start = self.text.len();
-        self.files.push(FilePlace { start, length: text.len(), source_start });
+        self.files.push(FileExtent { start, length: text.len(), source_start });
         self.text.push_str(text);
     }
 

@@ -61,7 +61,7 @@ fn namespace_in_hostname(entry: &ListedEntry) -> Option<String> {
         Some(ListedHost::Name(name)) => name,
         _ => entry.host_name.as_ref()?,
     };
-    let (_pod, namespace) = pods::of_hostname(hostname)?;
+    let (_pod, namespace) = pods::pod_from_hostname(hostname)?;
     Some(namespace)
 }
 
@@ -76,8 +76,8 @@ fn shows_tls(line: &str) -> bool {
 }
 
 fn shows_password(line: &str) -> bool {
-    let signs = ["CLI_AUTH", "Using a password with", "NOAUTH", "> auth ", "> AUTH "];
-    if signs.iter().any(|sign| line.contains(sign)) {
+    let indicators = ["CLI_AUTH", "Using a password with", "NOAUTH", "> auth ", "> AUTH "];
+    if indicators.iter().any(|sign| line.contains(sign)) {
         return true;
     }
     cli_arguments(line).any(|word| {

@@ -40,7 +40,7 @@ fn write(node: &ListedNode, width: usize, f: &mut fmt::Formatter<'_>) -> fmt::Re
     if !node.is_up {
         f.write_str(",fail")?;
     }
-    if node.never_takes_over {
+    if node.nofailover {
         f.write_str(",nofailover")?;
     }
 

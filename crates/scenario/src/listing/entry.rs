@@ -18,7 +18,7 @@ pub struct ListedEntry {
     pub master: Option<NodeId>,
     pub config_epoch: u64,
     pub slots: SlotSet,
-    pub open: Vec<ListedOpenSlot>,
+    pub open_slots: Vec<ListedOpenSlot>,
     pub span: TextRange,
     pub details: EntryDetails,
 }
@@ -75,7 +75,7 @@ pub enum ListedHealth {
 pub struct ListedOpenSlot {
     pub slot: Slot,
     /// The other node in the migration, if the text names it.
-    pub other: Option<NodeId>,
+    pub peer: Option<NodeId>,
     pub is_importing: bool,
 }
 
@@ -91,7 +91,7 @@ impl ListedEntry {
             master: None,
             config_epoch: 0,
             slots: SlotSet::default(),
-            open: Vec::new(),
+            open_slots: Vec::new(),
             span,
             details: EntryDetails::default(),
         }
@@ -100,7 +100,7 @@ impl ListedEntry {
 
 impl ListedFlags {
     /// Returns true if the node is flagged `fail` or `fail?`.
-    pub fn failing(self) -> bool {
+    pub fn is_failing(self) -> bool {
         self.health != ListedHealth::Healthy
     }
 
@@ -124,7 +124,7 @@ impl<'t> Columns<'_, 't> {
     /// Takes the next column, or reports that the entry ends before `expected`.
     fn take(&mut self, expected: &'static str) -> Result<TextWord<'t>, EntryError> {
         let Some((word, remaining)) = self.remaining.split_first() else {
-            return Err((ListingErrorKind::CutOff(expected), self.end..self.end));
+            return Err((ListingErrorKind::Truncated(expected), self.end..self.end));
         };
         self.remaining = remaining;
         Ok(*word)
@@ -140,14 +140,14 @@ impl<'t> Columns<'_, 't> {
 
         let is_prefix = "disconnected".starts_with(word.text) || "connected".starts_with(word.text);
         if is_prefix && self.remaining.is_empty() {
-            return Err((ListingErrorKind::CutOff(EXPECTED), word.span()));
+            return Err((ListingErrorKind::Truncated(EXPECTED), word.span()));
         }
         Err((ListingErrorKind::NoLinkState, word.span()))
     }
 }
 
 /// Punctuation that may follow the last word of a quoted entry.
-const WRAPPING: [char; 9] = ['*', '"', '\'', '`', ',', ';', '\\', '|', ')'];
+const TRAILING_PUNCTUATION: [char; 9] = ['*', '"', '\'', '`', ',', ';', '\\', '|', ')'];
 
 /// Returns true if `word` looks like `10.0.0.1:6379@16379,db1`.
 pub(super) fn is_endpoint(word: &str) -> bool {
@@ -185,7 +185,7 @@ pub(super) fn flags(word: &str) -> Option<ListedFlags> {
 
 /// Parses the words of one node entry.
 pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntry, EntryError> {
-    let words = unwrapped(words);
+    let words = strip_trailing_markup(words);
     let end = words.last().map_or(0, |word| word.span().end);
     let mut columns = Columns { remaining: &words, end };
 
@@ -208,11 +208,11 @@ pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntr
     let is_connected = columns.take_link_state()?;
 
     let mut slots = SlotSet::default();
-    let mut open = Vec::new();
+    let mut open_slots = Vec::new();
     // If a whole nodes.conf was pasted as one line, its `vars` line follows the last entry.
     for word in columns.remaining.iter().take_while(|word| word.text != "vars") {
         match word.text.strip_prefix('[') {
-            Some(text) => open.extend(open_slot(text, ids)),
+            Some(text) => open_slots.extend(open_slot(text, ids)),
             None => read_slots(*word, &mut slots)?,
         }
     }
@@ -226,7 +226,7 @@ pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntr
         master,
         config_epoch,
         slots,
-        open,
+        open_slots,
         span: id_word.at..end,
         details: EntryDetails { pong_received, ..details(address.text, is_connected) },
     })
@@ -237,7 +237,7 @@ pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntr
 fn details(endpoint: &str, is_connected: bool) -> EntryDetails {
     let address = endpoint.split(',').next().unwrap_or_default();
     let (address, bus_port) = address.split_once('@').unwrap_or((address, ""));
-    let name = |field| auxiliary(endpoint, field).and_then(host::name);
+    let name = |field| aux_field(endpoint, field).and_then(host::name);
     EntryDetails {
         is_connected: Some(is_connected),
         zone: name("availability-zone"),
@@ -250,26 +250,26 @@ fn details(endpoint: &str, is_connected: bool) -> EntryDetails {
 }
 
 /// Returns the value of a `name=value` field in an endpoint.
-fn auxiliary<'t>(endpoint: &'t str, name: &str) -> Option<&'t str> {
+fn aux_field<'t>(endpoint: &'t str, name: &str) -> Option<&'t str> {
     endpoint.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
 }
 
 fn tls_port(endpoint: &str) -> Option<u16> {
-    auxiliary(endpoint, "tls-port")?.parse().ok().filter(|port| *port != 0)
+    aux_field(endpoint, "tls-port")?.parse().ok().filter(|port| *port != 0)
 }
 
 /// Jira markup that closes a quoted block.
 const MARKUP: [&str; 2] = ["{noformat}", "{code}"];
 
 /// Strips trailing quotes, punctuation and markup from an entry.
-fn unwrapped<'t>(words: &[TextWord<'t>]) -> Vec<TextWord<'t>> {
+fn strip_trailing_markup<'t>(words: &[TextWord<'t>]) -> Vec<TextWord<'t>> {
     let mut words = words.to_vec();
     if let Some(last) = words.last_mut() {
         let plain = MARKUP.iter().find_map(|markup| last.text.strip_suffix(markup));
         last.text = plain.unwrap_or(last.text);
     }
     while let Some(last) = words.last_mut() {
-        last.text = last.text.trim_end_matches(WRAPPING);
+        last.text = last.text.trim_end_matches(TRAILING_PUNCTUATION);
         if !last.text.is_empty() {
             break;
         }
@@ -300,7 +300,7 @@ fn open_slot(text: &str, ids: &ListedIds) -> Option<ListedOpenSlot> {
     let is_importing = text.contains("-<-");
     let (slot, other) = text.split_once(if is_importing { "-<-" } else { "->-" })?;
     let slot = Slot::new(slot.parse().ok()?)?;
-    Some(ListedOpenSlot { slot, other: ids.read(other).ok(), is_importing })
+    Some(ListedOpenSlot { slot, peer: ids.read(other).ok(), is_importing })
 }
 
 fn number(word: TextWord<'_>) -> Result<u64, EntryError> {

@@ -8,9 +8,9 @@ use sim_store::slot::SlotSet;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListingError {
     pub problem: ListingErrorKind,
-    pub place: TextRange,
+    pub span: TextRange,
     /// A related location and its label.
-    pub see: Option<(TextRange, &'static str)>,
+    pub related: Option<(TextRange, &'static str)>,
 }
 
 /// The kind of error in a listing.
@@ -20,7 +20,7 @@ pub enum ListingErrorKind {
     Empty,
     /// The text is an error reply. The fields are an explanation and a hint.
     #[error("no nodes found: {0}")]
-    Refused(&'static str, &'static str),
+    ErrorReply(&'static str, &'static str),
     #[error("no nodes found in the listing")]
     NoNodes,
     /// The text is the output of a different command.
@@ -29,14 +29,14 @@ pub enum ListingErrorKind {
     #[error("unrecognised line in the listing")]
     NoNode,
     #[error("truncated node entry")]
-    CutOff(&'static str),
+    Truncated(&'static str),
     #[error("incomplete listing")]
-    Gap,
+    OmittedLines,
     #[error("the listing was filtered, so nodes may be missing")]
     Filtered,
     /// Node.js's `console.log` abbreviated deeply nested values to `[Array]` or `[Object]`.
     #[error("`console.log` omitted some nodes")]
-    Folded,
+    Abbreviated,
     #[error("invalid node ID")]
     NoId,
     #[error("ambiguous abbreviated node ID")]
@@ -58,15 +58,15 @@ pub enum ListingErrorKind {
     #[error("slots {0} to {1} have no owner")]
     Uncovered(u16, u16),
     #[error("this node does not know its own address")]
-    Homeless,
+    NoHost,
     /// The queried node has no address for another node. The fields are the other node's ID and
     /// slots.
-    #[error("the queried node has no address for {id}{slots}", id = short(.0), slots = unserved(.1))]
+    #[error("the queried node has no address for {id}{slots}", id = short_id(.0), slots = describe_unserved_slots(.1))]
     LostAddress(NodeId, Box<SlotSet>),
     #[error("two nodes have the same address")]
     SameAddress,
     #[error("the listing seems to mix two different clusters")]
-    TwoClusters,
+    MultipleClusters,
     #[error("the pod table matches no node in the listing")]
     NoPod,
     #[error("kubectl's JSON and YAML output is not supported")]
@@ -74,11 +74,11 @@ pub enum ListingErrorKind {
 }
 
 /// Abbreviates an ID as redis-cli does.
-fn short(id: &NodeId) -> String {
+fn short_id(id: &NodeId) -> String {
     format!("{}...", &id.to_string()[..8])
 }
 
-fn unserved(slots: &SlotSet) -> String {
+fn describe_unserved_slots(slots: &SlotSet) -> String {
     if slots.is_empty() {
         return String::new();
     }
@@ -99,17 +99,17 @@ impl ListingErrorKind {
     #[must_use]
     pub fn expected(&self) -> String {
         let text = match self {
-            ListingErrorKind::CutOff(missing) => return format!("expected {missing}"),
+            ListingErrorKind::Truncated(missing) => return format!("expected {missing}"),
             ListingErrorKind::Empty
             | ListingErrorKind::NoNodes
             | ListingErrorKind::OtherCommand(_)
-            | ListingErrorKind::Refused(..) => "expected the output of CLUSTER NODES",
+            | ListingErrorKind::ErrorReply(..) => "expected the output of CLUSTER NODES",
             ListingErrorKind::SeveralIds => "matches more than one node",
             ListingErrorKind::NoShard => "expected `slots`, `nodes`, `id`, `port`, …",
             ListingErrorKind::NoNode => "expected a node entry: ID, address, flags, master, …",
-            ListingErrorKind::Gap => "lines were omitted here",
+            ListingErrorKind::OmittedLines => "lines were omitted here",
             ListingErrorKind::Filtered => "run this command without the filter",
-            ListingErrorKind::Folded => "expected node entries",
+            ListingErrorKind::Abbreviated => "expected node entries",
             ListingErrorKind::NoId => "expected 40 hexadecimal digits",
             ListingErrorKind::NoAddress => {
                 "expected an address and a port, such as `10.0.0.1:6379`"
@@ -120,10 +120,10 @@ impl ListingErrorKind {
             ListingErrorKind::NoSlots => "expected slots from 0 to 16383, such as `0-5460`",
             ListingErrorKind::NoMaster => "the master's ID is not listed",
             ListingErrorKind::Uncovered(..) => "the listing ends here",
-            ListingErrorKind::Homeless => "expected an address before the port",
+            ListingErrorKind::NoHost => "expected an address before the port",
             ListingErrorKind::LostAddress(..) => "expected an address and a port",
             ListingErrorKind::SameAddress => "used again here",
-            ListingErrorKind::TwoClusters => "these slots are also owned by another node",
+            ListingErrorKind::MultipleClusters => "these slots are also owned by another node",
             ListingErrorKind::NoPod => "no pod has the address or the name of a listed node",
             ListingErrorKind::Manifest => "expected a table",
         };
@@ -140,29 +140,29 @@ impl ListingErrorKind {
                 "use the output of `redis-cli -h ADDRESS -p PORT cluster nodes`; CLUSTER \
                     SHARDS, CLUSTER SLOTS and `redis-cli --cluster check` also work",
             ),
-            ListingErrorKind::Refused(_, hint) => Some(hint),
-            ListingErrorKind::Folded => {
+            ListingErrorKind::ErrorReply(_, hint) => Some(hint),
+            ListingErrorKind::Abbreviated => {
                 Some("print the reply with `console.log(JSON.stringify(reply))`")
             }
             ListingErrorKind::LostAddress(..) => {
                 Some("fill in the address, or add the listing of a node that knows it")
             }
             ListingErrorKind::NoNode => Some("delete the line if it is not part of the listing"),
-            ListingErrorKind::CutOff(_)
-            | ListingErrorKind::Gap
+            ListingErrorKind::Truncated(_)
+            | ListingErrorKind::OmittedLines
             | ListingErrorKind::Filtered
             | ListingErrorKind::NoMaster => Some("copy the complete output"),
             ListingErrorKind::Uncovered(..) => {
                 Some("copy the complete output; if it is complete, these slots are not served")
             }
-            ListingErrorKind::Homeless => {
+            ListingErrorKind::NoHost => {
                 Some("fill in the address, or use the listing of another node")
             }
             ListingErrorKind::SameAddress => Some(
                 "each node needs its own address; check NAT, `cluster-announce-ip` and \
                     `cluster-announce-port`, or delete the entry of a node that was replaced",
             ),
-            ListingErrorKind::TwoClusters => Some("remove the nodes of one of the clusters"),
+            ListingErrorKind::MultipleClusters => Some("remove the nodes of one of the clusters"),
             ListingErrorKind::NoPod => Some(
                 "check that the table is of the same cluster and namespace; if the pods have new \
                     addresses, include each `kubectl exec POD -- redis-cli cluster nodes` line",

@@ -24,7 +24,7 @@ pub struct NodeFacts {
     pub is_loading: bool,
     /// Whether the node is a replica without a master (`slave -`). Its role is then that of a
     /// master without slots.
-    pub is_orphan: bool,
+    pub has_unknown_master: bool,
     /// Whether the node only appears in its own listing, without an address. It then has a
     /// placeholder address.
     pub is_address_unknown: bool,

@@ -26,8 +26,8 @@ impl ListedHost {
         }
         // Asterisks mask a part of an address, and are not safe in a command.
         let text = text.replace('*', "x");
-        let is_of_name = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
-        let is_name = text.contains(char::is_alphabetic) && text.chars().all(is_of_name);
+        let is_name_char = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
+        let is_name = text.contains(char::is_alphabetic) && text.chars().all(is_name_char);
         if is_name { Ok(Some(ListedHost::Name(text))) } else { Err(()) }
     }
 

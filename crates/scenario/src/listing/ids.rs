@@ -15,20 +15,20 @@ const MIN_DIGITS: usize = 4;
 const ELLIPSES: [&str; 4] = ["...", "\u{2026}", "..", "*"];
 
 /// Punctuation that may surround an ID.
-const WRAPPING: [char; 9] = ['"', '\'', '`', ',', ';', '(', ')', '[', ']'];
+const SURROUNDING_PUNCTUATION: [char; 9] = ['"', '\'', '`', ',', ';', '(', ')', '[', ']'];
 
 /// The full node IDs that appear in a text.
 #[derive(Debug, Default)]
 pub(super) struct ListedIds {
     full_ids: BTreeSet<NodeId>,
     /// Whether any ID had to be padded or generated.
-    has_invented_id: Cell<bool>,
+    has_synthetic_id: Cell<bool>,
 }
 
 impl ListedIds {
     pub(super) fn of(text: &str) -> ListedIds {
         let runs = text.split(|c: char| !c.is_ascii_hexdigit()).filter(|run| run.len() == DIGITS);
-        ListedIds { full_ids: runs.filter_map(parse).collect(), has_invented_id: Cell::new(false) }
+        ListedIds { full_ids: runs.filter_map(parse).collect(), has_synthetic_id: Cell::new(false) }
     }
 
     /// Returns true if the text has all digits of `id`.
@@ -38,7 +38,7 @@ impl ListedIds {
 
     /// Resolves a full or abbreviated ID.
     pub(super) fn read(&self, word: &str) -> Result<NodeId, ListingErrorKind> {
-        let word = word.trim_matches(WRAPPING);
+        let word = word.trim_matches(SURROUNDING_PUNCTUATION);
         if let Some(id) = parse_full(word) {
             return Ok(id);
         }
@@ -63,7 +63,7 @@ impl ListedIds {
         }
 
         // The omitted digits are unknown, so use zeros.
-        self.has_invented_id.set(true);
+        self.has_synthetic_id.set(true);
         Ok(lowest)
     }
 
@@ -78,14 +78,14 @@ impl ListedIds {
 
     /// Generates an ID for a node that is listed without one.
     pub(super) fn synthesise(&self, host: &str, port: u16) -> Option<NodeId> {
-        self.has_invented_id.set(true);
-        of_text(host, port)
+        self.has_synthetic_id.set(true);
+        id_from_text(host, port)
     }
 
     /// Returns a note for the user if any ID was padded or generated.
     pub(super) fn note(&self) -> Option<String> {
         let text = "some node IDs are abbreviated or missing, so the missing digits were generated";
-        self.has_invented_id.get().then(|| text.to_owned())
+        self.has_synthetic_id.get().then(|| text.to_owned())
     }
 }
 
@@ -113,15 +113,15 @@ pub(super) fn parse_full(word: &str) -> Option<NodeId> {
 }
 
 /// Derives a deterministic ID from an address.
-pub(super) fn of_address(host: &ListedHost, port: u16) -> Option<NodeId> {
+pub(super) fn id_from_address(host: &ListedHost, port: u16) -> Option<NodeId> {
     match host {
-        ListedHost::Ip(ip) => of_text(&ip.to_string(), port),
-        ListedHost::Name(name) => of_text(name, port),
+        ListedHost::Ip(ip) => id_from_text(&ip.to_string(), port),
+        ListedHost::Name(name) => id_from_text(name, port),
     }
 }
 
 /// Hashes an address to 160 bits, with two coupled FNV-1a states.
-fn of_text(host: &str, port: u16) -> Option<NodeId> {
+fn id_from_text(host: &str, port: u16) -> Option<NodeId> {
     const FNV_PRIME: u64 = 0x0100_0000_01b3;
     let mut low = 0xcbf2_9ce4_8422_2325_u64;
     let mut high = 0x6c62_272e_07bb_0142_u64;

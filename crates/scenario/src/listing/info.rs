@@ -4,7 +4,7 @@ mod health;
 
 use std::collections::BTreeMap;
 
-use crate::listing::command::Target;
+use crate::listing::command::CommandTarget;
 use crate::listing::concatenation::Concatenation;
 use crate::listing::host::ListedHost;
 use crate::listing::lines::{TextLine, lines};
@@ -17,7 +17,7 @@ use sim_store::id::NodeId;
 pub(super) struct InfoReply {
     /// The offset of the first field or section in its text.
     start: usize,
-    target: Target,
+    target: CommandTarget,
     fields: BTreeMap<String, String>,
     has_keyspace: bool,
 }
@@ -27,7 +27,7 @@ const KEY_FIELDS: [&str; 6] =
     ["redis_version", "role", "loading", "db0", "aof_enabled", "master_link_status"];
 
 /// Returns each INFO reply, with the author of the listing that accompanies it, if that is clear.
-pub(super) fn with_likely_authors(
+pub(super) fn with_likely_sources(
     input: &Concatenation,
     views: &[NodeListing],
 ) -> Vec<(InfoReply, Option<NodeId>)> {
@@ -40,7 +40,7 @@ pub(super) fn with_likely_authors(
     let start = |view: &NodeListing| view.entries[0].span.start;
     let listings = Vec::from_iter(views.iter().map(start));
     let infos = Vec::from_iter(all.iter().filter(|it| it.describes_node()).map(|it| it.start));
-    let is_paired = take_turns(&listings, &infos) || take_turns(&infos, &listings);
+    let is_paired = are_interleaved(&listings, &infos) || are_interleaved(&infos, &listings);
 
     let mut assigned = Vec::new();
     for reply in all {
@@ -51,13 +51,13 @@ pub(super) fn with_likely_authors(
             _ if is_paired => infos.binary_search(&reply.start).ok().map(|index| &views[index]),
             _ => None,
         };
-        assigned.push((reply, view.and_then(NodeListing::author)));
+        assigned.push((reply, view.and_then(NodeListing::queried_node)));
     }
     assigned
 }
 
 /// Returns true if each of the offsets in `first` is directly followed by one of `second`.
-fn take_turns(first: &[usize], second: &[usize]) -> bool {
+fn are_interleaved(first: &[usize], second: &[usize]) -> bool {
     let pairs = first.iter().zip(second);
     first.len() == second.len() && pairs.flat_map(|(one, other)| [one, other]).is_sorted()
 }
@@ -91,11 +91,11 @@ fn replies(text: &str) -> Vec<InfoReply> {
             if !reply.is_empty() {
                 replies.push(std::mem::take(&mut reply));
             }
-            reply.target.follow(line);
+            reply.target.read_line(line);
         } else if text.contains("connected") && reply.fields.is_empty() {
             // `connected` is the link state in CLUSTER NODES. The last command printed a listing,
             // so its target does not apply to later INFO output.
-            reply.target = Target::default();
+            reply.target = CommandTarget::default();
         }
         if text.ends_with("# Keyspace") {
             reply.has_keyspace = true;
@@ -121,11 +121,11 @@ fn introduces_reply(line: TextLine<'_>) -> bool {
 
 /// Stores an INFO reply in the listing of a node outside the cluster, if that node has sent it.
 /// Returns the node's ID.
-pub(super) fn assign_to_lone_node(
+pub(super) fn assign_to_isolated_node(
     cluster: &ListedCluster,
     views: &mut [NodeListing],
     reply: &InfoReply,
-    listing_author: Option<NodeId>,
+    listing_node: Option<NodeId>,
 ) -> Option<NodeId> {
     let is_member = |id| cluster.nodes.iter().any(|node| node.id == id);
     let view = views.iter_mut().find(|view| {
@@ -133,23 +133,23 @@ pub(super) fn assign_to_lone_node(
         let is_target = match (&reply.target.pod, &reply.target.host) {
             (Some(pod), _) => view.queried_pod.as_ref() == Some(pod),
             (None, Some(host)) => view.queried_host.as_ref().or(entry.host.as_ref()) == Some(host),
-            (None, None) => listing_author == Some(entry.id),
+            (None, None) => listing_node == Some(entry.id),
         };
         // A node without peers cannot be a replica.
-        let may_be_lone = reply.describes_node() && reply.is_master() != Some(false);
-        is_target && may_be_lone && reply.has_port(entry.port) && !is_member(entry.id)
+        let may_be_isolated = reply.describes_node() && reply.is_master() != Some(false);
+        is_target && may_be_isolated && reply.has_port(entry.port) && !is_member(entry.id)
     })?;
-    reply.update(view.lone_info.get_or_insert_default());
-    view.author()
+    reply.update(view.isolated_node_info.get_or_insert_default());
+    view.queried_node()
 }
 
 /// Stores an INFO reply in the node that sent it, and returns that node's ID if it is known.
 ///
-/// If the reply does not identify its node, it is attributed to `listing_author`.
+/// If the reply does not identify its node, it is attributed to `listing_node`.
 pub(super) fn assign(
     cluster: &mut ListedCluster,
     reply: &InfoReply,
-    listing_author: Option<NodeId>,
+    listing_node: Option<NodeId>,
 ) -> Option<NodeId> {
     let identified = reply.identify(&cluster.nodes);
     if !reply.describes_node() {
@@ -157,7 +157,7 @@ pub(super) fn assign(
         return identified.map(|index| cluster.nodes[index].id);
     }
 
-    let Some(index) = identified.or_else(|| reply.assume_node(&cluster.nodes, listing_author?))
+    let Some(index) = identified.or_else(|| reply.assume_node(&cluster.nodes, listing_node?))
     else {
         let note = "cannot tell which node some INFO output is from, so only its version and errors are used; \
                     include the command, such as `redis-cli -h HOST -p PORT info`";
@@ -258,10 +258,10 @@ impl InfoReply {
         let mut replicas = Vec::new();
         for number in 0..self.number("connected_slaves")? {
             let line = self.get(&format!("slave{number}"))?;
-            let is_online = part(line, "state")? == "online";
+            let is_online = subfield(line, "state")? == "online";
             replicas.push(ReplicaInfo {
-                host: part(line, "ip")?.to_owned(),
-                port: part(line, "port")?.parse().ok()?,
+                host: subfield(line, "ip")?.to_owned(),
+                port: subfield(line, "port")?.parse().ok()?,
                 is_online,
                 is_lagging: is_online && health::is_lagging(line),
             });
@@ -279,7 +279,7 @@ impl InfoReply {
             .fields
             .iter()
             .filter(|(name, _)| name.starts_with("db"))
-            .filter_map(|(_, value)| part(value, counter)?.parse().ok())
+            .filter_map(|(_, value)| subfield(value, counter)?.parse().ok())
             .reduce(u64::saturating_add);
         if self.has_keyspace { total.or(Some(0)) } else { total }
     }
@@ -319,7 +319,8 @@ impl InfoReply {
 
     fn identify_by_replica(&self, nodes: &[ListedNode]) -> Option<usize> {
         let replica = self.get("slave0")?;
-        let master = node_at(nodes, part(replica, "ip")?, part(replica, "port")?)?.master()?;
+        let master =
+            node_at(nodes, subfield(replica, "ip")?, subfield(replica, "port")?)?.master()?;
         find_unique(nodes, |node| node.id == master)
     }
 
@@ -364,6 +365,6 @@ fn node_at<'n>(nodes: &'n [ListedNode], host: &str, port: &str) -> Option<&'n Li
 }
 
 /// Returns one part of a value such as `keys=3,expires=0`.
-fn part<'t>(value: &'t str, name: &str) -> Option<&'t str> {
+fn subfield<'t>(value: &'t str, name: &str) -> Option<&'t str> {
     value.split(',').find_map(|part| part.strip_prefix(name)?.strip_prefix('='))
 }

@@ -28,8 +28,8 @@ pub(super) struct NodeReports {
     pub(super) port: u16,
     /// Whether the input includes this node's own listing.
     pub(super) has_own_listing: bool,
-    pub(super) listed: usize,
-    pub(super) failing: usize,
+    pub(super) listed_count: usize,
+    pub(super) failing_count: usize,
     /// Identifies the cluster that the node belongs to. Listings that have a node in common are put
     /// in the same group.
     pub(super) group: usize,
@@ -44,14 +44,14 @@ impl NodeReports {
             host: host.clone(),
             port: entry.port,
             has_own_listing: is_myself,
-            listed: 1,
-            failing: usize::from(entry.flags.failing() && !is_myself),
+            listed_count: 1,
+            failing_count: usize::from(entry.flags.is_failing() && !is_myself),
             group,
         }
     }
 
     /// Adds a later listing's report about the same node.
-    fn absorb(&mut self, later: NodeReports) {
+    fn merge_entry(&mut self, later: NodeReports) {
         // Any address is better than none, and an IP address is better than a hostname.
         let is_port_unknown = self.port == 0;
         let has_better_address = match (&self.host, &later.host) {
@@ -72,19 +72,21 @@ impl NodeReports {
                 ListedEntry { span: self.best_entry.span.clone(), ..later.best_entry };
         }
 
-        self.listed += later.listed;
-        self.failing += later.failing;
+        self.listed_count += later.listed_count;
+        self.failing_count += later.failing_count;
         self.has_own_listing |= later.has_own_listing;
     }
 
     /// Returns true if the node was queried, or if most listings do not flag it as failing.
     fn is_up(&self) -> bool {
-        self.has_own_listing || self.listed - self.failing >= majority(self.listed)
+        self.has_own_listing
+            || self.listed_count - self.failing_count >= majority(self.listed_count)
     }
 
     fn facts(&self) -> NodeFacts {
         NodeFacts {
-            is_orphan: self.best_entry.flags.is_replica && self.best_entry.master.is_none(),
+            has_unknown_master: self.best_entry.flags.is_replica
+                && self.best_entry.master.is_none(),
             is_id_assumed: self.best_entry.details.is_id_assumed,
             bus_port: self.best_entry.details.bus_port.filter(|port| *port != 0),
             ..NodeFacts::default()
@@ -97,16 +99,16 @@ impl NodeReports {
 /// The missing information is filled in so that `cluster` can be simulated: every slot has an owner
 /// and every node has an address.
 #[derive(Debug)]
-pub struct ClusterSurvey {
+pub struct MergedListings {
     pub cluster: ListedCluster,
     /// Slots without an owner. In `cluster` they are assigned to the first master.
     pub unowned: SlotSet,
     /// Nodes that have no address in any listing.
-    pub lost: Vec<NodeId>,
+    pub without_address: Vec<NodeId>,
     /// Masters that are missing from the listing, each with the location of one of its replicas.
     pub missing: Vec<(NodeId, TextRange)>,
     /// Nodes that were dropped because they are in handshake or are stale entries.
-    pub leftovers: Vec<NodeId>,
+    pub stale_entries: Vec<NodeId>,
     /// Nodes that are flagged `fail?` but assumed to be running.
     pub suspected: Vec<NodeId>,
 }
@@ -116,18 +118,18 @@ pub(super) fn merge(
     views: &[NodeListing],
     purpose: ListingUse,
 ) -> Result<ListedCluster, Vec<ListingError>> {
-    let survey = survey(views, purpose)?;
-    reject_incomplete(&survey, views)?;
-    let mut cluster = survey.cluster;
+    let listings = merge_with_assumptions(views, purpose)?;
+    reject_incomplete(&listings, views)?;
+    let mut cluster = listings.cluster;
 
     if purpose == ListingUse::Analysis && views.iter().all(NodeListing::hides_failures) {
-        cluster.notes.push(FAILURES_HIDDEN.to_owned());
+        cluster.notes.push(HIDDEN_FAILURES_NOTE.to_owned());
     }
 
     let suspects: Vec<String> = cluster
         .nodes
         .iter()
-        .filter(|node| survey.suspected.contains(&node.id))
+        .filter(|node| listings.suspected.contains(&node.id))
         .map(ListedNode::display_name)
         .collect();
     if !suspects.is_empty() {
@@ -141,14 +143,16 @@ pub(super) fn merge(
 
 /// Fails if the listings lack a master, an address or the owner of a slot.
 fn reject_incomplete(
-    survey: &ClusterSurvey,
+    listings: &MergedListings,
     views: &[NodeListing],
 ) -> Result<(), Vec<ListingError>> {
-    let nodes = &survey.cluster.nodes;
+    let nodes = &listings.cluster.nodes;
 
     // An unlisted master is only an error if its address is unknown too (`lost`). Otherwise, it is
     // treated as down.
-    if let Some((_, span)) = survey.missing.iter().find(|(id, _)| survey.lost.contains(id)) {
+    if let Some((_, span)) =
+        listings.missing.iter().find(|(id, _)| listings.without_address.contains(id))
+    {
         return fail_with(ListingErrorKind::NoMaster, span.clone(), None);
     }
 
@@ -156,17 +160,17 @@ fn reject_incomplete(
     let needs_address = views.len() == 1 && nodes.len() > 1;
     for node in nodes {
         if node.facts.is_port_assumed || (needs_address && node.facts.is_address_unknown) {
-            return fail_with(ListingErrorKind::Homeless, node.place.clone(), None);
+            return fail_with(ListingErrorKind::NoHost, node.span.clone(), None);
         }
     }
 
-    if let Some(node) = nodes.iter().find(|node| survey.lost.contains(&node.id)) {
+    if let Some(node) = nodes.iter().find(|node| listings.without_address.contains(&node.id)) {
         let slots = node.slots().cloned().unwrap_or_default();
         let problem = ListingErrorKind::LostAddress(node.id, Box::new(slots));
-        return fail_with(problem, node.place.clone(), None);
+        return fail_with(problem, node.span.clone(), None);
     }
 
-    if let Some((first, last)) = survey.unowned.runs().next() {
+    if let Some((first, last)) = listings.unowned.runs().next() {
         let entries = views.iter().flat_map(|view| &view.entries);
         let end = entries.map(|entry| entry.span.end).max().unwrap_or(0);
         let problem = ListingErrorKind::Uncovered(first.number(), last.number());
@@ -177,10 +181,10 @@ fn reject_incomplete(
 
 /// Merges `views` into a cluster. Missing information is recorded in the result instead of causing
 /// an error.
-pub(super) fn survey(
+pub(super) fn merge_with_assumptions(
     views: &[NodeListing],
     purpose: ListingUse,
-) -> Result<ClusterSurvey, Vec<ListingError>> {
+) -> Result<MergedListings, Vec<ListingError>> {
     for view in views.iter().filter(|view| view.kind != ListingKind::Check) {
         check_unique_owners(view)?;
     }
@@ -191,7 +195,7 @@ pub(super) fn survey(
         super::addresses::apply_current_addresses(&mut reports, views);
     }
     let mut unowned = resolve_slot_claims(&mut reports)?;
-    let leftovers = remove_stale_entries(&mut reports);
+    let stale_entries = remove_stale_entries(&mut reports);
 
     // Reconstruct the failed nodes that they omit, which may own the remaining slots.
     let missing = absent::add_missing_masters(&mut reports, views);
@@ -217,13 +221,13 @@ pub(super) fn survey(
     let mut notes = Vec::new();
     if !views.iter().any(NodeListing::has_epochs) {
         assume_epochs(&mut nodes);
-        notes.push(EPOCHS_ASSUMED.to_owned());
+        notes.push(ASSUMED_EPOCHS_NOTE.to_owned());
     }
     if assumed.all_on_localhost {
-        notes.push(ON_ONE_MACHINE.to_owned());
+        notes.push(LOCALHOST_NOTE.to_owned());
     }
     if has_dead_shard {
-        notes.push(SLOTS_RETURNED.to_owned());
+        notes.push(ASSUMED_SLOTS_NOTE.to_owned());
     }
 
     let cluster = ListedCluster {
@@ -234,13 +238,20 @@ pub(super) fn survey(
         deployment: Deployment::default(),
         may_be_down: false,
     };
-    Ok(ClusterSurvey { cluster, unowned, lost: assumed.lost, missing, leftovers, suspected })
+    Ok(MergedListings {
+        cluster,
+        unowned,
+        without_address: assumed.lost,
+        missing,
+        stale_entries,
+        suspected,
+    })
 }
 
 fn count_open_slots(views: &[NodeListing]) -> usize {
     let entries = views.iter().flat_map(|view| &view.entries);
     let slots: BTreeSet<Slot> =
-        entries.flat_map(|entry| &entry.open).map(|open| open.slot).collect();
+        entries.flat_map(|entry| &entry.open_slots).map(|open| open.slot).collect();
     slots.len()
 }
 
@@ -369,20 +380,20 @@ fn assign_placeholder_hosts(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<
         let id = report.best_entry.id;
         report.host = Some(ListedHost::Name(id.to_string()[..8].to_owned()));
         report.port = PORT;
-        report.failing = report.listed;
+        report.failing_count = report.listed_count;
         lost.push(id);
     }
     lost
 }
 
-const ON_ONE_MACHINE: &str = "the listing has only ports; assuming that all nodes are on 127.0.0.1";
+const LOCALHOST_NOTE: &str = "the listing has only ports; assuming that all nodes are on 127.0.0.1";
 
-const FAILURES_HIDDEN: &str = "CLUSTER SLOTS does not show failures; assuming that all nodes are running (use CLUSTER NODES instead)";
+const HIDDEN_FAILURES_NOTE: &str = "CLUSTER SLOTS does not show failures; assuming that all nodes are running (use CLUSTER NODES instead)";
 
-const SLOTS_RETURNED: &str =
+const ASSUMED_SLOTS_NOTE: &str =
     "the listing omits the slots of failed shards; assuming that they own all unassigned slots";
 
-const EPOCHS_ASSUMED: &str =
+const ASSUMED_EPOCHS_NOTE: &str =
     "the listing has no config epochs; assigning each master a distinct epoch, starting at 1";
 
 /// Gives each master a distinct config epoch, as in a converged cluster. Each replica gets the same
@@ -402,9 +413,9 @@ fn assume_epochs(nodes: &mut [ListedNode]) {
 fn fail_with<T>(
     problem: ListingErrorKind,
     span: TextRange,
-    see: Option<(TextRange, &'static str)>,
+    related: Option<(TextRange, &'static str)>,
 ) -> Result<T, Vec<ListingError>> {
-    Err(vec![ListingError { problem, place: span, see }])
+    Err(vec![ListingError { problem, span, related }])
 }
 
 /// Checks that no slot has two owners, which would mean that the listing mixes two clusters.
@@ -417,8 +428,8 @@ fn check_unique_owners(view: &NodeListing) -> Result<(), Vec<ListingError>> {
             let other_owner = view.entries[..index]
                 .iter()
                 .find(|other| other.slots.iter().any(|slot| entry.slots.contains(slot)));
-            let see = other_owner.map(|other| (other.span.clone(), "the other node"));
-            return fail_with(ListingErrorKind::TwoClusters, entry.span.clone(), see);
+            let related = other_owner.map(|other| (other.span.clone(), "the other node"));
+            return fail_with(ListingErrorKind::MultipleClusters, entry.span.clone(), related);
         }
         taken.union_with(&entry.slots);
     }
@@ -446,7 +457,7 @@ fn collect_reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
         for entry in &view.entries {
             let report = NodeReports::new(entry, view, group);
             if let Some(existing) = reports.get_mut(&entry.id) {
-                existing.absorb(report);
+                existing.merge_entry(report);
             } else {
                 reports.insert(entry.id, report);
             }
@@ -470,11 +481,11 @@ fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Owners<usize>, Vec<
             for claim in earlier_claims {
                 let claimant = &reports[claim.owner];
                 if claimant.group != report.group {
-                    let see = Some((claimant.best_entry.span.clone(), "the other node"));
+                    let related = Some((claimant.best_entry.span.clone(), "the other node"));
                     return fail_with(
-                        ListingErrorKind::TwoClusters,
+                        ListingErrorKind::MultipleClusters,
                         report.best_entry.span.clone(),
-                        see,
+                        related,
                     );
                 }
                 if claimant.best_entry.config_epoch >= report.best_entry.config_epoch {
@@ -500,7 +511,7 @@ fn remove_stale_entries(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<Node
     for (id, report) in reports.iter() {
         let flags = report.best_entry.flags;
         let shares_address = nodes_per_address[&(&report.host, report.port)] > 1;
-        let is_stale = flags.is_transient() || (shares_address && flags.failing());
+        let is_stale = flags.is_transient() || (shares_address && flags.is_failing());
         if is_stale && report.best_entry.slots.is_empty() && !with_replicas.contains(id) {
             removed.push(*id);
         }
@@ -550,7 +561,7 @@ fn build_nodes(
     let mut nodes = Vec::new();
     for (&id, report) in reports {
         let entry = &report.best_entry;
-        let place = entry.span.clone();
+        let span = entry.span.clone();
 
         let (ip, host_name) = match report.host.as_ref().or(default_host) {
             Some(ListedHost::Ip(ip)) => (Some(ip), entry.host_name.clone()),
@@ -559,18 +570,18 @@ fn build_nodes(
         };
         let address = match ip {
             Some(&ip) if report.port != 0 => SocketAddr::new(ip, report.port),
-            _ => return fail_with(ListingErrorKind::Homeless, place, None),
+            _ => return fail_with(ListingErrorKind::NoHost, span, None),
         };
         let role = match entry.master {
-            Some(master) => ListedRole::ReplicaOf(master_of_chain(reports, master, &place)?),
+            Some(master) => ListedRole::ReplicaOf(master_of_chain(reports, master, &span)?),
             None => ListedRole::Master(Box::new(entry.slots.clone())),
         };
 
         if let Some(first_use) = used_addresses.get(&address) {
-            let see = Some((first_use.clone(), "first used here"));
-            return fail_with(ListingErrorKind::SameAddress, place, see);
+            let related = Some((first_use.clone(), "first used here"));
+            return fail_with(ListingErrorKind::SameAddress, span, related);
         }
-        used_addresses.insert(address, place.clone());
+        used_addresses.insert(address, span.clone());
 
         nodes.push(ListedNode {
             id,
@@ -579,8 +590,8 @@ fn build_nodes(
             role,
             config_epoch: entry.config_epoch,
             is_up: report.is_up(),
-            never_takes_over: entry.flags.nofailover,
-            place,
+            nofailover: entry.flags.nofailover,
+            span,
             facts: report.facts(),
         });
     }

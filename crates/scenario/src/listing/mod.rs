@@ -52,10 +52,10 @@ pub use crate::listing::facts::{
 };
 pub use crate::listing::host::{ListedHost, is_synthetic};
 pub use crate::listing::line::NodeLine;
-pub use crate::listing::merge::ClusterSurvey;
+pub use crate::listing::merge::MergedListings;
 pub use crate::listing::origin::Origin;
 pub use crate::listing::session::PastedSession;
-pub use crate::listing::signals::{Signal, SignalKind};
+pub use crate::listing::signals::{Evidence, EvidenceKind};
 pub use crate::listing::views::NodeListing;
 
 use crate::listing::sources::Sources;
@@ -107,9 +107,9 @@ pub struct ListedNode {
     /// False if the other nodes consider this node to be down.
     pub is_up: bool,
     /// Whether the node has the `nofailover` flag.
-    pub never_takes_over: bool,
+    pub nofailover: bool,
     /// The location of the node's entry in the text.
-    pub place: TextRange,
+    pub span: TextRange,
     pub facts: NodeFacts,
 }
 
@@ -236,24 +236,25 @@ fn read_for(
     sources.add_metadata(&mut cluster)?;
     cluster.notes.append(&mut sources.comment_notes);
     if purpose == ListingUse::Analysis {
-        cluster.may_be_down = outage::is_possible(&cluster, &sources.views, &sources.signals);
+        cluster.may_be_down =
+            outage::is_outage_possible(&cluster, &sources.views, &sources.signals);
     }
     Ok(cluster)
 }
 
 /// Parses several listings of one cluster, tolerating unassigned slots and missing nodes. Each text
 /// comes with its offset in the combined source.
-pub fn survey(
+pub fn read_merged(
     texts: &[(usize, &str)],
-) -> Result<(ClusterSurvey, Vec<NodeListing>), Vec<ListingError>> {
-    survey_with_signals(texts).map(|(survey, listings, _)| (survey, listings))
+) -> Result<(MergedListings, Vec<NodeListing>), Vec<ListingError>> {
+    read_merged_with_evidence(texts).map(|(survey, listings, _)| (survey, listings))
 }
 
-/// Like [`survey`], but also returns the signals: error messages, warnings and other unexpected
+/// Like [`listings`], but also returns the signals: error messages, warnings and other unexpected
 /// text around the listings.
-pub fn survey_with_signals(
+pub fn read_merged_with_evidence(
     texts: &[(usize, &str)],
-) -> Result<(ClusterSurvey, Vec<NodeListing>, Vec<Signal>), Vec<ListingError>> {
+) -> Result<(MergedListings, Vec<NodeListing>, Vec<Evidence>), Vec<ListingError>> {
     let mut sources = Sources::read(texts);
     // Unrecognised lines are tolerated, unless the listing turns out to be incomplete.
     if sources.errors.iter().any(|error| error.problem != ListingErrorKind::NoNode) {
@@ -263,24 +264,24 @@ pub fn survey_with_signals(
     let has_masked_hosts = addresses::replace_masked_hosts(&mut sources.views);
 
     // A node without peers is not merged into the cluster, but its listing is still returned.
-    let mut lone_views = addresses::split_off_lone_nodes(&mut sources.views);
-    let mut survey = merge::survey(&sources.views, ListingUse::Analysis)?;
-    sources.views.append(&mut lone_views);
-    completeness::reject_filtered(&sources.views, &survey.cluster)?;
-    completeness::reject_truncated(&sources, &survey)?;
+    let mut isolated_views = addresses::split_off_isolated_nodes(&mut sources.views);
+    let mut listings = merge::merge_with_assumptions(&sources.views, ListingUse::Analysis)?;
+    sources.views.append(&mut isolated_views);
+    completeness::reject_filtered(&sources.views, &listings.cluster)?;
+    completeness::reject_truncated(&sources, &listings)?;
 
-    sources.add_metadata(&mut survey.cluster)?;
+    sources.add_metadata(&mut listings.cluster)?;
     if has_masked_hosts {
         let note =
             "some hosts are redacted, so each is named HOST-OF- and the start of its node's ID";
-        survey.cluster.notes.push(note.to_owned());
+        listings.cluster.notes.push(note.to_owned());
     }
-    Ok((survey, sources.views, sources.signals))
+    Ok((listings, sources.views, sources.signals))
 }
 
 /// Returns the valid entries and the signals in texts that [`survey`] may reject.
 #[must_use]
-pub fn fragments(texts: &[(usize, &str)]) -> (Vec<NodeListing>, Vec<Signal>) {
+pub fn fragments(texts: &[(usize, &str)]) -> (Vec<NodeListing>, Vec<Evidence>) {
     let mut sources = Sources::read(texts);
     sources.add_unassigned_signals();
     addresses::replace_masked_hosts(&mut sources.views);

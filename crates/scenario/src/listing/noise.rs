@@ -17,42 +17,42 @@ pub(super) enum NoiseLine {
     /// Output of the named command.
     Output(&'static str),
     /// An error from the server or from redis-cli.
-    Refusal(ListingErrorKind),
+    ErrorReply(ListingErrorKind),
     /// Free text, such as a comment in a ticket.
     Prose,
     /// An unrecognised line, possibly a fragment of a node entry.
     Unknown,
 }
 
-const TOOL: &str = "redis-cli --cluster";
+const CLUSTER_MANAGER: &str = "redis-cli --cluster";
 
 /// Line prefixes that identify the output of other commands.
-const OUTPUTS: [(&str, &str); 21] = [
+const OUTPUT_PREFIXES: [(&str, &str); 21] = [
     ("cluster_", "CLUSTER INFO"),
     ("total_cluster_", "CLUSTER INFO"),
-    ("slots:", TOOL),
-    ("replicates ", TOOL),
-    ("[OK]", TOOL),
-    ("[ERR]", TOOL),
-    ("[WARNING]", TOOL),
-    (">>> ", TOOL),
-    ("*** ", TOOL),
-    ("Connecting to node ", TOOL),
-    ("Master[", TOOL),
-    ("Primary[", TOOL),
-    ("Adding replica ", TOOL),
-    ("Can I set the above", TOOL),
-    ("Waiting for the cluster", TOOL),
-    ("Moving slot ", TOOL),
-    ("Set as ", TOOL),
-    ("Adding extra replicas", TOOL),
-    ("Ready to move ", TOOL),
-    ("Do you want to proceed", TOOL),
-    ("Automatically selected ", TOOL),
+    ("slots:", CLUSTER_MANAGER),
+    ("replicates ", CLUSTER_MANAGER),
+    ("[OK]", CLUSTER_MANAGER),
+    ("[ERR]", CLUSTER_MANAGER),
+    ("[WARNING]", CLUSTER_MANAGER),
+    (">>> ", CLUSTER_MANAGER),
+    ("*** ", CLUSTER_MANAGER),
+    ("Connecting to node ", CLUSTER_MANAGER),
+    ("Master[", CLUSTER_MANAGER),
+    ("Primary[", CLUSTER_MANAGER),
+    ("Adding replica ", CLUSTER_MANAGER),
+    ("Can I set the above", CLUSTER_MANAGER),
+    ("Waiting for the cluster", CLUSTER_MANAGER),
+    ("Moving slot ", CLUSTER_MANAGER),
+    ("Set as ", CLUSTER_MANAGER),
+    ("Adding extra replicas", CLUSTER_MANAGER),
+    ("Ready to move ", CLUSTER_MANAGER),
+    ("Do you want to proceed", CLUSTER_MANAGER),
+    ("Automatically selected ", CLUSTER_MANAGER),
 ];
 
 /// Prefixes of lines that are safe to ignore, such as comments and messages from ssh or kubectl.
-const REMARKS: [&str; 25] = [
+const IGNORED_PREFIXES: [&str; 25] = [
     "#",
     "//",
     "$",
@@ -82,7 +82,7 @@ const REMARKS: [&str; 25] = [
 ];
 
 /// Known error replies, each with the substring to match, an explanation and a hint.
-const REFUSALS: [(&str, &str, &str); 6] = [
+const ERROR_REPLIES: [(&str, &str, &str); 6] = [
     ("NOAUTH", "a server requires a password", "pass the password with `redis-cli -a PASSWORD`"),
     (
         "WRONGPASS",
@@ -132,8 +132,8 @@ pub(super) fn classify(line: TextLine<'_>) -> NoiseLine {
     if text.starts_with("errorstat_") {
         return NoiseLine::Output("INFO");
     }
-    if let Some((_, why, hint)) = REFUSALS.iter().find(|(part, ..)| text.contains(part)) {
-        return NoiseLine::Refusal(ListingErrorKind::Refused(why, hint));
+    if let Some((_, reason, hint)) = ERROR_REPLIES.iter().find(|(part, ..)| text.contains(part)) {
+        return NoiseLine::ErrorReply(ListingErrorKind::ErrorReply(reason, hint));
     }
 
     if let Some(source) = output_source(text) {
@@ -150,8 +150,8 @@ pub(super) fn classify(line: TextLine<'_>) -> NoiseLine {
         return NoiseLine::Output("INFO");
     }
 
-    let is_comment = REMARKS.iter().any(|beginning| text.starts_with(beginning));
-    if is_comment || is_timing(text) || is_markup(text) || is_wrapping(text) {
+    let is_comment = IGNORED_PREFIXES.iter().any(|beginning| text.starts_with(beginning));
+    if is_comment || is_timing(text) || is_markup(text) || is_ansible_wrapper(text) {
         return NoiseLine::Blank;
     }
     if is_prose(text) { NoiseLine::Prose } else { NoiseLine::Unknown }
@@ -166,17 +166,17 @@ fn output_source(text: &str) -> Option<&'static str> {
         return Some("redis-cli --cluster info");
     }
     if text.starts_with("Moving ") && text.contains(" slots from ") {
-        return Some(TOOL);
+        return Some(CLUSTER_MANAGER);
     }
-    OUTPUTS.iter().find(|(prefix, _)| text.starts_with(prefix)).map(|(_, command)| *command)
+    OUTPUT_PREFIXES.iter().find(|(prefix, _)| text.starts_with(prefix)).map(|(_, command)| *command)
 }
 
 /// Returns true for lines that cannot be part of a reply, such as prompts and comments.
-pub(super) fn is_around(text: &str) -> bool {
+pub(super) fn is_outside_reply(text: &str) -> bool {
     // `slots:` is also a key of CLUSTER SHARDS.
     let is_output =
-        OUTPUTS.iter().any(|(prefix, _)| text.starts_with(prefix) && *prefix != "slots:");
-    let is_comment = REMARKS.iter().any(|prefix| text.starts_with(prefix));
+        OUTPUT_PREFIXES.iter().any(|(prefix, _)| text.starts_with(prefix) && *prefix != "slots:");
+    let is_comment = IGNORED_PREFIXES.iter().any(|prefix| text.starts_with(prefix));
     if is_output || is_comment || is_timing(text) {
         return true;
     }
@@ -186,7 +186,7 @@ pub(super) fn is_around(text: &str) -> bool {
 }
 
 /// Returns true for the `M:` and `S:` prefixes of node entries in `redis-cli --cluster check`.
-pub(super) fn is_check(before: &str) -> bool {
+pub(super) fn is_check_prefix(before: &str) -> bool {
     matches!(before, "M:" | "S:")
 }
 
@@ -206,7 +206,7 @@ fn is_markup(text: &str) -> bool {
 
 /// Matches the lines that Ansible prints around command output, such as `"stdout_lines": [` or
 /// `cache-1 : ok=2 changed=1 …`.
-fn is_wrapping(text: &str) -> bool {
+fn is_ansible_wrapper(text: &str) -> bool {
     let (key, _) = text.split_once("\": ").unwrap_or_default();
     let is_json_field =
         !key.is_empty() && key.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '.'));
@@ -221,7 +221,7 @@ fn is_ansible_header(text: &str) -> bool {
 }
 
 /// Extracts the address from `Could not connect to Redis at 10.0.0.1:6379: Connection refused`.
-pub(super) fn unreachable(line: TextLine<'_>) -> Option<(ListedHost, u16)> {
+pub(super) fn unreachable_address(line: TextLine<'_>) -> Option<(ListedHost, u16)> {
     let (_, after) = line.text.split_once("Could not connect to ")?.1.split_once(" at ")?;
     let (host, port) = after.split(": ").next()?.rsplit_once(':')?;
     Some((ListedHost::read(host).ok().flatten()?, port.trim().parse().ok()?))

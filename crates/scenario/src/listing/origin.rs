@@ -31,7 +31,7 @@ const VERSION_PREFIXES: [(&str, Product); 7] = [
 
 /// Log prefixes that are followed by the version that wrote an RDB file. This may differ from the
 /// running version.
-const WRITERS: [(&str, Product); 2] = [
+const WRITER_VERSION_PREFIXES: [(&str, Product); 2] = [
     ("Loading RDB produced by version ", Product::Redis),
     ("Loading RDB produced by Valkey version ", Product::Valkey),
 ];
@@ -62,8 +62,8 @@ impl Origin {
     /// from before an upgrade, and Valkey's INFO lists a Redis version before its own.
     #[must_use]
     pub fn of(text: &str) -> Option<Origin> {
-        let release =
-            last_release(text, &VERSION_PREFIXES).or_else(|| last_release(text, &WRITERS));
+        let release = last_release(text, &VERSION_PREFIXES)
+            .or_else(|| last_release(text, &WRITER_VERSION_PREFIXES));
         if let Some(release) = release {
             return Some(Origin::Release(release));
         }

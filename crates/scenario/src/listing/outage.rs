@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::listing::{ListedCluster, ListedHealth, NodeListing, Signal, SignalKind};
+use crate::listing::{Evidence, EvidenceKind, ListedCluster, ListedHealth, NodeListing};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::{SLOTS, SlotSet};
 
 impl NodeListing {
     /// Returns the ID of the queried node, if the listing has a `myself` entry.
-    pub fn author(&self) -> Option<NodeId> {
+    pub fn queried_node(&self) -> Option<NodeId> {
         self.entries.iter().find(|entry| entry.flags.myself).map(|entry| entry.id)
     }
 
@@ -25,7 +25,7 @@ impl NodeListing {
     /// Returns true if the slot owners that are flagged neither PFAIL nor FAIL are no majority.
     pub fn lacks_quorum(&self) -> bool {
         let owners = self.entries.iter().filter(|entry| !entry.slots.is_empty());
-        let reachable = owners.clone().filter(|entry| !entry.flags.failing());
+        let reachable = owners.clone().filter(|entry| !entry.flags.is_failing());
         reachable.count() < majority(owners.count())
     }
 
@@ -40,12 +40,12 @@ impl NodeListing {
 }
 
 /// Returns true if no listing shows a working cluster, although a simulation of `cluster` would.
-pub(super) fn is_possible(
+pub(super) fn is_outage_possible(
     cluster: &ListedCluster,
     views: &[NodeListing],
-    signals: &[Signal],
+    evidences: &[Evidence],
 ) -> bool {
-    let witnesses = witnesses(views);
+    let witnesses = relevant_listings(views);
     let masters = cluster.nodes.iter().filter(|node| node.slots().is_some());
     let total = masters.clone().count();
 
@@ -58,12 +58,13 @@ pub(super) fn is_possible(
         return lacks_quorum && running >= majority(total);
     }
 
-    let reports = signals.iter().filter(|signal| signal.kind == SignalKind::ClusterDown).count();
+    let reports =
+        evidences.iter().filter(|evidence| evidence.kind == EvidenceKind::ClusterDown).count();
     if witnesses.is_empty() {
         // Judge the input as one view, which may have been pasted in pieces.
         let entries = views.iter().flat_map(|view| &view.entries);
         let flagged: BTreeSet<NodeId> =
-            entries.filter(|entry| entry.flags.failing()).map(|entry| entry.id).collect();
+            entries.filter(|entry| entry.flags.is_failing()).map(|entry| entry.id).collect();
         let reachable = masters.filter(|node| !flagged.contains(&node.id)).count();
         return reports > 0 || reachable < majority(total);
     }
@@ -74,15 +75,15 @@ pub(super) fn is_possible(
 
 /// Returns the listings that could show a working cluster: the last one from each node that has an
 /// owner for every slot. A nodes.conf or CLUSTER SLOTS does not show the current state.
-fn witnesses(views: &[NodeListing]) -> Vec<&NodeListing> {
-    let mut authors = BTreeSet::new();
+fn relevant_listings(views: &[NodeListing]) -> Vec<&NodeListing> {
+    let mut queried_nodes = BTreeSet::new();
     let mut witnesses = Vec::new();
     for view in views.iter().rev() {
         if !view.shows_current_state() || view.assigned_slots().len() < SLOTS {
             continue;
         }
-        if let Some(author) = view.author()
-            && !authors.insert(author)
+        if let Some(author) = view.queried_node()
+            && !queried_nodes.insert(author)
         {
             continue;
         }

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use crate::listing::host::{self, ListedHost};
 use crate::listing::tables::{Pod, Tables};
 use crate::listing::{
-    Deployment, ListedCluster, ListedNode, ListingError, ListingErrorKind, NodeListing, Signal,
-    SignalKind, is_synthetic,
+    Deployment, Evidence, EvidenceKind, ListedCluster, ListedNode, ListingError, ListingErrorKind,
+    NodeListing, is_synthetic,
 };
 
 /// Returns the pod and the namespace in a hostname such as `cache-0.cache.prod.svc.cluster.local`.
-pub(super) fn of_hostname(name: &str) -> Option<(String, String)> {
+pub(super) fn pod_from_hostname(name: &str) -> Option<(String, String)> {
     match name.split('.').collect::<Vec<_>>()[..] {
         [pod, _, namespace, "svc", ..] => Some((host::name(pod)?, host::name(namespace)?)),
         _ => None,
@@ -24,7 +24,7 @@ pub(super) fn add_own_addresses(
     namespace: Option<&str>,
 ) {
     for view in views {
-        let pod = view.queried_pod.as_ref().and_then(|name| named(tables, name, namespace));
+        let pod = view.queried_pod.as_ref().and_then(|name| find_by_name(tables, name, namespace));
         if let Some(ip) = pod.and_then(|pod| pod.ip) {
             view.queried_host = Some(ListedHost::Ip(ip));
         }
@@ -77,7 +77,7 @@ fn infer_pod_name(node: &ListedNode, views: &[NodeListing]) -> Option<String> {
             return Some(pod.clone());
         }
     }
-    let (pod, _namespace) = of_hostname(node.host_name.as_deref()?)?;
+    let (pod, _namespace) = pod_from_hostname(node.host_name.as_deref()?)?;
     Some(pod)
 }
 
@@ -108,8 +108,8 @@ fn match_rows<'t>(
     {
         return Err(ListingError {
             problem: ListingErrorKind::NoPod,
-            place: pod.span.clone(),
-            see: nodes.first().map(|node| (node.place.clone(), "the first node")),
+            span: pod.span.clone(),
+            related: nodes.first().map(|node| (node.span.clone(), "the first node")),
         });
     }
     Ok(rows)
@@ -121,7 +121,7 @@ fn row_by_name<'t>(
     namespace: Option<&str>,
 ) -> Option<&'t Pod> {
     let name = node.facts.pod.as_deref().or(short_hostname(node))?;
-    if let Some(pod) = named(tables, name, namespace) {
+    if let Some(pod) = find_by_name(tables, name, namespace) {
         return Some(pod);
     }
     // The address tells apart pods of the same name in different namespaces.
@@ -188,13 +188,14 @@ pub(super) fn signals(
     nodes: &[ListedNode],
     deployment: &Deployment,
     tables: &Tables,
-) -> Vec<Signal> {
-    let mut signals = Vec::new();
+) -> Vec<Evidence> {
+    let mut evidences = Vec::new();
 
     // Unless every node's pod is known, any pod that has not terminated may be one of them.
     let cluster_pods = Vec::from_iter(nodes.iter().filter_map(|node| node.facts.pod.as_ref()));
     let knows_all_pods = !nodes.is_empty() && cluster_pods.len() == nodes.len();
-    for pod in tables.unready_pods().filter(|pod| may_be_in(pod, deployment.namespace())) {
+    for pod in tables.unready_pods().filter(|pod| may_be_in_namespace(pod, deployment.namespace()))
+    {
         let is_related =
             deployment.unready_pods.contains(&pod.name) || cluster_pods.contains(&&pod.name);
         let may_be_related = !knows_all_pods && !has_finished(pod);
@@ -202,7 +203,7 @@ pub(super) fn signals(
             let ready = pod.ready.as_deref().unwrap_or_default();
             let status = pod.status.as_deref().unwrap_or_default();
             let quote = format!("{} {ready} {status}", pod.name);
-            signals.push(Signal::new(SignalKind::PodNotReady, &quote, None));
+            evidences.push(Evidence::new(EvidenceKind::PodNotReady, &quote, None));
         }
     }
 
@@ -213,14 +214,14 @@ pub(super) fn signals(
         let may_be_related = !knows_all_workers || cluster_workers.contains(&worker);
         if may_be_related && !status.starts_with("Ready") {
             let quote = format!("{worker} {status}");
-            signals.push(Signal::new(SignalKind::WorkerNotReady, &quote, None));
+            evidences.push(Evidence::new(EvidenceKind::WorkerNotReady, &quote, None));
         }
     }
-    signals
+    evidences
 }
 
 /// Returns false if the pod is known to be in another namespace.
-fn may_be_in(pod: &Pod, namespace: Option<&str>) -> bool {
+fn may_be_in_namespace(pod: &Pod, namespace: Option<&str>) -> bool {
     match (&pod.namespace, namespace) {
         (Some(actual), Some(expected)) => actual == expected,
         _ => true,
@@ -228,9 +229,12 @@ fn may_be_in(pod: &Pod, namespace: Option<&str>) -> bool {
 }
 
 /// Returns the last row with this name, unless several namespaces have such a pod.
-fn named<'t>(tables: &'t Tables, name: &str, namespace: Option<&str>) -> Option<&'t Pod> {
-    let mut pods =
-        tables.pods.iter().rev().filter(|pod| pod.name == name && may_be_in(pod, namespace));
+fn find_by_name<'t>(tables: &'t Tables, name: &str, namespace: Option<&str>) -> Option<&'t Pod> {
+    let mut pods = tables
+        .pods
+        .iter()
+        .rev()
+        .filter(|pod| pod.name == name && may_be_in_namespace(pod, namespace));
     let last = pods.next()?;
     pods.all(|pod| pod.namespace == last.namespace).then_some(last)
 }

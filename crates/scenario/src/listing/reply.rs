@@ -25,7 +25,7 @@ pub(super) enum ReplyForm {
 }
 
 /// The placeholders that `console.log` prints for deeply nested values.
-const FOLDED: [&str; 2] = ["Array", "Object"];
+const ABBREVIATION_MARKERS: [&str; 2] = ["Array", "Object"];
 
 /// The number of values needed to detect the format of a reply.
 const DETECTION_VALUES: usize = 5;
@@ -91,7 +91,7 @@ fn may_be_reply_line(text: &str) -> bool {
     if text.is_empty() || numbering_length(text) > 0 {
         return true;
     }
-    if noise::is_around(text) {
+    if noise::is_outside_reply(text) {
         return false;
     }
 
@@ -105,7 +105,7 @@ fn may_be_reply_line(text: &str) -> bool {
 
 /// Returns the number of lines that belong to the reply. A numbered redis-cli reply ends before the
 /// first unnumbered line, and a bracketed list ends at its closing bracket.
-fn extent(lines: &[TextLine<'_>]) -> usize {
+fn reply_line_count(lines: &[TextLine<'_>]) -> usize {
     let is_numbered = lines.first().is_some_and(|line| numbering_length(line.text) > 0);
     if is_numbered {
         return lines
@@ -139,7 +139,7 @@ pub(super) fn read(
     if let Some((_, line)) = lines.first().and_then(|line| go::structs(*line)) {
         return (parse(form, &[line], ids), 1);
     }
-    let consumed = extent(lines);
+    let consumed = reply_line_count(lines);
     (parse(form, &lines[..consumed], ids), consumed)
 }
 
@@ -155,10 +155,10 @@ fn parse(
     }
 
     // `console.log` folds nested values into `[Array]`. That only matters if it hides a node.
-    if let Some(span) = find_folded_node(&values) {
-        return Err((ListingErrorKind::Folded, span));
+    if let Some(span) = find_abbreviated_node(&values) {
+        return Err((ListingErrorKind::Abbreviated, span));
     }
-    values.retain(|value| !is_folded(value));
+    values.retain(|value| !is_abbreviated(value));
 
     let reply = ReplyCursor { values: &values, ids };
     match form {
@@ -171,10 +171,10 @@ fn parse(
 
 /// Finds the placeholder that `console.log` printed instead of a node. Placeholders right after an
 /// ID are ignored, because they only hide optional metadata.
-fn find_folded_node(values: &[ListedValue<'_>]) -> Option<TextRange> {
+fn find_abbreviated_node(values: &[ListedValue<'_>]) -> Option<TextRange> {
     let mut previous = "";
     for value in values {
-        if is_folded(value) && ids::parse_full(previous).is_none() {
+        if is_abbreviated(value) && ids::parse_full(previous).is_none() {
             return Some(value.span());
         }
         previous = value.text;
@@ -182,8 +182,10 @@ fn find_folded_node(values: &[ListedValue<'_>]) -> Option<TextRange> {
     None
 }
 
-fn is_folded(value: &ListedValue<'_>) -> bool {
-    value.opens && value.closes && FOLDED.contains(&value.text)
+fn is_abbreviated(value: &ListedValue<'_>) -> bool {
+    value.follows_open_bracket
+        && value.precedes_close_bracket
+        && ABBREVIATION_MARKERS.contains(&value.text)
 }
 
 /// A cursor over the remaining values of a reply.
@@ -218,7 +220,7 @@ impl<'t> ReplyCursor<'_, 't> {
     fn value_of(&mut self, key: ListedValue<'t>) -> Result<ListedValue<'t>, EntryError> {
         match self.next() {
             Some(value) => Ok(value),
-            None => truncated(key.span(), "a value for this field"),
+            None => truncated_error(key.span(), "a value for this field"),
         }
     }
 
@@ -238,10 +240,10 @@ impl<'t> ReplyCursor<'_, 't> {
             let Some(first) = self.next_if(ListedValue::is_number) else { return Ok(slots) };
 
             self.skip(&["to"]);
-            let is_single_slot = first.opens && first.closes;
+            let is_single_slot = first.follows_open_bracket && first.precedes_close_bracket;
             let last = if is_single_slot { Some(first) } else { self.next() };
             let Some(last) = last else {
-                return truncated(first.span(), "the last slot of a range");
+                return truncated_error(first.span(), "the last slot of a range");
             };
 
             let Some((from, to)) = entry::slot_range(first.text, last.text) else {
@@ -252,6 +254,6 @@ impl<'t> ReplyCursor<'_, 't> {
     }
 }
 
-fn truncated<T>(after: TextRange, missing: &'static str) -> Result<T, EntryError> {
-    Err((ListingErrorKind::CutOff(missing), after.end..after.end))
+fn truncated_error<T>(after: TextRange, missing: &'static str) -> Result<T, EntryError> {
+    Err((ListingErrorKind::Truncated(missing), after.end..after.end))
 }

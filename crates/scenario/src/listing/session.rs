@@ -2,12 +2,13 @@
 
 use crate::listing::lines::TextLine;
 use crate::listing::noise::{self, NoiseLine};
-use crate::listing::signals::{self, SignalKind};
+use crate::listing::signals::{self, EvidenceKind};
 use crate::listing::values::numbering_length;
 use crate::listing::{entry, ids};
 
 /// The commands and subcommands whose output is interpreted.
-const INTERPRETED: [&str; 7] = ["info", "nodes", "shards", "slots", "replicas", "slaves", "pods"];
+const INTERPRETED_COMMANDS: [&str; 7] =
+    ["info", "nodes", "shards", "slots", "replicas", "slaves", "pods"];
 const PROMPT_ENDS: [char; 5] = ['$', '#', '%', '>', '❯'];
 
 /// A command whose output is not interpreted.
@@ -67,10 +68,10 @@ impl PastedSession {
         let Some(command) = self.command else { return false };
 
         let class = noise::classify(line);
-        let signals = signals::of_line(line, &class);
+        let signals = signals::from_line(line, &class);
         let is_known_message = signals
             .iter()
-            .any(|signal| !matches!(signal.kind, SignalKind::Text | SignalKind::Error));
+            .any(|signal| !matches!(signal.kind, EvidenceKind::Text | EvidenceKind::Error));
         let is_output = match class {
             _ if is_known_message || is_entry(text) => false,
             _ if is_formatted => true,
@@ -143,7 +144,8 @@ fn other_command(text: &str) -> Option<OtherCommand> {
     let words = Vec::from_iter(lower.split([' ', '\t', '|', ';', '\'', '"', '`', '>']));
     let is_manager = lower.contains("--cluster ") || lower.contains("-trib.rb ");
     let is_other_info = lower.contains(" client info") || lower.contains(" command info");
-    let is_interpreted = (words.iter().any(|word| INTERPRETED.contains(word)) && !is_other_info)
+    let is_interpreted = (words.iter().any(|word| INTERPRETED_COMMANDS.contains(word))
+        && !is_other_info)
         || (is_manager && !words.contains(&"call"));
     if is_interpreted || text.ends_with(PROMPT_ENDS) || text.ends_with([':', '\\']) {
         return None;

@@ -7,8 +7,8 @@ use sim_store::id::NodeId;
 
 /// A part of the input that is neither a node entry nor routine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Signal {
-    pub kind: SignalKind,
+pub struct Evidence {
+    pub kind: EvidenceKind,
     /// The relevant text of the input.
     pub quote: String,
     /// The node that the text is about, if that is known.
@@ -16,7 +16,7 @@ pub struct Signal {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SignalKind {
+pub enum EvidenceKind {
     /// `cluster_state:fail`, or a CLUSTERDOWN reply.
     ClusterDown,
     /// `cluster_state:ok`.
@@ -83,26 +83,26 @@ const QUOTE_MAX: usize = 200;
 const HEADING_WORDS_MAX: usize = 8;
 
 /// Parts of the messages of `redis-cli --cluster`, and of error replies.
-const MESSAGES: [(&str, SignalKind); 19] = [
-    ("Nodes configuration updated", SignalKind::JoinPending),
-    (" keys | 0 slots", SignalKind::EmptyMaster),
-    (" slots | 0 slaves", SignalKind::NoReplica),
-    (" slots | 0 replicas", SignalKind::NoReplica),
-    ("Waiting for the cluster to join", SignalKind::JoinPending),
-    ("is not empty. Either the node", SignalKind::NodeNotEmpty),
-    ("is already busy", SignalKind::NodeNotEmpty),
-    ("is not configured as a cluster node", SignalKind::ClusterDisabled),
-    ("IOERR error or timeout", SignalKind::MigrationFailed),
-    ("Target instance replied with error", SignalKind::MigrationFailed),
-    ("while I still hold keys for this hash slot", SignalKind::MigrationFailed),
-    ("Calling MIGRATE", SignalKind::MigrationFailed),
-    ("clusterManagerMoveSlot failed", SignalKind::MigrationFailed),
-    ("has slots in importing state", SignalKind::OpenSlots),
-    ("has slots in migrating state", SignalKind::OpenSlots),
-    ("Nodes don't agree about configuration", SignalKind::Disagreement),
-    ("Not all 16384 slots are covered", SignalKind::UncoveredSlots),
-    ("The following slots are open", SignalKind::OpenSlots),
-    ("CLUSTERDOWN", SignalKind::ClusterDown),
+const MESSAGES: [(&str, EvidenceKind); 19] = [
+    ("Nodes configuration updated", EvidenceKind::JoinPending),
+    (" keys | 0 slots", EvidenceKind::EmptyMaster),
+    (" slots | 0 slaves", EvidenceKind::NoReplica),
+    (" slots | 0 replicas", EvidenceKind::NoReplica),
+    ("Waiting for the cluster to join", EvidenceKind::JoinPending),
+    ("is not empty. Either the node", EvidenceKind::NodeNotEmpty),
+    ("is already busy", EvidenceKind::NodeNotEmpty),
+    ("is not configured as a cluster node", EvidenceKind::ClusterDisabled),
+    ("IOERR error or timeout", EvidenceKind::MigrationFailed),
+    ("Target instance replied with error", EvidenceKind::MigrationFailed),
+    ("while I still hold keys for this hash slot", EvidenceKind::MigrationFailed),
+    ("Calling MIGRATE", EvidenceKind::MigrationFailed),
+    ("clusterManagerMoveSlot failed", EvidenceKind::MigrationFailed),
+    ("has slots in importing state", EvidenceKind::OpenSlots),
+    ("has slots in migrating state", EvidenceKind::OpenSlots),
+    ("Nodes don't agree about configuration", EvidenceKind::Disagreement),
+    ("Not all 16384 slots are covered", EvidenceKind::UncoveredSlots),
+    ("The following slots are open", EvidenceKind::OpenSlots),
+    ("CLUSTERDOWN", EvidenceKind::ClusterDown),
 ];
 
 /// Parts of warnings that are harmless, or whose subject is checked in the listing itself.
@@ -120,15 +120,15 @@ const ERROR_WORDS: &str = "err errors fail fails failed failing failure fatal wa
     could couldn't down killed oomkilled unhealthy oom misconf noreplicas loading busy masterdown \
     readonly tryagain crossslot";
 
-impl Signal {
-    pub(super) fn new(kind: SignalKind, text: &str, node: Option<NodeId>) -> Signal {
+impl Evidence {
+    pub(super) fn new(kind: EvidenceKind, text: &str, node: Option<NodeId>) -> Evidence {
         let text = without_password(Vec::from_iter(text.split_whitespace()).join(" "));
         let mut characters = text.chars().filter(|character| !character.is_control());
         let mut quote: String = characters.by_ref().take(QUOTE_MAX).collect();
         if characters.next().is_some() {
             quote.push('…');
         }
-        Signal { kind, quote, node }
+        Evidence { kind, quote, node }
     }
 }
 
@@ -143,38 +143,38 @@ fn without_password(mut text: String) -> String {
 }
 
 /// Reads the flags of an invalid entry, by their distance from the link state.
-pub(super) fn of_damaged_entry(text: &str) -> Option<Signal> {
+pub(super) fn from_damaged_entry(text: &str) -> Option<Evidence> {
     const COLUMNS_FROM_FLAGS: usize = 5;
     let words = Vec::from_iter(text.split_whitespace());
     let link = words.iter().position(|word| entry::is_link_state(word))?;
     let flags = entry::flags(words[link.checked_sub(COLUMNS_FROM_FLAGS)?])?;
     let has_slots = words.get(link + 1).is_some_and(|word| word.starts_with(char::is_numeric));
-    Some(Signal::new(SignalKind::DamagedEntry { flags, has_slots }, text, None))
+    Some(Evidence::new(EvidenceKind::DamagedEntry { flags, has_slots }, text, None))
 }
 
 /// Compares `Moving 34 slots from …` with the `progress` line after it, which has a `#` per slot.
-pub(super) fn of_rebalance(announcement: &str, progress: &str) -> Option<Signal> {
+pub(super) fn from_rebalance(announcement: &str, progress: &str) -> Option<Evidence> {
     let (slots, _) = announcement.trim().strip_prefix("Moving ")?.split_once(" slots from ")?;
     let moved = progress.trim().bytes().take_while(|&byte| byte == b'#').count();
     if moved >= slots.parse().ok()? {
         return None;
     }
-    Some(Signal::new(SignalKind::RebalanceUnfinished, announcement, None))
+    Some(Evidence::new(EvidenceKind::RebalanceUnfinished, announcement, None))
 }
 
 /// Returns the signals in a line that has no node entry.
-pub(super) fn of_line(line: TextLine<'_>, class: &NoiseLine) -> Vec<Signal> {
+pub(super) fn from_line(line: TextLine<'_>, class: &NoiseLine) -> Vec<Evidence> {
     let text = line.unquoted().text.trim();
     if is_routine(text, class) {
         return Vec::new();
     }
     if *class != NoiseLine::Boundary
-        && let Some(signals) = of_cluster_info(text)
+        && let Some(evidences) = from_cluster_info(text)
     {
-        return signals;
+        return evidences;
     }
     match kind_of(line, class) {
-        Some(kind) => vec![Signal::new(kind, text, None)],
+        Some(kind) => vec![Evidence::new(kind, text, None)],
         None => Vec::new(),
     }
 }
@@ -197,7 +197,7 @@ fn is_routine(text: &str, class: &NoiseLine) -> bool {
 }
 
 /// Returns the signal in a line of the given class, or `None` if the line is harmless.
-fn kind_of(line: TextLine<'_>, class: &NoiseLine) -> Option<SignalKind> {
+fn kind_of(line: TextLine<'_>, class: &NoiseLine) -> Option<EvidenceKind> {
     // INFO is examined reply by reply, and its error counters describe the past.
     if matches!(class, NoiseLine::Output("INFO" | "CLUSTER INFO")) {
         return None;
@@ -207,40 +207,40 @@ fn kind_of(line: TextLine<'_>, class: &NoiseLine) -> Option<SignalKind> {
     if let Some((_, kind)) = MESSAGES.iter().find(|(part, _)| text.contains(part)) {
         return Some(kind.clone());
     }
-    if let Some((host, port)) = noise::unreachable(line) {
-        return Some(SignalKind::ConnectionFailed(host, port));
+    if let Some((host, port)) = noise::unreachable_address(line) {
+        return Some(EvidenceKind::ConnectionFailed(host, port));
     }
     if text.contains("-> Redirected to slot")
         && let Ok((Some(host), port, _)) = entry::endpoint(*line.words().last()?)
     {
-        return Some(SignalKind::Redirected(host, port));
+        return Some(EvidenceKind::Redirected(host, port));
     }
     generic_kind(text, class)
 }
 
 /// Classifies a line that has no known message, mostly by whether it looks like an error. Returns
 /// `None` if the line is not worth reporting.
-fn generic_kind(text: &str, class: &NoiseLine) -> Option<SignalKind> {
+fn generic_kind(text: &str, class: &NoiseLine) -> Option<EvidenceKind> {
     match class {
-        NoiseLine::Refusal(_) => Some(SignalKind::CommandRejected),
+        NoiseLine::ErrorReply(_) => Some(EvidenceKind::CommandRejected),
         NoiseLine::Prose | NoiseLine::Unknown | NoiseLine::Output("the server log") => {
-            Some(if has_error_word(text) { SignalKind::Error } else { SignalKind::Text })
+            Some(if has_error_word(text) { EvidenceKind::Error } else { EvidenceKind::Text })
         }
-        NoiseLine::Output(_) => has_error_word(text).then_some(SignalKind::Error),
+        NoiseLine::Output(_) => has_error_word(text).then_some(EvidenceKind::Error),
         // A heading or prompt. A long one is reported as free text.
         NoiseLine::Boundary if !noise::is_command(text) => {
             if has_error_word(text) {
-                return Some(SignalKind::Error);
+                return Some(EvidenceKind::Error);
             }
             let is_sentence = text.split_whitespace().count() > HEADING_WORDS_MAX;
-            is_sentence.then_some(SignalKind::Text)
+            is_sentence.then_some(EvidenceKind::Text)
         }
         NoiseLine::Blank | NoiseLine::Boundary | NoiseLine::Gap => {
             // Check only the first word, because a command's arguments may contain `error`.
             let first_word = text.split_whitespace().next().unwrap_or_default();
             let starts_with_error = !first_word.starts_with('"') && has_error_word(first_word);
             let is_error = starts_with_error || text.starts_with("command terminated");
-            is_error.then_some(SignalKind::Error)
+            is_error.then_some(EvidenceKind::Error)
         }
     }
 }
@@ -259,39 +259,39 @@ pub(super) fn has_error_word(text: &str) -> bool {
 
 /// Reads fields of CLUSTER INFO, which may be quoted, prefixed or all on one line. Returns `None`
 /// if the line has none.
-fn of_cluster_info(text: &str) -> Option<Vec<Signal>> {
+fn from_cluster_info(text: &str) -> Option<Vec<Evidence>> {
     if !text.contains("cluster_") {
         return None;
     }
 
     let text = text.replace(['"', '\'', '`', '*'], "").replace(": ", ":");
-    let mut signals = Vec::new();
+    let mut evidences = Vec::new();
     let mut has_fields = false;
     for rest in text.split("cluster_").skip(1) {
         let field = rest.split([' ', ',', '}', '\\', '\r', '\t']).next().unwrap_or(rest);
         let Some((name, value)) = field.split_once(':') else { continue };
         has_fields = true;
         if let Some(kind) = cluster_info_kind(name, value) {
-            signals.push(Signal::new(kind, &format!("cluster_{field}"), None));
+            evidences.push(Evidence::new(kind, &format!("cluster_{field}"), None));
         }
     }
-    has_fields.then_some(signals)
+    has_fields.then_some(evidences)
 }
 
 /// Interprets a field of CLUSTER INFO, whose name is given without `cluster_`.
-fn cluster_info_kind(name: &str, value: &str) -> Option<SignalKind> {
+fn cluster_info_kind(name: &str, value: &str) -> Option<EvidenceKind> {
     Some(match (name, value.parse::<usize>()) {
-        ("state", _) if value.starts_with("fail") => SignalKind::ClusterDown,
-        ("state", _) if value.starts_with("ok") => SignalKind::ClusterUp,
-        ("state", _) => SignalKind::Error,
-        ("enabled", Ok(0)) => SignalKind::ClusterDisabled,
-        ("slots_pfail", Ok(1..)) => SignalKind::SuspectedSlots,
-        ("slots_fail", Ok(1..)) => SignalKind::FailedSlots,
-        ("stats_messages_sent", Ok(count)) => SignalKind::MessagesSent(count),
-        ("stats_messages_received", Ok(count)) => SignalKind::MessagesReceived(count),
-        ("slots_assigned", Ok(count)) => SignalKind::AssignedSlots(count),
-        ("known_nodes", Ok(count)) => SignalKind::KnownNodes(count),
-        ("size", Ok(count)) => SignalKind::SlotOwners(count),
+        ("state", _) if value.starts_with("fail") => EvidenceKind::ClusterDown,
+        ("state", _) if value.starts_with("ok") => EvidenceKind::ClusterUp,
+        ("state", _) => EvidenceKind::Error,
+        ("enabled", Ok(0)) => EvidenceKind::ClusterDisabled,
+        ("slots_pfail", Ok(1..)) => EvidenceKind::SuspectedSlots,
+        ("slots_fail", Ok(1..)) => EvidenceKind::FailedSlots,
+        ("stats_messages_sent", Ok(count)) => EvidenceKind::MessagesSent(count),
+        ("stats_messages_received", Ok(count)) => EvidenceKind::MessagesReceived(count),
+        ("slots_assigned", Ok(count)) => EvidenceKind::AssignedSlots(count),
+        ("known_nodes", Ok(count)) => EvidenceKind::KnownNodes(count),
+        ("size", Ok(count)) => EvidenceKind::SlotOwners(count),
         _ => return None,
     })
 }

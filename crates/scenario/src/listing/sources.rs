@@ -4,7 +4,7 @@ use crate::listing::concatenation::Concatenation;
 use crate::listing::info::{self, InfoReply};
 use crate::listing::tables::Tables;
 use crate::listing::{
-    Deployment, ListedCluster, ListingError, ListingErrorKind, NodeListing, Signal, SignalKind,
+    Deployment, Evidence, EvidenceKind, ListedCluster, ListingError, ListingErrorKind, NodeListing,
     TextRange, addresses, deployment, epoch, lines, pods, views,
 };
 use sim_store::id::NodeId;
@@ -13,7 +13,7 @@ use sim_store::id::NodeId;
 #[derive(Debug, Default)]
 pub(super) struct Sources {
     pub(super) views: Vec<NodeListing>,
-    pub(super) signals: Vec<Signal>,
+    pub(super) signals: Vec<Evidence>,
     /// Notes about ignored lines, for the commands that do not report `signals`.
     pub(super) comment_notes: Vec<String>,
     /// The reasons why the texts are not valid listings.
@@ -64,8 +64,8 @@ impl Sources {
     /// Adds the listings, the INFO replies, and the errors in the parts that could not be parsed.
     fn add(&mut self, input: &Concatenation) {
         let mut parsed = views::read(input);
-        self.replies = info::with_likely_authors(input, &parsed.views);
-        self.current_epoch = epoch::greatest(&input.text);
+        self.replies = info::with_likely_sources(input, &parsed.views);
+        self.current_epoch = epoch::max_current_epoch(&input.text);
 
         // Flag IDs that were padded or generated, and make all locations relative to the combined
         // source.
@@ -78,7 +78,7 @@ impl Sources {
             input.relocate(filter);
         }
         for error in &mut parsed.errors {
-            input.relocate(&mut error.place);
+            input.relocate(&mut error.span);
         }
 
         self.comment_notes.extend(ignored_lines_note(input, &parsed.prose));
@@ -108,15 +108,17 @@ impl Sources {
         self.signals.extend(pods::signals(&cluster.nodes, &cluster.deployment, &self.tables));
         addresses::flag_private_own_address(cluster, &self.views);
         for (reply, queried) in &self.replies {
-            let lone_node = info::assign_to_lone_node(cluster, &mut self.views, reply, *queried);
-            let author = lone_node.or_else(|| info::assign(cluster, reply, *queried));
+            let isolated_node =
+                info::assign_to_isolated_node(cluster, &mut self.views, reply, *queried);
+            let author = isolated_node.or_else(|| info::assign(cluster, reply, *queried));
             self.signals.extend(reply.signals(&cluster.nodes, author));
         }
 
-        for signal in
-            self.signals.iter().filter(|signal| signal.kind == SignalKind::UnexpectedErrors)
+        for evidence in
+            self.signals.iter().filter(|evidence| evidence.kind == EvidenceKind::UnexpectedErrors)
         {
-            if let Some(node) = cluster.nodes.iter_mut().find(|node| Some(node.id) == signal.node) {
+            if let Some(node) = cluster.nodes.iter_mut().find(|node| Some(node.id) == evidence.node)
+            {
                 node.facts.has_unexpected_errors = true;
             }
         }

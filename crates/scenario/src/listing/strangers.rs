@@ -36,5 +36,5 @@ pub(super) fn resolve_addresses(reports: &mut IndexMap<NodeId, NodeReports>) -> 
 }
 
 fn is_unknown_to_peers(report: &NodeReports) -> bool {
-    report.has_own_listing && report.listed == 1
+    report.has_own_listing && report.listed_count == 1
 }

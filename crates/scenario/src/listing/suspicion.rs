@@ -32,7 +32,8 @@ pub(super) fn assume_suspects_are_up(
             continue;
         }
 
-        let is_unanimous = entries.len() > 1 && entries.iter().all(|entry| entry.flags.failing());
+        let is_unanimous =
+            entries.len() > 1 && entries.iter().all(|entry| entry.flags.is_failing());
         if is_unanimous && !has_quorum {
             continue;
         }

@@ -39,11 +39,11 @@ const ZONE_LABELS: [&str; 2] =
 const POD_COLUMNS: [&str; 8] =
     ["NAMESPACE", "NAME", "READY", "STATUS", "RESTARTS", "AGE", "IP", "NODE"];
 
-struct Header {
-    columns: Vec<Column>,
+struct KubectlHeader {
+    columns: Vec<KubectlColumn>,
 }
 
-struct Column {
+struct KubectlColumn {
     /// The name in uppercase, without separators.
     name: String,
     /// The offset of the name in its line.
@@ -51,13 +51,13 @@ struct Column {
 }
 
 /// A line, interpreted as a row under `header`.
-struct Row<'r> {
-    header: &'r Header,
+struct KubectlRow<'r> {
+    header: &'r KubectlHeader,
     line: TextLine<'r>,
     cells: &'r [TextWord<'r>],
 }
 
-impl Row<'_> {
+impl KubectlRow<'_> {
     /// Returns the cell in the first column that has one of these names.
     fn cell(&self, names: &[&str]) -> Option<&str> {
         Some(self.cells.get(self.header.find(names)?)?.text)
@@ -95,7 +95,7 @@ impl Row<'_> {
 
     /// Returns true if the cells have the form that the header calls for.
     fn fits_header(&self) -> bool {
-        if !self.header.is_of_pods() {
+        if !self.header.is_pod_table() {
             return match self.cell(&["STATUS"]) {
                 Some(status) => is_worker_status(status),
                 None => self.cells.len() <= self.header.columns.len(),
@@ -148,7 +148,11 @@ impl Tables {
             let span = line.span();
             let place = span.start + start..span.end + start;
             if line.text.trim_start().trim_start_matches('"').starts_with("apiVersion") {
-                return Err(ListingError { problem: ListingErrorKind::Manifest, place, see: None });
+                return Err(ListingError {
+                    problem: ListingErrorKind::Manifest,
+                    span: place,
+                    related: None,
+                });
             }
 
             let is_in_table = self.read_line(line, &place, &mut header);
@@ -175,16 +179,16 @@ impl Tables {
         &mut self,
         line: TextLine<'_>,
         span: &TextRange,
-        current_header: &mut Option<Header>,
+        current_header: &mut Option<KubectlHeader>,
     ) -> bool {
-        if let Some(header) = Header::parse(line) {
+        if let Some(header) = KubectlHeader::parse(line) {
             *current_header = Some(header);
             return true;
         }
 
         let cells = &cells(line);
         if let Some(header) = current_header {
-            let is_added = self.add_row(&Row { header, line, cells }, span);
+            let is_added = self.add_row(&KubectlRow { header, line, cells }, span);
             if is_added {
                 return true;
             }
@@ -192,12 +196,12 @@ impl Tables {
 
         // Any table has ended, but this may be a row whose header was removed by `grep`.
         *current_header = None;
-        let Some(header) = &Header::implied(cells) else { return false };
-        self.add_row(&Row { header, line, cells }, span)
+        let Some(header) = &KubectlHeader::infer(cells) else { return false };
+        self.add_row(&KubectlRow { header, line, cells }, span)
     }
 
     /// Records a pod or a worker. Returns false if the line is not a row of this table.
-    fn add_row(&mut self, row: &Row<'_>, span: &TextRange) -> bool {
+    fn add_row(&mut self, row: &KubectlRow<'_>, span: &TextRange) -> bool {
         let Some(name) = row.name() else { return false };
         // A line with a Redis node ID belongs to a listing that follows the table.
         let has_node_id = row.cells.iter().any(|cell| ids::parse_full(cell.text).is_some());
@@ -205,7 +209,7 @@ impl Tables {
             return false;
         }
 
-        if row.header.is_of_pods() {
+        if row.header.is_pod_table() {
             self.pods.push(row.to_pod(name, span.clone()));
             return true;
         }
@@ -222,12 +226,12 @@ impl Tables {
     }
 }
 
-impl Header {
+impl KubectlHeader {
     /// Parses the header of a pod table or a node table. Returns `None` for any other line.
-    fn parse(line: TextLine<'_>) -> Option<Header> {
+    fn parse(line: TextLine<'_>) -> Option<KubectlHeader> {
         const CUSTOM_COLUMNS_MAX: usize = 4;
 
-        let mut columns: Vec<Column> = Vec::new();
+        let mut columns: Vec<KubectlColumn> = Vec::new();
         for word in line.words() {
             if !word.text.starts_with(|c: char| c.is_ascii_alphabetic()) {
                 return None;
@@ -239,7 +243,7 @@ impl Header {
             {
                 previous.name.push_str(&name);
             } else {
-                columns.push(Column { name, offset: word.at - line.at });
+                columns.push(KubectlColumn { name, offset: word.at - line.at });
             }
         }
 
@@ -250,12 +254,12 @@ impl Header {
             return None;
         }
 
-        let header = Header { columns };
-        if header.is_of_pods() || header.is_of_workers() { Some(header) } else { None }
+        let header = KubectlHeader { columns };
+        if header.is_pod_table() || header.is_worker_table() { Some(header) } else { None }
     }
 
     /// Infers the columns of a row that has no header.
-    fn implied(cells: &[TextWord<'_>]) -> Option<Header> {
+    fn infer(cells: &[TextWord<'_>]) -> Option<KubectlHeader> {
         let names: &[&str] = match cells {
             [_name, rest @ ..] if starts_with_pod_state(rest) => &POD_COLUMNS[1..],
             [_namespace, _name, rest @ ..] if starts_with_pod_state(rest) => &POD_COLUMNS,
@@ -266,20 +270,20 @@ impl Header {
             }
             _ => return None,
         };
-        let columns = names.iter().map(|&name| Column { name: name.to_owned(), offset: 0 });
-        Some(Header { columns: columns.collect() })
+        let columns = names.iter().map(|&name| KubectlColumn { name: name.to_owned(), offset: 0 });
+        Some(KubectlHeader { columns: columns.collect() })
     }
 
     fn find(&self, names: &[&str]) -> Option<usize> {
         self.columns.iter().position(|column| names.contains(&column.name.as_str()))
     }
 
-    fn is_of_pods(&self) -> bool {
+    fn is_pod_table(&self) -> bool {
         self.find(NAME).is_some()
             && [IP, WORKER, &["RESTARTS"]].iter().any(|names| self.find(names).is_some())
     }
 
-    fn is_of_workers(&self) -> bool {
+    fn is_worker_table(&self) -> bool {
         let has_name = self.find(NAME).is_some() || self.find(WORKER).is_some();
         has_name && self.find(&["ZONE", "ROLES"]).is_some()
     }

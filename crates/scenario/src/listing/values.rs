@@ -15,16 +15,22 @@ pub(super) struct ListedValue<'t> {
     /// The length of the value in the original text.
     pub(super) len: usize,
     /// Whether a bracket opens directly before the value.
-    pub(super) opens: bool,
+    pub(super) follows_open_bracket: bool,
     /// Whether a bracket closes directly after the value.
-    pub(super) closes: bool,
+    pub(super) precedes_close_bracket: bool,
 }
 
 impl<'t> ListedValue<'t> {
     pub(super) fn new(text: &'t str, at: usize) -> ListedValue<'t> {
         let known = NAMES.iter().find(|(alias, _)| *alias == text);
         let text_here = known.map_or(text, |(_, name)| name);
-        ListedValue { text: text_here, at, len: text.len(), opens: false, closes: false }
+        ListedValue {
+            text: text_here,
+            at,
+            len: text.len(),
+            follows_open_bracket: false,
+            precedes_close_bracket: false,
+        }
     }
 
     pub(super) fn span(&self) -> TextRange {
@@ -77,30 +83,32 @@ const TYPES: [(&str, bool); 7] = [
 pub(super) fn add<'t>(line: TextLine<'t>, max: usize, values: &mut Vec<ListedValue<'t>>) {
     let mut rest = line.skip(numbering_length(line.text));
     // Whether a bracket has opened since the last value.
-    let mut opens = false;
+    let mut follows_open_bracket = false;
 
     while values.len() < max {
         let Some((token, length)) = next_token(rest) else { break };
         match token {
-            Token::Value(value) => {
-                values.push(ListedValue { opens, ..value });
-                opens = false;
+            ReplyToken::Value(value) => {
+                values.push(ListedValue { follows_open_bracket, ..value });
+                follows_open_bracket = false;
             }
-            Token::Nil => values.push(ListedValue { opens, ..ListedValue::new("", rest.at) }),
-            Token::OpeningBracket => opens = true,
-            Token::ClosingBracket => {
-                opens = false;
+            ReplyToken::Nil => {
+                values.push(ListedValue { follows_open_bracket, ..ListedValue::new("", rest.at) })
+            }
+            ReplyToken::OpeningBracket => follows_open_bracket = true,
+            ReplyToken::ClosingBracket => {
+                follows_open_bracket = false;
                 if let Some(last) = values.last_mut() {
-                    last.closes = true;
+                    last.precedes_close_bracket = true;
                 }
             }
-            Token::Ignored => {}
+            ReplyToken::Ignored => {}
         }
         rest = rest.skip(length);
     }
 }
 
-enum Token<'t> {
+enum ReplyToken<'t> {
     Value(ListedValue<'t>),
     /// redis-cli's `(nil)`.
     Nil,
@@ -111,58 +119,58 @@ enum Token<'t> {
 }
 
 /// Returns the token at the start of `rest`, and its length in bytes.
-fn next_token(rest: TextLine<'_>) -> Option<(Token<'_>, usize)> {
+fn next_token(rest: TextLine<'_>) -> Option<(ReplyToken<'_>, usize)> {
     let text = rest.text;
     let first_char = text.chars().next()?;
 
     // redis-cli's type annotations and IPv6 addresses start with a bracket, but are not lists.
     if let Some(&(name, is_nil)) = TYPES.iter().find(|(name, _)| text.starts_with(name)) {
-        let token = if is_nil { Token::Nil } else { Token::Ignored };
+        let token = if is_nil { ReplyToken::Nil } else { ReplyToken::Ignored };
         return Some((token, name.len()));
     }
     if let Some(length) = bracketed_address(text) {
-        return Some((Token::Value(ListedValue::new(&text[..length], rest.at)), length));
+        return Some((ReplyToken::Value(ListedValue::new(&text[..length], rest.at)), length));
     }
 
     Some(match first_char {
-        '[' | '{' | '(' => (Token::OpeningBracket, 1),
-        ']' | '}' | ')' => (Token::ClosingBracket, 1),
+        '[' | '{' | '(' => (ReplyToken::OpeningBracket, 1),
+        ']' | '}' | ')' => (ReplyToken::ClosingBracket, 1),
         '"' | '\'' => quoted_token(rest, first_char),
         _ if is_bare(text, first_char) => bare_token(rest),
-        _ => (Token::Ignored, first_char.len_utf8()),
+        _ => (ReplyToken::Ignored, first_char.len_utf8()),
     })
 }
 
 /// Returns a quoted value and its length with the quotes. The closing quote may be missing.
-fn quoted_token(rest: TextLine<'_>, quote: char) -> (Token<'_>, usize) {
+fn quoted_token(rest: TextLine<'_>, quote: char) -> (ReplyToken<'_>, usize) {
     let inside = rest.skip(1);
     let end = inside.text.find(quote).unwrap_or(inside.text.len());
     let value = ListedValue::new(inside.text[..end].trim_end_matches('\\'), inside.at);
-    (Token::Value(value), (end + 2).min(rest.text.len()))
+    (ReplyToken::Value(value), (end + 2).min(rest.text.len()))
 }
 
 /// Returns the unquoted key, value or type name at the start of `rest`, and its length.
-fn bare_token(rest: TextLine<'_>) -> (Token<'_>, usize) {
+fn bare_token(rest: TextLine<'_>) -> (ReplyToken<'_>, usize) {
     let end = rest.text.find(|c: char| c.is_whitespace() || ",[](){}'\"".contains(c));
     let (word, after) = rest.text.split_at(end.unwrap_or(rest.text.len()));
 
     // A key looks like `port: 7000`, or `Port:7000` in Go.
     let plain_key = word.strip_suffix(':').filter(|key| !key.contains(':'));
     if let Some(key) = plain_key.or_else(|| go_field(word)) {
-        return (Token::Value(ListedValue::new(key, rest.at)), key.len() + ":".len());
+        return (ReplyToken::Value(ListedValue::new(key, rest.at)), key.len() + ":".len());
     }
 
     // Skip Go type names such as `map[` and `redis.ClusterSlot{`.
     if after.starts_with(['[', '{', '(']) && !word.ends_with(':') {
         let length = if rest.text.starts_with(GO_MAP) { GO_MAP.len() } else { word.len() };
-        return (Token::Ignored, length);
+        return (ReplyToken::Ignored, length);
     }
 
     let text = match word {
         "None" | "null" | "NULL" | "nil" | "undefined" => "",
         _ => word,
     };
-    (Token::Value(ListedValue::new(text, rest.at)), word.len())
+    (ReplyToken::Value(ListedValue::new(text, rest.at)), word.len())
 }
 
 const GO_MAP: &str = "map[string]string";

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::listing::command::{self, Target};
+use crate::listing::command::{self, CommandTarget};
 use crate::listing::concatenation::Concatenation;
 use crate::listing::entry::{self, EntryError, ListedEntry};
 use crate::listing::host::ListedHost;
@@ -11,7 +11,7 @@ use crate::listing::lines::{TextLine, TextWord, lines};
 use crate::listing::noise::{self, NoiseLine};
 use crate::listing::reply::{self, ReplyForm};
 use crate::listing::session::PastedSession;
-use crate::listing::signals::{self, Signal, SignalKind};
+use crate::listing::signals::{self, Evidence, EvidenceKind};
 use crate::listing::{ListingError, ListingErrorKind, NodeInfo, TextRange, check};
 use sim_store::id::NodeId;
 use sim_store::shared_sort::SharedSort;
@@ -37,7 +37,7 @@ pub struct NodeListing {
     pub queried_pod: Option<String>,
     pub(crate) kind: ListingKind,
     /// Whether the listing is a nodes.conf, whose link states date from its last save.
-    pub is_saved: bool,
+    pub is_nodes_conf: bool,
     /// Whether the listing is part of a proposal of `--cluster create` or `reshard`.
     pub is_planned: bool,
     /// The location of the command, if it filtered the listing.
@@ -45,7 +45,7 @@ pub struct NodeListing {
     /// Nodes that redis-cli could not reach.
     pub unreachable: Vec<(ListedHost, u16)>,
     /// The INFO of a node that knows no peer, and that no other listing has.
-    pub lone_info: Option<NodeInfo>,
+    pub isolated_node_info: Option<NodeInfo>,
 }
 
 impl NodeListing {
@@ -56,7 +56,7 @@ impl NodeListing {
 
     /// Returns true if the listing shows which nodes were running when it was taken.
     pub fn shows_current_state(&self) -> bool {
-        !self.is_saved && !self.is_planned && !self.hides_failures()
+        !self.is_nodes_conf && !self.is_planned && !self.hides_failures()
     }
 
     /// Returns true if this is CLUSTER NODES without the `myself` entry, which servers never omit.
@@ -79,7 +79,7 @@ pub(crate) struct ParsedListings {
     pub(crate) prose: Vec<TextRange>,
     /// Notes for the user about assumptions made.
     pub(crate) notes: Vec<String>,
-    pub(crate) signals: Vec<Signal>,
+    pub(crate) signals: Vec<Evidence>,
     /// The invalid lines, or the reason why there is no listing.
     pub(crate) errors: Vec<ListingError>,
 }
@@ -88,7 +88,7 @@ pub(crate) struct ParsedListings {
 pub(super) fn read(input: &Concatenation) -> ParsedListings {
     let text = &input.text;
     let lines = lines(text);
-    let mut reader = ListingReader { whole_ids: ListedIds::of(text), ..ListingReader::default() };
+    let mut reader = ListingReader { all_ids: ListedIds::of(text), ..ListingReader::default() };
     let mut rest = &lines[..];
     while let Some((line, after)) = rest.split_first() {
         if input.file_at(line.at) != reader.file.index {
@@ -97,7 +97,7 @@ pub(super) fn read(input: &Concatenation) -> ParsedListings {
         let extra_lines = reader.read_line(*line, after, rest);
         reader.follow_progress(line.text);
         let next = after.first().map_or("", |next| next.text);
-        reader.signals.extend(signals::of_rebalance(line.text, next));
+        reader.signals.extend(signals::from_rebalance(line.text, next));
         rest = &after[extra_lines..];
     }
     reader.finish(&lines)
@@ -107,13 +107,13 @@ pub(super) fn read(input: &Concatenation) -> ParsedListings {
 struct ListingReader {
     parsed: ParsedListings,
     file: CurrentFile,
-    whole_ids: ListedIds,
+    all_ids: ListedIds,
     ids: BTreeSet<NodeId>,
     has_seen_myself: bool,
     /// Whether the next node entry starts a new listing.
     at_boundary: bool,
     queried_host: Option<ListedHost>,
-    target: Target,
+    target: CommandTarget,
     session: PastedSession,
     has_skipped_reply: bool,
     filter: Option<TextRange>,
@@ -129,7 +129,7 @@ struct ListingReader {
     /// The error to report if the text contains no listing at all.
     fallback_error: Option<ListingError>,
     errors: Vec<ListingError>,
-    signals: Vec<Signal>,
+    signals: Vec<Evidence>,
 }
 
 #[derive(Debug, Default)]
@@ -168,7 +168,7 @@ impl ListingReader {
         };
         self.at_boundary = true;
         self.queried_host = None;
-        self.target = Target::default();
+        self.target = CommandTarget::default();
         self.session = PastedSession::default();
         self.filter = None;
         self.in_manager_output = false;
@@ -187,7 +187,7 @@ impl ListingReader {
     /// Handles the lines that change the meaning of the output around them.
     fn follow_progress(&mut self, text: &str) {
         if let Some(view) = self.parsed.views.last_mut() {
-            view.is_saved |= text.contains("vars currentEpoch");
+            view.is_nodes_conf |= text.contains("vars currentEpoch");
             view.is_planned |=
                 view.kind == ListingKind::Check && text.contains("Can I set the above");
         }
@@ -207,7 +207,7 @@ impl ListingReader {
             self.in_plan = false;
             // The nodes did join, so the wait is no longer a sign of trouble.
             if self.is_joining {
-                self.signals.retain(|signal| signal.kind != SignalKind::JoinPending);
+                self.signals.retain(|evidence| evidence.kind != EvidenceKind::JoinPending);
             }
         }
 
@@ -227,10 +227,10 @@ impl ListingReader {
     fn follow_migration(&mut self, text: &str) {
         if self.was_moving_slot
             && (text.starts_with("[ERR]") || text.contains("replied with error"))
-            && let Some(signal) = self.signals.last_mut()
-            && signal.kind == SignalKind::Error
+            && let Some(evidence) = self.signals.last_mut()
+            && evidence.kind == EvidenceKind::Error
         {
-            signal.kind = SignalKind::MigrationFailed;
+            evidence.kind = EvidenceKind::MigrationFailed;
         }
         self.was_moving_slot = text.starts_with("Moving slot ");
     }
@@ -247,11 +247,12 @@ impl ListingReader {
         let words = line.words();
 
         // `redis-cli --cluster check` marks each node with `M:` or `S:`.
-        if let Some(marker) =
-            words.iter().take(MARKER_WORDS_SEARCHED).position(|word| noise::is_check(word.text))
+        if let Some(marker) = words
+            .iter()
+            .take(MARKER_WORDS_SEARCHED)
+            .position(|word| noise::is_check_prefix(word.text))
         {
-            let (entry, extra_lines) =
-                check::read(&words[marker + 1..], following, &self.whole_ids);
+            let (entry, extra_lines) = check::read(&words[marker + 1..], following, &self.all_ids);
             self.record(entry, ListingKind::Check);
             return extra_lines;
         }
@@ -263,7 +264,7 @@ impl ListingReader {
         }
 
         if let Some(form) = reply::detect_format(line_and_following)
-            && !self.only_resembles(form, line)
+            && !self.is_false_match(form, line)
         {
             return self.read_reply(form, line_and_following);
         }
@@ -278,7 +279,7 @@ impl ListingReader {
 
     /// Returns true for numbers in the middle of another reply, such as the ports and offsets of
     /// ROLE, which look like the start of CLUSTER SLOTS.
-    fn only_resembles(&self, form: ReplyForm, line: TextLine<'_>) -> bool {
+    fn is_false_match(&self, form: ReplyForm, line: TextLine<'_>) -> bool {
         let text = line.text.trim();
         let may_start_listing =
             matches!(text, "" | "0") || text.starts_with("1)") || text.starts_with('[');
@@ -295,16 +296,16 @@ impl ListingReader {
         after: &[TextLine<'t>],
     ) -> usize {
         for bounds in starts.windows(2) {
-            let entry = entry::read(&words[bounds[0]..bounds[1]], &self.whole_ids);
+            let entry = entry::read(&words[bounds[0]..bounds[1]], &self.all_ids);
             self.record(entry, ListingKind::Nodes);
         }
 
         // The last entry may continue on the following lines.
         let Some(&last_start) = starts.last() else { return 0 };
-        let extra_lines = join_wrapped_lines(&mut words, last_start, after, &self.whole_ids);
-        let entry = entry::read(&words[last_start..], &self.whole_ids);
+        let extra_lines = join_wrapped_lines(&mut words, last_start, after, &self.all_ids);
+        let entry = entry::read(&words[last_start..], &self.all_ids);
         if entry.is_err() && starts.len() == 1 {
-            self.signals.extend(signals::of_damaged_entry(line.text));
+            self.signals.extend(signals::from_damaged_entry(line.text));
         }
         self.record(entry, ListingKind::Nodes);
         extra_lines
@@ -312,7 +313,7 @@ impl ListingReader {
 
     /// Parses a structured reply, and returns the number of lines consumed after the first.
     fn read_reply(&mut self, form: ReplyForm, lines: &[TextLine<'_>]) -> usize {
-        let (entries, line_count) = reply::read(form, lines, &self.whole_ids);
+        let (entries, line_count) = reply::read(form, lines, &self.all_ids);
         let kind = match form {
             ReplyForm::Dictionary => ListingKind::Nodes,
             ReplyForm::Shards | ReplyForm::GoShards => ListingKind::Shards,
@@ -341,8 +342,8 @@ impl ListingReader {
         }
     }
 
-    fn add_error(&mut self, problem: ListingErrorKind, place: TextRange) {
-        self.errors.push(ListingError { problem, place, see: None });
+    fn add_error(&mut self, problem: ListingErrorKind, span: TextRange) {
+        self.errors.push(ListingError { problem, span, related: None });
     }
 
     fn add_entry(&mut self, entry: ListedEntry, kind: ListingKind) {
@@ -369,11 +370,11 @@ impl ListingReader {
             queried_host: self.queried_host.take(),
             queried_pod: std::mem::take(&mut self.target).pod,
             kind,
-            is_saved: false,
+            is_nodes_conf: false,
             is_planned: self.in_plan && kind == ListingKind::Check,
             filter: self.filter.take(),
             unreachable: Vec::new(),
-            lone_info: None,
+            isolated_node_info: None,
         });
         self.ids.clear();
         self.has_seen_myself = false;
@@ -383,9 +384,9 @@ impl ListingReader {
     /// Handles a line that is not part of a listing.
     fn read_other_line(&mut self, line: TextLine<'_>, words: &[TextWord<'_>]) {
         let class = noise::classify(line);
-        match signals::of_damaged_entry(line.text) {
-            Some(signal) => self.signals.push(signal),
-            None => self.signals.extend(signals::of_line(line, &class)),
+        match signals::from_damaged_entry(line.text) {
+            Some(evidence) => self.signals.push(evidence),
+            None => self.signals.extend(signals::from_line(line, &class)),
         }
 
         // Outside a command or its output, a node ID suggests a broken entry.
@@ -400,13 +401,13 @@ impl ListingReader {
             NoiseLine::Blank => {}
             NoiseLine::Boundary => self.read_boundary(line),
             NoiseLine::Output(command) => self.read_other_output(line, command),
-            NoiseLine::Refusal(problem) => {
-                self.unreachable.extend(noise::unreachable(line));
+            NoiseLine::ErrorReply(problem) => {
+                self.unreachable.extend(noise::unreachable_address(line));
                 self.set_fallback_error(problem, place);
             }
             // redis-cli prints a dot for each second that it waits.
             NoiseLine::Gap if self.is_joining => {}
-            NoiseLine::Gap => self.add_error(ListingErrorKind::Gap, place),
+            NoiseLine::Gap => self.add_error(ListingErrorKind::OmittedLines, place),
             NoiseLine::Prose | NoiseLine::Unknown if self.in_manager_output => {}
             NoiseLine::Prose => self.parsed.prose.push(place),
             NoiseLine::Unknown => self.add_error(ListingErrorKind::NoNode, place),
@@ -420,7 +421,9 @@ impl ListingReader {
         // Any connection errors so far came from an earlier redis-cli command, so discard them.
         if self.parsed.views.is_empty() && line.text.contains("-cli ") {
             self.unreachable.clear();
-            while let Some(Signal { kind: SignalKind::CommandRejected, .. }) = self.signals.last() {
+            while let Some(Evidence { kind: EvidenceKind::CommandRejected, .. }) =
+                self.signals.last()
+            {
                 self.signals.pop();
             }
         }
@@ -429,7 +432,7 @@ impl ListingReader {
         let is_filtered = is_cluster_nodes && command::is_filtered(line.text);
         self.filter = is_filtered.then_some(line.span());
 
-        self.target.follow(line);
+        self.target.read_line(line);
         if let Some(host) = noise::queried_host(line) {
             self.queried_host = Some(host);
         }
@@ -439,7 +442,7 @@ impl ListingReader {
         self.at_boundary = true;
         self.file.has_other_output = true;
         if command == "INFO" {
-            self.target = Target::default();
+            self.target = CommandTarget::default();
         }
         self.in_manager_output |= command.contains("--cluster");
         self.open_slots(line);
@@ -448,7 +451,7 @@ impl ListingReader {
 
     /// Records an error that is only reported if the text contains no listing.
     fn set_fallback_error(&mut self, problem: ListingErrorKind, span: TextRange) {
-        self.fallback_error.get_or_insert(ListingError { problem, place: span, see: None });
+        self.fallback_error.get_or_insert(ListingError { problem, span, related: None });
     }
 
     /// Parses a redis-cli warning about open slots, and adds the slots to the node named in the
@@ -458,7 +461,7 @@ impl ListingReader {
         let Ok((host, port, _)) = entry::endpoint(address) else { return };
         let entries = self.parsed.views.last_mut().into_iter().flat_map(|view| &mut view.entries);
         for entry in entries.filter(|entry| entry.host == host && entry.port == port) {
-            entry.open.extend(&open);
+            entry.open_slots.extend(&open);
         }
     }
 
@@ -466,7 +469,7 @@ impl ListingReader {
         self.end_file();
         if self.has_skipped_reply {
             let problem = ListingErrorKind::OtherCommand("another command");
-            self.set_fallback_error(problem, no_listing_error(lines).place);
+            self.set_fallback_error(problem, no_listing_error(lines).span);
         }
 
         // If the text is not a listing at all, report that once instead of for every line.
@@ -475,9 +478,9 @@ impl ListingReader {
         if self.parsed.views.is_empty() && only_unknown_lines {
             self.errors = vec![self.fallback_error.unwrap_or_else(|| no_listing_error(lines))];
         }
-        self.errors.shared_sort_by_key(|error| error.place.start);
+        self.errors.shared_sort_by_key(|error| error.span.start);
 
-        self.parsed.notes.extend(self.whole_ids.note());
+        self.parsed.notes.extend(self.all_ids.note());
         for view in &mut self.parsed.views {
             if view.kind == ListingKind::Check {
                 view.unreachable.clone_from(&self.unreachable);
@@ -513,7 +516,7 @@ fn join_wrapped_lines<'t>(
         words.extend(next_words);
         let is_continuation = match entry::read(&words[start..], ids) {
             Ok(_) => true,
-            Err((ListingErrorKind::CutOff(_), _)) => !was_complete,
+            Err((ListingErrorKind::Truncated(_), _)) => !was_complete,
             Err(_) => false,
         };
         if !is_continuation {
@@ -530,7 +533,7 @@ fn stray_id_error(words: &[TextWord<'_>]) -> Option<EntryError> {
     let index = words.iter().position(|word| ids::parse_full(word.text).is_some())?;
     // After a few other words, the ID is part of a sentence or a command.
     let problem = if index < 2 {
-        ListingErrorKind::CutOff("the node's address")
+        ListingErrorKind::Truncated("the node's address")
     } else {
         ListingErrorKind::NoNode
     };
@@ -538,9 +541,9 @@ fn stray_id_error(words: &[TextWord<'_>]) -> Option<EntryError> {
 }
 
 fn no_listing_error(lines: &[TextLine<'_>]) -> ListingError {
-    let (problem, place) = match lines.iter().find(|line| !line.text.trim().is_empty()) {
+    let (problem, span) = match lines.iter().find(|line| !line.text.trim().is_empty()) {
         Some(line) => (ListingErrorKind::NoNodes, line.span()),
         None => (ListingErrorKind::Empty, 0..0),
     };
-    ListingError { problem, place, see: None }
+    ListingError { problem, span, related: None }
 }

@@ -4,7 +4,7 @@ use crate::pasted::launcher::Launcher;
 use crate::pasted::pipeline::Pipes;
 use crate::pasted::typography::plain_option;
 use crate::source::ByteSpan;
-use crate::words::{Line, Word, written_words};
+use crate::words::{Line, Word, raw_words};
 use sim_engine::admin::layout::{self, Argument};
 
 /// The options of redis-trib that `redis-cli --cluster` has with the prefix `--cluster-`.
@@ -13,9 +13,9 @@ const TRIB_OPTIONS: &str = "slave replicas from to slots yes master-id use-empty
 
 /// A call of redis-cli.
 #[derive(Debug, Clone)]
-pub(crate) struct Invocation {
+pub(crate) struct PastedInvocation {
     pub(crate) launcher: Option<Launcher>,
-    pub(crate) arguments: Vec<WrittenWord>,
+    pub(crate) arguments: Vec<RawWord>,
     pub(crate) pipes: Pipes,
     /// Whether `echo yes |` precedes the command.
     pub(crate) has_piped_yes: bool,
@@ -28,41 +28,41 @@ pub(crate) struct Invocation {
 
 /// An argument and its spelling.
 #[derive(Debug, Clone)]
-pub(crate) struct WrittenWord {
+pub(crate) struct RawWord {
     pub(crate) word: Word,
     /// The text with its quotes, and with the space before it.
-    written: String,
+    raw: String,
 }
 
-impl WrittenWord {
-    fn new(text: &str, span: &ByteSpan) -> WrittenWord {
+impl RawWord {
+    fn new(text: &str, span: &ByteSpan) -> RawWord {
         let word = Word { text: text.to_owned(), span: span.clone(), ..Word::starting_at(0) };
-        WrittenWord { word, written: format!(" {text}") }
+        RawWord { word, raw: format!(" {text}") }
     }
 
     pub(crate) fn spelling(&self) -> &str {
-        self.written.trim_start()
+        self.raw.trim_start()
     }
 
     /// Corrects the text of a word that has neither quotes nor escapes.
     fn correct(&mut self, text: String) {
-        if let Some(space) = self.written.strip_suffix(&self.word.text) {
-            self.written = format!("{space}{text}");
+        if let Some(space) = self.raw.strip_suffix(&self.word.text) {
+            self.raw = format!("{space}{text}");
             self.word.text = text;
         }
     }
 }
 
-impl AsRef<str> for WrittenWord {
+impl AsRef<str> for RawWord {
     fn as_ref(&self) -> &str {
         &self.word.text
     }
 }
 
-impl Invocation {
+impl PastedInvocation {
     /// Returns `redis-cli` without arguments.
-    pub(crate) fn plain(launcher: Option<Launcher>, span: ByteSpan) -> Invocation {
-        Invocation {
+    pub(crate) fn plain(launcher: Option<Launcher>, span: ByteSpan) -> PastedInvocation {
+        PastedInvocation {
             launcher,
             arguments: Vec::new(),
             pipes: Pipes::default(),
@@ -74,20 +74,24 @@ impl Invocation {
     }
 
     /// Reads the program and the arguments in `words`, which end `line`.
-    pub(super) fn read(words: &[Word], line: &Line, launcher: Option<Launcher>) -> Invocation {
-        let mut invocation = Invocation::plain(launcher, line.whole());
-        let spellings = written_words(line, words);
+    pub(super) fn read(
+        words: &[Word],
+        line: &Line,
+        launcher: Option<Launcher>,
+    ) -> PastedInvocation {
+        let mut invocation = PastedInvocation::plain(launcher, line.full_span());
+        let spellings = raw_words(line, words);
         for (word, written) in words.iter().zip(spellings).skip(1) {
-            invocation.arguments.push(WrittenWord { word: word.clone(), written: written.into() });
+            invocation.arguments.push(RawWord { word: word.clone(), raw: written.into() });
         }
         if !line.text.is_ascii() {
-            invocation.straighten_options();
+            invocation.normalise_options();
         }
         invocation
     }
 
     /// Restores the hyphens that a word processor has replaced in the options.
-    fn straighten_options(&mut self) {
+    fn normalise_options(&mut self) {
         let plain: Vec<String> =
             self.arguments.iter().map(|argument| plain_option(argument.as_ref())).collect();
         let is_call = plain.windows(2).any(|pair| pair == ["--cluster", "call"]);
@@ -105,13 +109,13 @@ impl Invocation {
 
     /// Turns the arguments of redis-trib into those of `redis-cli --cluster`.
     pub(super) fn translate_trib(&mut self) {
-        let mut translated = vec![WrittenWord::new("--cluster", &self.span)];
+        let mut translated = vec![RawWord::new("--cluster", &self.span)];
         // redis-trib repeats `--weight`, but redis-cli takes all weights after one option.
         let mut weights_end = None;
         let mut arguments = std::mem::take(&mut self.arguments).into_iter();
         while let Some(mut argument) = arguments.next() {
             if translated.len() == 1 {
-                argument.written = format!(" {}", argument.spelling());
+                argument.raw = format!(" {}", argument.spelling());
             }
             let is_weight = argument.word.text == "--weight";
             if is_weight && let Some(end) = &mut weights_end {
@@ -120,7 +124,7 @@ impl Invocation {
                 continue;
             }
 
-            if let Some(option) = trib_option_successor(&argument.word.text) {
+            if let Some(option) = trib_option_replacement(&argument.word.text) {
                 argument.correct(option);
             }
             translated.push(argument);
@@ -134,7 +138,7 @@ impl Invocation {
     }
 
     /// Returns the same invocation for the server in a prompt at `span`.
-    pub(crate) fn for_server(&self, host: &str, port: u16, span: &ByteSpan) -> Invocation {
+    pub(crate) fn for_server(&self, host: &str, port: u16, span: &ByteSpan) -> PastedInvocation {
         let mut arguments = Vec::new();
         for argument in layout::arguments(&self.arguments) {
             if let Argument::Option { index, values } = argument
@@ -144,10 +148,10 @@ impl Invocation {
             }
         }
         if !matches!(host, "127.0.0.1" | "localhost") {
-            arguments.extend(["-h", host].map(|text| WrittenWord::new(text, span)));
+            arguments.extend(["-h", host].map(|text| RawWord::new(text, span)));
         }
-        arguments.extend(["-p", &port.to_string()].map(|text| WrittenWord::new(text, span)));
-        Invocation { arguments, span: span.clone(), ..self.clone() }
+        arguments.extend(["-p", &port.to_string()].map(|text| RawWord::new(text, span)));
+        PastedInvocation { arguments, span: span.clone(), ..self.clone() }
     }
 
     /// Returns true if there is neither a container nor any option but `-h` and `-p`.
@@ -157,20 +161,25 @@ impl Invocation {
     }
 
     /// Returns this session as a single command, which is all of `words` and `line`.
-    pub(crate) fn with_command(&self, words: &[Word], line: &Line, pipes: Pipes) -> Invocation {
-        let mut invocation = Invocation { pipes, span: line.whole(), ..self.clone() };
-        for (word, written) in words.iter().zip(written_words(line, words)) {
-            let written = format!(" {}", written.trim_start());
-            invocation.arguments.push(WrittenWord { word: word.clone(), written });
+    pub(crate) fn with_command(
+        &self,
+        words: &[Word],
+        line: &Line,
+        pipes: Pipes,
+    ) -> PastedInvocation {
+        let mut invocation = PastedInvocation { pipes, span: line.full_span(), ..self.clone() };
+        for (word, written) in words.iter().zip(raw_words(line, words)) {
+            let raw = format!(" {}", written.trim_start());
+            invocation.arguments.push(RawWord { word: word.clone(), raw });
         }
         invocation
     }
 
     /// Returns the command line without its pipes and its comment.
     pub(crate) fn command_text(&self) -> String {
-        let launcher = self.launcher.as_ref().map_or("", |launcher| &launcher.written);
+        let launcher = self.launcher.as_ref().map_or("", |launcher| &launcher.raw_text);
         let mut text = format!("{launcher}{}", self.program);
-        text.extend(self.arguments.iter().map(|argument| argument.written.as_str()));
+        text.extend(self.arguments.iter().map(|argument| argument.raw.as_str()));
         text
     }
 
@@ -194,11 +203,11 @@ fn option_indices(words: &[impl AsRef<str>]) -> impl Iterator<Item = usize> {
 /// Returns a hint with the redis-cli spelling of `option`, if it is an option of redis-trib.
 #[must_use]
 pub fn trib_option_hint(option: &str) -> Option<String> {
-    let successor = trib_option_successor(option)?;
+    let successor = trib_option_replacement(option)?;
     Some(format!("`{option}` is an option of redis-trib; write `{successor}`"))
 }
 
-fn trib_option_successor(option: &str) -> Option<String> {
+fn trib_option_replacement(option: &str) -> Option<String> {
     let name = option.strip_prefix("--")?;
     let is_known = TRIB_OPTIONS.split(' ').any(|known| known == name);
     is_known.then(|| format!("--cluster-{name}"))

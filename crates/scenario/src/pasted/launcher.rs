@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::diagnostic::Diagnostic;
 use crate::pasted::flags::{self, Flag};
-use crate::pasted::programs::Tool;
+use crate::pasted::programs::ContainerTool;
 use crate::pasted::tool::ToolCommand;
 use crate::source::ByteSpan;
 use crate::words::{Line, Word};
@@ -12,7 +12,7 @@ use crate::words::{Line, Word};
 /// The part of a command that runs a program in a container.
 #[derive(Debug, Clone)]
 pub(crate) struct Launcher {
-    pub(crate) tool: Tool,
+    pub(crate) tool: ContainerTool,
     /// `None` for `docker run`, which creates a container of its own.
     pub(crate) container: Option<Word>,
     pub(crate) has_tty: bool,
@@ -20,13 +20,13 @@ pub(crate) struct Launcher {
     /// The value of `REDISCLI_AUTH`.
     pub(crate) password: Option<String>,
     /// Whether `REDISCLI_CLUSTER_YES` is set.
-    pub(crate) confirms: bool,
+    pub(crate) auto_confirms: bool,
     /// The location of `--detach`.
     pub(super) detach: Option<ByteSpan>,
     /// The location of `exec` or `run`.
     pub(super) span: ByteSpan,
     /// The text before the program, with the space that precedes it.
-    pub(super) written: String,
+    pub(super) raw_text: String,
     subcommand_end: usize,
     container_range: Range<usize>,
 }
@@ -40,41 +40,43 @@ impl Launcher {
     ) -> Result<Option<(Launcher, &'a [Word])>, Diagnostic> {
         let ToolCommand { tool, subcommand, mut rest, .. } = *command;
         let accepted = match (tool, subcommand.text.as_str()) {
-            (Tool::Docker, "run") if !rest.iter().any(may_be_client) => {
-                return Err(no_server(&subcommand.span));
+            (ContainerTool::Docker, "run") if !rest.iter().any(may_be_client) => {
+                return Err(unsupported_run_error(&subcommand.span));
             }
-            (Tool::Docker, "run") => flags::RUN,
-            (Tool::Docker, "exec") => flags::DOCKER_EXEC,
-            (Tool::Compose, "exec") => flags::COMPOSE_EXEC,
-            (Tool::Kubectl, "exec") => flags::KUBECTL_EXEC,
+            (ContainerTool::Docker, "run") => flags::RUN,
+            (ContainerTool::Docker, "exec") => flags::DOCKER_EXEC,
+            (ContainerTool::Compose, "exec") => flags::COMPOSE_EXEC,
+            (ContainerTool::Kubectl, "exec") => flags::KUBECTL_EXEC,
             _ => return Ok(None),
         };
 
         let mut flags = accepted.read(&mut rest)?;
-        let target = rest.split_off_first().ok_or_else(|| command.missing("a container"))?;
+        let target =
+            rest.split_off_first().ok_or_else(|| command.incomplete_error("a container"))?;
         let target_end = rest.first().map_or(line.text.len(), |next| next.at);
-        if tool == Tool::Kubectl {
+        if tool == ContainerTool::Kubectl {
             flags.extend(accepted.read(&mut rest)?);
             if rest.first().is_some_and(|word| word.text == "--") {
                 rest = &rest[1..];
             }
         }
-        let program = rest.first().ok_or_else(|| command.missing("`redis-cli`"))?;
+        let program = rest.first().ok_or_else(|| command.incomplete_error("`redis-cli`"))?;
 
         let pod = target.text.strip_prefix("pod/").or(target.text.strip_prefix("pods/"));
         let container = Word { text: pod.unwrap_or(&target.text).to_owned(), ..target.clone() };
-        let has_stdin = tool == Tool::Compose
-            || find_set(&flags, &["-i", "--interactive", "--stdin"]).is_some();
+        let has_stdin = tool == ContainerTool::Compose
+            || find_enabled_flag(&flags, &["-i", "--interactive", "--stdin"]).is_some();
         let launcher = Launcher {
             tool,
             container: (subcommand.text == "exec").then_some(container),
             has_tty: allocates_tty(tool, &flags, has_stdin),
             has_stdin,
             password: variable(&flags, &["REDISCLI_AUTH", "VALKEYCLI_AUTH"]).map(str::to_owned),
-            confirms: variable(&flags, &["REDISCLI_CLUSTER_YES"]) == Some("1"),
-            detach: find_set(&flags, &["-d", "--detach"]).map(|flag| flag.word.span.clone()),
+            auto_confirms: variable(&flags, &["REDISCLI_CLUSTER_YES"]) == Some("1"),
+            detach: find_enabled_flag(&flags, &["-d", "--detach"])
+                .map(|flag| flag.word.span.clone()),
             span: subcommand.span.clone(),
-            written: line.text[..program.at].to_owned(),
+            raw_text: line.text[..program.at].to_owned(),
             subcommand_end: subcommand.at + subcommand.text.len(),
             container_range: target.at..target_end,
         };
@@ -85,7 +87,7 @@ impl Launcher {
     pub(crate) fn for_container(&self, name: &str) -> Launcher {
         let mut launcher = self.clone();
         let start = self.container_range.start;
-        launcher.written.replace_range(self.container_range.clone(), &format!("{name} "));
+        launcher.raw_text.replace_range(self.container_range.clone(), &format!("{name} "));
         launcher.container_range = start..start + name.len() + 1;
         if let Some(container) = &mut launcher.container {
             name.clone_into(&mut container.text);
@@ -98,21 +100,21 @@ impl Launcher {
     pub(super) fn for_script(&self, has_input: bool) -> Launcher {
         const STDIN: &str = " -i";
         let mut launcher = self.clone();
-        launcher.written = format!("{} ", self.written.trim_end());
+        launcher.raw_text = format!("{} ", self.raw_text.trim_end());
         if has_input && !self.has_stdin {
             launcher.has_stdin = true;
-            launcher.written.insert_str(self.subcommand_end, STDIN);
+            launcher.raw_text.insert_str(self.subcommand_end, STDIN);
         }
         launcher
     }
 
     /// Returns the error for a program that is not simulated.
-    pub(super) fn cannot_run(&self, program: &Word) -> Diagnostic {
+    pub(super) fn unsupported_program_error(&self, program: &Word) -> Diagnostic {
         if self.container.is_none() {
-            return no_server(&self.span);
+            return unsupported_run_error(&self.span);
         }
         let message = format!("`{}` cannot run in a container", program.text);
-        let exec = self.written.trim_end();
+        let exec = self.raw_text.trim_end();
         Diagnostic::new(message, program.span.clone(), "expected `redis-cli`")
             .hint(format!("remove this line, or write each command as `{exec} redis-cli …`"))
     }
@@ -122,7 +124,7 @@ fn may_be_client(word: &Word) -> bool {
     ["redis-cli", "valkey-cli", "redis-trib"].iter().any(|client| word.text.contains(client))
 }
 
-fn no_server(run: &ByteSpan) -> Diagnostic {
+fn unsupported_run_error(run: &ByteSpan) -> Diagnostic {
     let message = "`run` can only run redis-cli";
     Diagnostic::new(message, run.clone(), "expected `IMAGE redis-cli …`").hint(
         "remove this line, and declare a server as a node, with `names` and `addresses` in \
@@ -130,17 +132,19 @@ fn no_server(run: &ByteSpan) -> Diagnostic {
     )
 }
 
-fn allocates_tty(tool: Tool, flags: &[Flag<'_>], has_stdin: bool) -> bool {
-    let is_requested = find_set(flags, &["-t", "--tty"]).is_some();
+fn allocates_tty(tool: ContainerTool, flags: &[Flag<'_>], has_stdin: bool) -> bool {
+    let is_requested = find_enabled_flag(flags, &["-t", "--tty"]).is_some();
     match tool {
-        Tool::Docker => is_requested,
-        Tool::Compose => find_set(flags, &["-T", "--no-tty", "--no-TTY"]).is_none(),
+        ContainerTool::Docker => is_requested,
+        ContainerTool::Compose => {
+            find_enabled_flag(flags, &["-T", "--no-tty", "--no-TTY"]).is_none()
+        }
         // kubectl ignores `-t` without `-i`.
-        Tool::Kubectl => is_requested && has_stdin,
+        ContainerTool::Kubectl => is_requested && has_stdin,
     }
 }
 
-fn find_set<'f, 'a>(flags: &'f [Flag<'a>], names: &[&str]) -> Option<&'f Flag<'a>> {
+fn find_enabled_flag<'f, 'a>(flags: &'f [Flag<'a>], names: &[&str]) -> Option<&'f Flag<'a>> {
     flags.iter().find(|flag| names.contains(&flag.name) && flag.value != "false")
 }
 

@@ -3,9 +3,9 @@
 use crate::diagnostic::Diagnostic;
 use crate::pasted::flags::{self, Flag, FlagSet};
 use crate::pasted::pipeline::Pipes;
-use crate::pasted::programs::Tool;
+use crate::pasted::programs::ContainerTool;
 use crate::pasted::tool::ToolCommand;
-use crate::words::{Line, Word, written_words};
+use crate::words::{Line, Word, raw_words};
 use sim_store::time::Span;
 
 /// The time from SIGTERM to SIGKILL in `docker stop` and `docker restart`.
@@ -41,8 +41,8 @@ impl LifecycleAction {
 
 /// A command such as `docker stop -t 5 redis-3`.
 #[derive(Debug, Clone)]
-pub(crate) struct Lifecycle {
-    pub(crate) tool: Tool,
+pub(crate) struct LifecycleCommand {
+    pub(crate) tool: ContainerTool,
     pub(crate) action: LifecycleAction,
     /// The containers, and any `for DURATION`. Compose's default is the word `all`.
     pub(crate) operands: Vec<Word>,
@@ -53,21 +53,21 @@ pub(crate) struct Lifecycle {
     /// The pipes, starting with one for `--tail`.
     pub(crate) pipes: Pipes,
     pub(crate) subcommand: Word,
-    written_operands: String,
+    raw_operands: String,
 }
 
-impl Lifecycle {
+impl LifecycleCommand {
     /// `command` must be the whole of `line`.
     pub(super) fn read(
         command: &ToolCommand<'_>,
         line: &Line,
         mut pipes: Pipes,
-    ) -> Result<Lifecycle, Diagnostic> {
+    ) -> Result<LifecycleCommand, Diagnostic> {
         let (action, accepted) = action_of(command).ok_or_else(|| command.unsupported())?;
 
         let mut rest = command.rest;
         let mut flags = accepted.read(&mut rest)?;
-        let spellings: Vec<&str> = written_words(line, command.rest).collect();
+        let spellings: Vec<&str> = raw_words(line, command.rest).collect();
         let mut operands = Vec::new();
         let mut written_operands = Vec::new();
         while let Some(operand) = rest.split_off_first() {
@@ -83,12 +83,12 @@ impl Lifecycle {
             );
         }
         if let Some(count) = tail_length(&flags, &operands)? {
-            pipes = pipes.after_tail(count);
+            pipes = pipes.prepend_tail(count);
         }
 
         if operands.is_empty() {
-            if command.tool != Tool::Compose {
-                return Err(command.missing("a container"));
+            if command.tool != ContainerTool::Compose {
+                return Err(command.incomplete_error("a container"));
             }
             operands.push(Word { text: "all".to_owned(), ..command.subcommand.clone() });
             written_operands.push("all");
@@ -104,7 +104,7 @@ impl Lifecycle {
             }
             _ => (action, None),
         };
-        Ok(Lifecycle {
+        Ok(LifecycleCommand {
             tool: command.tool,
             action,
             operands,
@@ -112,25 +112,25 @@ impl Lifecycle {
             is_signal,
             pipes,
             subcommand: command.subcommand.clone(),
-            written_operands: written_operands.join(" "),
+            raw_operands: written_operands.join(" "),
         })
     }
 
     /// Returns the step that a transcript shows for this command, such as `stop redis-3`.
-    pub(super) fn shown(&self) -> String {
-        let step = format!("{} {}", self.action.verb(), self.written_operands);
+    pub(super) fn display_text(&self) -> String {
+        let step = format!("{} {}", self.action.verb(), self.raw_operands);
         if self.pipes.filters.is_empty() {
             return step;
         }
-        format!("{step} {}", self.pipes.written.trim_start())
+        format!("{step} {}", self.pipes.raw_text.trim_start())
     }
 }
 
 fn action_of(command: &ToolCommand<'_>) -> Option<(LifecycleAction, FlagSet)> {
     Some(match (command.tool, command.subcommand.text.to_ascii_lowercase().as_str()) {
-        (Tool::Kubectl, "logs") => (LifecycleAction::Logs, flags::KUBECTL_LOGS),
-        (Tool::Kubectl, _) => return None,
-        (Tool::Compose, "up") => (LifecycleAction::Start, flags::UP),
+        (ContainerTool::Kubectl, "logs") => (LifecycleAction::Logs, flags::KUBECTL_LOGS),
+        (ContainerTool::Kubectl, _) => return None,
+        (ContainerTool::Compose, "up") => (LifecycleAction::Start, flags::UP),
         (_, "start") => (LifecycleAction::Start, flags::NONE),
         (_, "stop") => (LifecycleAction::Stop, flags::STOP),
         (_, "restart") => (LifecycleAction::Restart, flags::STOP),

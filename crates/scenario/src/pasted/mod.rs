@@ -2,7 +2,7 @@
 //! kubectl.
 //!
 //! A line is split once, into a [`ShellLine`]. This module knows neither steps nor nodes, so a line
-//! has the same reading in every scenario. Only its [`Surroundings`] come from outside.
+//! has the same reading in every scenario. Only its [`PasteContext`] come from outside.
 //!
 //! Each of these modules imports only from those before it:
 //!
@@ -32,8 +32,8 @@ pub(crate) mod prompt;
 pub(crate) mod tool;
 pub(crate) mod typography;
 
-pub(crate) use invocation::Invocation;
+pub(crate) use invocation::PastedInvocation;
 pub use invocation::trib_option_hint;
 pub(crate) use launcher::Launcher;
-pub(crate) use lifecycle::{DEFAULT_GRACE, Lifecycle, LifecycleAction};
-pub(crate) use line::{ShellCommand, ShellLine, Surroundings};
+pub(crate) use lifecycle::{DEFAULT_GRACE, LifecycleAction, LifecycleCommand};
+pub(crate) use line::{PasteContext, ShellCommand, ShellLine};

@@ -8,19 +8,19 @@
 use std::str::CharIndices;
 
 use crate::diagnostic::Diagnostic;
-use crate::pasted::programs::{is_redis_command, is_tool};
-use crate::shell::{FILE_OPERAND, Filter, PROGRAMS, RefusedCommand};
+use crate::pasted::programs::{is_container_tool, is_redis_command};
+use crate::shell::{FILE_OPERAND, Filter, FilterParseError, PROGRAMS};
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::words::{Line, Word};
 
 /// The words that start a comment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Comments {
+pub(crate) enum CommentSyntax {
     /// Only a lone `#`, so that `#fff` is an argument.
-    Spaced,
+    LoneHash,
     /// Any word that starts with `#`, as in a shell.
-    All,
+    AnyHashPrefix,
 }
 
 /// A command line that has been split at its pipes.
@@ -37,14 +37,14 @@ pub(crate) struct Pipes {
     /// The location of the first pipe.
     pub(crate) span: ByteSpan,
     /// The pipes and the comment, with the space before them.
-    pub(super) written: String,
+    pub(super) raw_text: String,
     /// The length of `written` without the comment.
     length: usize,
 }
 
 /// Other programs that commonly follow a shell operator. They are recognised but not simulated as
 /// filters.
-const OTHERS: [&str; 18] = [
+const OTHER_PROGRAMS: [&str; 18] = [
     "redis-cli",
     "redis-server",
     "sed",
@@ -66,12 +66,12 @@ const OTHERS: [&str; 18] = [
 ];
 
 /// Unsupported shell operators, as `(operator, error label, hint)`.
-const REFUSED: [(&str, &str, &str); 10] = [
-    ("&&", "command lists are not supported", SEPARATE),
-    ("||", "command lists are not supported", SEPARATE),
-    (";", "command lists are not supported", SEPARATE),
+const UNSUPPORTED_OPERATORS: [(&str, &str, &str); 10] = [
+    ("&&", "command lists are not supported", SEPARATE_STEPS_HINT),
+    ("||", "command lists are not supported", SEPARATE_STEPS_HINT),
+    (";", "command lists are not supported", SEPARATE_STEPS_HINT),
     ("&", "background jobs are not supported", "write `in background: redis-cli …`"),
-    (">", "output redirection is not supported", PRINTED),
+    (">", "output redirection is not supported", REDIRECTION_HINT),
     (
         "<",
         "input redirection is not supported",
@@ -82,10 +82,10 @@ const REFUSED: [(&str, &str, &str); 10] = [
     ("$", "variables are not supported", NAMES),
     ("|", "expected a program after `|`", "add a program, as in `| grep master`"),
 ];
-const SEPARATE: &str = "write each command as a separate step";
-const PRINTED: &str =
+const SEPARATE_STEPS_HINT: &str = "write each command as a separate step";
+const REDIRECTION_HINT: &str =
     "remove the redirection; output is printed, and `expect output contains …` can check it";
-const UNKNOWN_PROMPT: &str = "if this `>` ends a prompt, remove the prompt, or write it as `127.0.0.1:7000>` for redis-cli; otherwise remove the redirection";
+const UNKNOWN_PROMPT_HINT: &str = "if this `>` ends a prompt, remove the prompt, or write it as `127.0.0.1:7000>` for redis-cli; otherwise remove the redirection";
 const ADDRESSES: &str = "list the nodes by address or by name instead, as in `10.0.0.1:6379` or `redis-0:6379`; `{redis-0.id}` is the ID of a node";
 const VALUES: &str = "write the value, or `{7005.id}` for the ID of a node such as 7005; for literal text, use single quotes";
 const NAMES: &str = "write the value, or use a `let` name such as `{victim.port}`; for literal text, use single quotes";
@@ -95,7 +95,7 @@ impl Pipeline {
     ///
     /// # Errors
     /// Fails if the line uses an unsupported shell feature.
-    pub(crate) fn split(line: &Line, comments: Comments) -> Result<Pipeline, Diagnostic> {
+    pub(crate) fn split(line: &Line, comments: CommentSyntax) -> Result<Pipeline, Diagnostic> {
         let mut bars = Vec::new();
         let mut line_end = line.text.len();
         for (offset, operator) in Operators::of(&line.text, comments) {
@@ -106,7 +106,7 @@ impl Pipeline {
                     line_end = offset;
                     break;
                 }
-                _ => return Err(refused(line, offset, operator)),
+                _ => return Err(unsupported_operator_error(line, offset, operator)),
             }
         }
 
@@ -121,7 +121,7 @@ impl Pipeline {
         let pipes = Pipes {
             filters,
             span: bars.first().map_or(0..0, |&bar| line.source_span(bar..bar + 1)),
-            written: line.text[command_end..].trim_end().to_owned(),
+            raw_text: line.text[command_end..].trim_end().to_owned(),
             length: line.text[command_end..line_end].trim_end().len(),
         };
         Ok(Pipeline { command, pipes })
@@ -131,38 +131,38 @@ impl Pipeline {
 impl Pipes {
     /// Returns the text that a transcript shows after redis-cli's arguments. It leaves out an ordinary
     /// comment that directly follows them.
-    pub(crate) fn shown(&self) -> &str {
-        let is_plain_comment = self.written.split_whitespace().next() == Some("#");
-        if is_plain_comment { "" } else { &self.written }
+    pub(crate) fn display_text(&self) -> &str {
+        let is_plain_comment = self.raw_text.split_whitespace().next() == Some("#");
+        if is_plain_comment { "" } else { &self.raw_text }
     }
 
     /// Appends the pipes of the command that encloses this one.
     pub(super) fn followed_by(mut self, outer: Pipes) -> Pipes {
-        if outer.written.is_empty() {
+        if outer.raw_text.is_empty() {
             return self;
         }
-        self.written.truncate(self.length);
-        self.written.push_str(&outer.written);
+        self.raw_text.truncate(self.length);
+        self.raw_text.push_str(&outer.raw_text);
         self.length += outer.length;
         self.filters.extend(outer.filters);
         self
     }
 
     /// Puts `tail -n COUNT` before the other filters.
-    pub(super) fn after_tail(self, count: u32) -> Pipes {
+    pub(super) fn prepend_tail(self, count: u32) -> Pipes {
         let words = ["tail", "-n", &count.to_string()].map(str::to_owned);
-        let mut written = format!(" | {}", words.join(" "));
+        let mut raw_text = format!(" | {}", words.join(" "));
         let mut filters = vec![Filter::parse(words.into()).expect("`tail -n` takes any count")];
         if !self.filters.is_empty() {
-            written = format!("{written} {}", self.written.trim_start());
+            raw_text = format!("{raw_text} {}", self.raw_text.trim_start());
             filters.extend(self.filters);
         }
-        Pipes { filters, length: written.len(), written, ..self }
+        Pipes { filters, length: raw_text.len(), raw_text, ..self }
     }
 }
 
 /// Returns the offset of the `#` that starts a trailing comment.
-pub(crate) fn comment_start(text: &str, comments: Comments) -> Option<usize> {
+pub(crate) fn comment_start(text: &str, comments: CommentSyntax) -> Option<usize> {
     Operators::of(text, comments).find(|(_, operator)| *operator == "#").map(|(offset, _)| offset)
 }
 
@@ -170,7 +170,7 @@ pub(crate) fn comment_start(text: &str, comments: Comments) -> Option<usize> {
 /// quote from each line to the next.
 pub(crate) fn has_comment(text: &str, open_quote: &mut Option<char>) -> bool {
     let mut operators =
-        Operators { open_quote: *open_quote, ..Operators::of(text, Comments::Spaced) };
+        Operators { open_quote: *open_quote, ..Operators::of(text, CommentSyntax::LoneHash) };
     let has_comment = operators.any(|(_, operator)| operator == "#");
     *open_quote = operators.open_quote;
     has_comment
@@ -179,12 +179,12 @@ pub(crate) fn has_comment(text: &str, open_quote: &mut Option<char>) -> bool {
 fn filter(part: &Line) -> Result<Filter, Diagnostic> {
     let words = part.shell_words()?;
     let texts = words.iter().map(|word| word.text.clone()).collect();
-    Filter::parse(texts).map_err(|refused| not_simulated(part, &words, refused))
+    Filter::parse(texts).map_err(|refused| not_simulated_error(part, &words, refused))
 }
 
-fn not_simulated(part: &Line, words: &[Word], refused: RefusedCommand) -> Diagnostic {
-    let RefusedCommand { word, problem, label } = refused;
-    let span = words.get(word).map_or_else(|| part.whole(), |word| word.span.clone());
+fn not_simulated_error(part: &Line, words: &[Word], refused: FilterParseError) -> Diagnostic {
+    let FilterParseError { word, problem, label } = refused;
+    let span = words.get(word).map_or_else(|| part.full_span(), |word| word.span.clone());
     let program = words.first().map_or("", |word| word.text.as_str());
     let hint = match program {
         _ if problem == FILE_OPERAND => Some(format!(
@@ -197,27 +197,30 @@ fn not_simulated(part: &Line, words: &[Word], refused: RefusedCommand) -> Diagno
             Some("remove it; the whole output is printed".to_owned())
         }
         "redis-cli" => Some("put each line of its input after it, as `> TEXT`".to_owned()),
-        "xargs" | "while" => Some(SEPARATE.to_owned()),
+        "xargs" | "while" => Some(SEPARATE_STEPS_HINT.to_owned()),
         other => suggest::hint(other, PROGRAMS),
     };
     Diagnostic::new(problem, span, label).maybe_hint(hint)
 }
 
-fn refused(line: &Line, at: usize, sign: &str) -> Diagnostic {
+fn unsupported_operator_error(line: &Line, at: usize, sign: &str) -> Diagnostic {
     if let Some(place) = placeholder_at(&line.text, at) {
         let message = format!("`{}` is a placeholder", &line.text[place.clone()]);
         return Diagnostic::new(message, line.source_span(place), "fill it in").hint(VALUES);
     }
 
-    let known = REFUSED.iter().find(|(known, ..)| *known == sign);
-    let (_, label, hint) = known.copied().unwrap_or((sign, "not supported in a step", SEPARATE));
+    let known = UNSUPPORTED_OPERATORS.iter().find(|(known, ..)| *known == sign);
+    let (_, label, hint) =
+        known.copied().unwrap_or((sign, "not supported in a step", SEPARATE_STEPS_HINT));
     let next_word = line.text[at + sign.len()..].split_whitespace().next().unwrap_or_default();
     let hint = match hint {
-        VALUES if is_tool(next_word) => ADDRESSES,
-        PRINTED if next_word == "redis-cli" || is_redis_command(next_word) => UNKNOWN_PROMPT,
+        VALUES if is_container_tool(next_word) => ADDRESSES,
+        REDIRECTION_HINT if next_word == "redis-cli" || is_redis_command(next_word) => {
+            UNKNOWN_PROMPT_HINT
+        }
         _ => hint,
     };
-    let span = line.source_span(sign_span(&line.text, at, sign));
+    let span = line.source_span(operator_span(&line.text, at, sign));
     let message = match sign {
         "|" => "missing program after the pipe".to_owned(),
         "`" => "unsupported shell syntax: backticks".to_owned(),
@@ -239,7 +242,7 @@ fn placeholder_at(text: &str, offset: usize) -> Option<ByteSpan> {
 }
 
 /// Returns the range to underline: the operator, or the whole name of a variable.
-fn sign_span(text: &str, at: usize, sign: &str) -> ByteSpan {
+fn operator_span(text: &str, at: usize, sign: &str) -> ByteSpan {
     let after = &text[at + sign.len()..];
     let length = match sign {
         "$" => after.find(|c: char| !(c.is_ascii_alphanumeric() || "_{}".contains(c))),
@@ -254,11 +257,11 @@ struct Operators<'t> {
     text: &'t str,
     chars: CharIndices<'t>,
     open_quote: Option<char>,
-    comments: Comments,
+    comments: CommentSyntax,
 }
 
 impl<'t> Operators<'t> {
-    fn of(text: &'t str, comments: Comments) -> Operators<'t> {
+    fn of(text: &'t str, comments: CommentSyntax) -> Operators<'t> {
         Operators { text, chars: text.char_indices(), open_quote: None, comments }
     }
 }
@@ -293,7 +296,7 @@ impl Iterator for Operators<'_> {
 }
 
 /// Returns the shell operator at `offset`, or `None` if the character is literal there.
-fn operator_at(text: &str, offset: usize, comments: Comments) -> Option<&'static str> {
+fn operator_at(text: &str, offset: usize, comments: CommentSyntax) -> Option<&'static str> {
     // Each operator comes before its prefixes, so that the longest one matches.
     const OPERATORS: [&str; 11] = ["#", "$(", "&&", "||", "|", ";", "&", ">", "<", "`", "$"];
     let (before, rest) = text.split_at(offset);
@@ -309,7 +312,9 @@ fn operator_at(text: &str, offset: usize, comments: Comments) -> Option<&'static
         "`" => starts_word || after.contains('`'),
         "#" => {
             let follows_escaped_space = before.strip_suffix(' ').is_some_and(ends_with_escape);
-            starts_word && (ends_word || (comments == Comments::All && !follows_escaped_space))
+            starts_word
+                && (ends_word
+                    || (comments == CommentSyntax::AnyHashPrefix && !follows_escaped_space))
         }
         // Matches redirections such as `2>&1`, `&>file`, `>>file` and `nodes>nodes.txt`.
         ">" => {
@@ -333,7 +338,7 @@ fn is_file(behind: &str) -> bool {
 
 fn is_program(behind: &str) -> bool {
     let word = behind.split_whitespace().next().unwrap_or_default();
-    PROGRAMS.contains(&word) || OTHERS.contains(&word)
+    PROGRAMS.contains(&word) || OTHER_PROGRAMS.contains(&word)
 }
 
 #[cfg(test)]
@@ -344,7 +349,7 @@ mod tests {
     fn read_text(text: &str) -> Result<(String, usize), Diagnostic> {
         let source = Source::new("a.toml", format!("'''{text}'''"));
         let line = Line::new(text.to_owned(), 0..text.len() + 6, &source);
-        Pipeline::split(&line, Comments::Spaced)
+        Pipeline::split(&line, CommentSyntax::LoneHash)
             .map(|read| (read.command.text, read.pipes.filters.len()))
     }
 
@@ -376,8 +381,8 @@ mod tests {
 
     #[test]
     fn only_an_escaped_space_hides_a_comment() {
-        assert_eq!(comment_start(r"echo \\ #done", Comments::All), Some(8));
-        assert_eq!(comment_start(r"echo \ #done", Comments::All), None);
+        assert_eq!(comment_start(r"echo \\ #done", CommentSyntax::AnyHashPrefix), Some(8));
+        assert_eq!(comment_start(r"echo \ #done", CommentSyntax::AnyHashPrefix), None);
     }
 
     #[test]

@@ -5,18 +5,18 @@ use sim_store::resp::args;
 
 /// A program that manages containers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tool {
+pub(crate) enum ContainerTool {
     Docker,
     Compose,
     Kubectl,
 }
 
-const TOOLS: [(&str, Tool); 5] = [
-    ("docker", Tool::Docker),
-    ("podman", Tool::Docker),
-    ("docker-compose", Tool::Compose),
-    ("podman-compose", Tool::Compose),
-    ("kubectl", Tool::Kubectl),
+const TOOLS: [(&str, ContainerTool); 5] = [
+    ("docker", ContainerTool::Docker),
+    ("podman", ContainerTool::Docker),
+    ("docker-compose", ContainerTool::Compose),
+    ("podman-compose", ContainerTool::Compose),
+    ("kubectl", ContainerTool::Kubectl),
 ];
 
 /// The steps that are also programs, apart from the container tools. A path to anything else may be
@@ -34,23 +34,24 @@ const STEPS: [&str; 9] = [
 ];
 
 /// Programs that only print, whatever their arguments. They are echoed, but not simulated.
-const PRINTERS: [&str; 9] = ["ps", "pgrep", "ls", "ll", "pwd", "netstat", "ss", "lsof", "echo"];
+const PRINT_ONLY_PROGRAMS: [&str; 9] =
+    ["ps", "pgrep", "ls", "ll", "pwd", "netstat", "ss", "lsof", "echo"];
 
 /// Commands that only affect the terminal, if they have no arguments.
 pub(crate) const TERMINAL_COMMANDS: [&str; 3] = ["exit", "quit", "clear"];
 
-pub(super) fn tool_named(word: &str) -> Option<Tool> {
+pub(super) fn tool_named(word: &str) -> Option<ContainerTool> {
     TOOLS.iter().find(|(name, _)| name.eq_ignore_ascii_case(word)).map(|(_, tool)| *tool)
 }
 
 /// Returns true if `word` is a program that manages containers.
 #[must_use]
-pub fn is_tool(word: &str) -> bool {
+pub fn is_container_tool(word: &str) -> bool {
     tool_named(word).is_some()
 }
 
 pub(super) fn is_program(name: &str) -> bool {
-    STEPS.contains(&name) || is_tool(name)
+    STEPS.contains(&name) || is_container_tool(name)
 }
 
 /// Returns the program in a path such as `./src/redis-cli`, or else the word itself.
@@ -72,13 +73,13 @@ pub(super) fn is_shell(word: &str) -> bool {
     matches!(word.rsplit('/').next(), Some("sh" | "bash" | "ash"))
 }
 
-pub(crate) fn only_prints(word: &str) -> bool {
-    PRINTERS.contains(&word)
+pub(crate) fn is_print_only(word: &str) -> bool {
+    PRINT_ONLY_PROGRAMS.contains(&word)
 }
 
 /// Returns true for a shell command that cannot change a cluster, such as `ps` or `exit`.
-pub(crate) fn is_inert(word: &str) -> bool {
-    only_prints(word) || TERMINAL_COMMANDS.contains(&word)
+pub(crate) fn has_no_cluster_effect(word: &str) -> bool {
+    is_print_only(word) || TERMINAL_COMMANDS.contains(&word)
 }
 
 /// Returns true for the commands that end a redis-cli session.

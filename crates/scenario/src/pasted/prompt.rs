@@ -3,16 +3,18 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::pasted::hints::hint_for;
-use crate::pasted::pipeline::{Comments, comment_start};
-use crate::pasted::programs::{is_inert, is_program, is_redis_command, is_tool, program_name};
+use crate::pasted::pipeline::{CommentSyntax, comment_start};
+use crate::pasted::programs::{
+    has_no_cluster_effect, is_container_tool, is_program, is_redis_command, program_name,
+};
 use crate::source::ByteSpan;
-use crate::words::{Line, from_verb, offset_in};
+use crate::words::{Line, offset_in, words_from_verb};
 
 /// The last characters of prompts.
 const PROMPT_ENDS: [char; 7] = ['$', '#', '%', '>', '❯', '➜', '✗'];
 
 /// Redis commands that mean something else to a shell.
-const HOMONYMS: [&str; 5] = ["touch", "sort", "type", "unlink", "rename"];
+const AMBIGUOUS_COMMANDS: [&str; 5] = ["touch", "sort", "type", "unlink", "rename"];
 
 /// The words of the scenario language, which tell a step from a prompt.
 #[derive(Clone, Copy)]
@@ -45,7 +47,7 @@ pub struct RedisPrompt {
     /// The range of the prompt within the line.
     pub prompt: ByteSpan,
     /// The start offset of the input within the line.
-    pub typed: usize,
+    pub input_start: usize,
 }
 
 /// Returns the step in a pasted line, and the shell's prompt before it.
@@ -65,7 +67,7 @@ pub(crate) fn strip(
         line = line.part(end..line.text.len());
     }
 
-    let Some(verb) = from_verb(&line.text).next() else { return Ok((line, prompt)) };
+    let Some(verb) = words_from_verb(&line.text).next() else { return Ok((line, prompt)) };
     let start = offset_in(&line.text, verb);
     let command = without_sudo(&line.text[start..]);
     is_for_shell |= offset_in(&line.text, command) > start;
@@ -73,7 +75,7 @@ pub(crate) fn strip(
     let path = first_word(command);
     let program = program_name(path).to_owned();
     let end = offset_in(&line.text, path) + path.len();
-    if is_for_shell && HOMONYMS.contains(&program.as_str()) {
+    if is_for_shell && AMBIGUOUS_COMMANDS.contains(&program.as_str()) {
         let message = format!("the shell command `{program}` is not simulated");
         let error = Diagnostic::new(message, line.source_span(start..end), "not a step");
         return Err(error.hint("remove this line, or write `redis-cli` before a Redis command"));
@@ -84,7 +86,7 @@ pub(crate) fn strip(
 
     // These become steps of their own, to which the rules of a command line no longer apply.
     let is_pod_step = program == "kubectl" && !line.text.contains(" exec ");
-    let comments = if is_pod_step { Comments::All } else { Comments::Spaced };
+    let comments = if is_pod_step { CommentSyntax::AnyHashPrefix } else { CommentSyntax::LoneHash };
     if matches!(program.as_str(), "sleep" | "kill" | "kubectl")
         && let Some(comment) = comment_start(&line.text, comments)
     {
@@ -115,7 +117,7 @@ pub fn redis_prompt(text: &str) -> Option<RedisPrompt> {
     Some(RedisPrompt {
         address,
         prompt: begin..begin + prompt.len(),
-        typed: text.len() - input.len(),
+        input_start: text.len() - input.len(),
     })
 }
 
@@ -217,10 +219,10 @@ fn opens_step(text: &str, vocabulary: Vocabulary) -> bool {
     let word = program_name(first_word(text));
     (vocabulary.is_verb)(word)
         || is_redis_command(word)
-        || is_tool(word)
+        || is_container_tool(word)
         || (vocabulary.opens_phrase)(word)
         || hint_for(word).is_some()
-        || is_inert(word)
+        || has_no_cluster_effect(word)
 }
 
 /// Skips `sudo` and its options, unless no command follows them.

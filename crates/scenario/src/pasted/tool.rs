@@ -2,9 +2,9 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::pasted::flags;
-use crate::pasted::pipeline::{Comments, comment_start};
-use crate::pasted::programs::{Tool, tool_named};
-use crate::words::{Line, Word, from_verb};
+use crate::pasted::pipeline::{CommentSyntax, comment_start};
+use crate::pasted::programs::{ContainerTool, tool_named};
+use crate::words::{Line, Word, words_from_verb};
 
 /// The global flags of kubectl that a transcript leaves out.
 const SCOPES: [&str; 4] = ["-n", "--namespace", "--context", "--kubeconfig"];
@@ -14,7 +14,7 @@ const POD_STEPS: [&str; 4] = ["delete", "drain", "rollout", "wait"];
 
 /// A tool with its subcommand.
 pub(super) struct ToolCommand<'a> {
-    pub(super) tool: Tool,
+    pub(super) tool: ContainerTool,
     pub(super) program: &'a Word,
     pub(super) subcommand: &'a Word,
     /// The words after the subcommand.
@@ -27,17 +27,17 @@ impl<'a> ToolCommand<'a> {
         let Some((program, mut rest)) = words.split_first() else { return Ok(None) };
         let Some(mut tool) = tool_named(&program.text) else { return Ok(None) };
 
-        if tool == Tool::Docker {
+        if tool == ContainerTool::Docker {
             flags::DOCKER.read(&mut rest)?;
             match rest.first().map(|word| word.text.as_str()) {
-                Some("compose") => (tool, rest) = (Tool::Compose, &rest[1..]),
+                Some("compose") => (tool, rest) = (ContainerTool::Compose, &rest[1..]),
                 Some("container") => rest = &rest[1..],
                 _ => {}
             }
         }
-        if tool == Tool::Compose {
+        if tool == ContainerTool::Compose {
             flags::COMPOSE.read(&mut rest)?;
-        } else if tool == Tool::Kubectl {
+        } else if tool == ContainerTool::Kubectl {
             flags::KUBECTL_EXEC.read(&mut rest)?;
         }
 
@@ -48,7 +48,7 @@ impl<'a> ToolCommand<'a> {
     }
 
     /// Returns the error for a command that ends too early.
-    pub(super) fn missing(&self, expected: &str) -> Diagnostic {
+    pub(super) fn incomplete_error(&self, expected: &str) -> Diagnostic {
         self.rest.last().unwrap_or(self.subcommand).missing_after(expected)
     }
 
@@ -59,9 +59,11 @@ impl<'a> ToolCommand<'a> {
     /// Returns true for a command that only prints, or that prepares an image, a network or a volume.
     pub(super) fn has_no_effect(&self) -> bool {
         match (self.tool, self.subcommand.text.as_str()) {
-            (Tool::Kubectl, "get" | "describe" | "top" | "version" | "cluster-info") => true,
-            (Tool::Kubectl, "create") => matches!(self.operand(), "namespace" | "ns"),
-            (Tool::Kubectl, _) => false,
+            (ContainerTool::Kubectl, "get" | "describe" | "top" | "version" | "cluster-info") => {
+                true
+            }
+            (ContainerTool::Kubectl, "create") => matches!(self.operand(), "namespace" | "ns"),
+            (ContainerTool::Kubectl, _) => false,
             (_, "network" | "volume") => matches!(self.operand(), "create" | "ls" | "inspect"),
             (_, "ps" | "ls" | "inspect" | "images" | "stats" | "top" | "port" | "version") => true,
             (_, name) => matches!(name, "pull" | "build"),
@@ -71,15 +73,15 @@ impl<'a> ToolCommand<'a> {
     pub(super) fn unsupported(&self) -> Diagnostic {
         let changes_link = matches!(self.operand(), "connect" | "disconnect");
         let hint = match (self.tool, self.subcommand.text.as_str()) {
-            (Tool::Kubectl, "scale") => {
+            (ContainerTool::Kubectl, "scale") => {
                 "declare each pod as a node with a name, and write `start NAME` to scale up or \
                  `stop NAME` to scale down"
             }
-            (Tool::Kubectl, "apply" | "create" | "run") => {
+            (ContainerTool::Kubectl, "apply" | "create" | "run") => {
                 "remove this line, and declare the pods with `names` and `addresses` in `[cluster]`"
             }
-            (Tool::Kubectl, "wait") => "write `wait until cluster settles`",
-            (Tool::Kubectl, _) => {
+            (ContainerTool::Kubectl, "wait") => "write `wait until cluster settles`",
+            (ContainerTool::Kubectl, _) => {
                 "remove this line; kubectl supports `exec`, `logs`, `delete pod`, `drain` and `rollout`"
             }
             (_, "rm" | "down") => {
@@ -103,12 +105,14 @@ impl<'a> ToolCommand<'a> {
 /// Drops the global flags of kubectl that select a cluster or a namespace, and any others before a
 /// pod step. Like a prompt, they have no meaning in a scenario.
 pub(crate) fn without_kubectl_scope(mut line: Line) -> Line {
-    let is_kubectl = from_verb(&line.text).next().and_then(tool_named) == Some(Tool::Kubectl);
+    let is_kubectl =
+        words_from_verb(&line.text).next().and_then(tool_named) == Some(ContainerTool::Kubectl);
     if !is_kubectl || !line.text.contains(" -") {
         return line;
     }
     // A comment may have an unclosed quote.
-    let command_end = comment_start(&line.text, Comments::All).unwrap_or(line.text.len());
+    let command_end =
+        comment_start(&line.text, CommentSyntax::AnyHashPrefix).unwrap_or(line.text.len());
     let Ok(words) = line.part(0..command_end).words() else { return line };
     let Some(program) = words.iter().position(|word| tool_named(&word.text).is_some()) else {
         return line;
@@ -130,7 +134,8 @@ pub fn is_same_kubectl_command(one: &str, other: &str) -> bool {
     let arguments = |command: &str| {
         let line = without_kubectl_scope(Line::detached(command));
         let (program, arguments) = line.text.split_once(' ')?;
-        (tool_named(program) == Some(Tool::Kubectl)).then(|| arguments.trim_start().to_owned())
+        (tool_named(program) == Some(ContainerTool::Kubectl))
+            .then(|| arguments.trim_start().to_owned())
     };
     arguments(one).is_some_and(|expected| arguments(other) == Some(expected))
 }

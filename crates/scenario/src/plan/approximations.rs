@@ -66,14 +66,14 @@ fn upgrades_to_protected_bus(plan: &Plan, planned: &PlannedStep) -> bool {
     }
 
     // A placeholder can stand for any node.
-    let is_upgraded = |node| planned.has_names || nodes.contains(&node);
+    let is_upgraded = |node| planned.has_runtime_placeholders || nodes.contains(&node);
     let mut upgraded = plan.roster.all().filter(|&node| is_upgraded(node));
-    upgraded.any(|node| lacks_bus_waiver(&plan.nodes[node.index()].config))
+    upgraded.any(|node| lacks_bus_opt_out(&plan.nodes[node.index()].config))
 }
 
-fn lacks_bus_waiver(config: &Config) -> bool {
-    let is_waived = config.untyped.get(BUS_PROTECTION).is_some_and(|value| value == "no");
-    config.mode == Mode::Cluster && !is_waived
+fn lacks_bus_opt_out(config: &Config) -> bool {
+    let is_opted_out = config.untyped.get(BUS_PROTECTION).is_some_and(|value| value == "no");
+    config.mode == Mode::Cluster && !is_opted_out
 }
 
 /// Returns a release of each series that a node starts with or is upgraded to.

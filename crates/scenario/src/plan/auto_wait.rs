@@ -5,17 +5,17 @@
 //! ones. Only a wait between two commands of a session is left to the interpreter.
 
 use crate::plan::{Plan, PlannedStep, StepOrigin};
-use crate::step::{CliRunMode, Command, Operation, RedisCli, Step, StepKind, TypedLine};
+use crate::step::{CliRunMode, Command, InputLine, Operation, RedisCli, Step, StepKind};
 
 /// The step that is inserted.
 pub const WAIT: &str = "wait until cluster settles";
 
 /// A step, or one command of an interactive session.
-struct Action {
+struct AutoWaitItem {
     step: usize,
     /// The index of the line that is typed into the session.
     line: Option<usize>,
-    role: Role,
+    role: AutoWaitRole,
     /// Whether `at` sets the time of this action.
     is_scheduled: bool,
     /// Whether the action is on the same line as the previous one.
@@ -23,7 +23,7 @@ struct Action {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
+enum AutoWaitRole {
     /// A fault or operation that the script waits for.
     Change(StepKind),
     Wait,
@@ -33,35 +33,35 @@ enum Role {
     Watch,
     Comment,
     /// A line that does not involve the cluster, such as `echo`, `docker ps` or `exit`.
-    Inert,
+    NoEffect,
     Other,
 }
 
-const FORGET: Role = Role::Change(StepKind::Operation(Operation::Forget));
+const FORGET: AutoWaitRole = AutoWaitRole::Change(StepKind::Operation(Operation::Forget));
 
 /// The place of an automatic wait, as indices of actions.
-struct Place {
-    after: usize,
-    change: usize,
+struct WaitPosition {
+    after_index: usize,
+    change_index: usize,
 }
 
 /// Inserts the automatic waits into a plan that has none. Returns true if there are any.
 pub fn enable(plan: &mut Plan) -> bool {
-    let actions = actions_of(&plan.steps);
-    let has_cluster = plan.formation.is_some() || !plan.nodes_confs.is_empty();
-    let places = find_places(&actions, has_cluster);
+    let items = actions_of(&plan.steps);
+    let has_cluster = plan.initial_cluster.is_some() || !plan.nodes_confs.is_empty();
+    let positions = find_positions(&items, has_cluster);
 
     let mut waits: Vec<Option<PlannedStep>> = vec![None; plan.steps.len()];
-    for place in &places {
-        let step = actions[place.after].step;
-        let next_line = actions.get(place.after + 1).filter(|next| next.step == step);
-        if let Some(&Action { line: Some(line), .. }) = next_line
+    for position in &positions {
+        let step = items[position.after_index].step;
+        let next_line = items.get(position.after_index + 1).filter(|next| next.step == step);
+        if let Some(&AutoWaitItem { line: Some(line), .. }) = next_line
             && let Step::Command(Command::RedisCli(cli)) = &mut plan.steps[step].step
         {
-            cli.typed[line].follows_auto_wait = true;
+            cli.stdin[line].follows_auto_wait = true;
             continue;
         }
-        let wait = plan.steps[actions[place.change].step].settling_wait();
+        let wait = plan.steps[items[position.change_index].step].settling_wait();
         waits[step] = Some(PlannedStep { origin: StepOrigin::AutoWait, ..wait });
     }
 
@@ -71,7 +71,7 @@ pub fn enable(plan: &mut Plan) -> bool {
         plan.steps.push(step);
         plan.steps.extend(wait);
     }
-    !places.is_empty()
+    !positions.is_empty()
 }
 
 /// Returns true for an automatic wait, and for a session that has one between its commands.
@@ -79,7 +79,7 @@ pub fn enable(plan: &mut Plan) -> bool {
 pub fn has_wait(planned: &PlannedStep) -> bool {
     match &planned.step {
         Step::Command(Command::RedisCli(cli)) => {
-            cli.typed.iter().any(|line| line.follows_auto_wait)
+            cli.stdin.iter().any(|line| line.follows_auto_wait)
         }
         _ => planned.is_auto_wait(),
     }
@@ -90,17 +90,17 @@ pub fn has_wait(planned: &PlannedStep) -> bool {
 pub fn without_waits(session: &PlannedStep) -> PlannedStep {
     let mut session = session.clone();
     if let Step::Command(Command::RedisCli(cli)) = &mut session.step {
-        for line in &mut cli.typed {
+        for line in &mut cli.stdin {
             line.follows_auto_wait = false;
         }
     }
     session
 }
 
-fn actions_of(steps: &[PlannedStep]) -> Vec<Action> {
-    let mut actions = Vec::new();
+fn actions_of(steps: &[PlannedStep]) -> Vec<AutoWaitItem> {
+    let mut items = Vec::new();
     for (step, planned) in steps.iter().enumerate() {
-        let first = Action {
+        let first = AutoWaitItem {
             step,
             line: None,
             role: role_of(planned),
@@ -108,91 +108,102 @@ fn actions_of(steps: &[PlannedStep]) -> Vec<Action> {
             continues_line: planned.origin == StepOrigin::SameLine,
         };
         let Step::Command(Command::RedisCli(cli)) = &planned.step else {
-            actions.push(first);
+            items.push(first);
             continue;
         };
-        if !cli.is_session() || !matches!(first.role, Role::Change(_)) {
-            actions.push(first);
+        if !cli.is_session() || !matches!(first.role, AutoWaitRole::Change(_)) {
+            items.push(first);
             continue;
         }
 
-        actions.push(Action { role: Role::Other, ..first });
-        for (line, typed) in cli.typed.iter().enumerate() {
+        items.push(AutoWaitItem { role: AutoWaitRole::Other, ..first });
+        for (line, typed) in cli.stdin.iter().enumerate() {
             let kind = StepKind::of_command(&typed.words());
             let role = match kind {
-                _ if typed.is_quit() => Role::Inert,
-                _ if kind.changes_cluster() => Role::Change(kind),
-                _ => Role::Other,
+                _ if typed.is_quit() => AutoWaitRole::NoEffect,
+                _ if kind.changes_cluster() => AutoWaitRole::Change(kind),
+                _ => AutoWaitRole::Other,
             };
             let line = Some(line);
-            actions.push(Action { step, line, role, is_scheduled: false, continues_line: false });
+            items.push(AutoWaitItem {
+                step,
+                line,
+                role,
+                is_scheduled: false,
+                continues_line: false,
+            });
         }
     }
-    actions
+    items
 }
 
-fn role_of(planned: &PlannedStep) -> Role {
+fn role_of(planned: &PlannedStep) -> AutoWaitRole {
     if planned.after.is_some() {
-        return Role::Other;
+        return AutoWaitRole::Other;
     }
-    if planned.waits() {
-        return Role::Wait;
+    if planned.is_waiting_step() {
+        return AutoWaitRole::Wait;
     }
 
     match &planned.step {
-        Step::Command(Command::RedisCli(cli)) if cli.manner == CliRunMode::Background => {
-            Role::Other
+        Step::Command(Command::RedisCli(cli)) if cli.mode == CliRunMode::Background => {
+            AutoWaitRole::Other
         }
-        Step::Command(Command::RedisCli(cli)) if only_quits(cli) => Role::Inert,
-        Step::Expect(condition) if condition.reads_output() => Role::OutputCheck,
-        Step::ExpectAlways(_) | Step::Ask => Role::Watch,
-        Step::Note(_) => Role::Comment,
-        Step::Command(Command::Nothing | Command::Password(_) | Command::Version) => Role::Inert,
-        step if step.kind().changes_cluster() => Role::Change(step.kind()),
-        _ => Role::Other,
+        Step::Command(Command::RedisCli(cli)) if is_quit_only(cli) => AutoWaitRole::NoEffect,
+        Step::Expect(condition) if condition.reads_output() => AutoWaitRole::OutputCheck,
+        Step::ExpectAlways(_) | Step::AskQuestion => AutoWaitRole::Watch,
+        Step::Note(_) => AutoWaitRole::Comment,
+        Step::Command(Command::NoOp | Command::Password(_) | Command::Version) => {
+            AutoWaitRole::NoEffect
+        }
+        step if step.kind().changes_cluster() => AutoWaitRole::Change(step.kind()),
+        _ => AutoWaitRole::Other,
     }
 }
 
-fn only_quits(cli: &RedisCli) -> bool {
-    cli.is_session() && cli.typed.first().is_some_and(TypedLine::is_quit)
+fn is_quit_only(cli: &RedisCli) -> bool {
+    cli.is_session() && cli.stdin.first().is_some_and(InputLine::is_quit)
 }
 
-fn find_places(actions: &[Action], mut has_cluster: bool) -> Vec<Place> {
-    let mut places = Vec::new();
+fn find_positions(items: &[AutoWaitItem], mut has_cluster: bool) -> Vec<WaitPosition> {
+    let mut positions = Vec::new();
     let mut unsettled_change = None;
-    let is_too_early = find_early_places(actions);
-    for (index, action) in actions.iter().enumerate() {
-        let following = &actions[index + 1..];
-        if action.is_scheduled || action.role == Role::Wait {
+    let is_too_early = find_early_positions(items);
+    for (index, item) in items.iter().enumerate() {
+        let following = &items[index + 1..];
+        if item.is_scheduled || item.role == AutoWaitRole::Wait {
             unsettled_change = None;
         }
-        if let Role::Change(kind) = action.role {
+        if let AutoWaitRole::Change(kind) = item.role {
             has_cluster |= forms_cluster(kind);
             // All nodes have to forget a peer before its ban expires, or gossip brings it back (§2.9).
-            let is_amid_forgets = action.role == FORGET && forgets_next(following);
+            let is_amid_forgets = item.role == FORGET && is_forget_next(following);
             unsettled_change = (has_cluster && !is_amid_forgets).then_some(index);
         }
 
-        if let Some(change) = unsettled_change
-            && action.role != Role::Comment
+        if let Some(change_index) = unsettled_change
+            && item.role != AutoWaitRole::Comment
             && !is_too_early[index]
             && !postpones_wait(following)
         {
-            places.push(Place { after: index, change });
+            positions.push(WaitPosition { after_index: index, change_index });
             unsettled_change = None;
         }
     }
-    places
+    positions
 }
 
 /// Returns, for each action, whether the script says how long to wait, or starts to watch, before it
 /// next involves the cluster.
-fn find_early_places(actions: &[Action]) -> Vec<bool> {
-    let mut is_early = vec![false; actions.len()];
-    for (index, next) in actions.iter().enumerate().skip(1).rev() {
-        let is_skipped = matches!(next.role, Role::Comment | Role::Inert | Role::OutputCheck);
+fn find_early_positions(items: &[AutoWaitItem]) -> Vec<bool> {
+    let mut is_early = vec![false; items.len()];
+    for (index, next) in items.iter().enumerate().skip(1).rev() {
+        let is_skipped = matches!(
+            next.role,
+            AutoWaitRole::Comment | AutoWaitRole::NoEffect | AutoWaitRole::OutputCheck
+        );
         is_early[index - 1] = next.is_scheduled
-            || matches!(next.role, Role::Wait | Role::Watch)
+            || matches!(next.role, AutoWaitRole::Wait | AutoWaitRole::Watch)
             || (is_skipped && is_early[index]);
     }
     is_early
@@ -204,15 +215,17 @@ fn forms_cluster(kind: StepKind) -> bool {
 }
 
 /// Returns true if the next fault, operation or wait is a FORGET.
-fn forgets_next(following: &[Action]) -> bool {
-    let next = following.iter().find(|next| matches!(next.role, Role::Change(_) | Role::Wait));
+fn is_forget_next(following: &[AutoWaitItem]) -> bool {
+    let next = following
+        .iter()
+        .find(|next| matches!(next.role, AutoWaitRole::Change(_) | AutoWaitRole::Wait));
     next.is_some_and(|next| next.role == FORGET)
 }
 
 /// Returns true if the automatic wait must not come before the next action. Comments are skipped.
-fn postpones_wait(following: &[Action]) -> bool {
-    let next = following.iter().find(|next| next.role != Role::Comment);
-    next.is_some_and(|next| next.continues_line || next.role == Role::OutputCheck)
+fn postpones_wait(following: &[AutoWaitItem]) -> bool {
+    let next = following.iter().find(|next| next.role != AutoWaitRole::Comment);
+    next.is_some_and(|next| next.continues_line || next.role == AutoWaitRole::OutputCheck)
 }
 
 #[cfg(test)]
@@ -241,7 +254,7 @@ mod tests {
             }
             last_offset = planned.span.start;
             let Step::Command(Command::RedisCli(cli)) = &planned.step else { continue };
-            for typed in &cli.typed {
+            for typed in &cli.stdin {
                 if typed.follows_auto_wait {
                     found.push(last_offset);
                 }

@@ -4,7 +4,7 @@ use crate::diagnostic::{Diagnostic, Rejected};
 use crate::file::{ScriptStep, ScriptTable};
 use crate::located::Located;
 use crate::plan::{Plan, PlannedStep, ValueReader, newer_commands, script, validate};
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::source::ByteSpan;
 use crate::step::{self, TimedStep};
 use crate::template::{self, TemplatePiece};
@@ -16,7 +16,7 @@ const GENERATED: &str = "the script";
 #[derive(Debug, Clone, Copy)]
 pub struct ExtraStep<'a> {
     /// The source name that diagnostics show for the step.
-    pub place: &'a str,
+    pub source_name: &'a str,
     pub text: &'a str,
 }
 
@@ -27,7 +27,7 @@ pub struct ScriptBuilder {
     /// The plan so far. It must not be run before it is validated.
     pub plan: Plan,
     /// The roster, updated with the addresses that earlier steps move nodes to.
-    roster: Roster,
+    roster: NodeDirectory,
     errors: Vec<Diagnostic>,
     /// The indices of the steps that come directly after an invalid step.
     gaps: Vec<usize>,
@@ -37,9 +37,10 @@ impl ScriptBuilder {
     /// Creates a builder that appends to the script of `plan`.
     #[must_use]
     pub fn new(mut plan: Plan) -> ScriptBuilder {
-        let roster = plan.roster.clone();
+        let directory = plan.roster.clone();
         let steps = std::mem::take(&mut plan.steps);
-        let mut builder = ScriptBuilder { plan, roster, errors: Vec::new(), gaps: Vec::new() };
+        let mut builder =
+            ScriptBuilder { plan, roster: directory, errors: Vec::new(), gaps: Vec::new() };
         for step in steps {
             builder.add(step);
         }
@@ -71,25 +72,29 @@ impl ScriptBuilder {
         let span = self.plan.source.inside_quotes(&quoted_span);
 
         // The text of a planned step excludes its `after` prefix.
-        let TimedStep { after, lasts, step } = timed;
-        let prefix = step::times(None, after);
+        let TimedStep { after, duration, step } = timed;
+        let prefix = step::time_prefixes(None, after);
         let text = line[prefix.len()..].to_owned();
 
-        let planned = PlannedStep::new(text, span, lasts, step.with_rest(&self.roster));
-        self.add(PlannedStep { after, has_names: self.has_placeholders(&line), ..planned });
+        let planned = PlannedStep::new(text, span, duration, step.with_rest_group(&self.roster));
+        self.add(PlannedStep {
+            after,
+            has_runtime_placeholders: self.has_placeholders(&line),
+            ..planned
+        });
     }
 
     fn has_placeholders(&self, line: &str) -> bool {
         template::pieces(line).into_iter().any(|piece| {
-            let TemplatePiece::Pair(_, name) = piece else { return false };
+            let TemplatePiece::Braced(_, name) = piece else { return false };
             template::resolve(name, &self.roster, |_| None).is_some()
         })
     }
 
     /// Parses and appends lines that the user has written.
     pub fn parse(&mut self, lines: &[ExtraStep<'_>]) {
-        let steps = lines.iter().map(|&ExtraStep { place, text }| Located {
-            span: self.add_to_source(place, text),
+        let steps = lines.iter().map(|&ExtraStep { source_name, text }| Located {
+            span: self.add_to_source(source_name, text),
             value: ScriptStep::Line(text.to_owned()),
         });
         let table = Located::new(ScriptTable { steps: steps.collect(), ..ScriptTable::default() });

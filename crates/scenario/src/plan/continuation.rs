@@ -8,7 +8,7 @@ use crate::step::Step;
 use sim_store::time::Time;
 
 /// The latest time that any run can reach.
-pub const END_OF_TIME: Time = Time(header::LIMIT_MAX.0);
+pub const TIME_MAX: Time = Time(header::LIMIT_MAX.0);
 
 /// Parses and validates `lines`, taking the plan's steps as already executed. The lines are added
 /// to the plan's source, but not to its steps.
@@ -25,13 +25,13 @@ pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Di
         table.steps.push(Located { span: start..start + quoted.len(), value });
     }
 
-    let mut roster = plan.roster.clone();
+    let mut directory = plan.roster.clone();
     for (_, address) in plan.steps.iter().flat_map(|planned| planned.step.moves()) {
-        roster.add_future_address(address);
+        directory.add_future_address(address);
     }
     let mut reader = ValueReader::new(&plan.source);
     let script =
-        script::read(&Located::new(table), &plan.steps, &roster, &plan.header, &mut reader);
+        script::read(&Located::new(table), &plan.steps, &directory, &plan.header, &mut reader);
     let ValueReader { errors, warnings, .. } = reader;
     if !errors.is_empty() {
         return Err(errors);
@@ -53,14 +53,14 @@ pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Di
 /// Returns the latest end of a step that is reached at `now`, counting only the times that it
 /// states.
 #[must_use]
-pub fn stated_end(planned: &PlannedStep, now: Time) -> Time {
+pub fn latest_explicit_end(planned: &PlannedStep, now: Time) -> Time {
     let begin = now.max(planned.at.unwrap_or(now));
     let length = match planned.step {
         Step::WaitUntil(_, within)
         | Step::WaitReply(_, within)
-        | Step::WaitHeard(_, within)
-        | Step::WaitForTool(within) => within,
-        _ => planned.lasts,
+        | Step::WaitMessage(_, within)
+        | Step::WaitForCli(within) => within,
+        _ => planned.duration,
     };
     validate::latest_end(&planned.step, begin).max(begin) + length.unwrap_or_default()
 }

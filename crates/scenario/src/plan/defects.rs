@@ -12,11 +12,11 @@ pub(super) fn read(
     reader: &mut ValueReader<'_>,
 ) -> Defects {
     let names = given.map_or(&[][..], |names| names.value.as_slice());
-    named(names, reader.source, &mut reader.errors).into_iter().collect()
+    look_up_all(names, reader.source, &mut reader.errors).into_iter().collect()
 }
 
 /// Looks up defects by name, preserving their order. Reports unknown and duplicate names.
-pub fn named(
+pub fn look_up_all(
     names: &[Located<String>],
     source: &Source,
     errors: &mut Vec<Diagnostic>,
@@ -26,7 +26,7 @@ pub fn named(
         if let Some(first) = names[..index].iter().find(|other| other.value == name.value) {
             let message = format!("duplicate defect `{}`", name.value);
             let error = Diagnostic::new(message, name.span.clone(), "listed again here");
-            errors.push(error.see(first.span.clone(), "first listed here"));
+            errors.push(error.with_secondary(first.span.clone(), "first listed here"));
             continue;
         }
 

@@ -9,7 +9,7 @@ use sim_store::rules::Version;
 
 /// Directives whose value is a duration, grouped by unit. Each entry holds the unit's name, the
 /// unit's length in microseconds, and the directive names.
-const TIMES: [(&str, u64, &[&str]); 3] = [
+const DURATION_DIRECTIVES: [(&str, u64, &[&str]); 3] = [
     ("microseconds", 1, &["slowlog-log-slower-than", "rdb-key-save-delay", "key-load-delay"]),
     (
         "milliseconds",
@@ -82,7 +82,7 @@ fn spelling_hint(name: &str) -> Option<String> {
 
 /// Returns the name of a directive's time unit and its length in microseconds.
 fn unit_of(directive: &str) -> Option<(&'static str, u64)> {
-    for (unit, micros, names) in TIMES {
+    for (unit, micros, names) in DURATION_DIRECTIVES {
         if names.iter().any(|name| name.eq_ignore_ascii_case(directive)) {
             return Some((unit, micros));
         }
@@ -92,7 +92,7 @@ fn unit_of(directive: &str) -> Option<(&'static str, u64)> {
 
 /// Converts a duration such as `5s` to the unit that the directive expects. Returns `None` if the
 /// result is not a whole number.
-pub(crate) fn in_own_unit(directive: &str, value: &str) -> Option<u64> {
+pub(crate) fn to_directive_unit(directive: &str, value: &str) -> Option<u64> {
     let (_, micros) = unit_of(directive)?;
     let time = units::duration(value).ok()?.as_micros();
     (time % micros == 0).then_some(time / micros)
@@ -104,7 +104,7 @@ fn as_number(directive: &str, value: &str) -> Option<String> {
     if units::duration(value).is_err() {
         return None;
     }
-    Some(match in_own_unit(directive, value) {
+    Some(match to_directive_unit(directive, value) {
         Some(number) => format!("use {number}, the value in {unit}"),
         None => format!("use a whole number of {unit}"),
     })
@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn time_directives_exist() {
         let known: Vec<_> = config::directives().flat_map(|known| known.names()).collect();
-        for name in TIMES.iter().flat_map(|(_, _, names)| *names) {
+        for name in DURATION_DIRECTIVES.iter().flat_map(|(_, _, names)| *names) {
             assert!(known.contains(name), "{name}");
         }
     }

@@ -22,21 +22,21 @@ pub const LIMIT: Span = Span::secs(3_600);
 /// cannot overflow.
 pub(super) const LIMIT_MAX: Span = Span::secs(366 * 86_400);
 /// The typical time to write a crash report.
-const CRASH_REPORT: Span = Span::millis(166);
+const CRASH_REPORT_TIME: Span = Span::millis(166);
 /// The typical time that a server takes to read a packet or accept a connection and then respond.
-const INPUT_TAKES: Span = Span::micros(40);
+const INPUT_COST: Span = Span::micros(40);
 const POD_NETWORK: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 0);
-const START_UP: Span = Span::millis(3);
-const TYPING: Span = Span::millis(200);
+const CLI_STARTUP: Span = Span::millis(3);
+const TYPING_DELAY: Span = Span::millis(200);
 
 /// Parses the global settings. A missing or invalid value is replaced by its default.
 pub(super) fn read(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Header {
     let host = file.host.as_ref();
     let session = file.session.as_ref();
     let crash_report = host.and_then(|host| host.crash_report.as_ref());
-    let input_takes = host.and_then(|host| host.input_takes.as_ref());
-    let start_up = session.and_then(|session| session.start_up.as_ref());
-    let typing = session.and_then(|session| session.typing.as_ref());
+    let input_cost = host.and_then(|host| host.input_cost.as_ref());
+    let cli_startup = session.and_then(|session| session.start_up.as_ref());
+    let typing_delay = session.and_then(|session| session.typing.as_ref());
     let pods = file.network.as_ref().and_then(|network| network.pod_network.as_ref());
 
     Header {
@@ -54,10 +54,15 @@ pub(super) fn read(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Header 
         pod_network: reader.parse_or("an IPv4 address", pods, POD_NETWORK, pod_network),
         disks: disks(file, reader),
         host: machine(file),
-        crash_report: reader.parse_or("a duration", crash_report, CRASH_REPORT, units::duration),
-        input_takes: reader.parse_or("a duration", input_takes, INPUT_TAKES, units::duration),
-        start_up: reader.parse_or("a duration", start_up, START_UP, units::duration),
-        typing: reader.parse_or("a duration", typing, TYPING, units::duration),
+        crash_report: reader.parse_or(
+            "a duration",
+            crash_report,
+            CRASH_REPORT_TIME,
+            units::duration,
+        ),
+        input_cost: reader.parse_or("a duration", input_cost, INPUT_COST, units::duration),
+        cli_startup: reader.parse_or("a duration", cli_startup, CLI_STARTUP, units::duration),
+        typing_delay: reader.parse_or("a duration", typing_delay, TYPING_DELAY, units::duration),
     }
 }
 
@@ -108,7 +113,7 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
             "a Linux version",
             table.kernel.as_ref(),
             default.kernel,
-            units::kernel,
+            units::kernel_version,
         ),
         latency_low: latency.low,
         latency_high: latency.high,
@@ -134,15 +139,25 @@ fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
     let Some(table) = &file.disk else { return default };
 
     let expected = "a duration such as `5ms` or `about 5ms`";
-    let write_takes = table.write_takes.as_ref();
-    let sync_takes = table.sync_takes.as_ref();
+    let write_latency = table.write_latency.as_ref();
+    let sync_latency = table.sync_takes.as_ref();
     let disks = DiskConfig {
         honours_fsync: value_or(&table.syncs, default.honours_fsync),
         loses_unsynced: value_or(&table.loses_unsynced, default.loses_unsynced),
         torn_writes: value_or(&table.torn_writes, default.torn_writes),
         saves_before_send: value_or(&table.save_first, default.saves_before_send),
-        write_latency: reader.parse_or(expected, write_takes, default.write_latency, units::takes),
-        sync_latency: reader.parse_or(expected, sync_takes, default.sync_latency, units::takes),
+        write_latency: reader.parse_or(
+            expected,
+            write_latency,
+            default.write_latency,
+            units::disk_latency,
+        ),
+        sync_latency: reader.parse_or(
+            expected,
+            sync_latency,
+            default.sync_latency,
+            units::disk_latency,
+        ),
     };
 
     if !disks.loses_unsynced {
@@ -162,7 +177,9 @@ fn check_unused_disk_settings(table: &DiskTable, disks: DiskConfig, reader: &mut
         if is_set && let Some(key) = key {
             let label = "only applies if a power failure loses data";
             let error = Diagnostic::new(message, key.span.clone(), label);
-            reader.report(error.see(loses_unsynced.span.clone(), "data loss is disabled here"));
+            reader.report(
+                error.with_secondary(loses_unsynced.span.clone(), "data loss is disabled here"),
+            );
         }
     }
 }

@@ -13,8 +13,8 @@ use crate::inquiry::QueryTarget;
 use crate::located::Located;
 use crate::plan::validate::{MISSING_ANSWER, expects_connection_error};
 use crate::plan::warnings::checks_output;
-use crate::plan::{Formation, Plan, StepOrigin, unformed};
-use crate::roster::Roster;
+use crate::plan::{InitialCluster, Plan, StepOrigin, unformed};
+use crate::roster::NodeDirectory;
 use crate::source::Source;
 use crate::step::{CliRunMode, Command, PodStep, ProcessAction, RedisCli, Step};
 use crate::units::plural;
@@ -39,7 +39,7 @@ pub(super) fn infer(
     let written_cluster = file.cluster.clone();
     let (mut plan, mut errors) = unformed::infer(file, source, parse_errors.clone());
     if !file.script.value.has_auto_wait() {
-        plan.notes.extend(idle_meet_note(&plan));
+        plan.notes.extend(unstarted_meet_note(&plan));
         return (plan, errors);
     }
 
@@ -52,7 +52,7 @@ pub(super) fn infer(
         file.cluster.clone_from(&written_cluster);
         (plan, errors) = unformed::infer(file, plan.source, parse_errors.clone());
     }
-    notes.extend(idle_meet_note(&plan));
+    notes.extend(unstarted_meet_note(&plan));
     plan.notes.extend(notes);
     (plan, errors)
 }
@@ -135,13 +135,17 @@ fn add_confirmations(
 
 /// Returns true if redis-cli has no input, and its only prompt is a confirmation.
 fn lacks_only_confirmation(cli: &RedisCli) -> bool {
-    let has = |option: &str| cli.has_option(option);
-    if !cli.typed.is_empty() || has("--cluster-yes") {
+    let has_option = |option: &str| cli.has_option(option);
+    if !cli.stdin.is_empty() || has_option("--cluster-yes") {
         return false;
     }
     match cli.cluster_command() {
         Some("create") => true,
-        Some("reshard") => has("--cluster-from") && has("--cluster-to") && has("--cluster-slots"),
+        Some("reshard") => {
+            has_option("--cluster-from")
+                && has_option("--cluster-to")
+                && has_option("--cluster-slots")
+        }
         _ => false,
     }
 }
@@ -151,9 +155,9 @@ fn lacks_only_confirmation(cli: &RedisCli) -> bool {
 enum FirstUse {
     NeedsServer,
     /// CLUSTER MEET also works if the node is started soon afterwards.
-    Met,
+    MeetTarget,
     /// The step starts the node, or expects it to be down.
-    NeedsNone,
+    NeedsNoServer,
 }
 
 /// Returns the stopped nodes whose first mention needs a running server.
@@ -162,58 +166,58 @@ fn assumed_running(plan: &Plan) -> BTreeSet<NodeNo> {
     let mut first_uses = BTreeMap::new();
     for (index, planned) in plan.steps.iter().enumerate() {
         // The nodes of such a step may be sample values.
-        if has_variables && planned.has_names {
+        if has_variables && planned.has_runtime_placeholders {
             continue;
         }
         // Compose accepts a node that is running.
         let is_lenient = planned.container_rules.is_some_and(|rules| rules.skips_unchanged);
-        for (node, usage) in uses(plan, index) {
+        for (node, usage) in mentioned_nodes(plan, index) {
             let first = first_uses.entry(node).or_insert(usage);
-            if *first == FirstUse::Met && !is_lenient {
+            if *first == FirstUse::MeetTarget && !is_lenient {
                 *first = usage;
             }
         }
     }
 
-    first_uses.retain(|_, usage| *usage != FirstUse::NeedsNone);
+    first_uses.retain(|_, usage| *usage != FirstUse::NeedsNoServer);
     first_uses.into_keys().filter(|&node| is_new_server(plan, node)).collect()
 }
 
 /// Returns true for a simulated node that is neither running nor a member when the run starts.
 fn is_new_server(plan: &Plan, node: NodeNo) -> bool {
-    let formed_nodes = plan.formation.map_or(0, Formation::nodes);
+    let formed_nodes = plan.initial_cluster.map_or(0, InitialCluster::nodes);
     u64::from(node.0) >= formed_nodes
         && !plan.nodes[node.index()].real
         && !plan.absent().contains(&node)
 }
 
 /// Returns the nodes that the step at `index` mentions.
-fn uses(plan: &Plan, index: usize) -> Vec<(NodeNo, FirstUse)> {
+fn mentioned_nodes(plan: &Plan, index: usize) -> Vec<(NodeNo, FirstUse)> {
     let all = |nodes: &[NodeNo], usage| nodes.iter().map(|&node| (node, usage)).collect::<Vec<_>>();
     match &plan.steps[index].step {
-        Step::Process(ProcessAction::Start, nodes) => all(nodes, FirstUse::NeedsNone),
-        Step::Command(Command::Server(node)) => all(&[*node], FirstUse::NeedsNone),
+        Step::Process(ProcessAction::Start, nodes) => all(nodes, FirstUse::NeedsNoServer),
+        Step::Command(Command::Server(node)) => all(&[*node], FirstUse::NeedsNoServer),
         Step::Log(nodes) if nodes.len() < plan.roster.len() => all(nodes, FirstUse::NeedsServer),
         Step::Process(_, nodes) => all(nodes, FirstUse::NeedsServer),
         Step::Command(Command::RedisCli(cli)) => {
             let servers = servers_of(cli, &plan.roster);
-            let met = met_nodes(cli, &plan.roster);
+            let met = meet_targets(cli, &plan.roster);
             if expects_connection_error(&plan.steps[index + 1..]) {
-                return all(&[servers, met].concat(), FirstUse::NeedsNone);
+                return all(&[servers, met].concat(), FirstUse::NeedsNoServer);
             }
-            [all(&servers, FirstUse::NeedsServer), all(&met, FirstUse::Met)].concat()
+            [all(&servers, FirstUse::NeedsServer), all(&met, FirstUse::MeetTarget)].concat()
         }
         _ => Vec::new(),
     }
 }
 
 /// Returns a note about the first CLUSTER MEET with a node that no step starts.
-fn idle_meet_note(plan: &Plan) -> Option<String> {
+fn unstarted_meet_note(plan: &Plan) -> Option<String> {
     let mut started: BTreeSet<NodeNo> = BTreeSet::new();
     for planned in &plan.steps {
         match &planned.step {
             // These steps can start any node.
-            Step::Process(..) | Step::Pods(_) if planned.has_names => return None,
+            Step::Process(..) | Step::Pods(_) if planned.has_runtime_placeholders => return None,
             Step::Process(_, nodes) | Step::Pods(PodStep { nodes, .. }) => started.extend(nodes),
             Step::Command(Command::Server(node)) | Step::RestartAt(node, _) => {
                 started.extend([node])
@@ -222,9 +226,9 @@ fn idle_meet_note(plan: &Plan) -> Option<String> {
         }
     }
 
-    for planned in plan.steps.iter().filter(|planned| !planned.has_names) {
+    for planned in plan.steps.iter().filter(|planned| !planned.has_runtime_placeholders) {
         let Step::Command(Command::RedisCli(cli)) = &planned.step else { continue };
-        let mut met = met_nodes(cli, &plan.roster).into_iter();
+        let mut met = meet_targets(cli, &plan.roster).into_iter();
         let Some(node) = met.find(|node| !started.contains(node) && is_new_server(plan, *node))
         else {
             continue;
@@ -242,30 +246,30 @@ fn idle_meet_note(plan: &Plan) -> Option<String> {
 }
 
 /// Returns the nodes that redis-cli runs on or connects to.
-fn servers_of(cli: &RedisCli, roster: &Roster) -> Vec<NodeNo> {
+fn servers_of(cli: &RedisCli, directory: &NodeDirectory) -> Vec<NodeNo> {
     let mut nodes = Vec::from_iter(cli.hosts.container);
-    if let Some(QueryTarget::Nodes(targets)) = &cli.on_each {
+    if let Some(QueryTarget::Nodes(targets)) = &cli.targets {
         nodes.extend(targets);
     }
 
-    if let CliRunMode::Direct(node) = cli.manner {
+    if let CliRunMode::Direct(node) = cli.mode {
         nodes.extend(node);
         return nodes;
     }
     let initial = initial_addresses(&cli.words);
     let addresses = initial.iter().filter_map(|address| resolve(address).ok());
-    nodes.extend(addresses.filter_map(|address| roster.at(address.into())));
+    nodes.extend(addresses.filter_map(|address| directory.at(address.into())));
     nodes
 }
 
 /// Returns the nodes that redis-cli passes to CLUSTER MEET.
-fn met_nodes(cli: &RedisCli, roster: &Roster) -> Vec<NodeNo> {
-    let typed = cli.typed.iter().filter_map(|line| met_address(&line.words()));
-    let addresses = met_address(cli.command()).into_iter().chain(typed);
-    addresses.filter_map(|address| roster.at(address)).collect()
+fn meet_targets(cli: &RedisCli, directory: &NodeDirectory) -> Vec<NodeNo> {
+    let typed = cli.stdin.iter().filter_map(|line| meet_address(&line.words()));
+    let addresses = meet_address(cli.command()).into_iter().chain(typed);
+    addresses.filter_map(|address| directory.at(address)).collect()
 }
 
-fn met_address(command: &[String]) -> Option<SocketAddr> {
+fn meet_address(command: &[String]) -> Option<SocketAddr> {
     let [name, subcommand, ip, port, ..] = command else { return None };
     if !name.eq_ignore_ascii_case("cluster") || !subcommand.eq_ignore_ascii_case("meet") {
         return None;

@@ -11,19 +11,19 @@ use crate::suggest;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lesson {
     /// The introduction, shown before the script runs.
-    pub begin: String,
+    pub introduction: String,
     /// The question to ask while the simulation is paused.
-    pub predict: QuizQuestion,
+    pub prediction_question: QuizQuestion,
     /// The task that the learner is given after answering the question.
     pub task: String,
     /// A hint about what to watch while the scenario runs.
-    pub see: String,
+    pub watch_hint: String,
     /// The explanation of what happens and why.
     pub answer: String,
     /// Suggestions for further experiments.
-    pub more: String,
+    pub further_experiments: String,
     pub check: Option<Check>,
-    pub figures: Vec<Figure>,
+    pub statistics: Vec<LessonStatistic>,
 }
 
 /// A question with one correct answer.
@@ -49,27 +49,27 @@ pub struct Goal {
     /// Steps that pass if the learner's script has reached the goal.
     pub steps: Vec<String>,
     /// The step keywords that the learner may not use.
-    pub without: Vec<String>,
+    pub forbidden_keywords: Vec<String>,
     /// The steps that precede the question. They run before the learner's steps.
-    pub given: Vec<String>,
+    pub setup_steps: Vec<String>,
 }
 
 /// A statistic that is measured over many seeds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Figure {
-    /// The sentence that reports the result. It contains one of [`Figure::PLACES`].
-    pub says: String,
+pub struct LessonStatistic {
+    /// The sentence that reports the result. It contains one of [`LessonStatistic::PLACEHOLDERS`].
+    pub sentence: String,
     /// The measure to compute. If `None`, the statistic is the number of runs that pass.
     pub measure: Option<String>,
     /// Overrides for the scenario, in the syntax of `--set`.
-    pub set: Vec<String>,
+    pub overrides: Vec<String>,
     /// Steps to run instead of the script. If empty, the script is used.
     pub steps: Vec<String>,
 }
 
-impl Figure {
+impl LessonStatistic {
     /// The placeholders for a result: a duration, a number or a frequency.
-    pub const PLACES: [&str; 3] = ["{time}", "{number}", "{often}"];
+    pub const PLACEHOLDERS: [&str; 3] = ["{time}", "{number}", "{often}"];
 }
 
 impl QuizQuestion {
@@ -92,7 +92,7 @@ impl QuizQuestion {
     /// Returns true if `answer` is correct. The answer can be given as text, ignoring case and
     /// spacing, or as the number of a choice.
     #[must_use]
-    pub fn is_right(&self, answer: &str) -> bool {
+    pub fn is_correct(&self, answer: &str) -> bool {
         match self.numbered_choice(answer) {
             Some(choice) => *choice == self.answer,
             None => normalise(answer) == normalise(&self.answer),
@@ -127,20 +127,20 @@ pub(super) fn read(
     let table = &file.lesson.as_ref()?.value;
     let before_ask: Vec<String> = steps
         .iter()
-        .take_while(|step| step.step != Step::Ask)
+        .take_while(|step| step.step != Step::AskQuestion)
         .flat_map(PlannedStep::lines)
         .collect();
     let QuestionTable { question, choices, answer } = &table.predict;
 
     Some(Lesson {
-        begin: table.begin.value.trim().to_owned(),
-        predict: read_question(question, choices.as_ref(), answer, reader),
+        introduction: table.begin.value.trim().to_owned(),
+        prediction_question: read_question(question, choices.as_ref(), answer, reader),
         task: trimmed_or_empty(&table.task),
-        see: trimmed_or_empty(&table.see),
+        watch_hint: trimmed_or_empty(&table.see),
         answer: table.answer.value.trim().to_owned(),
-        more: trimmed_or_empty(&table.more),
+        further_experiments: trimmed_or_empty(&table.more),
         check: table.check.as_ref().and_then(|check| read_check(check, &before_ask, reader)),
-        figures: table.figure.iter().map(|table| figure(table, reader)).collect(),
+        statistics: table.figure.iter().map(|table| read_statistic(table, reader)).collect(),
     })
 }
 
@@ -154,7 +154,7 @@ fn check_ask(
     steps: &[PlannedStep],
     reader: &mut ValueReader<'_>,
 ) {
-    let ask_steps: Vec<_> = steps.iter().filter(|step| step.step == Step::Ask).collect();
+    let ask_steps: Vec<_> = steps.iter().filter(|step| step.step == Step::AskQuestion).collect();
     let error = match (lesson, &ask_steps[..]) {
         (None, []) | (Some(_), [_]) => return,
         (None, [step, ..]) => {
@@ -170,7 +170,7 @@ fn check_ask(
         (Some(_), [first, second, ..]) => {
             let message = "duplicate `ask` step";
             Diagnostic::new(message, second.span.clone(), "a lesson can only ask once")
-                .see(first.span.clone(), "first asked here")
+                .with_secondary(first.span.clone(), "first asked here")
         }
     };
     reader.report(error);
@@ -224,8 +224,8 @@ fn read_check(
             Some(Check::Goal(Goal {
                 text: table.question.value.trim().to_owned(),
                 steps: texts(Some(steps)),
-                without: texts(table.without.as_ref()),
-                given: setup_steps.to_vec(),
+                forbidden_keywords: texts(table.without.as_ref()),
+                setup_steps: setup_steps.to_vec(),
             }))
         }
         _ => {
@@ -250,19 +250,22 @@ fn check_forbidden_steps(table: &CheckTable, reader: &mut ValueReader<'_>) {
     }
 }
 
-fn figure(table: &FigureTable, reader: &mut ValueReader<'_>) -> Figure {
-    if !Figure::PLACES.iter().any(|placeholder| table.says.value.contains(placeholder)) {
+fn read_statistic(table: &FigureTable, reader: &mut ValueReader<'_>) -> LessonStatistic {
+    if !LessonStatistic::PLACEHOLDERS
+        .iter()
+        .any(|placeholder| table.sentence.value.contains(placeholder))
+    {
         let error = Diagnostic::new(
             "missing placeholder in `says`",
-            table.says.span.clone(),
+            table.sentence.span.clone(),
             "expected `{time}`, `{number}` or `{often}`",
         );
         reader.report(error);
     }
-    Figure {
-        says: table.says.value.trim().to_owned(),
+    LessonStatistic {
+        sentence: table.sentence.value.trim().to_owned(),
         measure: table.measure.as_ref().map(|measure| measure.value.clone()),
-        set: texts(table.set.as_ref()),
+        overrides: texts(table.set.as_ref()),
         steps: texts(table.steps.as_ref()),
     }
 }
@@ -293,10 +296,10 @@ mod tests {
 
     #[test]
     fn an_answer_can_be_chosen_by_its_number_or_its_words() {
-        let predict = load_with(LESSON, "'ask'").unwrap().predict;
+        let predict = load_with(LESSON, "'ask'").unwrap().prediction_question;
         let answers = ["1", " yes, it  is. ", "2", "no", "3", ""];
         assert_eq!(
-            answers.map(|answer| predict.is_right(answer)),
+            answers.map(|answer| predict.is_correct(answer)),
             [true, true, false, false, false, false]
         );
         assert_eq!(

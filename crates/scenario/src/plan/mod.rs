@@ -31,7 +31,7 @@ mod workloads;
 pub use builder::{ExtraStep, ScriptBuilder};
 pub use header::LIMIT;
 pub use nodes::is_group_name;
-pub(crate) use nodes::listing_mistakes;
+pub(crate) use nodes::listing_diagnostics;
 pub(crate) use nodes::roster;
 pub use script::defined_name;
 pub(crate) use script::split_sequences;
@@ -43,9 +43,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::condition::Condition;
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::file::{Directive, NodesConf, ScenarioFile};
+use crate::file::{Directive, NodesConfValue, ScenarioFile};
 use crate::located::Located;
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::source::{ByteSpan, Source};
 use crate::step::{self, Command, ContainerRules, Step};
 use crate::units::InvalidValue;
@@ -76,13 +76,13 @@ pub struct Plan {
     pub header: Header,
     /// Maps node names and addresses to node numbers.
     #[doc(hidden)]
-    pub roster: Roster,
+    pub roster: NodeDirectory,
     /// The configuration of each node, indexed by node number.
     #[doc(hidden)]
     pub nodes: Vec<NodePlan>,
     /// The cluster that is already formed when the run starts, if any.
     #[doc(hidden)]
-    pub formation: Option<Formation>,
+    pub initial_cluster: Option<InitialCluster>,
     /// The masters of the pre-formed cluster, with their slots and replicas.
     #[doc(hidden)]
     pub masters: Vec<InitialMaster>,
@@ -127,7 +127,7 @@ pub struct Plan {
     pub auto_wait: bool,
     /// Whether a run may end early although a node runs outside the cluster. The fuzzer sets this.
     #[doc(hidden)]
-    pub ignores_outsiders: bool,
+    pub ignores_non_members: bool,
     /// The notes about approximated releases, which apply only to a run on the model.
     #[doc(hidden)]
     pub approximations: Vec<String>,
@@ -155,11 +155,11 @@ pub struct Header {
     /// The time that a crashing server spends writing its crash report.
     pub crash_report: Span,
     /// The time that a server takes to process each queued message.
-    pub input_takes: Span,
+    pub input_cost: Span,
     /// The startup time of a program such as redis-cli.
-    pub start_up: Span,
+    pub cli_startup: Span,
     /// The time to type one line.
-    pub typing: Span,
+    pub typing_delay: Span,
 }
 
 /// The initial configuration of a node.
@@ -197,9 +197,9 @@ pub struct WorkloadPlan {
     /// Whether the workload is already running when the script starts.
     pub started: bool,
     /// The length from which an outage that has not ended counts as endless.
-    pub endless_after: Option<Span>,
+    pub permanent_outage_after: Option<Span>,
     /// Whether a write that only stopped nodes have counts as lost.
-    pub stopped_for_good: bool,
+    pub counts_stopped_copies_as_lost: bool,
     /// Whether a run that may end early also stops the clients early, once they and the cluster are
     /// stable. No key sets this, because it changes the counts of commands.
     pub may_stop_early: bool,
@@ -209,7 +209,7 @@ pub struct WorkloadPlan {
 
 /// A cluster that is already formed when the run starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Formation {
+pub struct InitialCluster {
     /// The number of running nodes. In the plan, the running nodes come before the nodes that are
     /// down.
     pub running: u32,
@@ -217,10 +217,10 @@ pub struct Formation {
     pub current_epoch: Option<Epoch>,
     pub start: StartState,
     /// In a cold start, each node starts at a random time within this period.
-    pub spread: Span,
+    pub start_spread: Span,
 }
 
-impl Formation {
+impl InitialCluster {
     /// Returns the number of running nodes.
     #[must_use]
     pub fn nodes(self) -> u64 {
@@ -239,12 +239,12 @@ pub struct PlannedStep {
     /// The delay given by `after DURATION`. The script continues in the meantime.
     pub after: Option<Span>,
     /// The duration given by `for`, after which a fault is undone or an expectation ends.
-    pub lasts: Option<Span>,
+    pub duration: Option<Span>,
     /// The iteration of the enclosing `repeat` block, counted from 1.
     pub round: Option<u64>,
     /// Whether the step has placeholders that are only resolved at run time. If so, `step` was
     /// parsed with sample values.
-    pub has_names: bool,
+    pub has_runtime_placeholders: bool,
     pub origin: StepOrigin,
     /// The rules of the container tool, if a process step was written as its command.
     pub container_rules: Option<ContainerRules>,
@@ -271,7 +271,7 @@ pub enum LineContext {
     /// The line means the same anywhere.
     Independent,
     /// The step has a container, options or input that its line does not show as such.
-    Completed,
+    HasImplicitParts,
     /// The line opens a shell, which completes later lines.
     OpensShell,
     /// The line is a Redis command or `exit`, which an earlier session could take for its input.
@@ -279,21 +279,21 @@ pub enum LineContext {
 }
 
 impl PlannedStep {
-    /// Creates an unscheduled step without placeholders. If `lasts` is `None`, the action's default
+    /// Creates an unscheduled step without placeholders. If `duration` is `None`, the action's default
     /// duration applies.
-    fn new(text: String, span: ByteSpan, lasts: Option<Span>, step: Step) -> PlannedStep {
-        let lasts = match step {
-            Step::Process(action, _) => lasts.or(action.default_duration()),
-            _ => lasts,
+    fn new(text: String, span: ByteSpan, duration: Option<Span>, step: Step) -> PlannedStep {
+        let duration = match step {
+            Step::Process(action, _) => duration.or(action.default_duration()),
+            _ => duration,
         };
         PlannedStep {
             text,
             span,
             at: None,
             after: None,
-            lasts,
+            duration,
             round: None,
-            has_names: false,
+            has_runtime_placeholders: false,
             origin: StepOrigin::OwnLine,
             container_rules: None,
             context: LineContext::Independent,
@@ -316,16 +316,16 @@ impl PlannedStep {
 
     /// Returns true if the step's purpose is to let time pass: a wait, or an `expect … for`.
     #[must_use]
-    pub fn waits(&self) -> bool {
-        self.step.is_wait() || (self.step.is_assertion() && self.lasts.is_some())
+    pub fn is_waiting_step(&self) -> bool {
+        self.step.is_wait() || (self.step.is_assertion() && self.duration.is_some())
     }
 
     /// Returns true for a fault with a written `for`, which ends while the script continues.
     #[must_use]
     pub fn is_timed_fault(&self) -> bool {
         match self.step {
-            Step::Process(action, _) => self.lasts != action.default_duration(),
-            Step::Disturb(_) => self.lasts.is_some(),
+            Step::Process(action, _) => self.duration != action.default_duration(),
+            Step::Faults(_) => self.duration.is_some(),
             _ => false,
         }
     }
@@ -333,7 +333,7 @@ impl PlannedStep {
     /// Returns true if the step neither waits nor changes the cluster.
     #[must_use]
     pub fn is_passive(&self) -> bool {
-        !self.waits() && !self.step.kind().changes_cluster()
+        !self.is_waiting_step() && !self.step.kind().changes_cluster()
     }
 
     /// Returns a line that has the meaning of this step anywhere, and changes that of no other line.
@@ -361,11 +361,11 @@ impl PlannedStep {
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let typed = match &self.step {
-            Step::Command(Command::RedisCli(cli)) => cli.typed.as_slice(),
+            Step::Command(Command::RedisCli(cli)) => cli.stdin.as_slice(),
             _ => &[],
         };
-        let line = format!("{}{}", step::times(self.at, self.after), self.resolved_text());
-        let typed = typed.iter().map(|typed| step::typed_text(&typed.text));
+        let line = format!("{}{}", step::time_prefixes(self.at, self.after), self.resolved_text());
+        let typed = typed.iter().map(|typed| step::format_input(&typed.text));
         std::iter::once(line).chain(typed).collect()
     }
 }
@@ -398,17 +398,17 @@ fn assemble(
     // After an error, the time limit may not be the intended one, so do not enforce it.
     let limit = if reader.errors.is_empty() { header.limit } else { header::LIMIT_MAX };
 
-    let nodes::Nodes { mut roster, nodes, formed, is_complete: has_all_nodes } =
+    let nodes::Nodes { roster: mut directory, nodes, formed, is_complete: has_all_nodes } =
         nodes::read(file, &header, &mut reader);
-    let (formation, masters) = formed.unzip();
+    let (initial_cluster, masters) = formed.unzip();
     let error_count_after_nodes = reader.errors.len();
 
-    let workloads = workloads::read(file, &roster, &mut reader);
+    let workloads = workloads::read(file, &directory, &mut reader);
     let has_all_workloads = has_all_keys && reader.errors.len() == error_count_after_nodes;
 
     let recording = recording::read(file.recording.as_ref(), &mut reader);
-    let script = script::read(&file.script, &[], &roster, &header, &mut reader);
-    roster.new_pods = script.new_pods;
+    let script = script::read(&file.script, &[], &directory, &header, &mut reader);
+    directory.new_pods = script.new_pods;
     let lesson = lesson::read(file, &script.steps, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);
 
@@ -416,9 +416,9 @@ fn assemble(
     let mut plan = Plan {
         source,
         header,
-        roster,
+        roster: directory,
         nodes,
-        formation,
+        initial_cluster,
         masters: masters.unwrap_or_default(),
         workloads,
         strict: value_or(&file.script.value.strict, true),
@@ -433,7 +433,7 @@ fn assemble(
         model_keys: model_keys(file),
         inserted_steps: 0,
         auto_wait: false,
-        ignores_outsiders: false,
+        ignores_non_members: false,
         approximations: Vec::new(),
         parse_warnings: Vec::new(),
     };
@@ -473,7 +473,7 @@ fn all_directives(file: &ScenarioFile) -> Vec<Directive> {
 fn nodes_confs(file: &ScenarioFile) -> Vec<Located<String>> {
     let mut confs = Vec::new();
     for node in &file.node {
-        if let Some(Located { value: NodesConf::Text(text), span }) = &node.value.nodes_conf {
+        if let Some(Located { value: NodesConfValue::Text(text), span }) = &node.value.nodes_conf {
             confs.push(Located { value: text.clone(), span: span.clone() });
         }
     }
@@ -546,7 +546,7 @@ impl Plan {
     /// Returns the cluster members that are down when the run starts.
     #[must_use]
     pub fn absent(&self) -> Vec<NodeNo> {
-        let running = self.formation.map_or(0, Formation::nodes);
+        let running = self.initial_cluster.map_or(0, InitialCluster::nodes);
         let members = self
             .masters
             .iter()

@@ -12,7 +12,7 @@ use sim_node::config::Config;
 use sim_store::rules::Rule;
 
 /// A directive that the file or a CONFIG SET step sets.
-struct Setting<'a> {
+struct ConfiguredDirective<'a> {
     name: String,
     value: String,
     span: &'a ByteSpan,
@@ -47,7 +47,8 @@ impl Plan {
         let would_evict = self.nodes.iter().any(|node| node.config.has_eviction_policy());
 
         let mut warnings = Vec::new();
-        for Setting { name, value, span } in self.settings_of_file().chain(self.settings_of_steps())
+        for ConfiguredDirective { name, value, span } in
+            self.settings_of_file().chain(self.settings_of_steps())
         {
             let behaviour =
                 match configs.iter().find_map(|config| config.ignored_behaviour(&name, &value)) {
@@ -74,14 +75,14 @@ impl Plan {
     /// Lets steps change directives that the simulator ignores. The user already gets a warning for
     /// these, so the nodes accept them instead of failing the run.
     pub(super) fn allow_ignored_settings(&mut self) {
-        let settings = self.settings_of_steps();
-        if settings.is_empty() {
+        let directives = self.settings_of_steps();
+        if directives.is_empty() {
             return;
         }
 
         let configs = self.distinct_versions();
         let mut ignored = BTreeSet::new();
-        for Setting { name, value, .. } in settings {
+        for ConfiguredDirective { name, value, .. } in directives {
             if configs.iter().any(|config| config.ignored_behaviour(&name, &value).is_some()) {
                 ignored.insert(name);
             }
@@ -94,8 +95,8 @@ impl Plan {
         }
     }
 
-    fn settings_of_file(&self) -> impl Iterator<Item = Setting<'_>> {
-        self.directives.iter().map(|directive| Setting {
+    fn settings_of_file(&self) -> impl Iterator<Item = ConfiguredDirective<'_>> {
+        self.directives.iter().map(|directive| ConfiguredDirective {
             name: directive.name.value.clone(),
             // Any port will do, because it only has to make the value valid.
             value: directive.value.value.replace("{port}", "1"),
@@ -104,7 +105,7 @@ impl Plan {
     }
 
     /// Returns the name, value and location of each setting in a CONFIG SET step.
-    fn settings_of_steps(&self) -> Vec<Setting<'_>> {
+    fn settings_of_steps(&self) -> Vec<ConfiguredDirective<'_>> {
         let mut found = Vec::new();
         for step in &self.steps {
             let commands =
@@ -115,7 +116,7 @@ impl Plan {
             };
             for words in commands.chain([called]) {
                 for [name, value] in settings(&words).iter().cloned() {
-                    found.push(Setting { name, value, span: &step.span });
+                    found.push(ConfiguredDirective { name, value, span: &step.span });
                 }
             }
         }

@@ -6,21 +6,21 @@ mod names;
 mod ranges;
 mod shared_addresses;
 
-pub(crate) use listed::listing_diagnostics as listing_mistakes;
+pub(crate) use listed::listing_diagnostics;
 pub(super) use listed::span_in;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::file::{ClusterTable, Directive, Directives, NodeTable, NodesConf, ScenarioFile};
+use crate::file::{ClusterTable, Directive, Directives, NodeTable, NodesConfValue, ScenarioFile};
 use crate::located::Located;
 use crate::plan::directive::bad_directive;
 use crate::plan::{
-    Formation, Header, NodePlan, ServerChoice, ValueReader, defects, header, span_of, start,
+    Header, InitialCluster, NodePlan, ServerChoice, ValueReader, defects, header, span_of, start,
     value_or, versions,
 };
-use crate::roster::{DEFAULT_IP, GroupKind, Roster};
+use crate::roster::{DEFAULT_IP, GroupKind, NodeDirectory};
 use crate::source::{ByteSpan, Source};
 use crate::units;
 use sim_engine::network::NodeNo;
@@ -42,15 +42,15 @@ const NODES_MAX: u64 = 10_000;
 const CLUSTER_ENABLED: &str = "cluster-enabled";
 
 pub(super) struct Nodes {
-    pub(super) roster: Roster,
+    pub(super) roster: NodeDirectory,
     pub(super) nodes: Vec<NodePlan>,
     /// The pre-formed cluster and its masters, if there is one.
-    pub(super) formed: Option<Formed>,
+    pub(super) formed: Option<InitialClusterAndMasters>,
     /// False if nodes may be missing or misconfigured because of an earlier error.
     pub(super) is_complete: bool,
 }
 
-type Formed = (Formation, Vec<InitialMaster>);
+type InitialClusterAndMasters = (InitialCluster, Vec<InitialMaster>);
 
 /// Builds the nodes of `[cluster]`, followed by those of the `[[node]]` tables.
 pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReader<'_>) -> Nodes {
@@ -64,9 +64,9 @@ pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReade
     }
     let has_node_errors = builder.reader.errors.len() > errors_before;
     builder.check_shared_addresses(file);
-    let Builder { roster, nodes, .. } = builder;
+    let Builder { roster: directory, nodes, .. } = builder;
 
-    if roster.is_empty() && reader.errors.is_empty() {
+    if directory.is_empty() && reader.errors.is_empty() {
         let offset = file.script.span.start;
         let label = "expected `[cluster]` or `[[node]]`";
         let hint = "add `[cluster]` with `masters = 3`, or one `[[node]]` table per node";
@@ -75,12 +75,12 @@ pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReade
     }
 
     let has_invalid_keys = reader.errors.iter().any(|error| error.topic == Topic::Structure);
-    let is_complete = !roster.is_empty() && !has_node_errors && !has_invalid_keys;
-    Nodes { roster, nodes, formed, is_complete }
+    let is_complete = !directory.is_empty() && !has_node_errors && !has_invalid_keys;
+    Nodes { roster: directory, nodes, formed, is_complete }
 }
 
 /// Returns the valid nodes of a file, and ignores any errors.
-pub(crate) fn roster(file: &ScenarioFile, source: &Source) -> Roster {
+pub(crate) fn roster(file: &ScenarioFile, source: &Source) -> NodeDirectory {
     let mut reader = ValueReader::new(source);
     let header = header::read(file, &mut reader);
     read(file, &header, &mut reader).roster
@@ -103,12 +103,12 @@ struct Builder<'a, 's> {
     header: &'a Header,
     version: Version,
     defects: Defects,
-    roster: Roster,
+    roster: NodeDirectory,
     nodes: Vec<NodePlan>,
     /// The source location of each node's address.
-    places: Vec<ByteSpan>,
+    address_spans: Vec<ByteSpan>,
     ids: BTreeMap<NodeId, ByteSpan>,
-    shared: &'a Directives,
+    shared_directives: &'a Directives,
     reader: &'a mut ValueReader<'s>,
 }
 
@@ -123,17 +123,17 @@ impl<'a, 's> Builder<'a, 's> {
             version: versions::read(Version::default(), version, rules, reader),
             defects: defects::read(defects, reader),
             header,
-            roster: Roster::default(),
+            roster: NodeDirectory::default(),
             nodes: Vec::new(),
-            places: Vec::new(),
+            address_spans: Vec::new(),
             ids: BTreeMap::new(),
-            shared: &file.config,
+            shared_directives: &file.config,
             reader,
         }
     }
 
     /// Adds the nodes of `[cluster]`, and returns their formation if the cluster starts formed.
-    fn add_cluster(&mut self, file: &ScenarioFile) -> Option<Formed> {
+    fn add_cluster(&mut self, file: &ScenarioFile) -> Option<InitialClusterAndMasters> {
         let Located { value: cluster, span } = file.cluster.as_ref()?;
         match &cluster.nodes {
             Some(listing) => self.add_listing(listing, cluster),
@@ -146,7 +146,7 @@ impl<'a, 's> Builder<'a, 's> {
     fn check_directives(&mut self, directives: &Directives) {
         let mut config = Config::for_version(self.version);
         for directive in directives.0.iter().filter(|directive| !directive.is("port")) {
-            self.set(&mut config, directive, 0);
+            self.apply_directive(&mut config, directive, 0);
         }
     }
 
@@ -156,7 +156,7 @@ impl<'a, 's> Builder<'a, 's> {
         &mut self,
         cluster: &ClusterTable,
         table_span: &ByteSpan,
-    ) -> Option<Formed> {
+    ) -> Option<InitialClusterAndMasters> {
         let masters = self.read_master_count(cluster, table_span)?;
         let replicas = value_or(&cluster.replicas_per_master, 0);
         let first_port = value_or(&cluster.first_port, 7_000);
@@ -166,7 +166,7 @@ impl<'a, 's> Builder<'a, 's> {
             self.port_out_of_range("first-port", span_of(&cluster.first_port).unwrap_or_default());
             return None;
         }
-        self.must_be_in_cluster_mode();
+        self.require_cluster_mode();
 
         // If there are too many nodes, point at the larger of the two counts.
         let node_count = u64::from(masters) * (1 + u64::from(replicas));
@@ -200,14 +200,14 @@ impl<'a, 's> Builder<'a, 's> {
             start::reject_keys(cluster, self.reader);
         }
         // Invalid values are reported even for an unformed cluster.
-        let (start, spread) = start::read(cluster, self.header, self.reader);
+        let (start, start_spread) = start::read(cluster, self.header, self.reader);
         if !is_formed {
             return None;
         }
         // `size_error` has already rejected counts that do not fit.
         let running = u32::try_from(node_count).ok()?;
         let shards = world::InitialTopology::evenly_split(masters, replicas).masters;
-        Some((Formation { running, current_epoch: None, start, spread }, shards))
+        Some((InitialCluster { running, current_epoch: None, start, start_spread }, shards))
     }
 
     /// Returns `masters` of a `[cluster]` without a listing, or `None` after an error. It is 0 if
@@ -255,8 +255,9 @@ impl<'a, 's> Builder<'a, 's> {
 
     /// Reports a shared `cluster-enabled no`, which would make the `[cluster]` nodes standalone
     /// servers.
-    fn must_be_in_cluster_mode(&mut self) {
-        let directive = self.shared.0.iter().rfind(|directive| directive.is(CLUSTER_ENABLED));
+    fn require_cluster_mode(&mut self) {
+        let directive =
+            self.shared_directives.0.iter().rfind(|directive| directive.is(CLUSTER_ENABLED));
         let Some(directive) = directive else { return };
         if !directive.value.value.eq_ignore_ascii_case("no") {
             return;
@@ -284,7 +285,7 @@ impl<'a, 's> Builder<'a, 's> {
             if let Some(first) = zones[..index].iter().find(|other| other.value == zone.value) {
                 let message = format!("duplicate zone `{}`", zone.value);
                 let error = Diagnostic::new(message, zone.span.clone(), "listed again here");
-                self.reader.report(error.see(first.span.clone(), "first listed here"));
+                self.reader.report(error.with_secondary(first.span.clone(), "first listed here"));
             }
         }
 
@@ -302,7 +303,11 @@ impl<'a, 's> Builder<'a, 's> {
         for (index, node) in self.roster.all().enumerate() {
             let shard = index % masters;
             let position_in_shard = index / masters;
-            self.join(GroupKind::Zone, &zones[(shard + position_in_shard) % zones.len()], node);
+            self.add_to_group(
+                GroupKind::Zone,
+                &zones[(shard + position_in_shard) % zones.len()],
+                node,
+            );
         }
 
         for zone in zones {
@@ -320,16 +325,16 @@ impl<'a, 's> Builder<'a, 's> {
             self.assign_name(node, &name.value, &name.span);
         }
         if let Some(zone) = &table.zone {
-            self.join(GroupKind::Zone, zone, node);
+            self.add_to_group(GroupKind::Zone, zone, node);
         }
         if let Some(host) = &table.host {
-            self.join(GroupKind::Host, host, node);
+            self.add_to_group(GroupKind::Host, host, node);
         }
     }
 
-    fn join(&mut self, kind: GroupKind, name: &Located<String>, node: NodeNo) {
+    fn add_to_group(&mut self, kind: GroupKind, name: &Located<String>, node: NodeNo) {
         if self.check_group_name(kind, name) {
-            self.roster.join(kind, &name.value, node);
+            self.roster.add_to_group(kind, &name.value, node);
         }
     }
 
@@ -337,7 +342,7 @@ impl<'a, 's> Builder<'a, 's> {
     fn check_group_name(&mut self, kind: GroupKind, name: &Located<String>) -> bool {
         let is_name = is_group_name(&name.value);
         if !is_name {
-            let message = format!("invalid {} name", kind.word());
+            let message = format!("invalid {} name", kind.keyword());
             let span = self.reader.inside_quotes(&name.span);
             let label = "expected letters, digits, `-`, `_` and `.`";
             self.reader.report(Diagnostic::new(message, span, label));
@@ -465,7 +470,7 @@ impl<'a, 's> Builder<'a, 's> {
         let clock_offset = self.clock_offset(table.clock_offset.as_ref());
         for (kind, name) in [(GroupKind::Zone, &table.zone), (GroupKind::Host, &table.host)] {
             if name.is_some() {
-                self.roster.leave(kind, member);
+                self.roster.remove_from_group(kind, member);
             }
         }
         self.assign_labels(table, member);
@@ -531,16 +536,16 @@ impl<'a, 's> Builder<'a, 's> {
             Ok(added) => added,
             Err(existing_node) => {
                 let message = format!("two nodes have the address {address}");
-                let first_use = self.places[existing_node.index()].clone();
+                let first_use = self.address_spans[existing_node.index()].clone();
                 let error = Diagnostic::new(message, span, "used again here");
-                self.reader.report(error.see(first_use, "first used here"));
+                self.reader.report(error.with_secondary(first_use, "first used here"));
                 return None;
             }
         };
 
         self.roster.configure(added, &config);
         self.check_bus_port(added, &span);
-        self.places.push(span);
+        self.address_spans.push(span);
         self.nodes.push(NodePlan {
             address,
             config,
@@ -561,9 +566,9 @@ impl<'a, 's> Builder<'a, 's> {
         let port = self.roster.address(node).port().max(self.roster.address(other).port());
         let message = format!("port {port} is used twice");
         let label = format!("the bus port of {} is {port}", port - BUS_OFFSET);
-        let first = self.places[other.index()].clone();
+        let first = self.address_spans[other.index()].clone();
         let error = Diagnostic::new(message, span.clone(), label);
-        self.reader.report(error.see(first, "the other node"));
+        self.reader.report(error.with_secondary(first, "the other node"));
     }
 
     /// Returns the node that listens on `node`'s bus port, or whose bus port `node` listens on.
@@ -588,16 +593,16 @@ impl<'a, 's> Builder<'a, 's> {
         // The names and values in the node's redis.conf.
         let mut lines = vec![("port".to_owned(), port.to_string())];
 
-        for directive in self.shared.0.iter().filter(|directive| !directive.is("port")) {
+        for directive in self.shared_directives.0.iter().filter(|directive| !directive.is("port")) {
             // Errors in the shared directives have already been reported.
-            let value = for_port(&directive.value.value, port);
+            let value = substitute_port(&directive.value.value, port);
             if config.set(&directive.name.value, &value).is_ok() {
                 lines.push((directive.name.value.clone(), value));
             }
         }
 
         for directive in &overrides.0 {
-            let Some(value) = self.set(&mut config, directive, port) else { continue };
+            let Some(value) = self.apply_directive(&mut config, directive, port) else { continue };
             let name = &directive.name.value;
             match lines.iter_mut().find(|(other, _)| other.eq_ignore_ascii_case(name)) {
                 Some((_, old_value)) => *old_value = value,
@@ -616,13 +621,18 @@ impl<'a, 's> Builder<'a, 's> {
         config
     }
 
-    fn set(&mut self, config: &mut Config, directive: &Directive, port: u16) -> Option<String> {
+    fn apply_directive(
+        &mut self,
+        config: &mut Config,
+        directive: &Directive,
+        port: u16,
+    ) -> Option<String> {
         let Directive { name, value } = directive;
         if directive.is("port") {
             self.reject_port(directive, "set `port = …` in the `[[node]]` table");
             return None;
         }
-        let text = for_port(&value.value, port);
+        let text = substitute_port(&value.value, port);
         match config.set(&name.value, &text) {
             Ok(()) => Some(text),
             Err(error) => {
@@ -645,7 +655,7 @@ impl<'a, 's> Builder<'a, 's> {
         };
         if let Some(first) = self.ids.insert(id, span.clone()) {
             let error = Diagnostic::new("duplicate node ID", span, "used again here");
-            self.reader.report(error.see(first, "first used here"));
+            self.reader.report(error.with_secondary(first, "first used here"));
         }
         Some(id)
     }
@@ -656,7 +666,7 @@ impl<'a, 's> Builder<'a, 's> {
             if let Some(pid) = &node.pid {
                 let message = "`pid` and `pids` cannot be used together";
                 let error = Diagnostic::new(message, list.span.clone(), "use only one of them");
-                self.reader.report(error.see(pid.span.clone(), "`pid` is set here"));
+                self.reader.report(error.with_secondary(pid.span.clone(), "`pid` is set here"));
             }
             pids.extend(&list.value);
         }
@@ -672,13 +682,13 @@ impl<'a, 's> Builder<'a, 's> {
 
     /// Returns the contents of a node's initial nodes.conf, or `None` if it starts without one.
     /// `nodes-conf = true` generates a file that lists only the node itself.
-    fn nodes_conf(&mut self, conf: &Located<NodesConf>, id: Option<NodeId>) -> Option<String> {
+    fn nodes_conf(&mut self, conf: &Located<NodesConfValue>, id: Option<NodeId>) -> Option<String> {
         match (&conf.value, id) {
-            (NodesConf::Exists(false), _) => None,
-            (NodesConf::Exists(true), Some(id)) => Some(format!(
+            (NodesConfValue::Exists(false), _) => None,
+            (NodesConfValue::Exists(true), Some(id)) => Some(format!(
                 "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
             )),
-            (NodesConf::Exists(true), None) => {
+            (NodesConfValue::Exists(true), None) => {
                 let message = "`nodes-conf = true` requires an `id`";
                 let error = Diagnostic::new(
                     message,
@@ -688,7 +698,7 @@ impl<'a, 's> Builder<'a, 's> {
                 self.reader.report(error.hint("add an `id` to this node"));
                 None
             }
-            (NodesConf::Text(text), id) => {
+            (NodesConfValue::Text(text), id) => {
                 self.check_myself(text, id, &conf.span);
                 Some(text.clone())
             }
@@ -744,6 +754,6 @@ pub fn is_group_name(name: &str) -> bool {
 }
 
 /// Replaces `{port}` in a directive's value with the node's port.
-fn for_port(value: &str, port: u16) -> String {
+fn substitute_port(value: &str, port: u16) -> String {
     value.replace("{port}", &port.to_string())
 }

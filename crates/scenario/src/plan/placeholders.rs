@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::step::{self, Entry, Step};
 use crate::suggest;
 use crate::template::{self, BoundValue, TemplatePiece};
@@ -21,7 +21,7 @@ const COUNTER_NAMES: [&str; 6] = ["i", "N", "idx", "index", "iter", "iteration"]
 
 /// The placeholders that are in scope for a step.
 pub(super) struct PlaceholderScope<'a> {
-    pub(super) roster: &'a Roster,
+    pub(super) roster: &'a NodeDirectory,
     /// The names defined by earlier `let` steps, each with a sample value.
     pub(super) names: &'a BTreeMap<String, BoundValue>,
     /// The names defined anywhere in the script.
@@ -31,14 +31,14 @@ pub(super) struct PlaceholderScope<'a> {
 }
 
 /// The reason why a placeholder is invalid.
-struct Problem {
+struct PlaceholderProblem {
     label: &'static str,
     hint: String,
 }
 
 impl PlaceholderScope<'_> {
     /// Returns an error for the first unknown placeholder in a `note`.
-    pub(super) fn in_note(&self, line: &Line) -> Option<Diagnostic> {
+    pub(super) fn check_note(&self, line: &Line) -> Option<Diagnostic> {
         self.find(line, |inner| {
             if self.is_known(inner) {
                 return None;
@@ -49,12 +49,12 @@ impl PlaceholderScope<'_> {
                 Some(near) => format!("did you mean `{{{near}}}`?"),
                 None => format!("use one of: {}", known.join(", ")),
             };
-            Some(Problem { label: "not defined", hint })
+            Some(PlaceholderProblem { label: "not defined", hint })
         })
     }
 
     /// Returns an error for the first placeholder that is clearly a mistake rather than a hash tag.
-    pub(super) fn in_step(&self, line: &Line) -> Option<Diagnostic> {
+    pub(super) fn check_step(&self, line: &Line) -> Option<Diagnostic> {
         self.find(line, |inner| self.problem_in_step(inner))
     }
 
@@ -65,7 +65,7 @@ impl PlaceholderScope<'_> {
             Entry::Step {
                 step: Step::Send(query) | Step::ExpectReply(query) | Step::WaitReply(query, _),
                 ..
-            } => query.counts,
+            } => query.has_explicit_count,
             _ => false,
         };
         let fix = if has_times {
@@ -77,7 +77,7 @@ impl PlaceholderScope<'_> {
         };
 
         for piece in template::pieces(&line.text) {
-            let TemplatePiece::Pair(start, inner) = piece else { continue };
+            let TemplatePiece::Braced(start, inner) = piece else { continue };
             let is_stray = match inner {
                 "n" => !has_times,
                 _ => (has_times || self.in_repeat) && COUNTER_NAMES.contains(&inner),
@@ -94,21 +94,21 @@ impl PlaceholderScope<'_> {
 
     /// Checks the placeholder `{inner}` in a step. Returns `None` if it is valid, or if it may be a
     /// Redis hash tag, which also uses braces.
-    fn problem_in_step(&self, inner: &str) -> Option<Problem> {
+    fn problem_in_step(&self, inner: &str) -> Option<PlaceholderProblem> {
         // `{n}` is the repetition number of an `N times` query. Elsewhere, it gets a warning.
         if self.is_known(inner) || inner == "n" {
             return None;
         }
         if inner == "round" {
             let hint = "wrap the step in `{ repeat = 3, steps = […] }`".to_owned();
-            return Some(Problem { label: "not inside a `repeat` block", hint });
+            return Some(PlaceholderProblem { label: "not inside a `repeat` block", hint });
         }
 
         let node = inner.strip_suffix(".id").or(inner.strip_suffix(".port"));
         let variable = node.unwrap_or(inner);
         if self.all_names.contains(variable) && !self.names.contains_key(variable) {
             let hint = format!("move `let {variable} = …` before this step");
-            return Some(Problem { label: "used before it is defined", hint });
+            return Some(PlaceholderProblem { label: "used before it is defined", hint });
         }
 
         if let Some(node) = node {
@@ -118,7 +118,7 @@ impl PlaceholderScope<'_> {
                 Some(nearest) => format!("did you mean `{nearest}`?"),
                 None => "use a port or a name defined by `let`".to_owned(),
             };
-            return Some(Problem { label: "unknown node", hint });
+            return Some(PlaceholderProblem { label: "unknown node", hint });
         }
 
         // Anything else is a hash tag, unless it looks like a misspelt variable.
@@ -127,19 +127,26 @@ impl PlaceholderScope<'_> {
         }
         let known = self.names.keys().map(String::as_str).chain(["round"]);
         let nearest = suggest::nearest(inner, known)?;
-        Some(Problem { label: "not defined", hint: format!("did you mean `{{{nearest}}}`?") })
+        Some(PlaceholderProblem {
+            label: "not defined",
+            hint: format!("did you mean `{{{nearest}}}`?"),
+        })
     }
 
     /// Returns an error for the first placeholder that `check` finds a problem with.
-    fn find(&self, line: &Line, check: impl Fn(&str) -> Option<Problem>) -> Option<Diagnostic> {
+    fn find(
+        &self,
+        line: &Line,
+        check: impl Fn(&str) -> Option<PlaceholderProblem>,
+    ) -> Option<Diagnostic> {
         template::pieces(&line.text).into_iter().find_map(|piece| {
-            let TemplatePiece::Pair(start, inner) = piece else { return None };
-            let Problem { label, hint } = check(inner)?;
+            let TemplatePiece::Braced(start, inner) = piece else { return None };
+            let PlaceholderProblem { label, hint } = check(inner)?;
 
             let message = format!("unknown placeholder `{{{inner}}}`");
             let span = line.source_span(start..start + inner.len() + "{}".len());
             let hint = format!("{hint}\nfor literal braces, write `{{{{{inner}}}}}`");
-            Some(Diagnostic::new(message, span, label).hint(hint).about(Topic::UnknownNode))
+            Some(Diagnostic::new(message, span, label).hint(hint).with_topic(Topic::UnknownNode))
         })
     }
 
@@ -178,7 +185,7 @@ impl PlaceholderScope<'_> {
 pub(super) fn defined_names<'t>(lines: impl Iterator<Item = &'t str>) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for line in lines {
-        let mut words = step::from_verb(line);
+        let mut words = step::words_from_verb(line);
         if words.next() == Some("let")
             && let Some(name) = words.next()
         {

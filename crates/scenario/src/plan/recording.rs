@@ -122,7 +122,7 @@ fn parse_client_action(rest: &str) -> Option<ExternalAction> {
 
 /// Appends one line to a recording. This is a hot path, since it runs for every command in a
 /// session.
-pub fn write_line(at: Time, act: &ExternalAction, text: &mut String) {
+pub fn write_line(at: Time, action: &ExternalAction, text: &mut String) {
     let mut digits = itoa::Buffer::new();
     text.push('+');
     text.push_str(digits.format(at.0 / 1_000_000));
@@ -131,22 +131,22 @@ pub fn write_line(at: Time, act: &ExternalAction, text: &mut String) {
     text.push_str(&digits.format(1_000_000 + at.0 % 1_000_000)[1..]);
     text.push_str("s ");
 
-    match act {
-        ExternalAction::Client(client, act) => {
+    match action {
+        ExternalAction::Client(client, action) => {
             text.push_str(digits.format(*client));
-            write_client_action(act, text);
+            write_client_action(action, text);
         }
-        ExternalAction::Server(link, act) => {
+        ExternalAction::Server(link, action) => {
             text.push_str("link ");
             text.push_str(digits.format(*link));
-            write_server_action(act, text);
+            write_server_action(action, text);
         }
     }
     text.push('\n');
 }
 
-fn write_server_action(act: &RemoteAction, text: &mut String) {
-    match act {
+fn write_server_action(action: &RemoteAction, text: &mut String) {
+    match action {
         RemoteAction::Connect(from, to) => {
             let _ = write!(text, " from {from} to {to}");
         }
@@ -159,8 +159,8 @@ fn write_server_action(act: &RemoteAction, text: &mut String) {
     }
 }
 
-fn write_client_action(act: &ClientAction, text: &mut String) {
-    match act {
+fn write_client_action(action: &ClientAction, text: &mut String) {
+    match action {
         ClientAction::Connect(to, port) => {
             let _ = write!(text, " connects to {to}");
             if let Some(port) = port {
@@ -219,8 +219,9 @@ mod tests {
             Just(RemoteAction::Close),
         ];
         prop_oneof![
-            (any::<u32>(), acts_of_clients()).prop_map(|(at, act)| ExternalAction::Client(at, act)),
-            (any::<u32>(), of_server).prop_map(|(at, act)| ExternalAction::Server(at, act)),
+            (any::<u32>(), acts_of_clients())
+                .prop_map(|(at, action)| ExternalAction::Client(at, action)),
+            (any::<u32>(), of_server).prop_map(|(at, action)| ExternalAction::Server(at, action)),
         ]
     }
 

@@ -7,7 +7,7 @@ use crate::source::ByteSpan;
 use sim_engine::network::NodeNo;
 use sim_engine::world::StartState;
 
-const IF_INTENDED: &str = "set `start = \"cold\"` in `[cluster]` if this is intended";
+const COLD_START_HINT: &str = "set `start = \"cold\"` in `[cluster]` if this is intended";
 
 impl Plan {
     /// Returns true if `node` starts as a replica whose settings keep it from syncing.
@@ -31,7 +31,7 @@ pub(super) fn check(plan: &mut Plan, file: &ScenarioFile) {
             problems.extend(incompatible_rdb(plan, file, replica, master.node));
 
             // All replicas usually share their credentials, so report each directive once.
-            if let Some(problem) = refused_login(plan, replica, master.node)
+            if let Some(problem) = auth_failure(plan, replica, master.node)
                 && problems.iter().all(|known| known.span != problem.span)
             {
                 problems.push(problem);
@@ -39,7 +39,7 @@ pub(super) fn check(plan: &mut Plan, file: &ScenarioFile) {
         }
     }
 
-    if plan.formation.is_some_and(|formation| formation.start == StartState::Converged) {
+    if plan.initial_cluster.is_some_and(|formation| formation.start == StartState::Converged) {
         plan.parse_warnings.extend(problems);
     } else {
         plan.notes.extend(problems.into_iter().map(|problem| problem.message));
@@ -68,10 +68,10 @@ fn incompatible_rdb(
     let span =
         version_span(plan, replica).or(version_span(plan, master)).or(span_of(&file.cluster));
     let warning = Diagnostic::new(message, span.unwrap_or_default(), "incompatible versions");
-    Some(warning.hint(format!("give both nodes the same `version`, or {IF_INTENDED}")))
+    Some(warning.hint(format!("give both nodes the same `version`, or {COLD_START_HINT}")))
 }
 
-fn refused_login(plan: &Plan, replica: NodeNo, master: NodeNo) -> Option<Diagnostic> {
+fn auth_failure(plan: &Plan, replica: NodeNo, master: NodeNo) -> Option<Diagnostic> {
     let replica_config = &plan.nodes.get(replica.index())?.config;
     let master_config = &plan.nodes.get(master.index())?.config;
     if replica_config.can_authenticate_to(master_config) {
@@ -102,7 +102,7 @@ fn refused_login(plan: &Plan, replica: NodeNo, master: NodeNo) -> Option<Diagnos
         plan.name(replica),
         plan.name(master),
     );
-    Some(Diagnostic::new(message, span, label).hint(format!("{fix}, or {IF_INTENDED}")))
+    Some(Diagnostic::new(message, span, label).hint(format!("{fix}, or {COLD_START_HINT}")))
 }
 
 /// Returns the location of a directive with one of `names`, preferring one that sets `value`.

@@ -12,7 +12,7 @@ use crate::located::Located;
 use crate::pasted::typography::with_plain_spaces;
 use crate::plan::placeholders::{self, PlaceholderScope};
 use crate::plan::{Header, LineContext, PlannedStep, StepOrigin, ValueReader};
-use crate::roster::{NewPods, Roster};
+use crate::roster::{NewPods, NodeDirectory};
 use crate::source::{ByteSpan, Source};
 use crate::step::{
     self, AmbiguousComparison, AmbiguousWrite, Context, Entry, LetValue, Sequence, Statement, Step,
@@ -22,10 +22,10 @@ use crate::step::{NodeCount, phrases};
 use crate::template::{self, BoundValue, PlaceholderValue};
 use crate::units::plural;
 use crate::words::{Line, RangeBudget, numbers_in};
-use session::{InputMark, Receiver};
+use session::{InputMark, InputReceiver};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use terminal::{Reading, Terminal};
+use terminal::{LineMeaning, TerminalState};
 
 /// The maximum number of steps after expanding `repeat` blocks. A larger count is probably a typo.
 const STEPS_MAX: u64 = 100_000;
@@ -38,7 +38,7 @@ enum Nesting {
 }
 
 /// The steps that could be parsed.
-pub(super) struct Script {
+pub(super) struct ParsedScript {
     pub(super) steps: Vec<PlannedStep>,
     /// The indices of the steps that directly follow an invalid line. Lines that could not have
     /// changed the cluster are ignored.
@@ -51,21 +51,21 @@ pub(super) struct Script {
 pub(super) fn read(
     script: &Located<ScriptTable>,
     earlier: &[PlannedStep],
-    roster: &Roster,
+    directory: &NodeDirectory,
     header: &Header,
     reader: &mut ValueReader<'_>,
-) -> Script {
+) -> ParsedScript {
     // Scan the whole script first for the addresses and names that it introduces.
     let source = reader.source;
-    let single_steps = split_sequences(&script.value.steps, source, roster);
-    let mut roster = roster.clone();
+    let single_steps = split_sequences(&script.value.steps, source, directory);
+    let mut directory = directory.clone();
     let start = header.start;
-    let relocations = relocations(&single_steps, source, Context { roster: &roster, start });
+    let relocations = relocations(&single_steps, source, Context { roster: &directory, start });
     for (_, address) in relocations.iter().flat_map(Step::moves) {
-        roster.add_future_address(address);
+        directory.add_future_address(address);
     }
     let all_steps = earlier.iter().map(|planned| &planned.step).chain(&relocations);
-    roster.set_new_pods(header.pod_network, all_steps.flat_map(readdressed_pods).copied());
+    directory.set_new_pods(header.pod_network, all_steps.flat_map(readdressed_pods).copied());
     let all_lines = lines(&single_steps);
     let all_names = placeholders::defined_names(all_lines.iter().copied());
 
@@ -75,11 +75,11 @@ pub(super) fn read(
         earlier_lines: Vec::new(),
         all_lines,
         writes: None,
-        context: Context { roster: &roster, start },
+        context: Context { roster: &directory, start },
         names: earlier.iter().filter_map(|step| defined_name(&step.step)).collect(),
         all_names,
         invalid_offsets: Vec::new(),
-        terminal: Terminal::new(&roster),
+        terminal: TerminalState::new(&directory),
         noted_session: None,
         range_budget: RangeBudget::default(),
         reader,
@@ -95,7 +95,7 @@ pub(super) fn read(
         let error = Diagnostic::new("the script has no steps", script.span.clone(), label);
         reader.report(error.hint("add steps, such as `steps = [\"start all\", \"wait 5s\"]`"));
     }
-    Script { steps, gaps, new_pods: roster.new_pods }
+    ParsedScript { steps, gaps, new_pods: directory.new_pods }
 }
 
 /// Returns the index of the first step after each source offset, or the number of steps. The indices
@@ -124,18 +124,18 @@ struct StepReader<'a, 's> {
     earlier_lines: Vec<String>,
     all_lines: Vec<&'a str>,
     /// Collected at the first ambiguous condition, because most scripts have none.
-    writes: Option<ScriptWrites>,
+    writes: Option<AmbiguousWrites>,
     /// The file offsets of invalid lines that might have changed the cluster.
     invalid_offsets: Vec<usize>,
-    terminal: Terminal<'a>,
+    terminal: TerminalState<'a>,
     /// The last session about which a later command has got a note.
     noted_session: Option<ByteSpan>,
     range_budget: RangeBudget,
     reader: &'a mut ValueReader<'s>,
 }
 
-struct ScriptWrites {
-    so_far: Vec<AmbiguousWrite>,
+struct AmbiguousWrites {
+    earlier: Vec<AmbiguousWrite>,
     all: Vec<AmbiguousWrite>,
 }
 
@@ -198,7 +198,7 @@ impl StepReader<'_, '_> {
     ) -> bool {
         let span = line.span.clone();
         let text = line.text.clone();
-        let (written, reading) = match self.interpret(line, steps) {
+        let (written, meaning) = match self.interpret(line, steps) {
             Ok(lines) => lines,
             Err(error) => {
                 self.reject(&text, &span, error);
@@ -206,17 +206,17 @@ impl StepReader<'_, '_> {
             }
         };
 
-        match reading {
+        match meaning {
             // Skip the input of an invalid step, to avoid follow-on errors.
-            Reading::Input(_, InputMark::Arrow | InputMark::None) if !last_is_valid => false,
-            Reading::Step(..) if !last_is_valid && written.text.trim() == "yes" => false,
-            Reading::Input(input, mark) => {
+            LineMeaning::Input(_, InputMark::Arrow | InputMark::None) if !last_is_valid => false,
+            LineMeaning::Step(..) if !last_is_valid && written.text.trim() == "yes" => false,
+            LineMeaning::Input(input, mark) => {
                 if let Err(error) = self.add_input(&written, &input, &mark, nesting, steps) {
                     self.reject(&input.text, &span, error);
                 }
                 true
             }
-            Reading::Step(statement, context) => {
+            LineMeaning::Step(statement, context) => {
                 match self.add_step(&statement, &written, context, nesting, steps) {
                     // Input after a comment still belongs to the step before that comment.
                     Ok(()) => last_is_valid || !step::is_comment(&statement.line),
@@ -234,27 +234,27 @@ impl StepReader<'_, '_> {
         &mut self,
         mut line: Line,
         steps: &[PlannedStep],
-    ) -> Result<(Line, Reading), Diagnostic> {
-        self.range_budget.spend(numbers_in(&line.text), line.whole())?;
+    ) -> Result<(Line, LineMeaning), Diagnostic> {
+        self.range_budget.spend(numbers_in(&line.text), line.full_span())?;
 
         if !line.text.is_ascii() {
             let plain = with_plain_spaces(&line);
             let is_input = step::input_text(&plain.text).is_some()
                 || step::redis_prompt(&plain.text).is_some();
-            let is_data = Receiver::adjacent(steps).is_some_and(|it| it.cli.reads_argument());
+            let is_data = InputReceiver::adjacent(steps).is_some_and(|it| it.cli.reads_argument());
             if is_input && !is_data {
                 line = plain;
             }
         }
 
-        let roster = self.context.roster;
+        let directory = self.context.roster;
         let (mut written, prompt) = step::clean_prompted_line(line)?;
-        if let Some(partition) = phrases::as_two_sides(&written, roster)
+        if let Some(partition) = phrases::rewrite_as_partition(&written, directory)
             && self.lists_every_node(&partition)
         {
             written = partition;
         }
-        let canonical = step::with_canonical_phrases(written.clone(), roster);
+        let canonical = step::with_canonical_phrases(written.clone(), directory);
         Ok((written, self.terminal.read(canonical, prompt.as_ref(), steps)?))
     }
 
@@ -269,7 +269,7 @@ impl StepReader<'_, '_> {
     ) -> Result<(), Diagnostic> {
         let (planned, entry) = self.plan_step(statement, written, context, nesting)?;
 
-        let warnings = self.misreadings(written, &statement.line, &entry, false, nesting);
+        let warnings = self.ambiguity_warnings(written, &statement.line, &entry, false, nesting);
         self.reader.warnings.extend(warnings);
         self.note_commented_command(written, nesting);
         self.note_command_outside_session(&planned, steps);
@@ -301,8 +301,8 @@ impl StepReader<'_, '_> {
         // Placeholders are resolved at run time, so parse the line with sample values.
         let mut expanded = template::expand(&line.text, |name| self.sample_value(name, nesting));
         expanded.text = NodeCount::with_samples(expanded.text, line, self.context.roster)?;
-        let has_names = expanded.text != line.text;
-        let parsed = if has_names {
+        let has_runtime_placeholders = expanded.text != line.text;
+        let parsed = if has_runtime_placeholders {
             let example = Line::example(expanded, line.span.clone(), self.source);
             Statement::of(example, self.context.roster, None).and_then(|it| self.parse(&it))
         } else {
@@ -311,19 +311,29 @@ impl StepReader<'_, '_> {
         self.earlier_lines.push(line.text.clone());
 
         let mut entry = parsed?;
-        if has_names {
+        if has_runtime_placeholders {
             statement.add_piped_input(&mut entry);
         }
-        let Entry::Step { at, after, lasts, begin, step } = entry.clone() else {
+        let Entry::Step { at, after, duration, start_offset, step } = entry.clone() else {
             unreachable!("the terminal has told input from steps");
         };
-        // The `at` prefix has no placeholders, so `begin` is the same offset before and after
+        // The `at` prefix has no placeholders, so `start_offset` is the same offset before and after
         // expansion.
-        let text = line.text[begin..].trim_end().to_owned();
+        let text = line.text[start_offset..].trim_end().to_owned();
         let container_rules =
             statement.container_rules.filter(|_| matches!(step, Step::Process(..)));
-        let planned = PlannedStep::new(text, line.whole(), lasts, step);
-        Ok((PlannedStep { at, after, has_names, container_rules, context, ..planned }, entry))
+        let planned = PlannedStep::new(text, line.full_span(), duration, step);
+        Ok((
+            PlannedStep {
+                at,
+                after,
+                has_runtime_placeholders,
+                container_rules,
+                context,
+                ..planned
+            },
+            entry,
+        ))
     }
 
     fn lists_every_node(&self, partition: &Line) -> bool {
@@ -336,7 +346,7 @@ impl StepReader<'_, '_> {
     }
 
     /// Returns the warnings about a valid line that may not mean what its author intended.
-    fn misreadings(
+    fn ambiguity_warnings(
         &self,
         written: &Line,
         canonical: &Line,
@@ -356,7 +366,7 @@ impl StepReader<'_, '_> {
             |text: &str| template::expand(text, |name| self.sample_value(name, nesting)).text;
         let step = WrittenStep { written, canonical, context: self.context, expand: &expand };
         warnings.extend(step.warning(entry));
-        warnings.extend(phrases::caution(written, &canonical.text, self.context.roster));
+        warnings.extend(phrases::phrase_warning(written, &canonical.text, self.context.roster));
         warnings
     }
 
@@ -379,7 +389,8 @@ impl StepReader<'_, '_> {
         let context = self.context;
         if let Some(comparison) = AmbiguousComparison::find(&statement.line) {
             let writes = self.collect_writes();
-            if let Some((entry, warning)) = comparison.resolve(&writes.so_far, &writes.all, context)
+            if let Some((entry, warning)) =
+                comparison.resolve(&writes.earlier, &writes.all, context)
             {
                 self.reader.warnings.push(warning);
                 return Ok(entry);
@@ -393,16 +404,20 @@ impl StepReader<'_, '_> {
     }
 
     /// Returns the script's writes, after searching the lines that were read since the last call.
-    fn collect_writes(&mut self) -> &ScriptWrites {
+    fn collect_writes(&mut self) -> &AmbiguousWrites {
         let writes = self.writes.get_or_insert_with(|| {
             let earlier = self.earlier.iter().flat_map(PlannedStep::lines);
-            ScriptWrites {
-                so_far: earlier.flat_map(|line| AmbiguousWrite::all_in(&line)).collect(),
-                all: self.all_lines.iter().flat_map(|line| AmbiguousWrite::all_in(line)).collect(),
+            AmbiguousWrites {
+                earlier: earlier.flat_map(|line| AmbiguousWrite::find_all(&line)).collect(),
+                all: self
+                    .all_lines
+                    .iter()
+                    .flat_map(|line| AmbiguousWrite::find_all(line))
+                    .collect(),
             }
         });
         for line in self.earlier_lines.drain(..) {
-            writes.so_far.extend(AmbiguousWrite::all_in(&line));
+            writes.earlier.extend(AmbiguousWrite::find_all(&line));
         }
         writes
     }
@@ -411,7 +426,7 @@ impl StepReader<'_, '_> {
     /// cause.
     fn reject(&mut self, text: &str, span: &ByteSpan, error: Diagnostic) {
         self.reader.report(error);
-        let mut words = step::from_verb(text);
+        let mut words = step::words_from_verb(text);
         match (words.next(), words.next()) {
             (Some("let"), Some(name)) => {
                 let is_number = text.contains("epoch") || text.contains("cluster_");
@@ -486,8 +501,8 @@ impl StepReader<'_, '_> {
     /// Returns an error if the line contains an unknown placeholder.
     fn placeholder_error(&self, line: &Line, nesting: Nesting) -> Option<Diagnostic> {
         let scope = self.scope(nesting);
-        let is_note = step::from_verb(&line.text).next() == Some("note");
-        if is_note { scope.in_note(line) } else { scope.in_step(line) }
+        let is_note = step::words_from_verb(&line.text).next() == Some("note");
+        if is_note { scope.check_note(line) } else { scope.check_step(line) }
     }
 
     fn scope(&self, nesting: Nesting) -> PlaceholderScope<'_> {
@@ -502,11 +517,11 @@ impl StepReader<'_, '_> {
     /// Returns a sample value for a placeholder, so that the step can be validated before the real
     /// value is known.
     fn sample_value(&self, placeholder: &str, nesting: Nesting) -> Option<String> {
-        let roster = self.context.roster;
-        match template::resolve(placeholder, roster, |name| self.names.get(name).copied())? {
-            PlaceholderValue::Name(_) | PlaceholderValue::Port(_) if roster.is_empty() => None,
-            PlaceholderValue::Name(node) => Some(roster.name(node)),
-            PlaceholderValue::Port(node) => Some(roster.address(node).port().to_string()),
+        let directory = self.context.roster;
+        match template::resolve(placeholder, directory, |name| self.names.get(name).copied())? {
+            PlaceholderValue::Name(_) | PlaceholderValue::Port(_) if directory.is_empty() => None,
+            PlaceholderValue::Name(node) => Some(directory.name(node)),
+            PlaceholderValue::Port(node) => Some(directory.address(node).port().to_string()),
             PlaceholderValue::Number(number) => Some(number.to_string()),
             PlaceholderValue::Id(_) => Some("0".repeat(40)),
             PlaceholderValue::SavedId(id) => Some(id.to_string()),
@@ -520,17 +535,17 @@ impl StepReader<'_, '_> {
 pub(crate) fn split_sequences(
     entries: &[Located<ScriptStep>],
     source: &Source,
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Vec<Located<ScriptStep>> {
     let mut split = Vec::new();
     for entry in entries {
         let (rounds, steps) = match &entry.value {
             ScriptStep::Repeat(table) => {
-                (Some(table.repeat.clone()), split_sequences(&table.steps, source, roster))
+                (Some(table.repeat.clone()), split_sequences(&table.steps, source, directory))
             }
             ScriptStep::Line(text) => {
                 let line = Line::new(text.clone(), entry.span.clone(), source);
-                match Sequence::split_with_names(line, roster) {
+                match Sequence::split_with_names(line, directory) {
                     Ok(Sequence { rounds, steps }) => {
                         (rounds, steps.into_iter().map(line_entry).collect())
                     }

@@ -81,6 +81,6 @@ fn check_versions(names: &Located<Vec<Located<String>>>, reader: &mut ValueReade
         reader.report(error.hint("remove `versions` to test on all versions"));
     }
     for name in &names.value {
-        versions::named(name, reader.source, &mut reader.errors);
+        versions::canonical_name(name, reader.source, &mut reader.errors);
     }
 }

@@ -4,14 +4,14 @@ use crate::diagnostic::Diagnostic;
 use crate::file::ClusterTable;
 use crate::located::Located;
 use crate::plan::{Header, ValueReader};
-use crate::units::{self, human};
+use crate::units::{self, human_readable};
 use sim_engine::world::StartState;
 use sim_store::time::Span;
 
 /// The default `spread`, which keeps the nodes' cron timers from firing in lockstep.
 const SPREAD: Span = Span::secs(1);
 
-const NAMED: [(&str, StartState); 2] =
+const START_MODES: [(&str, StartState); 2] =
     [("settled", StartState::Converged), ("cold", StartState::Cold)];
 
 /// Returns the cluster's start mode and its `spread`, the period within which the nodes start in a
@@ -22,7 +22,7 @@ pub(super) fn read(
     reader: &mut ValueReader<'_>,
 ) -> (StartState, Span) {
     let start = match (&table.start, &table.spread) {
-        (Some(start_key), _) => named(start_key, reader),
+        (Some(start_key), _) => parse_mode(start_key, reader),
         (None, Some(_)) => StartState::Cold,
         (None, None) => StartState::Converged,
     };
@@ -34,7 +34,9 @@ pub(super) fn read(
         let label = "the nodes of a settled cluster are already running";
         let error = Diagnostic::new("`spread` has no effect", spread.span.clone(), label);
         let hint = "set `start = \"cold\"`, or remove `spread`";
-        reader.report(error.see(start_key.span.clone(), "the start mode is set here").hint(hint));
+        reader.report(
+            error.with_secondary(start_key.span.clone(), "the start mode is set here").hint(hint),
+        );
     }
     (start, spread(table.spread.as_ref(), header, reader))
 }
@@ -54,13 +56,13 @@ fn report_needs_formed(key: &str, given: Option<&Located<String>>, reader: &mut 
     }
 }
 
-fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> StartState {
-    if let Some((_, start)) = NAMED.iter().find(|(name, _)| *name == given.value) {
+fn parse_mode(given: &Located<String>, reader: &mut ValueReader<'_>) -> StartState {
+    if let Some((_, start)) = START_MODES.iter().find(|(name, _)| *name == given.value) {
         return *start;
     }
     let span = reader.inside_quotes(&given.span);
     let message = format!("invalid start mode `{}`", given.value);
-    let names = NAMED.map(|(name, _)| format!("`{name}`")).join(" or ");
+    let names = START_MODES.map(|(name, _)| format!("`{name}`")).join(" or ");
     reader.report(Diagnostic::new(message, span, format!("expected {names}")));
     StartState::Converged
 }
@@ -70,7 +72,7 @@ fn spread(given: Option<&Located<String>>, header: &Header, reader: &mut ValueRe
     if let Some(text) = given
         && spread > header.limit
     {
-        let label = format!("the time limit is {}", human(header.limit));
+        let label = format!("the time limit is {}", human_readable(header.limit));
         let span = reader.inside_quotes(&text.span);
         let error = Diagnostic::new("some nodes would start after the time limit", span, label);
         reader.report(error.hint("shorten `spread` or raise `limit`"));

@@ -12,7 +12,7 @@ use crate::source::Source;
 use crate::step::{Command, ProcessAction, Step};
 use sim_engine::network::NodeNo;
 
-const ASSUMED: &str = "assuming `formed = true`, because the script uses the nodes of `[cluster]` without starting them";
+const ASSUMED_FORMED_NOTE: &str = "assuming `formed = true`, because the script uses the nodes of `[cluster]` without starting them";
 
 /// Assembles a plan. If the script is only valid for a formed cluster, also sets `formed = true` in
 /// the file.
@@ -34,7 +34,7 @@ pub(super) fn infer(
             assemble(&formed_file, plan.source.clone(), parse_errors);
         if formed_errors.len() < errors.len() {
             *file = formed_file;
-            formed_plan.notes.push(ASSUMED.to_owned());
+            formed_plan.notes.push(ASSUMED_FORMED_NOTE.to_owned());
             return (formed_plan, formed_errors);
         }
     }
@@ -90,11 +90,11 @@ fn is_joining(word: &str) -> bool {
 fn joins_nodes(step: &PlannedStep) -> bool {
     match &step.step {
         Step::Command(Command::RedisCli(cli)) => {
-            let typed = cli.typed.iter().flat_map(|line| line.text.split_whitespace());
+            let typed = cli.stdin.iter().flat_map(|line| line.text.split_whitespace());
             cli.words.iter().map(String::as_str).chain(typed).any(is_joining)
         }
-        Step::Send(inquiry) | Step::ExpectReply(inquiry) => {
-            inquiry.command_at(0).any(|word| is_joining(&word))
+        Step::Send(query) | Step::ExpectReply(query) => {
+            query.command_at(0).any(|word| is_joining(&word))
         }
         _ => false,
     }

@@ -17,15 +17,15 @@ use crate::condition::{Condition, PeerStatus};
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::inquiry::{ClientQuery, QueryTarget};
 use crate::plan::recording::{Interruption, SESSION_END};
-use crate::plan::validate::faults::FaultsInForce;
+use crate::plan::validate::faults::PossibleFaults;
 use crate::plan::validate::reach::KnownAddresses;
-use crate::plan::{Formation, NodePlan, Plan, PlannedStep};
-use crate::roster::Roster;
+use crate::plan::{InitialCluster, NodePlan, Plan, PlannedStep};
+use crate::roster::NodeDirectory;
 use crate::source::ByteSpan;
 use crate::step::{
     CliRunMode, Command, LetValue, Pattern, ProcessAction, RedisCli, Step, check_name,
 };
-use crate::units::human;
+use crate::units::human_readable;
 use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -70,7 +70,7 @@ fn check_from(
     for (index, step) in plan.steps.iter().enumerate() {
         // A gap is an invalid line, which might have done anything.
         if gaps.binary_search(&index).is_ok() {
-            check.forget();
+            check.reset_to_unknown();
         }
         // This includes the first new step, to discard the errors of the last executed one.
         if executed.is_some_and(|executed| index <= executed) {
@@ -87,7 +87,7 @@ fn check_from(
         let lacks_history = is_after_gap && depends_on_history(&step.step);
         let lacks_workloads = !knows_workloads && step.step.is_about_workload();
         // redis-cli is still running after a wait for it has timed out.
-        let is_failed_wait = matches!(step.step, Step::WaitForTool(_))
+        let is_failed_wait = matches!(step.step, Step::WaitForCli(_))
             && Interruption::of_step(plan, index).is_some();
         if !lacks_history && !lacks_workloads && !is_failed_wait {
             check.check_step(step);
@@ -97,7 +97,7 @@ fn check_from(
             check.background = None;
         }
         if !prompts::is_read_only(step) {
-            check.is_untouched = false;
+            check.has_only_started_nodes = false;
         }
     }
 
@@ -118,27 +118,27 @@ fn depends_on_history(step: &Step) -> bool {
     step.is_about_workload()
         || matches!(
             step,
-            Step::Disturb(_) | Step::WaitForTool(_) | Step::ExpectHeard(_) | Step::WaitHeard(..)
+            Step::Faults(_) | Step::WaitForCli(_) | Step::ExpectMessage(_) | Step::WaitMessage(..)
         )
 }
 
 /// Formats the time since the start of the run.
 fn elapsed(time: Time) -> String {
-    human(Span(time.0))
+    human_readable(Span(time.0))
 }
 
-const RAISE_LIMIT: &str = "raise `limit` at the top of the file";
+const RAISE_LIMIT_HINT: &str = "raise `limit` at the top of the file";
 
 /// Returns the latest possible end time of a step that starts at `begin`. Only explicit durations
 /// are counted.
 pub(super) fn latest_end(step: &Step, begin: Time) -> Time {
     match step {
         Step::Wait(range) => begin + range.high,
-        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => {
-            begin + *lasts
+        Step::Pattern(Pattern::Flap { duration, .. } | Pattern::FlapPaths { duration, .. }) => {
+            begin + *duration
         }
-        Step::Pattern(Pattern::Swizzle { nodes, every }) => {
-            begin + every.times((2 * nodes.len() as u64).saturating_sub(1))
+        Step::Pattern(Pattern::Swizzle { nodes, interval }) => {
+            begin + interval.times((2 * nodes.len() as u64).saturating_sub(1))
         }
         Step::Pattern(Pattern::Random(partitions)) => partitions.until,
         _ => begin,
@@ -161,7 +161,7 @@ enum KnownStatus {
 }
 
 struct ScriptCheck<'a> {
-    roster: &'a Roster,
+    roster: &'a NodeDirectory,
     nodes: &'a [NodePlan],
     strict: bool,
     start: Wall,
@@ -176,14 +176,14 @@ struct ScriptCheck<'a> {
     formed_nodes: usize,
     /// True if the steps so far have only started nodes, which means that the state of every node
     /// is known exactly.
-    is_untouched: bool,
+    has_only_started_nodes: bool,
     addresses: KnownAddresses,
     workloads: workloads::Workloads<'a>,
     has_subscriber: bool,
     /// The background redis-cli step that has not been waited for yet.
     background: Option<ByteSpan>,
     has_waited_for_background: bool,
-    active_faults: FaultsInForce,
+    active_faults: PossibleFaults,
     errors: Vec<Diagnostic>,
 }
 
@@ -193,7 +193,7 @@ impl<'a> ScriptCheck<'a> {
 
         // The running nodes of a formed cluster come first in the roster.
         let formed_nodes =
-            plan.formation.map_or(0, Formation::nodes).try_into().unwrap_or(usize::MAX);
+            plan.initial_cluster.map_or(0, InitialCluster::nodes).try_into().unwrap_or(usize::MAX);
         let mut status = vec![KnownStatus::NeverStarted; plan.roster.len()];
         for status in status.iter_mut().take(formed_nodes) {
             *status = KnownStatus::Running(None);
@@ -209,13 +209,14 @@ impl<'a> ScriptCheck<'a> {
             earliest: Time::ZERO,
             status,
             formed_nodes,
-            is_untouched: knows_workloads && workloads.iter().all(|workload| !workload.started),
+            has_only_started_nodes: knows_workloads
+                && workloads.iter().all(|workload| !workload.started),
             addresses: KnownAddresses::new(&plan.roster),
             workloads: workloads::Workloads::new(workloads),
             has_subscriber: false,
             background: None,
             has_waited_for_background: false,
-            active_faults: FaultsInForce::default(),
+            active_faults: PossibleFaults::default(),
             errors: Vec::new(),
         }
     }
@@ -235,18 +236,18 @@ impl<'a> ScriptCheck<'a> {
     }
 
     /// Discards all state that an invalid line might have changed.
-    fn forget(&mut self) {
+    fn reset_to_unknown(&mut self) {
         self.status.fill(KnownStatus::Unknown);
-        self.is_untouched = false;
+        self.has_only_started_nodes = false;
         self.background = None;
         self.addresses.forget();
     }
 
     /// Discards the errors and the node states of steps that have already run.
     fn forget_executed_steps(&mut self) {
-        self.is_untouched = false;
+        self.has_only_started_nodes = false;
         self.addresses.forget();
-        self.anything_may_be_broken();
+        self.assume_any_fault_active();
         self.errors.clear();
     }
 
@@ -269,7 +270,7 @@ impl<'a> ScriptCheck<'a> {
         }
 
         // `for DURATION` delays the script after an assertion, but not after a fault.
-        let assertion_period = match step.lasts {
+        let assertion_period = match step.duration {
             Some(period) if step.step.is_assertion() => period,
             _ => Span::ZERO,
         };
@@ -293,7 +294,7 @@ impl<'a> ScriptCheck<'a> {
 
         if was_within_limit {
             if self.earliest > deadline {
-                self.errors.push(self.starts_too_late(step, self.earliest).hint(RAISE_LIMIT));
+                self.errors.push(self.starts_too_late(step, self.earliest).hint(RAISE_LIMIT_HINT));
             } else if step.after.is_none() && may_end_at > deadline {
                 self.report_possible_overrun(step, may_end_at);
             }
@@ -303,18 +304,18 @@ impl<'a> ScriptCheck<'a> {
     }
 
     fn starts_too_late(&self, step: &PlannedStep, start: Time) -> Diagnostic {
-        let limit = human(self.limit);
+        let limit = human_readable(self.limit);
         let label = format!("starts at +{} or later, but the limit is {limit}", elapsed(start));
         Diagnostic::new("this step would run after the time limit", step.span.clone(), label)
     }
 
     fn report_possible_overrun(&mut self, step: &PlannedStep, latest: Time) {
         let latest = elapsed(latest);
-        let limit = human(self.limit);
+        let limit = human_readable(self.limit);
         let label = format!("may run until +{latest}, but the limit is {limit}");
         let message = "this step could run past the time limit";
         let error = Diagnostic::new(message, step.span.clone(), label);
-        self.errors.push(error.hint(RAISE_LIMIT));
+        self.errors.push(error.hint(RAISE_LIMIT_HINT));
     }
 
     fn check_step(&mut self, step: &PlannedStep) {
@@ -323,12 +324,12 @@ impl<'a> ScriptCheck<'a> {
         }
         // In a non-strict script, a fault may be skipped at run time, so its effect is unknown.
         let is_fault =
-            matches!(step.step, Step::Process(..) | Step::RestartAt(..) | Step::Disturb(_));
+            matches!(step.step, Step::Process(..) | Step::RestartAt(..) | Step::Faults(_));
         let may_fail = !self.strict && is_fault;
         if !may_fail {
             self.check_immediate(step);
         }
-        if may_fail || step.lasts.is_some() {
+        if may_fail || step.duration.is_some() {
             self.mark_unknown(step);
         }
     }
@@ -338,7 +339,7 @@ impl<'a> ScriptCheck<'a> {
         let start = self.earliest + after;
         let deadline = if self.is_recorded { NEVER } else { Time::ZERO + self.limit };
         if start > deadline {
-            self.errors.push(self.starts_too_late(step, start).hint(RAISE_LIMIT));
+            self.errors.push(self.starts_too_late(step, start).hint(RAISE_LIMIT_HINT));
         } else if latest_end(&step.step, Time::ZERO) > deadline {
             self.report_possible_overrun(step, latest_end(&step.step, start));
         }
@@ -355,12 +356,12 @@ impl<'a> ScriptCheck<'a> {
     /// step takes effect or is undone.
     fn mark_unknown(&mut self, step: &PlannedStep) {
         match &step.step {
-            Step::Process(_, nodes) if !step.has_names => {
+            Step::Process(_, nodes) if !step.has_runtime_placeholders => {
                 for node in nodes {
                     self.status[node.index()] = KnownStatus::Unknown;
                 }
             }
-            Step::RestartAt(node, _) if !step.has_names => {
+            Step::RestartAt(node, _) if !step.has_runtime_placeholders => {
                 self.status[node.index()] = KnownStatus::Unknown;
             }
             Step::Process(..) | Step::RestartAt(..) => self.status.fill(KnownStatus::Unknown),
@@ -368,7 +369,7 @@ impl<'a> ScriptCheck<'a> {
                 self.status.fill(KnownStatus::Unknown);
                 self.addresses.forget();
             }
-            Step::Disturb(_) => self.anything_may_be_broken(),
+            Step::Faults(_) => self.assume_any_fault_active(),
             _ => {}
         }
     }
@@ -378,19 +379,19 @@ impl<'a> ScriptCheck<'a> {
         match &step.step {
             // The target nodes are placeholders, which are only resolved at run time.
             Step::Process(..) | Step::RestartAt(..) | Step::Command(Command::Server(_))
-                if step.has_names =>
+                if step.has_runtime_placeholders =>
             {
                 self.status.fill(KnownStatus::Unknown);
             }
             Step::Expect(_) | Step::ExpectAlways(_) | Step::WaitUntil(..) | Step::Log(_)
-                if step.has_names => {}
-            Step::Send(inquiry)
-            | Step::Listen(inquiry)
-            | Step::ExpectReply(inquiry)
-            | Step::WaitReply(inquiry, _)
-                if step.has_names =>
+                if step.has_runtime_placeholders => {}
+            Step::Send(query)
+            | Step::Subscribe(query)
+            | Step::ExpectReply(query)
+            | Step::WaitReply(query, _)
+                if step.has_runtime_placeholders =>
             {
-                self.track_fatal_command(inquiry.command_at(0));
+                self.track_fatal_command(query.command_at(0));
             }
 
             Step::Process(action, nodes) => {
@@ -406,14 +407,14 @@ impl<'a> ScriptCheck<'a> {
             Step::WaitUntil(condition, _)
             | Step::Expect(condition)
             | Step::ExpectAlways(condition) => self.check_condition(condition, step),
-            Step::Send(inquiry) | Step::ExpectReply(inquiry) | Step::WaitReply(inquiry, _) => {
-                self.check_inquiry(inquiry, step);
+            Step::Send(query) | Step::ExpectReply(query) | Step::WaitReply(query, _) => {
+                self.check_query(query, step);
             }
-            Step::Listen(inquiry) => {
-                self.check_inquiry(inquiry, step);
+            Step::Subscribe(query) => {
+                self.check_query(query, step);
                 self.has_subscriber = true;
             }
-            Step::ExpectHeard(_) | Step::WaitHeard(..) => {
+            Step::ExpectMessage(_) | Step::WaitMessage(..) => {
                 if !self.has_subscriber {
                     self.report(
                         "no client is subscribed",
@@ -440,11 +441,11 @@ impl<'a> ScriptCheck<'a> {
                     self.require_started(node, step);
                 }
             }
-            Step::WaitForTool(_) => self.wait_for_background(step),
-            Step::Disturb(faults) => self.check_faults(faults, step),
+            Step::WaitForCli(_) => self.wait_for_background(step),
+            Step::Faults(faults) => self.check_faults(faults, step),
             Step::Pods(_) => self.mark_unknown(step),
             Step::Let(_, LetValue::Number(node, _)) => {
-                self.must_be_member(*node, "expected a cluster node", step);
+                self.require_member(*node, "expected a cluster node", step);
             }
             Step::Command(_)
             | Step::Wait(_)
@@ -454,7 +455,7 @@ impl<'a> ScriptCheck<'a> {
             | Step::Let(..)
             | Step::ExpectInvariants(_)
             | Step::Note(_)
-            | Step::Ask => {}
+            | Step::AskQuestion => {}
         }
     }
 
@@ -487,7 +488,7 @@ impl<'a> ScriptCheck<'a> {
         let status = &self.status[node.index()];
         let span = step.span.clone();
 
-        let obstacle = why_impossible(action, status);
+        let obstacle = invalid_action_reason(action, status);
         // Compose leaves such a node alone, and may do so with one whose status is unknown.
         let skips_unchanged = step.container_rules.is_some_and(|rules| rules.skips_unchanged);
         if skips_unchanged && (obstacle.is_some() || *status == KnownStatus::Unknown) {
@@ -532,16 +533,18 @@ impl<'a> ScriptCheck<'a> {
 
     /// Checks a redis-cli step's target and input lines, and applies it to the known state.
     fn check_redis_cli(&mut self, cli: &RedisCli, step: &PlannedStep) {
-        // A plain Redis command needs a started node. With placeholders (`has_names`), the node is
+        // A plain Redis command needs a started node. With placeholders (`has_runtime_placeholders`), the node is
         // only known at run time.
-        match cli.manner {
-            CliRunMode::Direct(Some(node)) if !step.has_names => self.require_started(node, step),
+        match cli.mode {
+            CliRunMode::Direct(Some(node)) if !step.has_runtime_placeholders => {
+                self.require_started(node, step)
+            }
             CliRunMode::Direct(_) => self.require_any_started(step),
             _ => {}
         }
 
-        if let Some(QueryTarget::Nodes(nodes)) = &cli.on_each
-            && !step.has_names
+        if let Some(QueryTarget::Nodes(nodes)) = &cli.targets
+            && !step.has_runtime_placeholders
         {
             for &node in nodes {
                 self.require_started(node, step);
@@ -554,16 +557,16 @@ impl<'a> ScriptCheck<'a> {
         if cli.is_session() {
             self.check_typed_commands(cli);
         }
-        if cli.manner == CliRunMode::Background {
+        if cli.mode == CliRunMode::Background {
             self.start_background(step);
         }
 
-        let typed = cli.typed.iter().map(|line| &line.text);
+        let typed = cli.stdin.iter().map(|line| &line.text);
         self.track_fatal_command(cli.words.iter().chain(typed));
     }
 
     fn check_typed_commands(&mut self, cli: &RedisCli) {
-        for line in &cli.typed {
+        for line in &cli.stdin {
             let words = split_args(line.text.as_bytes()).unwrap_or_default();
             // A leading number is a repeat count.
             let name = words.iter().find(|word| !word.iter().all(u8::is_ascii_digit));
@@ -578,7 +581,7 @@ impl<'a> ScriptCheck<'a> {
         if let Some(running) = &self.background {
             let message = "a redis-cli is already running in the background";
             let error = Diagnostic::new(message, step.span.clone(), "second one started here")
-                .see(running.clone(), "first one started here");
+                .with_secondary(running.clone(), "first one started here");
             self.errors.push(error.hint("add `wait for redis-cli` before starting another"));
         }
         self.background = Some(step.span.clone());
@@ -615,7 +618,7 @@ impl<'a> ScriptCheck<'a> {
             | Condition::Settled
             | Condition::NodesAgree
             | Condition::EpochsDiffer
-            | Condition::Every(_)
+            | Condition::EachRunning(_)
             | Condition::RangeOwner(.., None)
             | Condition::SlotOwner(_, None) => self.require_any_started(step),
             Condition::All(parts) => {
@@ -624,14 +627,14 @@ impl<'a> ScriptCheck<'a> {
                 }
             }
             Condition::SlotOwner(_, Some(owner)) | Condition::RangeOwner(.., Some(owner)) => {
-                self.must_be_member(*owner, "a standalone server cannot own slots", step);
+                self.require_member(*owner, "a standalone server cannot own slots", step);
                 self.require_any_started(step);
             }
             Condition::Running(_, false) | Condition::Output(_) => {}
-            Condition::Sees(node, other, status) => {
-                self.must_be_member(*node, "expected a cluster node", step);
+            Condition::PeerStatus(node, other, status) => {
+                self.require_member(*node, "expected a cluster node", step);
                 if *status != PeerStatus::Unknown {
-                    self.must_be_member(
+                    self.require_member(
                         *other,
                         "a standalone server never appears in CLUSTER NODES",
                         step,
@@ -640,10 +643,10 @@ impl<'a> ScriptCheck<'a> {
                 self.require_started(*node, step);
             }
             Condition::State(node, _)
-            | Condition::Knows(node, _)
+            | Condition::KnownNodes(node, _)
             | Condition::SlotCount(node, ..)
             | Condition::Field(node, ..) => {
-                self.must_be_member(*node, "expected a cluster node", step);
+                self.require_member(*node, "expected a cluster node", step);
                 self.require_started(*node, step);
             }
             Condition::Running(node, true) | Condition::Key(node, ..) => {
@@ -654,8 +657,8 @@ impl<'a> ScriptCheck<'a> {
 
     /// Checks that the command's target nodes have been started, and tracks whether the command
     /// could terminate them.
-    fn check_inquiry(&mut self, inquiry: &ClientQuery, step: &PlannedStep) {
-        match &inquiry.asked {
+    fn check_query(&mut self, query: &ClientQuery, step: &PlannedStep) {
+        match &query.target {
             QueryTarget::Running | QueryTarget::AnyNode => self.require_any_started(step),
             QueryTarget::Cluster(node) => self.require_started(*node, step),
             QueryTarget::Nodes(nodes) => {
@@ -664,10 +667,10 @@ impl<'a> ScriptCheck<'a> {
                 }
             }
         }
-        self.track_fatal_command(inquiry.command_at(0));
+        self.track_fatal_command(query.command_at(0));
     }
 
-    fn must_be_member(&mut self, node: NodeNo, label: &str, step: &PlannedStep) {
+    fn require_member(&mut self, node: NodeNo, label: &str, step: &PlannedStep) {
         if !self.roster.is_member(node) {
             let message = format!("{} is not in cluster mode", self.roster.name(node));
             let error = Diagnostic::new(message, step.span.clone(), label);
@@ -681,7 +684,7 @@ impl<'a> ScriptCheck<'a> {
             let message = "no node has been started yet";
             let error =
                 Diagnostic::new(message, step.span.clone(), "this step needs a running node")
-                    .about(Topic::NeverStarted);
+                    .with_topic(Topic::NeverStarted);
             self.errors.push(
                 error.hint(
                     "add `start all` before this step, or set `formed = true` in `[cluster]`",
@@ -712,13 +715,15 @@ impl<'a> ScriptCheck<'a> {
         if self.formed_nodes == 0 {
             hint.push_str(", or set `formed = true` in `[cluster]`");
         }
-        Diagnostic::new(message, step.span.clone(), label).hint(hint).about(Topic::NeverStarted)
+        Diagnostic::new(message, step.span.clone(), label)
+            .hint(hint)
+            .with_topic(Topic::NeverStarted)
     }
 }
 
 /// Checks whether `action` is valid for a process with this status. If not, returns the reason and
 /// the span of the step responsible.
-fn why_impossible(
+fn invalid_action_reason(
     action: ProcessAction,
     status: &KnownStatus,
 ) -> Option<(&'static str, Option<ByteSpan>)> {

@@ -48,7 +48,7 @@ fn spelling(word: &str, version: Version) -> &str {
 }
 
 /// Returns the canonical name of the version that a key selects.
-pub fn named(
+pub fn canonical_name(
     name: &Located<String>,
     source: &Source,
     errors: &mut Vec<Diagnostic>,
@@ -145,7 +145,7 @@ impl<'a> RuleOverride<'a> {
         if let Some(first) = earlier.iter().find(|other| other.rule == rule) {
             let message = format!("duplicate version rule `{name}`");
             let error = Diagnostic::new(message, entry.span.clone(), "listed again here");
-            return Err(error.see(first.entry.span.clone(), "first listed here"));
+            return Err(error.with_secondary(first.entry.span.clone(), "first listed here"));
         }
         Ok(RuleOverride { rule, enables: entry.value.starts_with('+'), entry })
     }

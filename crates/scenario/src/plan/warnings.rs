@@ -19,7 +19,7 @@ impl Plan {
         let mut warnings = self.parse_warnings.clone();
         warnings.extend(newer_commands::check_support(self).warnings);
         warnings.extend(self.missing_password());
-        warnings.extend(self.promotion_of_a_master());
+        warnings.extend(self.master_promotion_warning());
         in_source_order(warnings)
     }
 
@@ -30,17 +30,20 @@ impl Plan {
     }
 
     /// Warns if the first check of a role expects the promotion of a node that starts as a master.
-    fn promotion_of_a_master(&self) -> Option<Diagnostic> {
+    fn master_promotion_warning(&self) -> Option<Diagnostic> {
         let is_role =
-            |part: &Condition| matches!(part, Condition::Sees(node, peer, _) if node == peer);
+            |part: &Condition| matches!(part, Condition::PeerStatus(node, peer, _) if node == peer);
         let first = self.steps.iter().find(|planned| {
             planned.step.condition().is_some_and(|condition| condition.contains(&is_role))
         })?;
-        let &Condition::Sees(node, _, PeerStatus::Master) = first.step.condition()? else {
+        let &Condition::PeerStatus(node, _, PeerStatus::Master) = first.step.condition()? else {
             return None;
         };
         let starts_as_master = self.masters.iter().any(|master| master.node == node);
-        if first.has_names || !starts_as_master || !phrases::implies_promotion(&first.text) {
+        if first.has_runtime_placeholders
+            || !starts_as_master
+            || !phrases::implies_promotion(&first.text)
+        {
             return None;
         }
 

@@ -6,7 +6,7 @@ use crate::diagnostic::Diagnostic;
 use crate::file::{ScenarioFile, WorkloadTable};
 use crate::located::Located;
 use crate::plan::{ValueReader, WorkloadPlan, span_of, value_or};
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::source::ByteSpan;
 use crate::units;
 use crate::words::{Word, node};
@@ -26,14 +26,14 @@ const WAIT_LIMIT: Span = Span::millis(100);
 /// Parses all workloads, and checks that their names and key prefixes are unique.
 pub(super) fn read(
     file: &ScenarioFile,
-    roster: &Roster,
+    directory: &NodeDirectory,
     reader: &mut ValueReader<'_>,
 ) -> Vec<WorkloadPlan> {
     let mut names = BTreeMap::new();
     let mut prefixes = BTreeMap::new();
     let mut workloads = Vec::new();
     for Located { value: table, .. } in &file.workload {
-        let settings = settings(table, roster, reader);
+        let settings = settings(table, directory, reader);
         let span = reader.inside_quotes(&table.name.span);
         let has_new_name = !names.contains_key(&settings.name);
         check_unique(&mut names, &settings.name, &span, "duplicate workload name", reader);
@@ -47,13 +47,13 @@ pub(super) fn read(
         }
 
         let started = value_or(&table.started, false);
-        let endless_after = optional_duration(table.endless_after.as_ref(), reader);
-        let stopped_for_good = value_or(&table.stopped_for_good, false);
+        let permanent_outage_after = optional_duration(table.endless_after.as_ref(), reader);
+        let counts_stopped_copies_as_lost = value_or(&table.counts_stopped_copies_as_lost, false);
         workloads.push(WorkloadPlan {
             settings,
             started,
-            endless_after,
-            stopped_for_good,
+            permanent_outage_after,
+            counts_stopped_copies_as_lost,
             may_stop_early: false,
             span,
         });
@@ -62,7 +62,7 @@ pub(super) fn read(
 }
 
 fn optional_duration(key: Option<&Located<String>>, reader: &mut ValueReader<'_>) -> Option<Span> {
-    reader.parse_or("a duration", key, None, |text| units::positive(text).map(Some))
+    reader.parse_or("a duration", key, None, |text| units::positive_duration(text).map(Some))
 }
 
 fn check_unique(
@@ -74,19 +74,19 @@ fn check_unique(
 ) {
     if let Some(before) = known.insert(text.to_owned(), span.clone()) {
         let error = Diagnostic::new(message, span.clone(), "used again here");
-        reader.report(error.see(before, "first used here"));
+        reader.report(error.with_secondary(before, "first used here"));
     }
 }
 
 /// Parses one `[[workload]]` table, with defaults for the missing keys.
 fn settings(
     table: &WorkloadTable,
-    roster: &Roster,
+    directory: &NodeDirectory,
     reader: &mut ValueReader<'_>,
 ) -> WorkloadSettings {
     let default = WorkloadSettings::new(name(&table.name, reader));
-    let clients = at_least_one(table.clients.as_ref(), default.clients, "clients", reader);
-    let keys = at_least_one(table.keys.as_ref(), default.keys, "keys", reader);
+    let clients = positive_count(table.clients.as_ref(), default.clients, "clients", reader);
+    let keys = positive_count(table.keys.as_ref(), default.keys, "keys", reader);
     if u64::from(clients) * u64::from(keys) > KEYS_MAX {
         let span = span_of(&table.keys).or(span_of(&table.clients)).unwrap_or_default();
         let message = format!("too many keys: the maximum is {KEYS_MAX}");
@@ -98,7 +98,7 @@ fn settings(
     let mut settings = WorkloadSettings {
         clients,
         keys,
-        pipeline: at_least_one(table.pipeline.as_ref(), default.pipeline, "pipeline", reader),
+        pipeline: positive_count(table.pipeline.as_ref(), default.pipeline, "pipeline", reader),
         pace: pace(table, default.pace, reader),
         redirections: value_or(&table.redirections, default.redirections),
         retries: value_or(&table.retries, default.retries),
@@ -108,8 +108,8 @@ fn settings(
         reuses_connections: value_or(&table.reuse_connections, false),
         shard_interval: optional_duration(table.write_each_shard.as_ref(), reader),
         library: library(table, reader),
-        site: site(table.beside.as_ref(), roster, reader),
-        wait: quorum(table, reader),
+        site: site(table.beside.as_ref(), directory, reader),
+        wait: wait_args(table, reader),
         reads_per_mille: reader.parse_or(
             "a percentage such as `10%`",
             table.reads.as_ref(),
@@ -135,7 +135,9 @@ fn report_reads_with_checks(table: &WorkloadTable, reader: &mut ValueReader<'_>)
     let (Some(reads), Some(checks)) = (&table.reads, &table.checks) else { return };
     let message = "`reads` cannot be used with `checks = true`";
     let error = Diagnostic::new(message, reads.span.clone(), "remove this key");
-    reader.report(error.see(checks.span.clone(), "this already reads each key before writing it"));
+    reader.report(
+        error.with_secondary(checks.span.clone(), "this already reads each key before writing it"),
+    );
 }
 
 fn timeout(key: Option<&Located<String>>, default: Span, reader: &mut ValueReader<'_>) -> Span {
@@ -188,7 +190,7 @@ fn library(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> ClientLibrary
     if let Some(retry_key) = retry_key {
         let message = format!("`{}` has its own retry policy", given.value);
         let error = Diagnostic::new(message, retry_key, "cannot be used with `library`");
-        reader.report(error.see(span, "the library is set here"));
+        reader.report(error.with_secondary(span, "the library is set here"));
     }
     *library
 }
@@ -204,7 +206,7 @@ fn name(name: &Located<String>, reader: &mut ValueReader<'_>) -> String {
     name.value.clone()
 }
 
-fn at_least_one(
+fn positive_count(
     given: Option<&Located<u32>>,
     default: u32,
     what: &str,
@@ -228,7 +230,7 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
     if let Some(unbounded) = unbounded {
         let message = "`rate` cannot be used with `unbounded = true`";
         let error = Diagnostic::new(message, unbounded.span.clone(), "remove one of the two keys");
-        reader.report(error.see(rate.span.clone(), "`rate` is set here"));
+        reader.report(error.with_secondary(rate.span.clone(), "`rate` is set here"));
         return default;
     }
     if !(1..=RATE_MAX).contains(&rate.value) {
@@ -242,11 +244,16 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
     Pace::Interval(Span::micros(1_000_000 / u64::from(rate.value)))
 }
 
-fn site(beside: Option<&Located<String>>, roster: &Roster, reader: &mut ValueReader<'_>) -> Site {
+fn site(
+    beside: Option<&Located<String>>,
+    directory: &NodeDirectory,
+    reader: &mut ValueReader<'_>,
+) -> Site {
     let Some(beside) = beside else { return Site::Clients };
     let span = reader.inside_quotes(&beside.span);
-    let word = Word { text: beside.value.clone(), span, at: 0, quoted: false, meant: Vec::new() };
-    match node(&word, roster) {
+    let word =
+        Word { text: beside.value.clone(), span, at: 0, quoted: false, literal_braces: Vec::new() };
+    match node(&word, directory) {
         Ok(node) => Site::Beside(node),
         Err(error) => {
             reader.report(error);
@@ -256,7 +263,7 @@ fn site(beside: Option<&Located<String>>, roster: &Roster, reader: &mut ValueRea
 }
 
 /// Parses `wait` and `wait-limit`, the arguments of the workload's WAIT command.
-fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<WaitArgs> {
+fn wait_args(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<WaitArgs> {
     let limit = table.wait_limit.as_ref();
     let timeout = reader.parse_or("a duration", limit, WAIT_LIMIT, units::duration);
     let Some(wait) = &table.wait else {

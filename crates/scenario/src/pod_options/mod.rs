@@ -30,7 +30,7 @@ impl Readiness {
 
     /// Returns the keyword used in steps.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn keyword(self) -> &'static str {
         Readiness::ALL[self as usize].0
     }
 }
@@ -121,7 +121,7 @@ impl PodOptions {
             format!("--timeout={}", self.timeout),
             format!("probe-delay {}", self.probe_delay),
             pacing.to_owned(),
-            format!("readiness {}", self.readiness.word()),
+            format!("readiness {}", self.readiness.keyword()),
             format!("probe-period {}", self.probe_period),
             format!("min-ready {}", self.min_ready),
             format!("grace {}", self.grace),

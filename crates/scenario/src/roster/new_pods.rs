@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use sim_engine::network::NodeNo;
 
 /// The replacement pods that get a new address.
@@ -16,7 +16,7 @@ pub(crate) struct NewPods {
     by_port: BTreeMap<u16, NodeNo>,
 }
 
-impl Roster {
+impl NodeDirectory {
     /// Records that the pods of `nodes` are replaced, and get the unused addresses after `network`.
     pub(crate) fn set_new_pods(&mut self, network: Ipv4Addr, nodes: impl Iterator<Item = NodeNo>) {
         let mut pods = NewPods { network: network.to_bits(), ..NewPods::default() };

@@ -6,9 +6,9 @@ use regex_automata::meta::Regex;
 
 use super::options::{self, KnownOption, ParsedArg, flag, value};
 use super::pattern::{self, Syntax};
-use super::{RefusedCommand, joined, lines};
+use super::{FilterParseError, joined, lines};
 
-const CUT: [KnownOption; 5] = [
+const CUT_OPTIONS: [KnownOption; 5] = [
     value('d', "delimiter"),
     value('f', "fields"),
     value('c', "characters"),
@@ -27,12 +27,12 @@ pub(super) struct CutFields {
 }
 
 impl CutFields {
-    pub(super) fn parse(words: &[String]) -> Result<CutFields, RefusedCommand> {
+    pub(super) fn parse(words: &[String]) -> Result<CutFields, FilterParseError> {
         let mut delimiter = b'\t';
         let mut only_delimited = false;
         let mut selects_fields = false;
         let mut ranges = None;
-        for (index, arg) in options::read(words, &CUT)? {
+        for (index, arg) in options::read(words, &CUT_OPTIONS)? {
             match arg {
                 ParsedArg::Option("delimiter", text) => {
                     delimiter = options::single_byte(index, text, "delimiter")?;
@@ -43,13 +43,13 @@ impl CutFields {
                     ranges = Some(parse_ranges(index, list)?);
                     selects_fields = name == "fields";
                 }
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(index)),
+                ParsedArg::Operand(_) => return Err(FilterParseError::file_operand(index)),
             }
         }
 
         let Some(ranges) = ranges else {
             let problem = "`cut` needs a list of fields or characters";
-            return Err(RefusedCommand::at_program(problem, "expected `-f` or `-c`"));
+            return Err(FilterParseError::at_program(problem, "expected `-f` or `-c`"));
         };
         Ok(CutFields { delimiter: selects_fields.then_some(delimiter), ranges, only_delimited })
     }
@@ -83,11 +83,11 @@ impl CutFields {
 }
 
 /// Parses a comma-separated list of ranges such as `1`, `1-3`, `2-` or `-3`.
-fn parse_ranges(index: usize, text: &str) -> Result<Vec<RangeInclusive<usize>>, RefusedCommand> {
+fn parse_ranges(index: usize, text: &str) -> Result<Vec<RangeInclusive<usize>>, FilterParseError> {
     let ranges: Option<Vec<_>> = text.split(',').map(parse_range).collect();
     ranges.ok_or_else(|| {
         let label = "expected numbers or ranges, starting at 1";
-        RefusedCommand::new(index, format!("invalid list `{text}`"), label)
+        FilterParseError::new(index, format!("invalid list `{text}`"), label)
     })
 }
 
@@ -101,7 +101,7 @@ fn parse_range(text: &str) -> Option<RangeInclusive<usize>> {
     if first == 0 || first > last { None } else { Some(first..=last) }
 }
 
-const AWK: [KnownOption; 1] = [value('F', "field-separator")];
+const AWK_OPTIONS: [KnownOption; 1] = [value('F', "field-separator")];
 
 /// A parsed `awk` program of the form `/PATTERN/ {print $1, $2}`.
 #[derive(Debug, Clone)]
@@ -121,25 +121,25 @@ enum FieldRef {
 }
 
 impl Awk {
-    pub(super) fn parse(words: &[String]) -> Result<Awk, RefusedCommand> {
+    pub(super) fn parse(words: &[String]) -> Result<Awk, FilterParseError> {
         let mut separator = None;
         let mut program = None;
-        for (index, arg) in options::read(words, &AWK)? {
+        for (index, arg) in options::read(words, &AWK_OPTIONS)? {
             match arg {
                 // `-F` is the only option.
                 ParsedArg::Option(_, text) => separator = parse_separator(index, text)?,
                 ParsedArg::Operand(text) if program.is_none() => program = Some((index, text)),
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(index)),
+                ParsedArg::Operand(_) => return Err(FilterParseError::file_operand(index)),
             }
         }
 
         let Some((index, text)) = program else {
             let label = "expected a program such as `'{print $1}'`";
-            return Err(RefusedCommand::at_program("`awk` needs a program", label));
+            return Err(FilterParseError::at_program("`awk` needs a program", label));
         };
         let Some((lines, columns)) = parse_program(text) else {
             let label = "expected `{print $1, $2}`, optionally after `/PATTERN/`";
-            return Err(RefusedCommand::new(index, "unsupported awk program", label));
+            return Err(FilterParseError::new(index, "unsupported awk program", label));
         };
         Ok(Awk { lines, separator, columns })
     }
@@ -210,13 +210,13 @@ fn parse_field(text: &str) -> Option<FieldRef> {
 }
 
 /// Parses the value of `awk -F`. A space selects the default, which is any run of blanks.
-fn parse_separator(index: usize, text: &str) -> Result<Option<u8>, RefusedCommand> {
+fn parse_separator(index: usize, text: &str) -> Result<Option<u8>, FilterParseError> {
     match text.as_bytes() {
         b" " => Ok(None),
         [byte] if !byte.is_ascii_alphabetic() && *byte != b'\\' => Ok(Some(*byte)),
         _ => {
             let label = "expected a single character";
-            Err(RefusedCommand::new(index, "invalid field separator", label))
+            Err(FilterParseError::new(index, "invalid field separator", label))
         }
     }
 }

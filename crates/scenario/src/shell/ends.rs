@@ -1,9 +1,9 @@
 //! `head`, `tail` and `wc`.
 
-use super::RefusedCommand;
+use super::FilterParseError;
 use super::options::{self, KnownOption, NUMBER, ParsedArg, flag, number, value};
 
-const ENDS: [KnownOption; 5] = [
+const HEAD_TAIL_OPTIONS: [KnownOption; 5] = [
     value('n', "lines"),
     value('c', "bytes"),
     flag('q', "quiet"),
@@ -16,7 +16,7 @@ const DEFAULT_LINES: usize = 10;
 
 /// The count argument of `head` or `tail`, in lines or bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct TextPart {
+struct HeadTailCount {
     count: usize,
     in_bytes: bool,
     /// Whether the count has a sign: `head -n -5` omits the last five lines, and `tail -n +5`
@@ -26,20 +26,20 @@ struct TextPart {
 
 /// A parsed `head` command.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct HeadFilter(TextPart);
+pub(super) struct HeadFilter(HeadTailCount);
 
 /// A parsed `tail` command.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Tail(TextPart);
+pub(super) struct Tail(HeadTailCount);
 
 impl HeadFilter {
-    pub(super) fn parse(words: &[String]) -> Result<HeadFilter, RefusedCommand> {
-        let part = part(words, '-')?;
-        Ok(HeadFilter(part))
+    pub(super) fn parse(words: &[String]) -> Result<HeadFilter, FilterParseError> {
+        let count = parse_count(words, '-')?;
+        Ok(HeadFilter(count))
     }
 
     pub(super) fn run(self, input: &[u8]) -> Vec<u8> {
-        let TextPart { count, in_bytes, is_signed } = self.0;
+        let HeadTailCount { count, in_bytes, is_signed } = self.0;
         let all = total(input, in_bytes);
         let count = if is_signed { all.saturating_sub(count) } else { count };
         input[..offset(input, in_bytes, count)].to_vec()
@@ -47,20 +47,20 @@ impl HeadFilter {
 }
 
 impl Tail {
-    pub(super) fn parse(words: &[String]) -> Result<Tail, RefusedCommand> {
+    pub(super) fn parse(words: &[String]) -> Result<Tail, FilterParseError> {
         let is_follow = |word: &String| matches!(word.as_str(), "-f" | "-F" | "--follow");
         if let Some(at) = words.iter().position(is_follow) {
-            return Err(RefusedCommand::new(
+            return Err(FilterParseError::new(
                 at,
                 "`tail` cannot follow its input",
                 "the input of a pipeline is already complete",
             ));
         }
-        Ok(Tail(part(words, '+')?))
+        Ok(Tail(parse_count(words, '+')?))
     }
 
     pub(super) fn run(self, input: &[u8]) -> Vec<u8> {
-        let TextPart { count, in_bytes, is_signed } = self.0;
+        let HeadTailCount { count, in_bytes, is_signed } = self.0;
         let before = if is_signed {
             count.saturating_sub(1)
         } else {
@@ -70,22 +70,22 @@ impl Tail {
     }
 }
 
-fn part(words: &[String], sign: char) -> Result<TextPart, RefusedCommand> {
-    let mut part = TextPart { count: DEFAULT_LINES, in_bytes: false, is_signed: false };
-    for (at, given) in options::read(words, &ENDS)? {
+fn parse_count(words: &[String], sign: char) -> Result<HeadTailCount, FilterParseError> {
+    let mut count = HeadTailCount { count: DEFAULT_LINES, in_bytes: false, is_signed: false };
+    for (at, given) in options::read(words, &HEAD_TAIL_OPTIONS)? {
         let (text, in_bytes) = match given {
             ParsedArg::Option("lines" | NUMBER, text) => (text, false),
             ParsedArg::Option("bytes", text) => (text, true),
             ParsedArg::Option(..) => continue,
             // The obsolete form `tail +5`.
             ParsedArg::Operand(word) if sign == '+' && word.starts_with('+') => (word, false),
-            ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(at)),
+            ParsedArg::Operand(_) => return Err(FilterParseError::file_operand(at)),
         };
         let is_signed = text.starts_with(sign);
         let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
-        part = TextPart { count: number(at, digits)?, in_bytes, is_signed };
+        count = HeadTailCount { count: number(at, digits)?, in_bytes, is_signed };
     }
-    Ok(part)
+    Ok(count)
 }
 
 fn total(input: &[u8], in_bytes: bool) -> usize {
@@ -110,14 +110,14 @@ const COUNTS: [KnownOption; 5] = [
 ];
 
 /// The column width when `wc` prints more than one count.
-const COLUMN: usize = 7;
+const COLUMN_WIDTH: usize = 7;
 
 /// A parsed `wc` command, with a flag for each entry of `COUNTS`.
 #[derive(Debug, Clone)]
 pub(super) struct WordCount([bool; COUNTS.len()]);
 
 impl WordCount {
-    pub(super) fn parse(words: &[String]) -> Result<WordCount, RefusedCommand> {
+    pub(super) fn parse(words: &[String]) -> Result<WordCount, FilterParseError> {
         let mut counts = [false; COUNTS.len()];
         for (at, given) in options::read(words, &COUNTS)? {
             match given {
@@ -126,7 +126,7 @@ impl WordCount {
                         *counted |= known.name == name;
                     }
                 }
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(at)),
+                ParsedArg::Operand(_) => return Err(FilterParseError::file_operand(at)),
             }
         }
 
@@ -138,7 +138,7 @@ impl WordCount {
 
     pub(super) fn run(&self, input: &[u8]) -> Vec<u8> {
         let text = String::from_utf8_lossy(input);
-        let figures = [
+        let totals = [
             input.iter().filter(|&&byte| byte == b'\n').count(),
             text.split_whitespace().count(),
             text.chars().count(),
@@ -146,11 +146,11 @@ impl WordCount {
             text.lines().map(|line| line.chars().count()).max().unwrap_or(0),
         ];
         let wanted =
-            figures.iter().zip(self.0).filter_map(|(figure, wanted)| wanted.then_some(figure));
+            totals.iter().zip(self.0).filter_map(|(total, wanted)| wanted.then_some(total));
         let wanted: Vec<&usize> = wanted.collect();
-        let width = if wanted.len() == 1 { 0 } else { COLUMN };
+        let width = if wanted.len() == 1 { 0 } else { COLUMN_WIDTH };
         let columns: Vec<String> =
-            wanted.into_iter().map(|figure| format!("{figure:width$}")).collect();
+            wanted.into_iter().map(|total| format!("{total:width$}")).collect();
         format!("{}\n", columns.join(" ")).into_bytes()
     }
 }

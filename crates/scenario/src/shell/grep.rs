@@ -8,7 +8,7 @@ use regex_automata::{Anchored, Input, MatchKind};
 
 use super::options::{self, KnownOption, NUMBER, OptionValue, ParsedArg, flag, number, value};
 use super::pattern::{self, Syntax};
-use super::{FilterOutput, RefusedCommand, lines};
+use super::{FilterOutput, FilterParseError, lines};
 use sim_engine::admin::ExitCode;
 
 const OPTIONS: [KnownOption; 23] = [
@@ -35,7 +35,7 @@ const OPTIONS: [KnownOption; 23] = [
     flag('s', "no-messages"),
     flag('a', "text"),
     flag(' ', "line-buffered"),
-    KnownOption { letter: ' ', name: "color", takes: OptionValue::AttachedValue },
+    KnownOption { letter: ' ', name: "color", value_kind: OptionValue::AttachedValue },
 ];
 
 /// The memory limit for a compiled pattern.
@@ -48,21 +48,21 @@ pub(super) struct Grep {
     leftmost: Regex,
     /// Finds the longest match at a given start, as POSIX requires.
     longest: Regex,
-    style: Style,
+    options: GrepOptions,
 }
 
 /// The matching and output options of `grep`.
 #[derive(Debug, Clone, Default)]
-struct Style {
+struct GrepOptions {
     syntax: Syntax,
     ignore_case: bool,
-    words: bool,
+    whole_words: bool,
     whole_lines: bool,
     invert: bool,
     count: bool,
     only_matching: bool,
     quiet: bool,
-    numbers: bool,
+    line_numbers: bool,
     max_count: Option<usize>,
     before: Option<usize>,
     after: Option<usize>,
@@ -70,14 +70,14 @@ struct Style {
 
 impl Grep {
     /// Parses a command line that starts with `grep`, `egrep` or `fgrep`.
-    pub(super) fn parse(words: &[String]) -> Result<Grep, RefusedCommand> {
+    pub(super) fn parse(words: &[String]) -> Result<Grep, FilterParseError> {
         let syntax = match words[0].as_str() {
             "egrep" => Syntax::Extended,
             "fgrep" => Syntax::Fixed,
             _ => Syntax::Basic,
         };
 
-        let mut style = Style { syntax, ..Style::default() };
+        let mut options = GrepOptions { syntax, ..GrepOptions::default() };
         let mut patterns = Vec::new();
         let mut operands = Vec::new();
         for (index, arg) in options::read(words, &OPTIONS)? {
@@ -85,9 +85,9 @@ impl Grep {
                 ParsedArg::Option("regexp", pattern) => patterns.push((index, pattern)),
                 ParsedArg::Option("color", "always") => {
                     let problem = "coloured output is not supported in a pipeline";
-                    return Err(RefusedCommand::new(index, problem, "remove this option"));
+                    return Err(FilterParseError::new(index, problem, "remove this option"));
                 }
-                ParsedArg::Option(name, value) => style.set(index, name, value)?,
+                ParsedArg::Option(name, value) => options.set(index, name, value)?,
                 ParsedArg::Operand(word) => operands.push((index, word)),
             }
         }
@@ -96,63 +96,63 @@ impl Grep {
         if patterns.is_empty() {
             if operands.is_empty() {
                 let label = "expected a pattern after the options";
-                return Err(RefusedCommand::at_program("`grep` needs a pattern", label));
+                return Err(FilterParseError::at_program("`grep` needs a pattern", label));
             }
             patterns.push(operands.remove(0));
         }
         if let Some((index, _)) = operands.first() {
-            return Err(RefusedCommand::file_operand(*index));
+            return Err(FilterParseError::file_operand(*index));
         }
 
-        Grep::compile(&patterns, style)
+        Grep::compile(&patterns, options)
     }
 
     /// Combines the patterns into one expression. Each comes with its index in the command line.
-    fn compile(patterns: &[(usize, &str)], style: Style) -> Result<Grep, RefusedCommand> {
+    fn compile(patterns: &[(usize, &str)], options: GrepOptions) -> Result<Grep, FilterParseError> {
         let mut alternatives = Vec::new();
         for &(index, pattern) in patterns {
-            let translated = translate_checked(pattern, style.syntax).map_err(|label| {
-                RefusedCommand::new(index, "invalid or unsupported pattern", label)
+            let translated = translate_checked(pattern, options.syntax).map_err(|label| {
+                FilterParseError::new(index, "invalid or unsupported pattern", label)
             })?;
             alternatives.push(translated);
         }
 
         let mut combined = alternatives.join("|");
-        if style.whole_lines {
+        if options.whole_lines {
             combined = format!("^(?:{combined})$");
-        } else if style.words {
+        } else if options.whole_words {
             combined = format!(r"\b{{start-half}}(?:{combined})\b{{end-half}}");
         }
-        if style.ignore_case {
+        if options.ignore_case {
             combined = format!("(?i:{combined})");
         }
 
         // POSIX matching is leftmost-longest: one regex finds the start, and the other the end.
-        let too_large = |_| RefusedCommand::at_program("the combined patterns are too large", "");
+        let too_large = |_| FilterParseError::at_program("the combined patterns are too large", "");
         let leftmost = regex(&combined, MatchKind::LeftmostFirst).map_err(too_large)?;
         let longest = regex(&combined, MatchKind::All).map_err(too_large)?;
-        Ok(Grep { leftmost, longest, style })
+        Ok(Grep { leftmost, longest, options })
     }
 
     /// Filters the input. The exit code is 1 if no line was selected.
     pub(super) fn run(&self, input: &[u8]) -> FilterOutput {
-        let style = &self.style;
+        let options = &self.options;
         let lines = lines(input);
-        let mut printer = GrepOutput { style, out: Vec::new(), shown_until: 0 };
+        let mut printer = GrepOutput { options, out: Vec::new(), shown_until: 0 };
         let mut selected = 0;
         let mut context_left = 0;
 
         for (index, line) in lines.iter().enumerate() {
-            let is_at_limit = style.max_count.is_some_and(|max| selected >= max);
-            let is_selected = !is_at_limit && self.leftmost.is_match(*line) != style.invert;
+            let is_at_limit = options.max_count.is_some_and(|max| selected >= max);
+            let is_selected = !is_at_limit && self.leftmost.is_match(*line) != options.invert;
             if is_selected {
                 selected += 1;
-                if style.quiet {
+                if options.quiet {
                     break;
                 }
                 printer.leading_context(&lines, index);
                 self.print_selected(&mut printer, index, line);
-                context_left = style.after.unwrap_or(0);
+                context_left = options.after.unwrap_or(0);
             } else if context_left > 0 {
                 // Like GNU grep, print trailing context even after the `-m` limit is reached.
                 context_left -= 1;
@@ -162,9 +162,9 @@ impl Grep {
             }
         }
 
-        let output = if style.quiet {
+        let output = if options.quiet {
             Vec::new()
-        } else if style.count {
+        } else if options.count {
             format!("{selected}\n").into_bytes()
         } else {
             printer.out
@@ -174,14 +174,14 @@ impl Grep {
 
     /// Prints a selected line or, with `-o`, each match in it.
     fn print_selected(&self, printer: &mut GrepOutput<'_>, index: usize, line: &[u8]) {
-        if !self.style.only_matching {
+        if !self.options.only_matching {
             printer.line(index, b':', line);
             return;
         }
 
         // The line counts as shown even if it has no match to print.
         printer.shown_until = index + 1;
-        if self.style.invert {
+        if self.options.invert {
             return;
         }
 
@@ -206,21 +206,21 @@ impl Grep {
     }
 }
 
-impl Style {
+impl GrepOptions {
     /// Applies an option, given by its long name. `index` is its position in the command line.
-    fn set(&mut self, index: usize, name: &str, value: &str) -> Result<(), RefusedCommand> {
+    fn set(&mut self, index: usize, name: &str, value: &str) -> Result<(), FilterParseError> {
         match name {
             "extended-regexp" => self.syntax = Syntax::Extended,
             "fixed-strings" => self.syntax = Syntax::Fixed,
             "basic-regexp" => self.syntax = Syntax::Basic,
             "ignore-case" => self.ignore_case = true,
             "invert-match" => self.invert = true,
-            "word-regexp" => self.words = true,
+            "word-regexp" => self.whole_words = true,
             "line-regexp" => self.whole_lines = true,
             "count" => self.count = true,
             "only-matching" => self.only_matching = true,
             "quiet" | "silent" => self.quiet = true,
-            "line-number" => self.numbers = true,
+            "line-number" => self.line_numbers = true,
             "max-count" => self.max_count = Some(number(index, value)?),
             "after-context" => self.after = Some(number(index, value)?),
             "before-context" => self.before = Some(number(index, value)?),
@@ -236,7 +236,7 @@ impl Style {
 }
 
 struct GrepOutput<'a> {
-    style: &'a Style,
+    options: &'a GrepOptions,
     out: Vec<u8>,
     /// The index just past the last input line that was printed.
     shown_until: usize,
@@ -246,8 +246,8 @@ impl GrepOutput<'_> {
     /// Prints the context before a match, preceded by `--` if it is not adjacent to the previous
     /// output.
     fn leading_context(&mut self, lines: &[&[u8]], at: usize) {
-        let first = at.saturating_sub(self.style.before.unwrap_or(0)).max(self.shown_until);
-        let has_context = self.style.before.is_some() || self.style.after.is_some();
+        let first = at.saturating_sub(self.options.before.unwrap_or(0)).max(self.shown_until);
+        let has_context = self.options.before.is_some() || self.options.after.is_some();
         if has_context && self.shown_until > 0 && first > self.shown_until {
             self.out.extend(b"--\n");
         }
@@ -258,14 +258,14 @@ impl GrepOutput<'_> {
 
     fn context(&mut self, at: usize, line: &[u8]) {
         self.shown_until = at + 1;
-        if !self.style.only_matching {
+        if !self.options.only_matching {
             self.line(at, b'-', line);
         }
     }
 
     fn line(&mut self, at: usize, mark: u8, line: &[u8]) {
         self.shown_until = at + 1;
-        if self.style.numbers {
+        if self.options.line_numbers {
             // Writing to a `Vec` cannot fail.
             let _ = write!(self.out, "{}{}", at + 1, char::from(mark));
         }

@@ -59,7 +59,7 @@ pub struct FilterOutput {
 
 /// The error for a command line that is invalid or not supported.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RefusedCommand {
+pub struct FilterParseError {
     /// The index of the offending word, where 0 is the program name.
     pub word: usize,
     pub problem: String,
@@ -67,19 +67,19 @@ pub struct RefusedCommand {
     pub label: String,
 }
 
-impl RefusedCommand {
-    fn new(word: usize, problem: impl Into<String>, label: impl Into<String>) -> RefusedCommand {
-        RefusedCommand { word, problem: problem.into(), label: label.into() }
+impl FilterParseError {
+    fn new(word: usize, problem: impl Into<String>, label: impl Into<String>) -> FilterParseError {
+        FilterParseError { word, problem: problem.into(), label: label.into() }
     }
 
     /// Returns an error that points at the program name.
-    fn at_program(problem: impl Into<String>, label: impl Into<String>) -> RefusedCommand {
-        RefusedCommand::new(0, problem, label)
+    fn at_program(problem: impl Into<String>, label: impl Into<String>) -> FilterParseError {
+        FilterParseError::new(0, problem, label)
     }
 
     /// Returns the error for a file operand.
-    fn file_operand(word: usize) -> RefusedCommand {
-        RefusedCommand::new(word, FILE_OPERAND, "unexpected file name")
+    fn file_operand(word: usize) -> FilterParseError {
+        FilterParseError::new(word, FILE_OPERAND, "unexpected file name")
     }
 }
 
@@ -97,7 +97,7 @@ impl Filter {
     ///
     /// # Errors
     /// Fails if the program or one of its arguments is not supported.
-    pub fn parse(words: Vec<String>) -> Result<Filter, RefusedCommand> {
+    pub fn parse(words: Vec<String>) -> Result<Filter, FilterParseError> {
         let program = match words.first().map_or("", String::as_str) {
             "grep" | "egrep" | "fgrep" => FilterProgram::Grep(Box::new(Grep::parse(&words)?)),
             "head" => FilterProgram::Head(HeadFilter::parse(&words)?),
@@ -112,13 +112,13 @@ impl Filter {
                 // The only supported operand is `-`, the standard input.
                 let args = options::read(&words, &[])?;
                 match args.iter().find(|(_, arg)| *arg != ParsedArg::Operand("-")) {
-                    Some((index, _)) => return Err(RefusedCommand::file_operand(*index)),
+                    Some((index, _)) => return Err(FilterParseError::file_operand(*index)),
                     None => FilterProgram::Cat,
                 }
             }
             other => {
                 let problem = format!("unsupported program `{other}` in a pipeline");
-                return Err(RefusedCommand::at_program(problem, "not simulated"));
+                return Err(FilterParseError::at_program(problem, "not simulated"));
             }
         };
         Ok(Filter { words, program })

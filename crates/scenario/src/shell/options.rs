@@ -1,7 +1,7 @@
 //! Option parsing in the style of GNU `getopt_long`: combined short options, attached or separate
 //! values, options after operands, and abbreviated long names.
 
-use super::RefusedCommand;
+use super::FilterParseError;
 use crate::units::is_digits;
 
 /// An option that a program accepts.
@@ -11,13 +11,13 @@ pub(super) struct KnownOption {
     pub(super) letter: char,
     /// The long name, which also identifies the option.
     pub(super) name: &'static str,
-    pub(super) takes: OptionValue,
+    pub(super) value_kind: OptionValue,
 }
 
 /// Whether an option takes a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OptionValue {
-    Nothing,
+    None,
     Value,
     /// An optional value that must be attached, as in `--color=never`.
     AttachedValue,
@@ -35,11 +35,11 @@ pub(super) enum ParsedArg<'w> {
 }
 
 pub(super) const fn flag(letter: char, name: &'static str) -> KnownOption {
-    KnownOption { letter, name, takes: OptionValue::Nothing }
+    KnownOption { letter, name, value_kind: OptionValue::None }
 }
 
 pub(super) const fn value(letter: char, name: &'static str) -> KnownOption {
-    KnownOption { letter, name, takes: OptionValue::Value }
+    KnownOption { letter, name, value_kind: OptionValue::Value }
 }
 
 /// Parses the arguments after the program name. Each parsed argument is returned with its index in
@@ -50,7 +50,7 @@ pub(super) const fn value(letter: char, name: &'static str) -> KnownOption {
 pub(super) fn read<'w>(
     words: &'w [String],
     known: &[KnownOption],
-) -> Result<Vec<(usize, ParsedArg<'w>)>, RefusedCommand> {
+) -> Result<Vec<(usize, ParsedArg<'w>)>, FilterParseError> {
     let accepts_number = known.iter().any(|option| option.name == NUMBER);
     let mut parser = ArgParser { words, known, next: 1, parsed: Vec::new() };
     let mut only_operands = false;
@@ -85,7 +85,7 @@ struct ArgParser<'w, 'k> {
 
 impl<'w> ArgParser<'w, '_> {
     /// Parses the `name` or `name=value` after `--`.
-    fn parse_long(&mut self, index: usize, text: &'w str) -> Result<(), RefusedCommand> {
+    fn parse_long(&mut self, index: usize, text: &'w str) -> Result<(), FilterParseError> {
         let (name, attached) = match text.split_once('=') {
             Some((name, value)) => (name, Some(value)),
             None => (text, None),
@@ -93,8 +93,8 @@ impl<'w> ArgParser<'w, '_> {
         let word = &self.words[index];
         let option = long_option(self.known, name).ok_or_else(|| unknown(index, word))?;
 
-        let value = match (option.takes, attached) {
-            (OptionValue::Nothing, Some(_)) => return Err(unknown(index, word)),
+        let value = match (option.value_kind, attached) {
+            (OptionValue::None, Some(_)) => return Err(unknown(index, word)),
             (OptionValue::Value, None) => self.take_value(index)?,
             (_, attached) => attached.unwrap_or_default(),
         };
@@ -103,12 +103,12 @@ impl<'w> ArgParser<'w, '_> {
     }
 
     /// Parses the letters after `-`, as in `-in` or `-iA3`.
-    fn parse_short(&mut self, index: usize, letters: &'w str) -> Result<(), RefusedCommand> {
+    fn parse_short(&mut self, index: usize, letters: &'w str) -> Result<(), FilterParseError> {
         for (offset, letter) in letters.char_indices() {
             // A space marks an option that has no short form.
             let option = self.known.iter().find(|option| option.letter == letter && letter != ' ');
             let option = option.ok_or_else(|| unknown(index, &format!("-{letter}")))?;
-            if option.takes == OptionValue::Nothing {
+            if option.value_kind == OptionValue::None {
                 self.parsed.push((index, ParsedArg::Option(option.name, "")));
                 continue;
             }
@@ -123,10 +123,14 @@ impl<'w> ArgParser<'w, '_> {
     }
 
     /// Consumes the next word as the value of the option at `index`.
-    fn take_value(&mut self, index: usize) -> Result<&'w str, RefusedCommand> {
+    fn take_value(&mut self, index: usize) -> Result<&'w str, FilterParseError> {
         let Some(value) = self.words.get(self.next) else {
             let problem = format!("`{}` needs a value", self.words[index]);
-            return Err(RefusedCommand::new(index, problem, "expected a value after this option"));
+            return Err(FilterParseError::new(
+                index,
+                problem,
+                "expected a value after this option",
+            ));
         };
         self.next += 1;
         Ok(value)
@@ -145,23 +149,23 @@ fn long_option(known: &[KnownOption], name: &str) -> Option<KnownOption> {
     }
 }
 
-fn unknown(at: usize, option: &str) -> RefusedCommand {
+fn unknown(at: usize, option: &str) -> FilterParseError {
     let label = if option == "-P" { "use `-E` instead" } else { "not simulated" };
-    RefusedCommand::new(at, format!("unsupported option `{option}`"), label)
+    FilterParseError::new(at, format!("unsupported option `{option}`"), label)
 }
 
 /// Parses an option value that must be one byte. `name` describes the value in the error.
-pub(super) fn single_byte(index: usize, text: &str, name: &str) -> Result<u8, RefusedCommand> {
+pub(super) fn single_byte(index: usize, text: &str, name: &str) -> Result<u8, FilterParseError> {
     if let [byte] = text.as_bytes() {
         return Ok(*byte);
     }
-    Err(RefusedCommand::new(index, format!("invalid {name}"), "expected a single character"))
+    Err(FilterParseError::new(index, format!("invalid {name}"), "expected a single character"))
 }
 
 /// Parses the numeric value of an option.
-pub(super) fn number(at: usize, text: &str) -> Result<usize, RefusedCommand> {
+pub(super) fn number(at: usize, text: &str) -> Result<usize, FilterParseError> {
     text.parse().map_err(|_| {
-        RefusedCommand::new(
+        FilterParseError::new(
             at,
             format!("invalid number `{text}`"),
             "expected a non-negative integer",
@@ -177,7 +181,7 @@ mod tests {
         flag('i', "ignore-case"),
         flag('v', "invert-match"),
         value('A', "after-context"),
-        KnownOption { letter: ' ', name: "color", takes: OptionValue::AttachedValue },
+        KnownOption { letter: ' ', name: "color", value_kind: OptionValue::AttachedValue },
         flag(' ', NUMBER),
     ];
 

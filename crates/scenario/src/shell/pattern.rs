@@ -230,8 +230,8 @@ impl Translator<'_> {
         push_escaped(class, low);
 
         // A `-` just before the closing bracket is a literal.
-        let mut ahead = self.chars.clone();
-        let high = match (ahead.next(), ahead.next()) {
+        let mut lookahead = self.chars.clone();
+        let high = match (lookahead.next(), lookahead.next()) {
             (Some('-'), Some(high)) if high != ']' => high,
             _ => return Ok(()),
         };
@@ -239,7 +239,7 @@ impl Translator<'_> {
             return Err("invalid character range: the end is before the start");
         }
 
-        self.chars = ahead;
+        self.chars = lookahead;
         class.push('-');
         push_escaped(class, high);
         Ok(())

@@ -4,10 +4,10 @@ use std::cmp::Ordering;
 use std::io::Write as _;
 
 use super::options::{self, KnownOption, NUMBER, ParsedArg, flag, value};
-use super::{RefusedCommand, joined, lines};
+use super::{FilterParseError, joined, lines};
 use sim_store::shared_sort::SharedSort;
 
-const SORT: [KnownOption; 6] = [
+const SORT_OPTIONS: [KnownOption; 6] = [
     flag(' ', NUMBER),
     flag('n', "numeric-sort"),
     flag('r', "reverse"),
@@ -39,11 +39,11 @@ struct SortKey {
 
 impl Sort {
     /// Parses a `sort` command line.
-    pub(super) fn parse(words: &[String]) -> Result<Sort, RefusedCommand> {
+    pub(super) fn parse(words: &[String]) -> Result<Sort, FilterParseError> {
         let mut sort = Sort::default();
         // The index of the last word that started a key in the obsolete form `+FIRST -END`.
         let mut obsolete_key = None;
-        for (index, arg) in options::read(words, &SORT)? {
+        for (index, arg) in options::read(words, &SORT_OPTIONS)? {
             match arg {
                 ParsedArg::Option("numeric-sort", _) => sort.numeric = true,
                 ParsedArg::Option("reverse", _) => sort.reverse = true,
@@ -67,7 +67,7 @@ impl Sort {
                 ParsedArg::Option(_, text) => {
                     sort.separator = Some(options::single_byte(index, text, "field separator")?);
                 }
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(index)),
+                ParsedArg::Operand(_) => return Err(FilterParseError::file_operand(index)),
             }
         }
 
@@ -154,9 +154,9 @@ fn parse_obsolete_key(text: &str) -> Option<SortKey> {
     Some(SortKey { first, last: None, numeric: text.contains('n'), reverse: text.contains('r') })
 }
 
-fn unsupported_key(index: usize, text: &str) -> RefusedCommand {
+fn unsupported_key(index: usize, text: &str) -> FilterParseError {
     let problem = format!("unsupported sort key `{text}`");
-    RefusedCommand::new(index, problem, "expected a key such as `-k 2` or `-k 2,3nr`")
+    FilterParseError::new(index, problem, "expected a key such as `-k 2` or `-k 2,3nr`")
 }
 
 /// Parses one end of a key, ignoring the flags after it.
@@ -173,8 +173,8 @@ fn compare_numbers(a: &[u8], b: &[u8]) -> Ordering {
     let a = Decimal::of(a);
     let b = Decimal::of(b);
     match (a.is_negative, b.is_negative) {
-        (false, false) => a.size().cmp(&b.size()),
-        (true, true) => b.size().cmp(&a.size()),
+        (false, false) => a.magnitude().cmp(&b.magnitude()),
+        (true, true) => b.magnitude().cmp(&a.magnitude()),
         (true, false) => Ordering::Less,
         (false, true) => Ordering::Greater,
     }
@@ -203,7 +203,7 @@ impl Decimal<'_> {
     }
 
     /// Returns a sort key based on the absolute value.
-    fn size(&self) -> (usize, &[u8], &[u8]) {
+    fn magnitude(&self) -> (usize, &[u8], &[u8]) {
         let zeros = self.fraction.iter().rev().take_while(|&&digit| digit == b'0').count();
         (self.whole.len(), self.whole, &self.fraction[..self.fraction.len() - zeros])
     }
@@ -213,7 +213,8 @@ fn reversed(is_reversed: bool, order: Ordering) -> Ordering {
     if is_reversed { order.reverse() } else { order }
 }
 
-const UNIQUE: [KnownOption; 3] = [flag('c', "count"), flag('d', "repeated"), flag('u', "unique")];
+const UNIQ_OPTIONS: [KnownOption; 3] =
+    [flag('c', "count"), flag('d', "repeated"), flag('u', "unique")];
 
 /// A parsed `uniq` command.
 #[derive(Debug, Clone, Copy, Default)]
@@ -226,14 +227,14 @@ pub(super) struct Unique {
 }
 
 impl Unique {
-    pub(super) fn parse(words: &[String]) -> Result<Unique, RefusedCommand> {
+    pub(super) fn parse(words: &[String]) -> Result<Unique, FilterParseError> {
         let mut unique = Unique::default();
-        for (at, given) in options::read(words, &UNIQUE)? {
+        for (at, given) in options::read(words, &UNIQ_OPTIONS)? {
             match given {
                 ParsedArg::Option("count", _) => unique.count = true,
                 ParsedArg::Option("repeated", _) => unique.repeated = true,
                 ParsedArg::Option(..) => unique.single = true,
-                ParsedArg::Operand(_) => return Err(RefusedCommand::file_operand(at)),
+                ParsedArg::Operand(_) => return Err(FilterParseError::file_operand(at)),
             }
         }
         Ok(unique)

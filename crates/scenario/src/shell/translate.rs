@@ -1,6 +1,6 @@
 //! `tr`, which operates on bytes as the GNU version does.
 
-use super::RefusedCommand;
+use super::FilterParseError;
 use super::options::{self, KnownOption, ParsedArg, flag};
 
 const OPTIONS: [KnownOption; 2] = [flag('d', "delete"), flag('s', "squeeze-repeats")];
@@ -16,7 +16,7 @@ pub(super) struct Translate {
 
 impl Translate {
     /// Parses a `tr` command line into a table with the replacement for each byte.
-    pub(super) fn parse(words: &[String]) -> Result<Translate, RefusedCommand> {
+    pub(super) fn parse(words: &[String]) -> Result<Translate, FilterParseError> {
         let mut delete = false;
         let mut squeeze = false;
         let mut sets = Vec::new();
@@ -28,7 +28,7 @@ impl Translate {
                 ParsedArg::Operand(text) => {
                     let set = expand_set(text).map_err(|reason| {
                         let problem = format!("unsupported set `{text}`: {reason}");
-                        RefusedCommand::new(index, problem, "not simulated")
+                        FilterParseError::new(index, problem, "not simulated")
                     })?;
                     sets.push(set);
                 }
@@ -52,7 +52,7 @@ impl Translate {
             }
             _ => {
                 let label = "expected two sets, or one set with `-d` or `-s`";
-                return Err(RefusedCommand::at_program("invalid arguments for `tr`", label));
+                return Err(FilterParseError::at_program("invalid arguments for `tr`", label));
             }
         }
 

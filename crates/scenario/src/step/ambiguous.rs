@@ -6,16 +6,16 @@
 use crate::condition::{Condition, fields};
 use crate::diagnostic::Diagnostic;
 use crate::pasted::programs::is_redis_command;
-use crate::step::{self, Context, Entry, Step, from_verb, is_comment};
+use crate::step::{self, Context, Entry, Step, is_comment, words_from_verb};
 use crate::words::{Line, Word};
 use sim_node::clients::command;
 use sim_store::resp::args;
 
 /// The commands whose arguments include the whole value that they store.
-const STORING: [&str; 7] = ["set", "setnx", "setex", "psetex", "getset", "mset", "msetnx"];
+const STORING_COMMANDS: [&str; 7] = ["set", "setnx", "setex", "psetex", "getset", "mset", "msetnx"];
 
 /// The commands that never create a string.
-const NOT_STORING: [&str; 5] = ["del", "unlink", "expire", "pexpire", "persist"];
+const NON_STORING_COMMANDS: [&str; 5] = ["del", "unlink", "expire", "pexpire", "persist"];
 
 /// A write to a key that has the name of a field.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ impl AmbiguousWrite {
     /// Returns the writes to keys that have the name of a node field, such as `set run_id x`, in a
     /// step or in a line of redis-cli input.
     #[must_use]
-    pub fn all_in(text: &str) -> Vec<AmbiguousWrite> {
+    pub fn find_all(text: &str) -> Vec<AmbiguousWrite> {
         let line = Line::detached(text);
         if is_comment(&line) {
             return Vec::new();
@@ -42,7 +42,7 @@ impl AmbiguousWrite {
         let Some(start) = start else { return Vec::new() };
         let command = args(&words[start..]);
         let Some(spec) = command::spec_of(&command) else { return Vec::new() };
-        if command::is_query(&command) || NOT_STORING.contains(&spec.name) {
+        if command::is_query(&command) || NON_STORING_COMMANDS.contains(&spec.name) {
             return Vec::new();
         }
 
@@ -63,7 +63,7 @@ impl AmbiguousWrite {
 
         // The stored value is unknown if the command computes it, if it is on the next line
         // (`redis-cli -x`), or if it has a placeholder. Otherwise, it is one of the operands.
-        let has_value = STORING.contains(&spec.name) && operands.len() > 1;
+        let has_value = STORING_COMMANDS.contains(&spec.name) && operands.len() > 1;
         let may_have_placeholder = text.contains('{');
         let mut writes = Vec::new();
         for key in keys.into_iter().filter(|key| is_ambiguous(key)) {
@@ -100,7 +100,7 @@ impl<'l> AmbiguousComparison<'l> {
     /// key or a field of the node.
     pub(crate) fn find(line: &'l Line) -> Option<AmbiguousComparison<'l>> {
         if !line.text.contains('=')
-            || !matches!(from_verb(&line.text).next(), Some("expect" | "wait"))
+            || !matches!(words_from_verb(&line.text).next(), Some("expect" | "wait"))
         {
             return None;
         }
@@ -207,7 +207,7 @@ impl<'l> AmbiguousComparison<'l> {
 ///
 /// # Errors
 /// Fails if the line is not a valid step.
-pub fn parse_again(line: &Line, planned: &Step, context: Context<'_>) -> Result<Entry, Diagnostic> {
+pub fn reparse(line: &Line, planned: &Step, context: Context<'_>) -> Result<Entry, Diagnostic> {
     if let Some(condition) = planned.condition()
         && let Some(comparison) = AmbiguousComparison::find(line)
         && comparison.is_key_in(condition)

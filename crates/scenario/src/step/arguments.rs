@@ -83,7 +83,7 @@ impl RedisCli {
     /// Returns true if this session could be connected to `port`, either directly or after a
     /// redirection.
     #[must_use]
-    pub fn can_be_at(&self, port: u16) -> bool {
+    pub fn may_connect_to(&self, port: u16) -> bool {
         let own_port = self.server_address().map_or(self.port(), |address| address.port());
         self.is_session() && (self.follows_redirections() || own_port == port)
     }

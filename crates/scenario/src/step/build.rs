@@ -23,7 +23,7 @@ pub struct TimedStep {
     /// The delay before the step executes. The script does not wait for it.
     pub after: Option<Span>,
     /// How long the step stays in effect before it is undone.
-    pub lasts: Option<Span>,
+    pub duration: Option<Span>,
     /// The step to execute.
     ///
     /// As in a scenario file, `{7000.id}` in a redis-cli argument is a placeholder. A partition
@@ -33,13 +33,13 @@ pub struct TimedStep {
 
 impl<T: Into<Step>> From<T> for TimedStep {
     fn from(step: T) -> TimedStep {
-        TimedStep { after: None, lasts: None, step: step.into() }
+        TimedStep { after: None, duration: None, step: step.into() }
     }
 }
 
 impl From<Fault> for Step {
     fn from(fault: Fault) -> Step {
-        Step::Disturb(vec![fault])
+        Step::Faults(vec![fault])
     }
 }
 
@@ -52,8 +52,8 @@ impl From<RedisCli> for Step {
 impl Step {
     /// Builds `STEP for 5s`.
     #[must_use]
-    pub fn lasting(self, span: Span) -> TimedStep {
-        TimedStep { lasts: Some(span), ..self.into() }
+    pub fn with_duration(self, span: Span) -> TimedStep {
+        TimedStep { duration: Some(span), ..self.into() }
     }
 
     /// Builds `wait 5s`.
@@ -73,7 +73,7 @@ impl Step {
     pub fn wait_for_info(node: NodeNo, field: &str, value: &str, within: Span) -> Step {
         let query = ClientQuery {
             field: Some(field.to_owned()),
-            test: ReplyCheck::Equal(ArgTemplate::plain(value.to_owned())),
+            check: ReplyCheck::Equal(ArgTemplate::plain(value.to_owned())),
             ..ClientQuery::new(QueryTarget::Nodes(vec![node]), argv!["info", "everything"])
         };
         Step::WaitReply(query, Some(within))
@@ -83,14 +83,14 @@ impl Step {
 impl RedisCli {
     /// Builds `redis-cli -h IP -p PORT COMMAND…`.
     #[must_use]
-    pub fn to(address: SocketAddr, command: Vec<String>) -> RedisCli {
+    pub fn for_address(address: SocketAddr, command: Vec<String>) -> RedisCli {
         let options = argv!["-h", address.ip(), "-p", address.port()];
-        RedisCli::new([options, command].concat(), CliRunMode::Whole)
+        RedisCli::new([options, command].concat(), CliRunMode::Foreground)
     }
 
     /// Builds `redis-cli --cluster COMMAND…`.
     #[must_use]
     pub fn cluster_manager(command: Vec<String>) -> RedisCli {
-        RedisCli::new([argv!["--cluster"], command].concat(), CliRunMode::Whole)
+        RedisCli::new([argv!["--cluster"], command].concat(), CliRunMode::Foreground)
     }
 }

@@ -8,7 +8,7 @@ use crate::words::{Cursor, Word};
 
 /// Parses `send [N times] on NODE… COMMAND` or `send [N times] via NODE COMMAND`.
 pub(super) fn send(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    inquiry::parse_untested(cursor).map(Step::Send)
+    inquiry::parse_command(cursor).map(Step::Send)
 }
 
 /// Parses `listen on NODE… COMMAND`.
@@ -16,12 +16,14 @@ pub(super) fn listen(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnost
     if !cursor.peek_is("on") {
         cursor.keyword("on")?;
     }
-    inquiry::parse_listening(cursor).map(Step::Listen)
+    inquiry::parse_subscription(cursor).map(Step::Subscribe)
 }
 
 /// Parses `listeners heard TEXT` after `expect` or `wait until`. Returns `None` for any other
 /// condition.
-pub(super) fn heard(cursor: &mut Cursor<'_>) -> Result<Option<String>, Diagnostic> {
+pub(super) fn parse_expected_message(
+    cursor: &mut Cursor<'_>,
+) -> Result<Option<String>, Diagnostic> {
     if cursor.take_if("listeners").is_none() {
         return Ok(None);
     }

@@ -1,6 +1,6 @@
 //! Conditions joined by `and` or by `or`: `7003 is master and 7004 is master`.
 
-use crate::condition::{Condition, settles_needs_wait};
+use crate::condition::{Condition, misplaced_settles_error};
 use crate::diagnostic::Diagnostic;
 use crate::step::Step;
 use crate::step::phrases::parse_condition;
@@ -70,7 +70,7 @@ fn parse_several(
         let part = line.trimmed_part(part_start..separator.at);
         match parse_part(&part, cursor, parse) {
             Ok(Step::WaitUntil(Condition::Settled, _)) => {
-                return Err(settles_needs_wait(part.whole()));
+                return Err(misplaced_settles_error(part.full_span()));
             }
             Ok(Step::Expect(condition) | Step::WaitUntil(condition, None)) => {
                 conditions.push(condition)
@@ -95,7 +95,7 @@ fn parse_several(
         return Err(cannot_combine(&last_part));
     };
     if *condition == Condition::Settled {
-        return Err(settles_needs_wait(last_part.whole()));
+        return Err(misplaced_settles_error(last_part.full_span()));
     }
     conditions.push(condition.clone());
     *condition = connective.combine(conditions);
@@ -106,7 +106,7 @@ fn parse_part(part: &Line, cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<
     let words = part.words()?;
     let mut part_cursor = Cursor::new(part, &words, cursor.roster());
     let step = parse_condition(&mut part_cursor, parse)?;
-    cursor.adopt_remarks(part_cursor);
+    cursor.merge_remarks(part_cursor);
     Ok(step)
 }
 
@@ -117,6 +117,6 @@ fn mixed_connectives(word: &Word) -> Diagnostic {
 
 fn cannot_combine(part: &Line) -> Diagnostic {
     let label = "sends a command or has its own timeout";
-    Diagnostic::new("this condition cannot be combined with another", part.whole(), label)
+    Diagnostic::new("this condition cannot be combined with another", part.full_span(), label)
         .hint("write a step for each condition")
 }

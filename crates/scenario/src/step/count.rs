@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use crate::diagnostic::Diagnostic;
-use crate::roster::Roster;
-use crate::step::{Selector, from_verb};
+use crate::roster::NodeDirectory;
+use crate::step::{Selector, words_from_verb};
 use crate::units::{is_digits, plural};
 use crate::words::{Line, offset_in};
 use sim_engine::network::NodeNo;
@@ -36,7 +36,7 @@ impl NodeCount {
     /// Finds the count in a step that is in canonical form.
     #[must_use]
     pub fn find(text: &str) -> Option<NodeCount> {
-        let mut words = from_verb(text);
+        let mut words = words_from_verb(text);
         let verb = words.next()?;
         let number = words.next()?;
         let noun = words.next()?;
@@ -53,8 +53,8 @@ impl NodeCount {
 
     /// Returns the step's text with `nodes` in place of the count.
     #[must_use]
-    pub fn replace(&self, text: &str, nodes: &[NodeNo], roster: &Roster) -> String {
-        let names: Vec<String> = nodes.iter().map(|&node| roster.name(node)).collect();
+    pub fn replace(&self, text: &str, nodes: &[NodeNo], directory: &NodeDirectory) -> String {
+        let names: Vec<String> = nodes.iter().map(|&node| directory.name(node)).collect();
         let mut text = text.to_owned();
         text.replace_range(self.range.clone(), &names.join(" "));
         text
@@ -64,15 +64,15 @@ impl NodeCount {
     pub(crate) fn with_samples(
         text: String,
         line: &Line,
-        roster: &Roster,
+        directory: &NodeDirectory,
     ) -> Result<String, Diagnostic> {
         let Some(found) = NodeCount::find(&text) else { return Ok(text) };
 
-        let members = roster.members().count();
+        let members = directory.members().count();
         if !(1..=members).contains(&found.count) {
             let message = format!("cannot choose {}", &text[found.range]);
             let label = format!("expected at least 1 and at most {}", plural(members, "node"));
-            return Err(Diagnostic::new(message, line.whole(), label));
+            return Err(Diagnostic::new(message, line.full_span(), label));
         }
 
         // A node that is named as well would be chosen with some seeds, and then be listed twice.
@@ -82,12 +82,12 @@ impl NodeCount {
             let label = "only `| rest` and `for DURATION` can follow the count";
             return Err(Diagnostic::new(
                 "a count must be the only target of a step",
-                line.whole(),
+                line.full_span(),
                 label,
             ));
         }
 
-        let samples: Vec<NodeNo> = roster.members().take(found.count).collect();
-        Ok(found.replace(&text, &samples, roster))
+        let samples: Vec<NodeNo> = directory.members().take(found.count).collect();
+        Ok(found.replace(&text, &samples, directory))
     }
 }

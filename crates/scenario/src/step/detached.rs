@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use crate::roster::{GroupKind, Roster};
+use crate::roster::{GroupKind, NodeDirectory};
 use crate::step::{self, Context, Entry};
 use crate::words::Line;
 use sim_store::time::{Span, Wall};
@@ -15,12 +15,12 @@ pub fn parse(text: &str) -> Option<Entry> {
     let line = step::normalise_line(Line::detached(text)).ok()?.without_source();
 
     // This node stands for the rest of the cluster.
-    let mut roster = Roster::default();
-    roster.add(unused_address(&roster)).ok()?;
+    let mut directory = NodeDirectory::default();
+    directory.add(unused_address(&directory)).ok()?;
 
     let mut assumed = BTreeSet::new();
     loop {
-        let rejected = match step::parse(&line, Context { roster: &roster, start: Wall(0) }) {
+        let rejected = match step::parse(&line, Context { roster: &directory, start: Wall(0) }) {
             Ok(entry) => return Some(entry),
             Err(error) => line.text.get(error.span)?,
         };
@@ -28,7 +28,7 @@ pub fn parse(text: &str) -> Option<Entry> {
         if !is_new {
             return None;
         }
-        assume_node(&mut roster, rejected);
+        assume_node(&mut directory, rejected);
     }
 }
 
@@ -41,19 +41,19 @@ pub fn wait_duration(text: &str) -> Option<Span> {
     }
 }
 
-fn assume_node(roster: &mut Roster, name: &str) {
+fn assume_node(directory: &mut NodeDirectory, name: &str) {
     let on_loopback = name.parse::<u16>().ok().map(|port| (Ipv4Addr::LOCALHOST, port).into());
-    let address = name.parse().ok().or(on_loopback).unwrap_or_else(|| unused_address(roster));
-    let (Ok(node) | Err(node)) = roster.add(address);
+    let address = name.parse().ok().or(on_loopback).unwrap_or_else(|| unused_address(directory));
+    let (Ok(node) | Err(node)) = directory.add(address);
 
-    roster.add_alias(node, name, false);
+    directory.add_alias(node, name, false);
     for (_, kind) in GroupKind::ALL {
-        roster.join(kind, name, node);
+        directory.add_to_group(kind, name, node);
     }
 }
 
-fn unused_address(roster: &Roster) -> SocketAddr {
-    (Ipv4Addr::from_bits(roster.len() as u32), 1).into()
+fn unused_address(directory: &NodeDirectory) -> SocketAddr {
+    (Ipv4Addr::from_bits(directory.len() as u32), 1).into()
 }
 
 #[cfg(test)]

@@ -16,12 +16,12 @@ use sim_node::clients::command;
 use sim_store::resp::args;
 
 /// Commands without fixed key positions that can still be sent to any node.
-const ROUTED: [&str; 5] = ["eval", "evalsha", "fcall", "publish", "xread"];
+const ROUTED_COMMANDS: [&str; 5] = ["eval", "evalsha", "fcall", "publish", "xread"];
 
 /// Returns true if any node answers this command or redirects it to the right one.
 pub(crate) fn is_routed(command: &[impl AsRef<[u8]>]) -> bool {
     let spec = command::spec_of(&args(command.iter().map(|word| word.as_ref().to_vec())));
-    spec.is_some_and(|spec| spec.keys.first > 0 || ROUTED.contains(&spec.name))
+    spec.is_some_and(|spec| spec.keys.first > 0 || ROUTED_COMMANDS.contains(&spec.name))
 }
 
 /// Parses `on NODE… COMMAND…` or `on all COMMAND…`.
@@ -31,7 +31,7 @@ pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagno
         None => QueryTarget::Nodes(cursor.node_list()?),
     };
 
-    let name = cursor.peek().ok_or_else(|| cursor.missing("a Redis command"))?;
+    let name = cursor.peek().ok_or_else(|| cursor.missing_word_error("a Redis command"))?;
     if !is_redis_command(&name.text) {
         let message = format!("unknown command `{}`", name.text);
         let error = Diagnostic::new(message, name.span.clone(), "expected a Redis command");
@@ -44,7 +44,7 @@ pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagno
 /// Parses a Redis command with no target node. The command must be one that any node can answer or
 /// redirect.
 pub(super) fn on_any_node(cursor: &mut Cursor<'_>, name: &Word) -> Result<Step, Diagnostic> {
-    let words = args(cursor.ahead().iter().map(|word| &word.text));
+    let words = args(cursor.remaining().iter().map(|word| &word.text));
     if is_routed(&words) {
         // `-c` follows redirections to the owner of the keys.
         return redis_cli(cursor, name, None, &["-c"]);
@@ -54,17 +54,17 @@ pub(super) fn on_any_node(cursor: &mut Cursor<'_>, name: &Word) -> Result<Step, 
     }
 
     check_name(&name.text, name.span.clone())?;
-    Err(needs_node(cursor, name))
+    Err(node_required_error(cursor, name))
 }
 
 /// Returns the error for a command that cannot be sent to an arbitrary node.
-fn needs_node(cursor: &Cursor<'_>, name: &Word) -> Diagnostic {
+fn node_required_error(cursor: &Cursor<'_>, name: &Word) -> Diagnostic {
     let command = cursor.text_from(name);
     let label = "this command affects only the node that receives it";
     let error = Diagnostic::new(format!("`{command}` needs a node"), name.span.clone(), label);
 
     if name.text.eq_ignore_ascii_case("cluster")
-        && let Some(subcommand) = cursor.ahead().get(1)
+        && let Some(subcommand) = cursor.remaining().get(1)
         && let Some(near) = suggest::nearest(&subcommand.text, ["info", "nodes"])
     {
         return error.hint(format!("did you mean `cluster {near}`?"));
@@ -90,16 +90,16 @@ fn redis_cli(
 
     // The line keeps the command as written, with its quotes and unexpanded ranges.
     let line = [&["redis-cli"], options, &[cursor.text_from(name)]].concat().join(" ");
-    let (node, on_each) = match target {
+    let (node, targets) = match target {
         Some(QueryTarget::Nodes(nodes)) if nodes.len() == 1 => (Some(nodes[0]), None),
         target => (None, target),
     };
     let cli = RedisCli {
         line,
         words,
-        typed: Vec::new(),
-        manner: CliRunMode::Direct(node),
-        on_each,
+        stdin: Vec::new(),
+        mode: CliRunMode::Direct(node),
+        targets,
         filters: Vec::new(),
         hosts: NamedHosts::default(),
         has_tty: true,
@@ -127,6 +127,6 @@ impl RedisCli {
         words.extend(["-p".to_owned(), address.port().to_string()]);
         let line = format!("redis-cli {} {}", words.join(" "), self.command_text());
         words.extend_from_slice(command);
-        RedisCli { line, words, manner: CliRunMode::Whole, on_each: None, ..self.clone() }
+        RedisCli { line, words, mode: CliRunMode::Foreground, targets: None, ..self.clone() }
     }
 }

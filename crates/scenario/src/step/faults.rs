@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 
 use crate::diagnostic::Diagnostic;
 use crate::step::network::{
-    Separation, each, each_path, endpoints, groups, number_at_end, path_list, value_after_nodes,
+    Separation, endpoints, fault_per_node, fault_per_path, groups, number_at_end, path_list,
+    value_after_nodes,
 };
 use crate::step::{Pattern, Step};
 use crate::suggest;
@@ -41,7 +42,7 @@ pub(super) const MESSAGES: [(&str, MessageType); 9] = [
 
 /// Returns true for the `drop COUNT TYPE` form, as opposed to `drop 10%`.
 pub(super) fn is_about_messages(cursor: &Cursor<'_>) -> bool {
-    let [first, second, ..] = cursor.ahead() else { return false };
+    let [first, second, ..] = cursor.remaining() else { return false };
     let is_number = first.text.bytes().all(|byte| byte.is_ascii_digit());
     let is_name = second.text.starts_with(char::is_alphabetic);
     is_number && is_name && !["zone", "host"].contains(&second.text.as_str())
@@ -62,77 +63,80 @@ fn message(cursor: &mut Cursor<'_>) -> Result<MessageType, Diagnostic> {
 }
 
 /// Parses `drop COUNT TYPE NODE… -> NODE…`.
-pub(super) fn drop_next(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
+pub(super) fn parse_drop_next(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     let count =
         cursor.value("a number of messages", |text| units::count(text, 1, MESSAGES_MAX))? as u32;
     let kind = message(cursor)?;
     let (from, to) = endpoints(cursor, |_| false)?;
-    Ok(each_path(&from, &to, |from, to| {
+    Ok(fault_per_path(&from, &to, |from, to| {
         Fault::Trap((from, to, kind.into()), Interception::Lose(count))
     }))
 }
 
 /// Parses `hold TYPE NODE… -> NODE…`.
-pub(super) fn hold(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+pub(super) fn parse_hold(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let messages = match cursor.take_if(REPLICATION) {
         Some(_) => MessageMatch::Replication,
         None => message(cursor)?.into(),
     };
     let (from, to) = endpoints(cursor, |_| false)?;
-    Ok(each_path(&from, &to, |from, to| Fault::Trap((from, to, messages), Interception::Hold)))
+    Ok(fault_per_path(&from, &to, |from, to| Fault::Trap((from, to, messages), Interception::Hold)))
 }
 
 /// Parses `release NODE… -> NODE…`.
-pub(super) fn release(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+pub(super) fn parse_release(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let (from, to) = endpoints(cursor, |_| false)?;
-    Ok(each_path(&from, &to, Fault::Release))
+    Ok(fault_per_path(&from, &to, Fault::Release))
 }
 
 /// Parses an interval such as `every 2s`.
-fn every(cursor: &mut Cursor<'_>) -> Result<Span, Diagnostic> {
+fn parse_interval(cursor: &mut Cursor<'_>) -> Result<Span, Diagnostic> {
     cursor.keyword("every")?;
-    cursor.value("a duration", units::positive)
+    cursor.value("a duration", units::positive_duration)
 }
 
 /// Parses `flap NODE… | NODE… every 2s for 30s`.
-pub(super) fn flap(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    let has_arrow = cursor.ahead().iter().any(|word| word.text.ends_with("->"));
+pub(super) fn parse_flap(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    let has_arrow = cursor.remaining().iter().any(|word| word.text.ends_with("->"));
     let separation = if has_arrow {
         Separation::Paths(path_list(cursor, &|word| word == "every")?)
     } else {
         groups(cursor, "flap", |word| word == "every")?
     };
 
-    let every = every(cursor)?;
+    let interval = parse_interval(cursor)?;
     cursor.keyword("for")?;
-    let lasts = cursor.value("a duration", units::positive)?;
-    if lasts < every {
+    let duration = cursor.value("a duration", units::positive_duration)?;
+    if duration < interval {
         let message = "the flapping ends before its first change";
-        let label = format!("expected at least {every}");
+        let label = format!("expected at least {interval}");
         return Err(Diagnostic::new(message, cursor.last_span(), label));
     }
 
     Ok(Step::Pattern(match separation {
-        Separation::Groups(groups) => Pattern::Flap { groups, every, lasts },
-        Separation::Paths(paths) => Pattern::FlapPaths { paths, every, lasts },
+        Separation::Groups(groups) => Pattern::Flap { groups, interval, duration },
+        Separation::Paths(paths) => Pattern::FlapPaths { paths, interval, duration },
     }))
 }
 
 /// Parses `swizzle NODE… every 1s`.
-pub(super) fn swizzle(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+pub(super) fn parse_swizzle(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let nodes = cursor.nodes(&["every"])?;
-    Ok(Step::Pattern(Pattern::Swizzle { nodes, every: every(cursor)? }))
+    Ok(Step::Pattern(Pattern::Swizzle { nodes, interval: parse_interval(cursor)? }))
 }
 
 /// Parses the crash point after `crash` or `power-off`: `NODE before fsync`, `NODE after vote` or
 /// `NODE before send FAIL`.
-pub(super) fn arm(cursor: &mut Cursor<'_>, death: DeathKind) -> Result<Step, Diagnostic> {
+pub(super) fn parse_crash_at(
+    cursor: &mut Cursor<'_>,
+    death: DeathKind,
+) -> Result<Step, Diagnostic> {
     let node = cursor.node()?;
-    Ok(Fault::Arm(node, Armed { point: point(cursor)?, blow: death }).into())
+    Ok(Fault::Arm(node, Armed { point: parse_crash_point(cursor)?, blow: death }).into())
 }
 
 /// Parses a crash point, such as `at handoff`, `after vote` or `before fsync`.
-fn point(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
+fn parse_crash_point(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
     let prepositions = [("before", "before"), ("after", "after"), ("at", "at")];
     match cursor.one_of("`before`, `after` or `at`", &prepositions)? {
         "at" => {
@@ -146,12 +150,12 @@ fn point(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
             let points = [("vote", Point::AfterVote), ("save", Point::AfterSave)];
             cursor.one_of("`vote` or `save`", &points)
         }
-        _ => point_before(cursor),
+        _ => parse_crash_point_before(cursor),
     }
 }
 
 /// Parses the rest of `before save`, `before fsync` or `before send [TYPE]`.
-fn point_before(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
+fn parse_crash_point_before(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
     let points = [
         ("save", Point::BeforeSave),
         ("fsync", Point::BeforeFsync),
@@ -165,7 +169,7 @@ fn point_before(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
 }
 
 /// Parses `slow disk NODE… 200ms`.
-pub(super) fn slow(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+pub(super) fn parse_slow_disk(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.keyword("disk")?;
     let nodes = match cursor.take_all_nodes() {
         Some(all) => all,
@@ -175,7 +179,7 @@ pub(super) fn slow(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     let latency = value_after_nodes(cursor, FSYNC_TIME, |text| {
         units::duration(text).map_err(|error| error.for_latency(text))
     })?;
-    Ok(each(&nodes, |node| Fault::SlowDisk(node, latency)))
+    Ok(fault_per_node(&nodes, |node| Fault::SlowDisk(node, latency)))
 }
 
 fn nodes_before_duration(cursor: &mut Cursor<'_>) -> Result<Vec<NodeNo>, Diagnostic> {
@@ -183,7 +187,7 @@ fn nodes_before_duration(cursor: &mut Cursor<'_>) -> Result<Vec<NodeNo>, Diagnos
     while nodes.is_empty() || !is_at_duration(cursor) {
         nodes.extend(cursor.node_or_group()?.into_iter().map(|(node, _)| node));
         if cursor.peek().is_none() {
-            return Err(cursor.missing(FSYNC_TIME));
+            return Err(cursor.missing_word_error(FSYNC_TIME));
         }
     }
     Ok(nodes)
@@ -197,29 +201,29 @@ fn is_at_duration(cursor: &Cursor<'_>) -> bool {
 }
 
 /// Parses `lose nodes.conf NODE…` or `lose disk NODE…`.
-pub(super) fn lose(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+pub(super) fn parse_lose(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let whole =
         cursor.one_of("`nodes.conf` or `disk`", &[("nodes.conf", false), ("disk", true)])?;
     let nodes = cursor.nodes(&[])?;
-    Ok(each(&nodes, if whole { Fault::LoseDisk } else { Fault::LoseConfig }))
+    Ok(fault_per_node(&nodes, if whole { Fault::LoseDisk } else { Fault::LoseConfig }))
 }
 
 /// Parses `tear nodes.conf NODE…`.
-pub(super) fn tear(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+pub(super) fn parse_tear(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.keyword("nodes.conf")?;
-    Ok(each(&cursor.nodes(&[])?, Fault::TearConfig))
+    Ok(fault_per_node(&cursor.nodes(&[])?, Fault::TearConfig))
 }
 
 /// Parses `move NODE to 10.0.0.9` or `move NODE to 10.0.0.9:7005`.
-pub(super) fn relocate(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+pub(super) fn parse_move(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let node = cursor.node()?;
     cursor.keyword("to")?;
     let to = address_of(cursor, node)?;
-    Ok(Step::Disturb(vec![Fault::Move(node, to)]))
+    Ok(Step::Faults(vec![Fault::Move(node, to)]))
 }
 
 /// Parses `upgrade NODE… to valkey-9.1`.
-pub(super) fn upgrade(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+pub(super) fn parse_upgrade(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let nodes = cursor.nodes(&["to"])?;
     cursor.keyword("to")?;
     let word = cursor.take("a version")?;

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::{DEFAULT_IP, DEFAULT_PORT, Roster};
+use crate::roster::{DEFAULT_IP, DEFAULT_PORT, NodeDirectory};
 use crate::source::ByteSpan;
 use crate::step::RedisCli;
 use crate::step::arguments::cluster_command;
@@ -28,7 +28,7 @@ pub struct NamedHosts {
     /// The nodes whose addresses have replaced names in the arguments.
     pub(crate) servers: Vec<NodeNo>,
     /// The node that `create` or `add-node` passes to CLUSTER MEET, if the step gives its name.
-    pub(crate) met_by_name: Option<NodeNo>,
+    pub(crate) named_meet_target: Option<NodeNo>,
 }
 
 impl NamedHosts {
@@ -39,7 +39,7 @@ impl NamedHosts {
     ) -> Option<NamedHosts> {
         let mut hosts = self.clone();
         let nodes = hosts.servers.iter_mut().chain(&mut hosts.container);
-        for node in nodes.chain(&mut hosts.met_by_name) {
+        for node in nodes.chain(&mut hosts.named_meet_target) {
             *node = moved(*node)?;
         }
         Some(hosts)
@@ -52,7 +52,7 @@ impl RedisCli {
     #[must_use]
     pub fn with_current_addresses(
         &self,
-        roster: &Roster,
+        directory: &NodeDirectory,
         current_address: impl Fn(NodeNo) -> SocketAddr,
     ) -> Option<RedisCli> {
         if self.hosts.servers.is_empty() {
@@ -61,7 +61,7 @@ impl RedisCli {
         let mut cli = self.clone();
         cli.hosts.servers.clear();
         for endpoint in Endpoints::of(&self.words).all() {
-            if let Some(node) = endpoint.address(&self.words).and_then(|at| roster.at(at))
+            if let Some(node) = endpoint.address(&self.words).and_then(|at| directory.at(at))
                 && self.hosts.servers.contains(&node)
             {
                 endpoint.set(&mut cli.words, current_address(node));
@@ -71,19 +71,24 @@ impl RedisCli {
     }
 
     /// Returns the node for which this session would show the prompt `host:port>`.
-    pub(crate) fn prompt_node(&self, host: &str, port: u16, roster: &Roster) -> Option<NodeNo> {
-        node_in_prompt(host, port, self.hosts.container, roster)
+    pub(crate) fn prompt_node(
+        &self,
+        host: &str,
+        port: u16,
+        directory: &NodeDirectory,
+    ) -> Option<NodeNo> {
+        node_in_prompt(host, port, self.hosts.container, directory)
     }
 
     /// Returns true if this session could show the prompt `host:port>`.
-    pub(crate) fn can_prompt(&self, host: &str, port: u16, roster: &Roster) -> bool {
-        let named = named_node(Some(host), Some(port), self.hosts.container, roster);
+    pub(crate) fn may_show_prompt(&self, host: &str, port: u16, directory: &NodeDirectory) -> bool {
+        let named = named_node(Some(host), Some(port), self.hosts.container, directory);
         if named.is_none() && self.hosts.servers.is_empty() {
-            return self.can_be_at(port);
+            return self.may_connect_to(port);
         }
 
         let address = match named {
-            Some(node) => listener(node, Some(port), roster).map(|node| roster.address(node)),
+            Some(node) => listener(node, Some(port), directory).map(|node| directory.address(node)),
             None => ip_of(Some(host)).map(|ip| SocketAddr::new(ip, port)),
         };
         self.is_session() && (self.follows_redirections() || self.server_address() == address)
@@ -95,10 +100,10 @@ impl RedisCli {
         &self,
         node: Option<NodeNo>,
         input: &str,
-        roster: &Roster,
+        directory: &NodeDirectory,
     ) -> bool {
-        let last = self.typed.last();
-        let server = self.server_address().and_then(|address| roster.at(address));
+        let last = self.stdin.last();
+        let server = self.server_address().and_then(|address| directory.at(address));
         let last_node = last.and_then(|line| line.prompt_node).or(server);
         if node.is_none() || node == last_node || !self.filters.is_empty() {
             return false;
@@ -116,11 +121,11 @@ pub(crate) fn node_in_prompt(
     host: &str,
     port: u16,
     container: Option<NodeNo>,
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Option<NodeNo> {
-    match named_node(Some(host), Some(port), container, roster) {
-        Some(node) => listener(node, Some(port), roster),
-        None => roster.at(SocketAddr::new(ip_of(Some(host))?, port)),
+    match named_node(Some(host), Some(port), container, directory) {
+        Some(node) => listener(node, Some(port), directory),
+        None => directory.at(SocketAddr::new(ip_of(Some(host))?, port)),
     }
 }
 
@@ -136,7 +141,7 @@ pub(super) fn resolve(
     words: &mut Vec<String>,
     container: Option<NodeNo>,
     span: &ByteSpan,
-    roster: &Roster,
+    directory: &NodeDirectory,
     remarks: &mut Remarks,
 ) -> Result<NamedHosts, Diagnostic> {
     let written = words.clone();
@@ -147,40 +152,40 @@ pub(super) fn resolve(
         let host = endpoint.host(&written);
         // redis-cli reports an invalid port itself.
         let Ok(port) = endpoint.port(&written).map(str::parse).transpose() else { continue };
-        let Some(named) = named_node(host, port, container, roster) else { continue };
+        let Some(named) = named_node(host, port, container, directory) else { continue };
 
-        let name = roster.name(named);
-        let own_port = roster.address(named).port();
-        let Some(node) = listener(named, port, roster) else {
-            return Err(wrong_port(&name, port.unwrap_or(own_port), own_port, span));
+        let name = directory.name(named);
+        let own_port = directory.address(named).port();
+        let Some(node) = listener(named, port, directory) else {
+            return Err(wrong_port_error(&name, port.unwrap_or(own_port), own_port, span));
         };
         if node != named {
             remarks.add_note(Some(format!(
                 "port {} at the address of {name} belongs to {}; the port of {name} is {own_port}",
-                roster.address(node).port(),
-                roster.name(node),
+                directory.address(node).port(),
+                directory.name(node),
             )));
         }
 
         if container.is_none() && ip_of(host).is_some() {
-            let address = roster.address(node);
+            let address = directory.address(node);
             remarks.add_note(Some(format!(
                 "assuming that port {own_port} on localhost is {address}, the only node with that port"
             )));
         }
 
-        endpoint.set(words, roster.address(node));
+        endpoint.set(words, directory.address(node));
         hosts.servers.push(node);
     }
 
-    if let Some(entry) = endpoints.met(&written) {
+    if let Some(entry) = endpoints.meet_address(&written) {
         let host = entry.host(&written);
         let port = entry.port(&written).and_then(|port| port.parse().ok());
-        if let Some(named) = named_node(host, port, container, roster) {
+        if let Some(named) = named_node(host, port, container, directory) {
             if ip_of(host).is_none() {
-                hosts.met_by_name = Some(named);
+                hosts.named_meet_target = Some(named);
             } else {
-                check_loopback_meet(words, roster.address(named), span)?;
+                check_loopback_meet(words, directory.address(named), span)?;
             }
         }
     }
@@ -188,11 +193,11 @@ pub(super) fn resolve(
 }
 
 /// Returns true if the arguments lead to a server wherever redis-cli runs.
-pub(super) fn has_own_address(words: &[String], roster: &Roster) -> bool {
+pub(super) fn has_own_address(words: &[String], directory: &NodeDirectory) -> bool {
     Endpoints::of(words).all().all(|endpoint| {
         let is_remote = ip_of(endpoint.host(words)) != Some(DEFAULT_IP);
         let is_node = endpoint.address(words).is_some_and(|address| {
-            roster.at(address).or(roster.forwarded(address.port())).is_some()
+            directory.at(address).or(directory.forwarded_node(address.port())).is_some()
         });
         is_remote || (is_node && endpoint.port.is_some())
     })
@@ -203,19 +208,21 @@ fn named_node(
     host: Option<&str>,
     port: Option<u16>,
     container: Option<NodeNo>,
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Option<NodeNo> {
     match ip_of(host) {
-        Some(DEFAULT_IP) => container.or_else(|| roster.forwarded(port.unwrap_or(DEFAULT_PORT))),
+        Some(DEFAULT_IP) => {
+            container.or_else(|| directory.forwarded_node(port.unwrap_or(DEFAULT_PORT)))
+        }
         Some(_) => None,
-        None => roster.find_host(host?, port.unwrap_or(DEFAULT_PORT)),
+        None => directory.find_host(host?, port.unwrap_or(DEFAULT_PORT)),
     }
 }
 
 /// Returns the node that listens on `port` at the IP address of `named`.
-fn listener(named: NodeNo, port: Option<u16>, roster: &Roster) -> Option<NodeNo> {
+fn listener(named: NodeNo, port: Option<u16>, directory: &NodeDirectory) -> Option<NodeNo> {
     let Some(port) = port else { return Some(named) };
-    let node = roster.at(SocketAddr::new(roster.address(named).ip(), port));
+    let node = directory.at(SocketAddr::new(directory.address(named).ip(), port));
     // Containers usually all have the default port, but the nodes of `[cluster]` cannot.
     if node.is_none() && port == DEFAULT_PORT { Some(named) } else { node }
 }
@@ -228,11 +235,11 @@ fn ip_of(host: Option<&str>) -> Option<IpAddr> {
     }
 }
 
-fn wrong_port(name: &str, port: u16, own_port: u16, span: &ByteSpan) -> Diagnostic {
+fn wrong_port_error(name: &str, port: u16, own_port: u16, span: &ByteSpan) -> Diagnostic {
     let message = format!("{name} does not listen on port {port}");
     Diagnostic::new(message, span.clone(), format!("its port is {own_port}"))
         .hint("use that port, or set `addresses` or `first-port` in `[cluster]`")
-        .about(Topic::UnknownNode)
+        .with_topic(Topic::UnknownNode)
 }
 
 /// Rejects a loopback address that nodes on other hosts would be told to meet.
@@ -253,14 +260,14 @@ fn check_loopback_meet(
 
 /// A range of bytes in one argument.
 #[derive(Clone)]
-struct Part {
+struct ArgRange {
     word: usize,
     range: Range<usize>,
 }
 
-impl Part {
-    fn whole(words: &[String], word: usize) -> Option<Part> {
-        Some(Part { word, range: 0..words.get(word)?.len() })
+impl ArgRange {
+    fn whole(words: &[String], word: usize) -> Option<ArgRange> {
+        Some(ArgRange { word, range: 0..words.get(word)?.len() })
     }
 
     fn text<'w>(&self, words: &'w [String]) -> &'w str {
@@ -274,37 +281,37 @@ impl Part {
 
 /// The places of a server's host and port in the arguments. A missing one has its default.
 #[derive(Clone, Default)]
-struct Endpoint {
-    host: Option<Part>,
-    port: Option<Part>,
+struct EndpointArgs {
+    host: Option<ArgRange>,
+    port: Option<ArgRange>,
 }
 
-impl Endpoint {
+impl EndpointArgs {
     /// Splits `HOST[:PORT]`.
-    fn split(words: &[String], Part { word, range }: Part) -> Endpoint {
+    fn split(words: &[String], ArgRange { word, range }: ArgRange) -> EndpointArgs {
         let Some(colon) = words[word][range.clone()].rfind(':') else {
-            return Endpoint { host: Some(Part { word, range }), port: None };
+            return EndpointArgs { host: Some(ArgRange { word, range }), port: None };
         };
         let colon = range.start + colon;
-        Endpoint {
-            host: Some(Part { word, range: range.start..colon }),
-            port: Some(Part { word, range: colon + 1..range.end }),
+        EndpointArgs {
+            host: Some(ArgRange { word, range: range.start..colon }),
+            port: Some(ArgRange { word, range: colon + 1..range.end }),
         }
     }
 
     /// Splits an argument of the form `HOST:PORT`.
-    fn in_operand(words: &[String], word: usize) -> Option<Endpoint> {
-        let part = Part::whole(words, word).filter(|part| part.text(words).contains(':'))?;
-        Some(Endpoint::split(words, part))
+    fn in_operand(words: &[String], word: usize) -> Option<EndpointArgs> {
+        let range = ArgRange::whole(words, word).filter(|range| range.text(words).contains(':'))?;
+        Some(EndpointArgs::split(words, range))
     }
 
     /// Finds the address in `redis://[USER:PASSWORD@]HOST[:PORT][/DB]`.
-    fn in_uri(words: &[String], word: usize) -> Option<Endpoint> {
+    fn in_uri(words: &[String], word: usize) -> Option<EndpointArgs> {
         let uri = words.get(word)?;
         let authority = uri.find("://")? + "://".len();
         let start = uri[authority..].find('@').map_or(authority, |at| authority + at + 1);
         let end = uri[start..].find('/').map_or(uri.len(), |slash| start + slash);
-        Some(Endpoint::split(words, Part { word, range: start..end }))
+        Some(EndpointArgs::split(words, ArgRange { word, range: start..end }))
     }
 
     fn host<'w>(&self, words: &'w [String]) -> Option<&'w str> {
@@ -327,13 +334,13 @@ impl Endpoint {
         // The port comes first, because it can follow the host in the same word.
         let port = address.port().to_string();
         match &self.port {
-            Some(part) => part.replace(words, &port),
+            Some(range) => range.replace(words, &port),
             None => options.extend(["-p".to_owned(), port]),
         }
         let ip = address.ip().to_string();
         match &self.host {
             _ if is_same_ip => {}
-            Some(part) => part.replace(words, &ip),
+            Some(range) => range.replace(words, &ip),
             None => options.extend(["-h".to_owned(), ip]),
         }
         words.splice(0..0, options);
@@ -343,30 +350,31 @@ impl Endpoint {
 /// The servers in the arguments of redis-cli.
 struct Endpoints {
     /// The addresses after `--cluster`.
-    operands: Vec<Endpoint>,
+    operands: Vec<EndpointArgs>,
     /// The server of `-h`, `-p` and `-u`. `--cluster` has no default one.
-    options: Option<Endpoint>,
+    options: Option<EndpointArgs>,
 }
 
 impl Endpoints {
     fn of(words: &[String]) -> Endpoints {
         let subcommand = cluster_command(words);
-        let mut options = Endpoint::default();
+        let mut options = EndpointArgs::default();
         let mut operands = Vec::new();
         let mut source = None;
 
         for argument in arguments(words) {
             match argument {
                 Argument::Option { index, values } if !values.is_empty() => {
-                    let value = Part::whole(words, values.start);
+                    let value = ArgRange::whole(words, values.start);
                     match words[index].as_str() {
                         "-h" => options.host = value,
                         "-p" => options.port = value,
                         "-u" => {
-                            let uri = Endpoint::in_uri(words, values.start).unwrap_or_default();
-                            options = Endpoint { host: uri.host, port: uri.port.or(options.port) };
+                            let uri = EndpointArgs::in_uri(words, values.start).unwrap_or_default();
+                            options =
+                                EndpointArgs { host: uri.host, port: uri.port.or(options.port) };
                         }
-                        "--cluster-from" => source = Endpoint::in_operand(words, values.start),
+                        "--cluster-from" => source = EndpointArgs::in_operand(words, values.start),
                         _ => {}
                     }
                 }
@@ -381,12 +389,12 @@ impl Endpoints {
     }
 
     /// Returns the options last, because setting them can insert words.
-    fn all(&self) -> impl Iterator<Item = &Endpoint> {
+    fn all(&self) -> impl Iterator<Item = &EndpointArgs> {
         self.operands.iter().chain(&self.options)
     }
 
     /// Returns the address that the other nodes are told to meet.
-    fn met(&self, words: &[String]) -> Option<&Endpoint> {
+    fn meet_address(&self, words: &[String]) -> Option<&EndpointArgs> {
         match cluster_command(words)? {
             "create" => self.operands.first(),
             "add-node" => self.operands.get(1),
@@ -396,16 +404,16 @@ impl Endpoints {
 }
 
 /// Returns the addresses among the operands of `--cluster`: each `HOST:PORT`, or a leading `HOST PORT`.
-fn addresses_in(words: &[String], operands: Range<usize>) -> Vec<Endpoint> {
+fn addresses_in(words: &[String], operands: Range<usize>) -> Vec<EndpointArgs> {
     if let [host, port, ..] = &words[operands.clone()]
         && !host.contains(':')
         && port.parse::<u16>().is_ok()
     {
-        let [host, port] = [0, 1].map(|offset| Part::whole(words, operands.start + offset));
-        return vec![Endpoint { host, port }];
+        let [host, port] = [0, 1].map(|offset| ArgRange::whole(words, operands.start + offset));
+        return vec![EndpointArgs { host, port }];
     }
 
     // The other operands of `call` are a Redis command.
     let count = if cluster_command(words) == Some("call") { 1 } else { operands.len() };
-    operands.take(count).filter_map(|index| Endpoint::in_operand(words, index)).collect()
+    operands.take(count).filter_map(|index| EndpointArgs::in_operand(words, index)).collect()
 }

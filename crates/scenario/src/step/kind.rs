@@ -107,11 +107,11 @@ impl Step {
             Step::RestartAt(..) => StepKind::Operation(Operation::Restart),
             Step::Upgrade(..) => StepKind::Operation(Operation::Upgrade),
             Step::Pods(_) => StepKind::Operation(Operation::ReplacePods),
-            Step::Disturb(_) | Step::Pattern(_) => StepKind::Fault,
+            Step::Faults(_) | Step::Pattern(_) => StepKind::Fault,
 
             Step::Command(command) => command.kind(),
             Step::Send(query) => StepKind::of_command(&Vec::from_iter(query.command_at(0))),
-            Step::Listen(_) | Step::StartWorkload(_) | Step::StopWorkload(_) => {
+            Step::Subscribe(_) | Step::StartWorkload(_) | Step::StopWorkload(_) => {
                 StepKind::ClientCommand
             }
 
@@ -128,15 +128,15 @@ impl Step {
             }
             Step::Wait(_)
             | Step::WaitUntil(..)
-            | Step::WaitHeard(..)
-            | Step::WaitForTool(_)
+            | Step::WaitMessage(..)
+            | Step::WaitForCli(_)
             | Step::WaitForPods => StepKind::Wait,
             Step::Expect(_)
             | Step::ExpectAlways(_)
-            | Step::ExpectHeard(_)
+            | Step::ExpectMessage(_)
             | Step::ExpectWorkload(..)
             | Step::ExpectInvariants(_)
-            | Step::Ask => StepKind::Assertion,
+            | Step::AskQuestion => StepKind::Assertion,
             Step::Let(..) | Step::Log(_) | Step::Note(_) => StepKind::Query,
         }
     }
@@ -147,7 +147,7 @@ impl Step {
         let kind = StepKind::Operation(operation);
         match self {
             Step::Command(Command::RedisCli(cli)) if cli.is_session() => {
-                cli.typed.iter().any(|line| StepKind::of_command(&line.words()) == kind)
+                cli.stdin.iter().any(|line| StepKind::of_command(&line.words()) == kind)
             }
             _ => self.kind() == kind,
         }
@@ -169,7 +169,7 @@ impl Step {
     fn commands(&self) -> Vec<Vec<String>> {
         let mut commands = match self {
             Step::Command(Command::RedisCli(cli)) => {
-                let typed = cli.typed.iter().map(|line| line.words());
+                let typed = cli.stdin.iter().map(|line| line.words());
                 typed.chain([cli.command().to_vec(), cli.called_command().to_vec()]).collect()
             }
             Step::Send(query) | Step::ExpectReply(query) | Step::WaitReply(query, _) => {
@@ -210,8 +210,8 @@ impl Command {
             Command::RedisCli(cli) => cli.kind(),
             Command::Server(_) => StepKind::Operation(Operation::Start),
             Command::Version
-            | Command::Show(_)
-            | Command::Nothing
+            | Command::Cat(_)
+            | Command::NoOp
             | Command::Password(_)
             | Command::PipedLogs(..) => StepKind::Query,
         }
@@ -223,7 +223,7 @@ impl RedisCli {
     #[must_use]
     pub fn kind(&self) -> StepKind {
         if self.is_session() {
-            let kinds = self.typed.iter().map(|line| StepKind::of_command(&line.words()));
+            let kinds = self.stdin.iter().map(|line| StepKind::of_command(&line.words()));
             return kinds.max().unwrap_or(StepKind::Query);
         }
         let Some(subcommand) = self.cluster_command() else {

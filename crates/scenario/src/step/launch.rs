@@ -9,7 +9,7 @@ use crate::units;
 use crate::words::{Cursor, Word, bad_value, node};
 
 /// Returns the number of words in the prefix that starts with `verb`, or 0 for any other verb.
-pub(super) fn length(verb: &str) -> usize {
+pub(super) fn prefix_length(verb: &str) -> usize {
     match verb {
         "abort" => 3,
         "in" | "beside" => 2,
@@ -26,7 +26,7 @@ pub(super) fn mode(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
 /// Reports the mistake in a line that starts like a redis-cli step, but has no valid command.
 pub(super) fn reject(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
     let mut program = verb;
-    if length(&verb.text) > 0 {
+    if prefix_length(&verb.text) > 0 {
         mode_after(cursor, verb)?;
         program = cursor.keyword("redis-cli")?;
     }
@@ -35,13 +35,13 @@ pub(super) fn reject(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagn
 
 fn mode_after(cursor: &mut Cursor<'_>, verb: &Word) -> Result<CliRunMode, Diagnostic> {
     match verb.text.as_str() {
-        "abort" => abort(cursor),
-        "in" => background(cursor),
-        _ => beside(cursor),
+        "abort" => parse_abort(cursor),
+        "in" => parse_background(cursor),
+        _ => parse_beside(cursor),
     }
 }
 
-fn abort(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
+fn parse_abort(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
     const EXAMPLE: &str =
         "the step looks like `abort after 12: redis-cli --cluster fix 127.0.0.1:7000`";
     const REQUESTS: &str = "a number of requests, followed by `:`";
@@ -53,7 +53,7 @@ fn abort(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
     let count = units::count(number, 1, u64::from(u32::MAX))
         .map_err(|error| bad_value("a number of requests", number, number_span, error))?;
     let Some(count) = u32::try_from(count).ok().and_then(NonZeroU32::new) else {
-        return Err(cursor.missing(REQUESTS));
+        return Err(cursor.missing_word_error(REQUESTS));
     };
 
     if !word.text.ends_with(':') {
@@ -62,14 +62,14 @@ fn abort(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
     Ok(CliRunMode::Aborted(count))
 }
 
-fn background(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
+fn parse_background(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
     const EXAMPLE: &str = "the step looks like `in background: redis-cli --cluster fix 127.0.0.1:7000` or `in \
         background: redis-cli -p 7000 blpop queue 0`";
     cursor.keyword("background:").map_err(|error| error.hint(EXAMPLE))?;
     Ok(CliRunMode::Background)
 }
 
-fn beside(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
+fn parse_beside(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
     const EXAMPLE: &str = "the step looks like `beside 7000: redis-cli -p 7003 get key`";
     let word = cursor.take("a node, followed by `:`").map_err(|error| error.hint(EXAMPLE))?;
     let Some(name) = word.text.strip_suffix(':') else {
@@ -77,7 +77,7 @@ fn beside(cursor: &mut Cursor<'_>) -> Result<CliRunMode, Diagnostic> {
     };
     let span = word.span.start..word.span.end - 1;
     node(&Word { text: name.to_owned(), span, ..word.clone() }, cursor.roster())
-        .map(CliRunMode::Beside)
+        .map(CliRunMode::SameSideAsNode)
 }
 
 fn missing_colon(word: &Word) -> Diagnostic {

@@ -5,23 +5,23 @@
 //! word in question always avoids the warning.
 
 use crate::diagnostic::Diagnostic;
-use crate::pasted::pipeline::{Comments, Pipeline};
-use crate::pasted::programs::is_inert;
+use crate::pasted::pipeline::{CommentSyntax, Pipeline};
+use crate::pasted::programs::has_no_cluster_effect;
 use crate::source::ByteSpan;
 use crate::step::phrases::looks_like_node;
 use crate::step::sequence::{skip_fillers, starts_step};
 use crate::step::{
-    self, CliRunMode, Command, Context, Entry, Step, from_verb, normalise_with_names,
+    self, CliRunMode, Command, Context, Entry, Step, normalise_with_names, words_from_verb,
 };
 use crate::units;
 use crate::words::{Line, Word};
 use sim_node::clients::command;
 use sim_store::resp::args;
 
-const IF_DATA: &str = "quote the argument if it is data";
+const QUOTE_DATA_HINT: &str = "quote the argument if it is data";
 
 /// The words of a CLUSTER command that are followed by a node ID.
-const BEFORE_ID: [&str; 8] = [
+const WORDS_BEFORE_ID: [&str; 8] = [
     "forget",
     "replicate",
     "replicas",
@@ -44,24 +44,24 @@ pub(crate) struct WrittenStep<'a> {
 impl WrittenStep<'_> {
     /// Returns a warning for the most likely misreading, if any. `entry` is the parsed line.
     pub(crate) fn warning(&self, entry: &Entry) -> Option<Diagnostic> {
-        let Entry::Step { step, .. } = entry else { return self.swallowed_step() };
+        let Entry::Step { step, .. } = entry else { return self.step_in_arguments() };
         match step {
-            Step::Command(Command::RedisCli(_)) | Step::Send(_) | Step::Listen(_) => {
-                self.swallowed_step().or_else(|| self.stray_arguments(step))
+            Step::Command(Command::RedisCli(_)) | Step::Send(_) | Step::Subscribe(_) => {
+                self.step_in_arguments().or_else(|| self.stray_arguments(step))
             }
-            Step::Command(Command::Nothing)
+            Step::Command(Command::NoOp)
             | Step::ExpectReply(_)
             | Step::WaitReply(..)
-            | Step::WaitForPods => self.swallowed_step(),
+            | Step::WaitForPods => self.step_in_arguments(),
             Step::Note(_) => self.step_in_note(),
             _ => None,
         }
     }
 
     /// Finds a step among the arguments of a command.
-    fn swallowed_step(&self) -> Option<Diagnostic> {
+    fn step_in_arguments(&self) -> Option<Diagnostic> {
         let text = self.written.text.as_str();
-        for (separator, next) in clauses(text, &unquoted(text)) {
+        for (separator, next) in clauses(text, &mask_quoted(text)) {
             // In `on 7000, 7001 ping`, the separator continues a node list.
             let previous = text[..separator.start].trim_end().rsplit([' ', ',']).next();
             let is_node = |word| looks_like_node(word, self.context.roster);
@@ -81,8 +81,8 @@ impl WrittenStep<'_> {
                     || self.is_valid_step(next)
             };
             if is_step {
-                let hint = format!("write `{next}` as a separate step, or {IF_DATA}");
-                return Some(self.not_run(separator, next).hint(hint));
+                let hint = format!("write `{next}` as a separate step, or {QUOTE_DATA_HINT}");
+                return Some(self.not_run_warning(separator, next).hint(hint));
             }
         }
         None
@@ -91,7 +91,7 @@ impl WrittenStep<'_> {
     /// Finds a step in the text of `note`. A `#` is generally known to extend to the end of the line.
     fn step_in_note(&self) -> Option<Diagnostic> {
         let text = self.written.text.as_str();
-        if from_verb(text).next() != Some("note") {
+        if words_from_verb(text).next() != Some("note") {
             return None;
         }
 
@@ -101,7 +101,7 @@ impl WrittenStep<'_> {
             if !is_command && next.contains(' ') && self.is_valid_step(next) {
                 let hint =
                     format!("write `{next}` as a separate step, or start the comment with `#`");
-                return Some(self.not_run(separator, next).hint(hint));
+                return Some(self.not_run_warning(separator, next).hint(hint));
             }
         }
         None
@@ -121,7 +121,7 @@ impl WrittenStep<'_> {
 
         // Prose can also begin with "redis-cli", or with the name of a Redis command.
         let is_complete = match cli.command() {
-            _ if matches!(cli.manner, CliRunMode::Direct(_)) => false,
+            _ if matches!(cli.mode, CliRunMode::Direct(_)) => false,
             [] if cli.is_cluster_manager() => cli
                 .words
                 .iter()
@@ -132,20 +132,20 @@ impl WrittenStep<'_> {
         is_complete.then_some(text)
     }
 
-    fn not_run(&self, separator: ByteSpan, next: &str) -> Diagnostic {
+    fn not_run_warning(&self, separator: ByteSpan, next: &str) -> Diagnostic {
         let message = format!("`{next}` does not run as a step");
         Diagnostic::new(message, self.written.source_span(separator), "the step does not end here")
     }
 
     fn is_valid_step(&self, text: &str) -> bool {
         // These words are plausible data, and nothing is lost if they do not run.
-        if text.split(' ').next().is_some_and(is_inert) {
+        if text.split(' ').next().is_some_and(has_no_cluster_effect) {
             return false;
         }
         let line = normalise_with_names(Line::detached(&(self.expand)(text)), self.context.roster);
         match line.and_then(|line| step::parse(&line, self.context)) {
             Ok(Entry::Step { step, .. }) => !matches!(step, Step::Note(_)),
-            Ok(Entry::Typed(_)) | Err(_) => false,
+            Ok(Entry::Input(_)) | Err(_) => false,
         }
     }
 
@@ -153,9 +153,13 @@ impl WrittenStep<'_> {
     fn stray_arguments(&self, step: &Step) -> Option<Diagnostic> {
         let mut words = self.canonical.words().ok()?;
         if matches!(step, Step::Command(_)) {
-            words = Pipeline::split(self.canonical, Comments::Spaced).ok()?.command.words().ok()?;
+            words = Pipeline::split(self.canonical, CommentSyntax::LoneHash)
+                .ok()?
+                .command
+                .words()
+                .ok()?;
         } else if let Some(sign) = words.iter().rev().skip(1).find(|word| word.is_keyword("#")) {
-            return Some(sent_as_data("#", sign, "write the comment as a separate step"));
+            return Some(sent_as_data_warning("#", sign, "write the comment as a separate step"));
         }
 
         let [before @ .., keyword, value] = words.as_slice() else { return None };
@@ -165,15 +169,15 @@ impl WrittenStep<'_> {
         let has_word = |name: &str| before.iter().any(|word| word.text.eq_ignore_ascii_case(name));
         let text = &value.text;
         let is_node = !value.quoted && self.context.roster.find(&(self.expand)(text)).is_ok();
-        let is_duration = !value.quoted && units::positive(text).is_ok();
+        let is_duration = !value.quoted && units::positive_duration(text).is_ok();
 
         let keyword_text = keyword.text.to_ascii_lowercase();
-        if is_node && has_word("cluster") && BEFORE_ID.contains(&keyword_text.as_str()) {
+        if is_node && has_word("cluster") && WORDS_BEFORE_ID.contains(&keyword_text.as_str()) {
             let name = text.trim_matches(['{', '}']);
             let message = format!("`{text}` is not a node ID");
             let warning =
                 Diagnostic::new(message, value.span.clone(), "the server replies with an error");
-            return Some(warning.hint(format!("write `{{{name}.id}}`, or {IF_DATA}")));
+            return Some(warning.hint(format!("write `{{{name}.id}}`, or {QUOTE_DATA_HINT}")));
         }
 
         // In `set matches 5`, the keyword is the key.
@@ -192,14 +196,14 @@ impl WrittenStep<'_> {
             "for" | "within" if is_duration => format!("put the step `wait {text}` after this one"),
             _ => return None,
         };
-        Some(sent_as_data(&format!("{} {text}", keyword.text), keyword, &fix))
+        Some(sent_as_data_warning(&format!("{} {text}", keyword.text), keyword, &fix))
     }
 }
 
-fn sent_as_data(text: &str, first: &Word, fix: &str) -> Diagnostic {
+fn sent_as_data_warning(text: &str, first: &Word, fix: &str) -> Diagnostic {
     let message = format!("`{text}` is sent to the server");
     Diagnostic::new(message, first.span.clone(), "this is an argument of the command")
-        .hint(format!("{fix}, or {IF_DATA}"))
+        .hint(format!("{fix}, or {QUOTE_DATA_HINT}"))
 }
 
 /// Returns true if the step's command has the form `NAME KEY VALUE`.
@@ -213,7 +217,7 @@ fn is_key_and_value(step: &Step) -> bool {
 }
 
 /// Returns `text` with its quoted and escaped bytes masked, and without a trailing comment.
-fn unquoted(text: &str) -> String {
+fn mask_quoted(text: &str) -> String {
     let mut masked = String::with_capacity(text.len());
     let mut open_quote = None;
     let mut is_escaped = false;

@@ -23,7 +23,7 @@
 //! and the shrinker. Check those two files and predicates such as `Step::is_assertion` by hand, because
 //! they use wildcard arms.
 //!
-//! A step that only combines existing faults needs no variant: parse it to `Step::Disturb`. A new
+//! A step that only combines existing faults needs no variant: parse it to `Step::Faults`. A new
 //! kind of fault needs its own variant and a `Backend` method, like `Step::Upgrade`, because `Fault`
 //! is an exhaustive enum of the stable API. "Add a fault" in `docs/internals/extending.md` lists the
 //! other places to check.
@@ -58,7 +58,7 @@ mod wording;
 mod workload;
 
 pub(crate) use ambiguous::AmbiguousComparison;
-pub use ambiguous::{AmbiguousWrite, parse_again};
+pub use ambiguous::{AmbiguousWrite, reparse};
 pub use build::TimedStep;
 pub use count::NodeCount;
 pub(crate) use direct::is_routed;
@@ -77,16 +77,16 @@ pub use sequence::Sequence;
 pub(crate) use statement::Statement;
 pub use text::Renaming;
 pub use text::{UnwritableStep, quote_word, schedule_lines};
-pub(crate) use text::{times, typed as typed_text};
-pub use typed::{CliRunMode, Command, RedisCli, ShownFile, TypedLine};
+pub(crate) use text::{format_input, time_prefixes};
+pub use typed::{CatFile, CliRunMode, Command, InputLine, RedisCli};
 pub(crate) use wording::{clean_line, clean_prompted_line, with_canonical_phrases};
 pub use wording::{normalise_line, normalise_with_names};
-pub use workload::{Operand as WorkloadOperand, WorkloadAssertion};
+pub use workload::{WorkloadAssertion, WorkloadOperand};
 
-pub use crate::pasted::programs::is_tool as is_container_tool;
+pub use crate::pasted::programs::is_container_tool;
 pub use crate::pasted::prompt::redis_prompt;
 pub use crate::pasted::trib_option_hint;
-pub use crate::words::from_verb;
+pub use crate::words::words_from_verb;
 
 use std::net::SocketAddr;
 
@@ -94,9 +94,11 @@ use crate::condition::Condition;
 use crate::diagnostic::Diagnostic;
 use crate::inquiry::ClientQuery;
 use crate::pasted::hints::{hint_for, program_hint};
-use crate::pasted::pipeline::{Comments, Pipeline};
-use crate::pasted::programs::{TERMINAL_COMMANDS, is_inert, is_redis_command, only_prints};
-use crate::roster::Roster;
+use crate::pasted::pipeline::{CommentSyntax, Pipeline};
+use crate::pasted::programs::{
+    TERMINAL_COMMANDS, has_no_cluster_effect, is_print_only, is_redis_command,
+};
+use crate::roster::NodeDirectory;
 use crate::suggest;
 use crate::units::SpanRange;
 use crate::words::{Cursor, Line, Remarks, Word};
@@ -121,7 +123,7 @@ pub enum Step {
     /// Waits until all pod steps that `after` has scheduled have ended.
     WaitForPods,
     /// Injects or removes faults, all at the same instant.
-    Disturb(Vec<Fault>),
+    Faults(Vec<Fault>),
     /// Applies a time-varying fault pattern, such as a flapping link.
     Pattern(Pattern),
     /// Advances virtual time by a random duration from this range.
@@ -129,7 +131,7 @@ pub enum Step {
     /// Waits until the condition holds, with an optional timeout.
     WaitUntil(Condition, Option<Span>),
     /// Waits until the background redis-cli exits, with an optional timeout.
-    WaitForTool(Option<Span>),
+    WaitForCli(Option<Span>),
     /// Fails the run unless the condition holds.
     Expect(Condition),
     /// Fails the run if the condition stops holding before the script ends. The script continues.
@@ -141,11 +143,11 @@ pub enum Step {
     /// Repeats a command until the reply passes the assertion, with an optional timeout.
     WaitReply(ClientQuery, Option<Span>),
     /// Starts long-lived subscribers that collect messages.
-    Listen(ClientQuery),
+    Subscribe(ClientQuery),
     /// Fails the run unless all subscribers have received this text.
-    ExpectHeard(String),
+    ExpectMessage(String),
     /// Waits until all subscribers have received this text, with an optional timeout.
-    WaitHeard(String, Option<Span>),
+    WaitMessage(String, Option<Span>),
     StartWorkload(String),
     /// Stops a workload and reports which of its writes survived.
     StopWorkload(String),
@@ -162,7 +164,7 @@ pub enum Step {
     /// Prints a comment.
     Note(String),
     /// Pauses a lesson and asks the user a question.
-    Ask,
+    AskQuestion,
 }
 
 impl Step {
@@ -170,7 +172,7 @@ impl Step {
     pub fn moves(&self) -> impl Iterator<Item = (NodeNo, SocketAddr)> + '_ {
         let (restarted, faults) = match self {
             Step::RestartAt(node, to) => (Some((*node, *to)), &[][..]),
-            Step::Disturb(faults) => (None, faults.as_slice()),
+            Step::Faults(faults) => (None, faults.as_slice()),
             _ => (None, &[][..]),
         };
         let moved = faults.iter().filter_map(|fault| match fault {
@@ -187,7 +189,7 @@ impl Step {
             Step::Process(action, nodes) => {
                 nodes.iter().filter_map(|&node| action.fault(node)).collect()
             }
-            Step::Disturb(faults) => faults.clone(),
+            Step::Faults(faults) => faults.clone(),
             _ => Vec::new(),
         }
     }
@@ -222,8 +224,8 @@ impl Step {
         match *self {
             Step::WaitUntil(_, within)
             | Step::WaitReply(_, within)
-            | Step::WaitHeard(_, within)
-            | Step::WaitForTool(within) => within,
+            | Step::WaitMessage(_, within)
+            | Step::WaitForCli(within) => within,
             _ => None,
         }
     }
@@ -236,13 +238,13 @@ impl Step {
             Step::Expect(_)
                 | Step::ExpectAlways(_)
                 | Step::ExpectReply(_)
-                | Step::ExpectHeard(_)
+                | Step::ExpectMessage(_)
                 | Step::ExpectWorkload(..)
                 | Step::ExpectInvariants(_)
-                | Step::Ask
+                | Step::AskQuestion
         );
         is_expected
-            || matches!(self, Step::WaitUntil(..) | Step::WaitReply(..) | Step::WaitHeard(..))
+            || matches!(self, Step::WaitUntil(..) | Step::WaitReply(..) | Step::WaitMessage(..))
     }
 }
 
@@ -256,20 +258,20 @@ pub enum Entry {
         /// The delay given by `after DURATION`. The script continues in the meantime.
         after: Option<Span>,
         /// How long the fault lasts or the expectation must hold, from `for DURATION`.
-        lasts: Option<Span>,
+        duration: Option<Span>,
         /// The offset in the line at which the step starts, after any `at` and `after`.
-        begin: usize,
+        start_offset: usize,
         step: Step,
     },
     /// A `> ` line, which is input for the previous step's program.
-    Typed(String),
+    Input(String),
 }
 
 /// Parses the words that follow a verb.
-type Parse = fn(&mut Cursor<'_>, &Word) -> Result<Step, Diagnostic>;
+type VerbParser = fn(&mut Cursor<'_>, &Word) -> Result<Step, Diagnostic>;
 
 /// The parser for each step verb. A valid redis-cli command line is read by [`Statement`] instead.
-const VERBS: [(&str, Parse); 54] = [
+const VERBS: [(&str, VerbParser); 54] = [
     ("redis-cli", launch::reject),
     ("on", direct::on_node),
     ("abort", launch::reject),
@@ -293,15 +295,15 @@ const VERBS: [(&str, Parse); 54] = [
     ("delete", pods::delete),
     ("drain", pods::drain),
     ("rolling", pods::rolling_restart),
-    ("crash", |cursor, _| faults::arm(cursor, DeathKind::Kill)),
-    ("disarm", |cursor, _| network::on_nodes(cursor, Fault::Disarm)),
-    ("slow", faults::slow),
-    ("lose", faults::lose),
-    ("tear", faults::tear),
-    ("snapshot", |cursor, _| network::on_nodes(cursor, Fault::Snapshot)),
-    ("restore", |cursor, _| network::on_nodes(cursor, Fault::Restore)),
-    ("move", faults::relocate),
-    ("upgrade", faults::upgrade),
+    ("crash", |cursor, _| faults::parse_crash_at(cursor, DeathKind::Kill)),
+    ("disarm", |cursor, _| network::parse_node_faults(cursor, Fault::Disarm)),
+    ("slow", faults::parse_slow_disk),
+    ("lose", faults::parse_lose),
+    ("tear", faults::parse_tear),
+    ("snapshot", |cursor, _| network::parse_node_faults(cursor, Fault::Snapshot)),
+    ("restore", |cursor, _| network::parse_node_faults(cursor, Fault::Restore)),
+    ("move", faults::parse_move),
+    ("upgrade", faults::parse_upgrade),
     ("clock", network::clock),
     ("partition", network::partition),
     ("cut", network::cut),
@@ -309,10 +311,10 @@ const VERBS: [(&str, Parse); 54] = [
     ("random", pattern::parse),
     ("delay", network::delay),
     ("drop", network::drop),
-    ("hold", faults::hold),
-    ("release", faults::release),
-    ("flap", faults::flap),
-    ("swizzle", faults::swizzle),
+    ("hold", faults::parse_hold),
+    ("release", faults::parse_release),
+    ("flap", faults::parse_flap),
+    ("swizzle", faults::parse_swizzle),
     ("wait", wait::wait),
     ("expect", wait::expect),
     ("send", client::send),
@@ -321,9 +323,9 @@ const VERBS: [(&str, Parse); 54] = [
     ("log", |cursor, _| process::nodes_or_all(cursor).map(Step::Log)),
     ("note", note),
     ("#", note),
-    ("ask", |_, _| Ok(Step::Ask)),
-    ("at", nested_at),
-    ("after", nested_at),
+    ("ask", |_, _| Ok(Step::AskQuestion)),
+    ("at", reject_nested_at),
+    ("after", reject_nested_at),
 ];
 
 /// Returns the words that a step can start with.
@@ -345,14 +347,14 @@ pub(crate) fn is_reserved_word(word: &str) -> bool {
         || is_redis_command(&word)
         || is_container_tool(&word)
         || hint_for(&word).is_some()
-        || is_inert(&word)
+        || has_no_cluster_effect(&word)
         || phrases::is_keyword(&word)
 }
 
 /// The parts of a scenario that are needed to parse its steps.
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'a> {
-    pub roster: &'a Roster,
+    pub roster: &'a NodeDirectory,
     pub start: Wall,
 }
 
@@ -372,12 +374,15 @@ fn parse_native(line: &Line, context: Context<'_>) -> Result<(Entry, Remarks), D
         return Err(Diagnostic::new("a step must be a single line", span, "unexpected line break"));
     }
     if let Some(input) = input_text(&line.text) {
-        return Ok((Entry::Typed(input.to_owned()), Remarks::default()));
+        return Ok((Entry::Input(input.to_owned()), Remarks::default()));
     }
 
     // Split off the pipes, as in `cluster nodes | grep master`.
-    let pipeline =
-        if is_shell_command(line) { Some(Pipeline::split(line, Comments::Spaced)?) } else { None };
+    let pipeline = if is_shell_command(line) {
+        Some(Pipeline::split(line, CommentSyntax::LoneHash)?)
+    } else {
+        None
+    };
     let command = pipeline.as_ref().map_or(line, |pipeline| &pipeline.command);
     let words = match comment_words(command) {
         Some(words) => words,
@@ -386,7 +391,7 @@ fn parse_native(line: &Line, context: Context<'_>) -> Result<(Entry, Remarks), D
 
     // Split off `for DURATION`. It is cut from the text as well as the words, because synonyms in a
     // condition are replaced in the text.
-    let (step_words, lasts) = timing::split_duration(&words)?;
+    let (step_words, duration) = timing::split_duration(&words)?;
     let for_keyword = words.get(step_words.len());
     let without_duration = for_keyword.map(|keyword| command.part(0..keyword.at));
     let mut cursor =
@@ -395,16 +400,16 @@ fn parse_native(line: &Line, context: Context<'_>) -> Result<(Entry, Remarks), D
     // Parse `[at TIME] [after DURATION] VERB…`.
     let (at, after) = timing::parse_prefix(&mut cursor, context.start)?;
     let verb = cursor.peek();
-    let begin = verb.map_or(0, |word| word.at);
+    let start_offset = verb.map_or(0, |word| word.at);
     let mut step = parse_step(&mut cursor)
         .map_err(|error| phrases::explain_step(line, error, context.roster))?;
-    timing::check(&step, verb, after, lasts, context.roster.len() as u32)?;
+    timing::check(&step, verb, after, duration, context.roster.len() as u32)?;
     let remarks = cursor.into_remarks();
 
     if let Some(pipeline) = &pipeline {
         typed::attach_filters(&mut step, &pipeline.pipes)?;
     }
-    Ok((Entry::Step { at, after, lasts, begin, step }, remarks))
+    Ok((Entry::Step { at, after, duration, start_offset, step }, remarks))
 }
 
 /// Returns the text of a `> ` line, which is input for the previous step's program.
@@ -415,21 +420,21 @@ pub(crate) fn input_text(line: &str) -> Option<&str> {
 /// Returns true if the line is a shell command, so that pipes and other shell syntax apply.
 fn is_shell_command(line: &Line) -> bool {
     const VERBS: [&str; 5] = ["redis-server", "cat", "log", "vi", "on"];
-    let Some(verb) = from_verb(&line.text).next() else { return false };
-    VERBS.contains(&verb) || is_direct(verb) || only_prints(verb)
+    let Some(verb) = words_from_verb(&line.text).next() else { return false };
+    VERBS.contains(&verb) || is_direct(verb) || is_print_only(verb)
 }
 
 /// Returns true if `word` should be parsed as a Redis command. Step verbs and shell commands take
 /// precedence over Redis commands with the same name.
 pub(crate) fn is_direct(word: &str) -> bool {
-    let is_for_shell = hint_for(word).is_some() || only_prints(word);
+    let is_for_shell = hint_for(word).is_some() || is_print_only(word);
     !is_verb(word) && !is_for_shell && is_redis_command(word)
 }
 
 /// Returns true if the line is a comment step, ignoring any `at` or `after` prefix.
 #[must_use]
 pub fn is_comment(line: &Line) -> bool {
-    let verb = from_verb(&line.text).next();
+    let verb = words_from_verb(&line.text).next();
     verb.is_some_and(|verb| verb == "note" || verb.starts_with('#'))
 }
 
@@ -437,15 +442,15 @@ pub fn is_comment(line: &Line) -> bool {
 /// `redis-cli` for any Redis command.
 #[must_use]
 pub fn canonical_verb(text: &str) -> Option<String> {
-    verb_with_names(text, &Roster::default())
+    verb_with_names(text, &NodeDirectory::default())
 }
 
-/// Like [`canonical_verb`], for a line that may use the names in `roster`.
-fn verb_with_names(text: &str, roster: &Roster) -> Option<String> {
-    let line = normalise_with_names(Line::detached(text), roster).ok()?;
-    let verb = from_verb(&line.text).next()?;
+/// Like [`canonical_verb`], for a line that may use the names in `directory`.
+fn verb_with_names(text: &str, directory: &NodeDirectory) -> Option<String> {
+    let line = normalise_with_names(Line::detached(text), directory).ok()?;
+    let verb = words_from_verb(&line.text).next()?;
     let runs_in_container =
-        is_container_tool(verb) && from_verb(&line.text).any(|word| word == "exec");
+        is_container_tool(verb) && words_from_verb(&line.text).any(|word| word == "exec");
     if verb == "on" || is_direct(verb) || runs_in_container {
         return Some("redis-cli".to_owned());
     }
@@ -498,7 +503,7 @@ impl<'a> RawScanner<'a> {
         self.rest = rest.trim_start();
 
         let span = self.line.source_span(at..at + length);
-        Word { text: text.to_owned(), span, at, quoted: false, meant: Vec::new() }
+        Word { text: text.to_owned(), span, at, quoted: false, literal_braces: Vec::new() }
     }
 }
 
@@ -508,12 +513,12 @@ fn parse_step(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     }
     let verb = cursor.take("a step")?;
     if TERMINAL_COMMANDS.contains(&verb.text.as_str()) && cursor.peek().is_none() {
-        return Ok(Step::Command(Command::Nothing));
+        return Ok(Step::Command(Command::NoOp));
     }
-    if only_prints(&verb.text) {
+    if is_print_only(&verb.text) {
         cursor.rest_words();
         cursor.add_note(Some(unsimulated_note(&verb.text)));
-        return Ok(Step::Command(Command::Nothing));
+        return Ok(Step::Command(Command::NoOp));
     }
 
     let Some((_, parse)) = VERBS.iter().find(|(name, _)| *name == verb.text) else {
@@ -563,7 +568,7 @@ fn note(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     Ok(Step::Note(cursor.rest().to_owned()))
 }
 
-fn nested_at(_: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
+fn reject_nested_at(_: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
     Err(Diagnostic::new(
         "a step can have only one time prefix",
         verb.span.clone(),

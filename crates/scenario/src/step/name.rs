@@ -49,7 +49,7 @@ pub enum ShardRole {
 impl ShardRole {
     /// Returns the keyword used in steps.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn keyword(self) -> &'static str {
         match self {
             ShardRole::Master => "master",
             ShardRole::Replica => "replica",
@@ -128,5 +128,8 @@ pub fn slot_or_key(cursor: &mut Cursor<'_>) -> Result<Slot, Diagnostic> {
     cursor.keyword("slot")?;
     let last = u64::from(SLOTS) - 1;
     let number = cursor.value("a slot", |text| units::count(text, 0, last))?;
-    u16::try_from(number).ok().and_then(Slot::new).ok_or_else(|| cursor.missing("a slot"))
+    u16::try_from(number)
+        .ok()
+        .and_then(Slot::new)
+        .ok_or_else(|| cursor.missing_word_error("a slot"))
 }

@@ -4,7 +4,7 @@ use sim_engine::network::graph::Delay;
 use std::collections::BTreeSet;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::{NodeLookupError, Roster};
+use crate::roster::{NodeDirectory, NodeLookupError};
 use crate::source::ByteSpan;
 use crate::step::{Step, faults};
 use crate::suggest;
@@ -20,25 +20,25 @@ const CLIENTS: &str = "clients";
 const REST: &str = "rest";
 
 /// Parses a list of nodes and applies `fault` to each.
-pub(super) fn on_nodes(
+pub(super) fn parse_node_faults(
     cursor: &mut Cursor<'_>,
     fault: fn(NodeNo) -> Fault,
 ) -> Result<Step, Diagnostic> {
-    Ok(each(&cursor.nodes(&[])?, fault))
+    Ok(fault_per_node(&cursor.nodes(&[])?, fault))
 }
 
 /// Builds a step that applies `fault` to each of `nodes`.
-pub(super) fn each(nodes: &[NodeNo], fault: impl Fn(NodeNo) -> Fault) -> Step {
-    Step::Disturb(nodes.iter().map(|&node| fault(node)).collect())
+pub(super) fn fault_per_node(nodes: &[NodeNo], fault: impl Fn(NodeNo) -> Fault) -> Step {
+    Step::Faults(nodes.iter().map(|&node| fault(node)).collect())
 }
 
 /// Builds a step that applies `fault` to every path from a node in `from` to a node in `to`.
-pub(super) fn each_path(
+pub(super) fn fault_per_path(
     from: &[NodeNo],
     to: &[NodeNo],
     fault: impl Fn(NodeNo, NodeNo) -> Fault,
 ) -> Step {
-    Step::Disturb(all_pairs(from, to).map(|(from, to)| fault(from, to)).collect())
+    Step::Faults(all_pairs(from, to).map(|(from, to)| fault(from, to)).collect())
 }
 
 /// Pairs each source with each destination.
@@ -51,7 +51,7 @@ pub(super) fn all_pairs<T: Copy>(
 
 /// Parses `partition NODE… | NODE… [| …]`, where `rest` means all nodes that are not listed.
 pub(super) fn partition(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    Ok(Step::Disturb(vec![match groups(cursor, "partition", |_| false)? {
+    Ok(Step::Faults(vec![match groups(cursor, "partition", |_| false)? {
         Separation::Groups(groups) => Fault::Partition(groups),
         Separation::Paths(paths) => Fault::Cut(paths),
     }]))
@@ -82,7 +82,7 @@ pub(super) fn groups(
 
     if parser.groups.len() < 2 {
         return Err(cursor
-            .missing("`|` and another group of nodes")
+            .missing_word_error("`|` and another group of nodes")
             .hint(format!("separate the groups with `|`, as in `{verb} 7000 7001 | rest`")));
     }
     parser.finish(cursor.roster())
@@ -140,10 +140,10 @@ impl PartitionParser {
     }
 
     /// Expands `rest` to the nodes that are not listed, and returns the partition.
-    fn finish(mut self, roster: &Roster) -> Result<Separation, Diagnostic> {
+    fn finish(mut self, directory: &NodeDirectory) -> Result<Separation, Diagnostic> {
         if let Some(rest) = self.rest {
             let group = &mut self.groups[rest.group_index];
-            for node in roster.all() {
+            for node in directory.all() {
                 if !self.named.iter().any(|(named, _)| *named == node) {
                     group.push(node);
                 }
@@ -157,7 +157,7 @@ impl PartitionParser {
         // Groups hold only nodes, so a partition that affects the clients becomes a list of paths.
         Ok(match self.clients {
             Some(clients) => {
-                Separation::Paths(paths_between(roster, &self.groups, clients.group_index))
+                Separation::Paths(paths_between(directory, &self.groups, clients.group_index))
             }
             None => Separation::Groups(self.groups),
         })
@@ -166,9 +166,13 @@ impl PartitionParser {
 
 /// Returns the paths that cross a group boundary, if the clients are in the group with the index
 /// `clients`. Nodes that are not listed form one extra group.
-fn paths_between(roster: &Roster, groups: &[Vec<NodeNo>], clients: usize) -> Vec<(Site, Site)> {
-    let mut sites = Vec::with_capacity(roster.len() + 1);
-    for node in roster.all() {
+fn paths_between(
+    directory: &NodeDirectory,
+    groups: &[Vec<NodeNo>],
+    clients: usize,
+) -> Vec<(Site, Site)> {
+    let mut sites = Vec::with_capacity(directory.len() + 1);
+    for node in directory.all() {
         let group_index = groups.iter().position(|group| group.contains(&node));
         sites.push((Site::Node(node), group_index));
     }
@@ -234,8 +238,8 @@ impl Side {
     }
 
     /// Returns the sites of this side. The meaning of `rest` depends on the `opposite` side.
-    fn expand(&self, opposite: &Side, roster: &Roster) -> Result<Vec<Site>, Diagnostic> {
-        let nodes = roster.all().map(Site::Node);
+    fn expand(&self, opposite: &Side, directory: &NodeDirectory) -> Result<Vec<Site>, Diagnostic> {
+        let nodes = directory.all().map(Site::Node);
         let span = match self {
             Side::Listed(sites) => return Ok(sites.clone()),
             Side::All => return Ok(nodes.collect()),
@@ -368,21 +372,21 @@ pub(super) fn path_list(
 
 /// Parses `cut NODE… -> NODE… [and NODE… -> NODE…]` or `cut clients <-> NODE…`.
 pub(super) fn cut(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    Ok(Step::Disturb(vec![Fault::Cut(path_list(cursor, &|_| false)?)]))
+    Ok(Step::Faults(vec![Fault::Cut(path_list(cursor, &|_| false)?)]))
 }
 
 /// Parses `heal`, which restores all paths, or `heal NODE… -> NODE…`, which restores only some.
 pub(super) fn heal(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     if cursor.peek().is_none() {
-        return Ok(Step::Disturb(vec![Fault::Heal]));
+        return Ok(Step::Faults(vec![Fault::Heal]));
     }
-    Ok(Step::Disturb(vec![Fault::Mend(path_list(cursor, &|_| false)?)]))
+    Ok(Step::Faults(vec![Fault::Mend(path_list(cursor, &|_| false)?)]))
 }
 
 /// Returns the last word of the line if it starts with a digit and is not a known node. It could be
 /// either a trailing value or a mistyped node.
 pub(super) fn number_at_end<'a>(cursor: &Cursor<'a>) -> Option<&'a str> {
-    let last = cursor.ahead().last()?.text.as_str();
+    let last = cursor.remaining().last()?.text.as_str();
     let is_number = last.starts_with(|c: char| c.is_ascii_digit()) && !last.contains(':');
     let is_unknown = matches!(cursor.roster().find(last), Err(NodeLookupError::Unknown));
     (is_number && is_unknown).then_some(last)
@@ -403,7 +407,7 @@ pub(super) fn value_after_nodes<T>(
         let label = "neither a known node nor a value with a unit";
         return Err(Diagnostic::new(format!("expected {what}"), word.span.clone(), label)
             .hint("list the nodes first, then the value with its unit")
-            .about(Topic::UnknownNode));
+            .with_topic(Topic::UnknownNode));
     }
     cursor.value(what, read)
 }
@@ -418,24 +422,24 @@ pub(super) fn delay(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
         units::span_range(text).map_err(|error| error.for_latency(text))
     })?;
     let delay = Delay { low: range.low, high: range.high };
-    Ok(Step::Disturb(paths.into_iter().map(|(from, to)| Fault::Delay(from, to, delay)).collect()))
+    Ok(Step::Faults(paths.into_iter().map(|(from, to)| Fault::Delay(from, to, delay)).collect()))
 }
 
 /// Parses `drop 10% NODE… -> NODE…`, where the percentage may also come last, or
 /// `drop 2 FAIL NODE… -> NODE…`.
 pub(super) fn drop(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     if faults::is_about_messages(cursor) {
-        return faults::drop_next(cursor);
+        return faults::parse_drop_next(cursor);
     }
-    const SHARE: &str = "a percentage such as `10%`";
+    const EXPECTED_PERCENTAGE: &str = "a percentage such as `10%`";
     let (share, paths) = if cursor.peek().is_some_and(|word| word.text.ends_with('%')) {
-        (cursor.value(SHARE, units::per_mille)?, path_list(cursor, &|_| false)?)
+        (cursor.value(EXPECTED_PERCENTAGE, units::per_mille)?, path_list(cursor, &|_| false)?)
     } else {
         let last = number_at_end(cursor);
         let paths = path_list(cursor, &|word| word.ends_with('%') || last == Some(word))?;
-        (value_after_nodes(cursor, SHARE, units::per_mille)?, paths)
+        (value_after_nodes(cursor, EXPECTED_PERCENTAGE, units::per_mille)?, paths)
     };
-    Ok(Step::Disturb(paths.into_iter().map(|(from, to)| Fault::Loss(from, to, share)).collect()))
+    Ok(Step::Faults(paths.into_iter().map(|(from, to)| Fault::Loss(from, to, share)).collect()))
 }
 
 /// Parses `clock NODE… +30s` or `clock NODE… drift -50ppm`.
@@ -447,7 +451,7 @@ pub(super) fn clock(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
     };
     if cursor.take_if("drift").is_some() {
         let drift = cursor.value("a drift such as `50ppm`", units::drift)?;
-        return Ok(each(&nodes, |node| Fault::Drift(node, drift)));
+        return Ok(fault_per_node(&nodes, |node| Fault::Drift(node, drift)));
     }
 
     let expected = "a jump such as `+30s` or `-5s`, or `drift 50ppm`";
@@ -456,7 +460,7 @@ pub(super) fn clock(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
         let label = "expected a nonzero duration";
         return Err(Diagnostic::new("this clock jump has no effect", cursor.last_span(), label));
     }
-    Ok(each(&nodes, |node| Fault::ClockJump(node, jump)))
+    Ok(fault_per_node(&nodes, |node| Fault::ClockJump(node, jump)))
 }
 
 #[cfg(test)]
@@ -470,14 +474,14 @@ mod tests {
 
     /// Parses a step for `node_count` nodes from port 7000 on. Also returns its `for` duration.
     fn parse(text: &str, node_count: u16) -> Result<(Step, Option<Span>), Diagnostic> {
-        let mut roster = Roster::default();
+        let mut directory = NodeDirectory::default();
         for port in 7000..7000 + node_count {
-            roster.add((Ipv4Addr::LOCALHOST, port).into()).unwrap();
+            directory.add((Ipv4Addr::LOCALHOST, port).into()).unwrap();
         }
 
         let line = step::normalise_line(Line::detached(text))?.without_source();
-        match step::parse(&line, Context { roster: &roster, start: Wall(0) })? {
-            Entry::Step { step, lasts, .. } => Ok((step, lasts)),
+        match step::parse(&line, Context { roster: &directory, start: Wall(0) })? {
+            Entry::Step { step, duration, .. } => Ok((step, duration)),
             other => panic!("{text} is not a step: {other:?}"),
         }
     }

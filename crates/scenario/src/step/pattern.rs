@@ -16,17 +16,17 @@ pub enum Pattern {
     Flap {
         groups: Vec<Vec<NodeNo>>,
         /// The interval between changes.
-        every: Span,
+        interval: Span,
         /// The total duration.
-        lasts: Span,
+        duration: Span,
     },
     /// Like `Flap`, but for one-way paths, which may start or end at the clients.
-    FlapPaths { paths: Vec<(Site, Site)>, every: Span, lasts: Span },
+    FlapPaths { paths: Vec<(Site, Site)>, interval: Span, duration: Span },
     /// Isolates the nodes one at a time, then reconnects them one at a time in a different order.
     Swizzle {
         nodes: Vec<NodeNo>,
         /// The interval between changes.
-        every: Span,
+        interval: Span,
     },
     /// Blocks paths between randomly chosen nodes.
     Random(RandomPartitions),
@@ -36,9 +36,9 @@ pub enum Pattern {
 pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.keyword("partitions")?;
     cursor.keyword("every")?;
-    let mean_interval = cursor.value("a duration", units::positive)?;
+    let mean_interval = cursor.value("a duration", units::positive_duration)?;
     cursor.keyword("for")?;
-    let lasts = cursor.value("a duration or a range", units::nonzero_span_range)?;
+    let duration = cursor.value("a duration or a range", units::nonzero_span_range)?;
     cursor.keyword("until")?;
     // The end time is always relative to the start of the run, so the `+` is optional.
     let until = cursor.value("an end time such as `24h`", |text| {
@@ -47,7 +47,7 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
 
     let partitions = RandomPartitions {
         mean_interval,
-        duration: (lasts.low, lasts.high),
+        duration: (duration.low, duration.high),
         until: Time::ZERO + until,
     };
     Ok(Step::Pattern(Pattern::Random(partitions)))

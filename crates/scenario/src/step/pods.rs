@@ -3,11 +3,11 @@
 mod kubectl;
 
 pub use crate::pod_options::{Budget, PodCount, PodOptions, Readiness};
-use kubectl::Flags;
+use kubectl::PodFlags;
 pub use kubectl::is_kubectl_flag;
 
 use crate::diagnostic::Diagnostic;
-use crate::roster::{GroupKind, Roster, looks_like_name};
+use crate::roster::{GroupKind, NodeDirectory, looks_like_name};
 use crate::source::ByteSpan;
 use crate::step::Step;
 use crate::units::{self, InvalidValue};
@@ -86,7 +86,7 @@ impl PodStep {
 
 /// Parses `delete pod POD… [OPTION…]`.
 pub(super) fn delete(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    let flags = Flags::read_all(cursor, PodAction::Delete)?;
+    let flags = PodFlags::read_all(cursor, PodAction::Delete)?;
     if !cursor.peek().is_some_and(|word| word.text.contains('/')) {
         let hint = "only pods can be deleted; remove this line, or write `stop NAME` and then \
                     `lose disk NAME` to delete a node's data";
@@ -99,13 +99,13 @@ pub(super) fn delete(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnost
 /// Parses `drain WORKER… [OPTION…]`.
 pub(super) fn drain(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.take_if("node");
-    parse(cursor, PodAction::Drain, Flags::default())
+    parse(cursor, PodAction::Drain, PodFlags::default())
 }
 
 /// Parses `rolling restart [STATEFULSET | POD…] [OPTION…]`.
 pub(super) fn rolling_restart(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.keyword("restart")?;
-    let flags = Flags::read_all(cursor, PodAction::RollingRestart)?;
+    let flags = PodFlags::read_all(cursor, PodAction::RollingRestart)?;
     if cursor.take_if("statefulset").is_none() {
         cursor.take_if("sts");
     }
@@ -118,7 +118,11 @@ pub(super) const OPTIONS: &str = "with without same new prestop one-at-a-time re
                        min-available";
 
 /// Parses the targets, options and kubectl flags of a pod step, which may come in any order.
-fn parse(cursor: &mut Cursor<'_>, action: PodAction, mut flags: Flags) -> Result<Step, Diagnostic> {
+fn parse(
+    cursor: &mut Cursor<'_>,
+    action: PodAction,
+    mut flags: PodFlags,
+) -> Result<Step, Diagnostic> {
     let mut options = match cursor.roster().chart {
         Some(chart) => action.defaults_with(chart),
         None => action.defaults(),
@@ -153,16 +157,16 @@ fn parse_target(
     action: PodAction,
     is_first_target: bool,
 ) -> Result<Vec<(NodeNo, ByteSpan)>, Diagnostic> {
-    let roster = cursor.roster();
+    let directory = cursor.roster();
     // kubectl also accepts a resource type, as in `pod/cache-2` and `statefulset/cache`.
     let name = word.text.rsplit('/').next().unwrap_or_default();
     let has_resource_type = name != word.text;
 
     // Try the name as a group of pods: a StatefulSet, a worker or `all`.
     let group = match action {
-        PodAction::RollingRestart => stateful_set(roster, name),
-        PodAction::Drain | PodAction::Delete if name == "all" => roster.members().collect(),
-        PodAction::Drain => roster.group(GroupKind::Host, name).to_vec(),
+        PodAction::RollingRestart => stateful_set(directory, name),
+        PodAction::Drain | PodAction::Delete if name == "all" => directory.members().collect(),
+        PodAction::Drain => directory.group(GroupKind::Host, name).to_vec(),
         PodAction::Delete => Vec::new(),
     };
     if !group.is_empty() {
@@ -173,28 +177,28 @@ fn parse_target(
     if has_resource_type {
         cursor.take("a pod")?;
         let pod = Word { text: name.to_owned(), ..word.clone() };
-        return Ok(vec![(node(&pod, roster)?, pod.span)]);
+        return Ok(vec![(node(&pod, directory)?, pod.span)]);
     }
-    cursor.node_or_group().map_err(|error| explain(error, word, action, is_first_target, roster))
+    cursor.node_or_group().map_err(|error| explain(error, word, action, is_first_target, directory))
 }
 
 /// Returns the nodes of a step that names no target.
 fn implicit_targets(
     cursor: &Cursor<'_>,
     action: PodAction,
-    flags: &Flags,
+    flags: &PodFlags,
 ) -> Result<Vec<NodeNo>, Diagnostic> {
-    let roster = cursor.roster();
+    let directory = cursor.roster();
     let nodes: Vec<NodeNo> = match action {
-        PodAction::Delete if flags.selects_all => roster.members().collect(),
-        PodAction::Delete => return Err(cursor.missing("a pod")),
-        PodAction::Drain => return Err(cursor.missing("a worker")),
-        PodAction::RollingRestart => stateful_set(roster, "all"),
+        PodAction::Delete if flags.selects_all => directory.members().collect(),
+        PodAction::Delete => return Err(cursor.missing_word_error("a pod")),
+        PodAction::Drain => return Err(cursor.missing_word_error("a worker")),
+        PodAction::RollingRestart => stateful_set(directory, "all"),
     };
 
     if nodes.is_empty() {
-        let sets = stateful_sets(roster).join(", ");
-        return Err(cursor.missing(&format!("the name of a StatefulSet: {sets}")));
+        let sets = stateful_sets(directory).join(", ");
+        return Err(cursor.missing_word_error(&format!("the name of a StatefulSet: {sets}")));
     }
     Ok(nodes)
 }
@@ -205,7 +209,7 @@ fn explain(
     word: &Word,
     action: PodAction,
     is_first_target: bool,
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Diagnostic {
     // Keep an error that is about another word, or about part of this one.
     if error.span != word.span {
@@ -219,19 +223,19 @@ fn explain(
     }
     match action {
         PodAction::Drain => {
-            unknown_name(word, "a worker", roster.group_names(GroupKind::Host).collect())
+            unknown_name(word, "a worker", directory.group_names(GroupKind::Host).collect())
         }
         PodAction::RollingRestart if !may_be_node => {
-            unknown_name(word, "a StatefulSet or pod", stateful_sets(roster))
+            unknown_name(word, "a StatefulSet or pod", stateful_sets(directory))
         }
         // The pods of a StatefulSet are numbered from 0.
-        _ if looks_like_name(&word.text) => error.hint(roster.naming_hint(&word.text, 0)),
+        _ if looks_like_name(&word.text) => error.hint(directory.naming_hint(&word.text, 0)),
         _ => error,
     }
 }
 
-fn ordinal(roster: &Roster, node: NodeNo) -> Option<(&str, u32)> {
-    split_pod_name(roster.pod(node)?)
+fn ordinal(directory: &NodeDirectory, node: NodeNo) -> Option<(&str, u32)> {
+    split_pod_name(directory.pod(node)?)
 }
 
 /// Splits a name such as `cache-2` into the name of the StatefulSet and the ordinal.
@@ -241,9 +245,9 @@ pub fn split_pod_name(pod: &str) -> Option<(&str, u32)> {
     Some((set, ordinal.parse().ok()?))
 }
 
-fn stateful_sets(roster: &Roster) -> Vec<&str> {
+fn stateful_sets(directory: &NodeDirectory) -> Vec<&str> {
     let mut sets = Vec::new();
-    for (set, _) in roster.members().filter_map(|node| ordinal(roster, node)) {
+    for (set, _) in directory.members().filter_map(|node| ordinal(directory, node)) {
         if !sets.contains(&set) {
             sets.push(set);
         }
@@ -253,12 +257,12 @@ fn stateful_sets(roster: &Roster) -> Vec<&str> {
 
 /// Returns the pods of a StatefulSet, highest ordinal first. `all` stands for every node, unless
 /// there are several StatefulSets, which Kubernetes would restart independently.
-fn stateful_set(roster: &Roster, name: &str) -> Vec<NodeNo> {
-    let is_all = name == "all" && stateful_sets(roster).len() < 2;
+fn stateful_set(directory: &NodeDirectory, name: &str) -> Vec<NodeNo> {
+    let is_all = name == "all" && stateful_sets(directory).len() < 2;
     let mut by_ordinal: Vec<(u32, NodeNo)> = Vec::new();
     let mut unnamed = Vec::new();
-    for node in roster.members() {
-        match ordinal(roster, node) {
+    for node in directory.members() {
+        match ordinal(directory, node) {
             Some((set, ordinal)) if is_all || set == name => {
                 // An insertion sort, because the standard one adds kilobytes to the browser build.
                 let index = by_ordinal.partition_point(|&(other, _)| other < ordinal);

@@ -3,7 +3,7 @@
 use crate::diagnostic::Diagnostic;
 use crate::pasted::DEFAULT_GRACE;
 use crate::step::{Step, faults, workload};
-use crate::words::{Cursor, Word, unknown};
+use crate::words::{Cursor, Word, unknown_word_error};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_engine::world::points::DeathKind;
@@ -67,7 +67,7 @@ impl ContainerRules {
 }
 
 /// The default downtime of a reboot. Most servers spend a few minutes on hardware checks.
-const REBOOT_TAKES: Span = Span::secs(180);
+const REBOOT_DOWNTIME: Span = Span::secs(180);
 
 impl ProcessAction {
     /// All actions with their verbs.
@@ -87,7 +87,7 @@ impl ProcessAction {
     /// permanent.
     #[must_use]
     pub fn default_duration(self) -> Option<Span> {
-        (self == ProcessAction::Reboot).then_some(REBOOT_TAKES)
+        (self == ProcessAction::Reboot).then_some(REBOOT_DOWNTIME)
     }
 
     /// Returns the fault that implements this action. Returns `None` for restarts and reboots,
@@ -124,14 +124,14 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagno
         return workload::parse(cursor, verb);
     }
     let Some(&(_, action)) = action else {
-        return Err(unknown(verb, "a process action", &ProcessAction::ALL));
+        return Err(unknown_word_error(verb, "a process action", &ProcessAction::ALL));
     };
     Ok(Step::Process(action, nodes_or_all(cursor)?))
 }
 
 /// Parses `restart NODE…` or `restart NODE at ADDRESS`.
 pub(super) fn restart(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
-    let names_address = cursor.ahead().iter().any(|word| word.text == "at" && !word.quoted);
+    let names_address = cursor.remaining().iter().any(|word| word.text == "at" && !word.quoted);
     if !names_address {
         return parse(cursor, verb);
     }
@@ -147,8 +147,8 @@ pub(super) fn nodes_or_all(cursor: &mut Cursor<'_>) -> Result<Vec<NodeNo>, Diagn
 
 /// Parses `power-off NODE…` or `power-off NODE before fsync`.
 pub(super) fn power_off(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
-    match cursor.ahead().get(1).map(|word| word.text.as_str()) {
-        Some("before" | "after" | "at") => faults::arm(cursor, DeathKind::PowerOff),
+    match cursor.remaining().get(1).map(|word| word.text.as_str()) {
+        Some("before" | "after" | "at") => faults::parse_crash_at(cursor, DeathKind::PowerOff),
         _ => parse(cursor, verb),
     }
 }

@@ -4,13 +4,13 @@
 use std::net::SocketAddr;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::inquiry::not_modelled;
-use crate::pasted::programs::Tool;
-use crate::pasted::{Invocation, Launcher};
-use crate::roster::{self, DEFAULT_PORT, NodeLookupError, Roster};
+use crate::inquiry::not_modelled_error;
+use crate::pasted::programs::ContainerTool;
+use crate::pasted::{Launcher, PastedInvocation};
+use crate::roster::{self, DEFAULT_PORT, NodeDirectory, NodeLookupError};
 use crate::source::ByteSpan;
 use crate::step::arguments::{cluster_command, find_called_command, find_command, find_value};
-use crate::step::typed::cannot_pipe;
+use crate::step::typed::cannot_pipe_error;
 use crate::step::{CliRunMode, RedisCli, hosts};
 use crate::suggest;
 use crate::words::{Remarks, Word, expand, node};
@@ -19,9 +19,9 @@ use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 
 pub(super) fn resolve(
-    invocation: &Invocation,
-    manner: CliRunMode,
-    roster: &Roster,
+    invocation: &PastedInvocation,
+    mode: CliRunMode,
+    directory: &NodeDirectory,
     remarks: &mut Remarks,
 ) -> Result<RedisCli, Diagnostic> {
     let launcher = invocation.launcher.as_ref();
@@ -32,28 +32,30 @@ pub(super) fn resolve(
     let mut arguments = expand(&written)?;
 
     let texts: Vec<String> = arguments.iter().map(|word| word.text.clone()).collect();
-    let container = launcher.map_or(Ok(None), |launcher| container_of(launcher, &texts, roster))?;
+    let container =
+        launcher.map_or(Ok(None), |launcher| container_of(launcher, &texts, directory))?;
     let mut words = launcher.map_or_else(Vec::new, |launcher| environment(launcher, &texts));
     words.extend(texts);
-    let mut hosts = hosts::resolve(&mut words, container, &invocation.span, roster, remarks)?;
-    hosts.is_pod = container.is_some() && launcher.is_some_and(|it| it.tool == Tool::Kubectl);
+    let mut hosts = hosts::resolve(&mut words, container, &invocation.span, directory, remarks)?;
+    hosts.is_pod =
+        container.is_some() && launcher.is_some_and(|it| it.tool == ContainerTool::Kubectl);
 
     // Options have only been added at the front.
     for (argument, resolved) in arguments.iter_mut().rev().zip(words.iter().rev()) {
         argument.text.clone_from(resolved);
     }
-    check_addresses(&arguments, roster)?;
+    check_addresses(&arguments, directory)?;
     check_command(&written)?;
-    check_manner(invocation, manner)?;
+    check_run_mode(invocation, mode)?;
     // This is not an error, because a scenario may show that redis-cli rejects the option.
     remarks.add_note(trib_hint);
 
     Ok(RedisCli {
-        line: invocation.command_text() + invocation.pipes.shown(),
+        line: invocation.command_text() + invocation.pipes.display_text(),
         words,
-        typed: Vec::new(),
-        manner,
-        on_each: None,
+        stdin: Vec::new(),
+        mode,
+        targets: None,
         filters: invocation.pipes.filters.clone(),
         hosts,
         has_tty: launcher.is_none_or(|launcher| launcher.has_tty),
@@ -66,33 +68,36 @@ pub(super) fn resolve(
 fn container_of(
     launcher: &Launcher,
     arguments: &[String],
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Result<Option<NodeNo>, Diagnostic> {
     let Some(name) = &launcher.container else { return Ok(None) };
-    match roster.find(&name.text) {
-        Err(NodeLookupError::Unknown) if hosts::has_own_address(arguments, roster) => Ok(None),
-        _ => container_node(launcher, roster).map(Some),
+    match directory.find(&name.text) {
+        Err(NodeLookupError::Unknown) if hosts::has_own_address(arguments, directory) => Ok(None),
+        _ => container_node(launcher, directory).map(Some),
     }
 }
 
 /// Returns the node in whose container `exec` runs a program.
-pub(super) fn container_node(launcher: &Launcher, roster: &Roster) -> Result<NodeNo, Diagnostic> {
+pub(super) fn container_node(
+    launcher: &Launcher,
+    directory: &NodeDirectory,
+) -> Result<NodeNo, Diagnostic> {
     let name = launcher.container.as_ref().expect("only redis-cli can follow `docker run`");
-    if roster.find(&name.text) != Err(NodeLookupError::Unknown) {
-        return node(name, roster);
+    if directory.find(&name.text) != Err(NodeLookupError::Unknown) {
+        return node(name, directory);
     }
 
     // The pods of a StatefulSet are numbered from 0.
     let (kind, first_number) =
-        if launcher.tool == Tool::Kubectl { ("pod", 0) } else { ("container", 1) };
+        if launcher.tool == ContainerTool::Kubectl { ("pod", 0) } else { ("container", 1) };
     let message = format!("unknown {kind} `{}`", name.text);
     let hint = if name.text.contains('/') {
         "write the name of one of its pods".to_owned()
     } else {
-        roster.naming_hint(&name.text, first_number)
+        directory.naming_hint(&name.text, first_number)
     };
     let error = Diagnostic::new(message, name.span.clone(), "no node has this name");
-    Err(error.hint(hint).about(Topic::UnknownNode))
+    Err(error.hint(hint).with_topic(Topic::UnknownNode))
 }
 
 /// Returns the options that have the effect of a container's environment variables.
@@ -101,14 +106,14 @@ fn environment(launcher: &Launcher, arguments: &[String]) -> Vec<String> {
     if let Some(password) = &launcher.password {
         options.extend(["--no-auth-warning", "-a", password].map(str::to_owned));
     }
-    if launcher.confirms && cluster_command(arguments).is_some() {
+    if launcher.auto_confirms && cluster_command(arguments).is_some() {
         options.push("--cluster-yes".to_owned());
     }
     options
 }
 
 /// Returns a note if a shell would take an argument for a variable or a comment.
-fn literal_argument_note(invocation: &Invocation) -> Option<String> {
+fn literal_argument_note(invocation: &PastedInvocation) -> Option<String> {
     let starts_variable = |c: char| c.is_ascii_alphabetic() || matches!(c, '_' | '{' | '(');
     invocation.arguments.iter().find_map(|argument| {
         let text = &argument.word.text;
@@ -126,18 +131,18 @@ fn literal_argument_note(invocation: &Invocation) -> Option<String> {
     })
 }
 
-fn check_manner(invocation: &Invocation, manner: CliRunMode) -> Result<(), Diagnostic> {
+fn check_run_mode(invocation: &PastedInvocation, run_mode: CliRunMode) -> Result<(), Diagnostic> {
     let span = invocation.span.clone();
-    match manner {
+    match run_mode {
         CliRunMode::Aborted(_) if cluster_command(&invocation.arguments).is_none() => {
             let message = "only `redis-cli --cluster` can be aborted";
             Err(Diagnostic::new(message, span, "expected `redis-cli --cluster …`"))
         }
         CliRunMode::Aborted(_) if !invocation.pipes.filters.is_empty() => {
             let reason = "an aborted redis-cli does not flush its buffered output";
-            Err(cannot_pipe(&invocation.pipes, reason))
+            Err(cannot_pipe_error(&invocation.pipes, reason))
         }
-        CliRunMode::Beside(_) if invocation.launcher.is_some() => {
+        CliRunMode::SameSideAsNode(_) if invocation.launcher.is_some() => {
             let message = "a command in a container already runs beside its node";
             Err(Diagnostic::new(message, span, "expected `redis-cli`"))
         }
@@ -165,13 +170,13 @@ fn check_mode(words: &[Word]) -> Result<(), Diagnostic> {
 
 /// Rejects ports and addresses that do not belong to any node, since they are almost certainly
 /// typos.
-fn check_addresses(words: &[Word], roster: &Roster) -> Result<(), Diagnostic> {
+fn check_addresses(words: &[Word], directory: &NodeDirectory) -> Result<(), Diagnostic> {
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
     if let Some(index) = find_value(&texts, "-p")
         && let Ok(port) = texts[index].parse::<u16>()
-        && !roster.addresses().any(|address| address.port() == port)
+        && !directory.addresses().any(|address| address.port() == port)
     {
-        return Err(no_such_address(&words[index], roster));
+        return Err(unknown_address_error(&words[index], directory));
     }
 
     // In an ordinary command, an argument that looks like an address may be any data.
@@ -180,10 +185,10 @@ fn check_addresses(words: &[Word], roster: &Roster) -> Result<(), Diagnostic> {
     }
     for word in words {
         if let Ok(address) = word.text.parse::<SocketAddr>()
-            && !roster.addresses().any(|known| known == address)
-            && !roster.is_new_pod(address)
+            && !directory.addresses().any(|known| known == address)
+            && !directory.is_new_pod(address)
         {
-            return Err(no_such_address(word, roster));
+            return Err(unknown_address_error(word, directory));
         }
     }
     Ok(())
@@ -213,28 +218,28 @@ pub(crate) fn check_name(name: &str, span: ByteSpan) -> Result<(), Diagnostic> {
     }
     let is_known = command::names().any(|known| known.eq_ignore_ascii_case(name));
     if is_known && !command::is_modelled(name) {
-        return Err(not_modelled(name, span));
+        return Err(not_modelled_error(name, span));
     }
     Ok(())
 }
 
-fn no_such_address(word: &Word, roster: &Roster) -> Diagnostic {
+fn unknown_address_error(word: &Word, directory: &NodeDirectory) -> Diagnostic {
     let port = word.text.rsplit(':').next().unwrap_or_default();
-    let same_port = roster.addresses().find(|address| address.port().to_string() == port);
+    let same_port = directory.addresses().find(|address| address.port().to_string() == port);
     let mut hint = match same_port {
         Some(address) => format!("did you mean `{address}`?"),
-        None => suggest::node_hint(port, &roster.names()),
+        None => suggest::node_hint(port, &directory.names()),
     };
     let address = word.text.parse::<SocketAddr>().ok();
-    if let Some(by_name) = address.and_then(|address| roster.new_pod_hint(address)) {
+    if let Some(by_name) = address.and_then(|address| directory.new_pod_hint(address)) {
         hint = by_name;
     } else if let Some(declaration) = address.and_then(roster::declaration_hint) {
         hint = format!("{hint}\n{declaration}");
-    } else if roster.addresses().all(|address| address.port() == DEFAULT_PORT) {
+    } else if directory.addresses().all(|address| address.port() == DEFAULT_PORT) {
         hint.push_str("\nfor a container's published port, write `-h NAME` instead");
     }
     let message = format!("no node has the address `{}`", word.text);
     Diagnostic::new(message, word.span.clone(), "not defined in this scenario")
         .hint(hint)
-        .about(Topic::UnknownNode)
+        .with_topic(Topic::UnknownNode)
 }

@@ -6,12 +6,12 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
-use crate::pasted::pipeline::{Comments, comment_start};
-use crate::roster::Roster;
+use crate::pasted::pipeline::{CommentSyntax, comment_start};
+use crate::roster::NodeDirectory;
 use crate::step::NodeCount;
 use crate::step::phrases::looks_like_node;
 use crate::step::{
-    from_verb, is_container_tool, normalise_with_names, timing, verb_with_names, verbs,
+    is_container_tool, normalise_with_names, timing, verb_with_names, verbs, words_from_verb,
 };
 use crate::units;
 use crate::words::{Line, Word, bad_value};
@@ -45,7 +45,7 @@ const NODE_ACTIONS: [&str; 21] = [
 ];
 
 /// The words that end the node list of an action.
-const AFTER_NODES: [&str; 6] = ["for", "at", "to", "before", "after", "|"];
+const NODE_LIST_TERMINATORS: [&str; 6] = ["for", "at", "to", "before", "after", "|"];
 
 /// The words that start a condition whose node is omitted, as in `kill 7002, wait until fail`.
 const PREDICATES: [&str; 7] = ["is", "fail", "failed", "replica", "running", "stopped", "joined"];
@@ -69,25 +69,25 @@ impl Sequence {
     /// # Errors
     /// Fails if `repeat` is malformed, or if `after` delays a step that others follow.
     pub fn split(line: Line) -> Result<Sequence, Diagnostic> {
-        Sequence::split_with_names(line, &Roster::default())
+        Sequence::split_with_names(line, &NodeDirectory::default())
     }
 
-    /// Like [`Sequence::split`], for a line that may use the names in `roster`.
+    /// Like [`Sequence::split`], for a line that may use the names in `directory`.
     ///
     /// # Errors
     /// Fails like [`Sequence::split`].
-    pub fn split_with_names(line: Line, roster: &Roster) -> Result<Sequence, Diagnostic> {
+    pub fn split_with_names(line: Line, directory: &NodeDirectory) -> Result<Sequence, Diagnostic> {
         let (rounds, mut rest) = strip_repeat(line)?;
         let may_be_sequence =
-            rounds.is_some() || (rest.text.contains(',') && opens_sequence(&rest.text, roster));
+            rounds.is_some() || (rest.text.contains(',') && opens_sequence(&rest.text, directory));
         if !may_be_sequence {
             return Ok(Sequence { rounds, steps: vec![rest] });
         }
 
         let mut steps = Vec::new();
-        while let Some((comma, next_step)) = find_separator(&rest, roster) {
+        while let Some((comma, next_step)) = find_separator(&rest, directory) {
             let step = rest.trimmed_part(0..comma);
-            reject_delay(&step, roster)?;
+            reject_delay(&step, directory)?;
             steps.push(step);
             rest = rest.part(next_step..rest.text.len());
         }
@@ -97,7 +97,7 @@ impl Sequence {
         if steps.len() > 1 {
             let mut previous_nodes = None;
             for step in &mut steps {
-                fill_in_nodes(step, &mut previous_nodes, roster)?;
+                fill_in_nodes(step, &mut previous_nodes, directory)?;
             }
         }
         Ok(Sequence { rounds, steps })
@@ -115,7 +115,7 @@ fn strip_repeat(line: Line) -> Result<(Option<Located<u64>>, Line), Diagnostic> 
     let body = words.iter().skip(2).find(|word| !matches!(without_punctuation(word), "times" | ""));
     let Some(body) = body else {
         let label = "expected a count and the steps to repeat";
-        return Err(Diagnostic::new("incomplete `repeat`", line.whole(), label).hint(
+        return Err(Diagnostic::new("incomplete `repeat`", line.full_span(), label).hint(
             "write `repeat 5 times: kill 7000, wait 5s, restart`, or the TOML table \
              `{ repeat = 5, steps = [\"…\", \"…\"] }`",
         ));
@@ -132,13 +132,13 @@ fn without_punctuation(word: &Word) -> &str {
     word.text.trim_end_matches([':', ','])
 }
 
-fn opens_sequence(text: &str, roster: &Roster) -> bool {
+fn opens_sequence(text: &str, directory: &NodeDirectory) -> bool {
     // These commands take no free text, so a comma cannot belong to an argument.
     let commands = ["failover ", "cluster info,", "cluster nodes,"];
     if commands.iter().any(|command| text.starts_with(command)) {
         return true;
     }
-    let verb = first_verb(text, roster);
+    let verb = first_verb(text, directory);
     is_fault_verb(&verb) || OPENING_VERBS.contains(&verb.as_str())
 }
 
@@ -148,14 +148,14 @@ fn is_fault_verb(verb: &str) -> bool {
 }
 
 /// Returns the canonical verb of the text before the first comma.
-fn first_verb(text: &str, roster: &Roster) -> String {
-    text.split(',').next().and_then(|step| verb_with_names(step, roster)).unwrap_or_default()
+fn first_verb(text: &str, directory: &NodeDirectory) -> String {
+    text.split(',').next().and_then(|step| verb_with_names(step, directory)).unwrap_or_default()
 }
 
 /// Returns the offsets of the comma that ends the first step, and of the step after it.
-fn find_separator(line: &Line, roster: &Roster) -> Option<(usize, usize)> {
+fn find_separator(line: &Line, directory: &NodeDirectory) -> Option<(usize, usize)> {
     let text = line.text.as_str();
-    let verb = first_verb(text, roster);
+    let verb = first_verb(text, directory);
     if verb == "note" || verb.starts_with('#') {
         return None;
     }
@@ -164,18 +164,22 @@ fn find_separator(line: &Line, roster: &Roster) -> Option<(usize, usize)> {
         let after_comma = &text[comma + 1..];
         let next_step = skip_fillers(after_comma);
         let is_escaped = text[..comma].ends_with('\\');
-        if is_escaped || !starts_step(next_step, roster) {
+        if is_escaped || !starts_step(next_step, directory) {
             continue;
         }
 
-        let comments = if is_tool_command(text) { Comments::All } else { Comments::Spaced };
+        let comments = if is_tool_command(text) {
+            CommentSyntax::AnyHashPrefix
+        } else {
+            CommentSyntax::LoneHash
+        };
         if comment_start(&text[..=comma], comments).is_some() {
             return None;
         }
 
         // This fails if the comma is inside quotes.
         let Ok(words) =
-            normalise_with_names(line.part(0..comma), roster).and_then(|step| step.words())
+            normalise_with_names(line.part(0..comma), directory).and_then(|step| step.words())
         else {
             continue;
         };
@@ -224,24 +228,24 @@ fn contains_any(words: &[Word], keywords: &[&str]) -> bool {
     words.iter().any(|word| is_one_of(word, keywords))
 }
 
-pub(super) fn starts_step(text: &str, roster: &Roster) -> bool {
+pub(super) fn starts_step(text: &str, directory: &NodeDirectory) -> bool {
     // `7001 info` is a step on its own, but after a comma it continues a node list.
-    if text.split([' ', ',']).next().is_none_or(|word| looks_like_node(word, roster)) {
+    if text.split([' ', ',']).next().is_none_or(|word| looks_like_node(word, directory)) {
         return false;
     }
-    let verb = first_verb(text, roster);
+    let verb = first_verb(text, directory);
     is_fault_verb(&verb) || verbs().any(|known| known == verb)
 }
 
 /// Rejects `after 5s kill 7002, restart`, which would restart the node before killing it.
-fn reject_delay(step: &Line, roster: &Roster) -> Result<(), Diagnostic> {
-    let words = normalise_with_names(step.clone(), roster)?.words()?;
+fn reject_delay(step: &Line, directory: &NodeDirectory) -> Result<(), Diagnostic> {
+    let words = normalise_with_names(step.clone(), directory)?.words()?;
     let mut prefixes = words.iter().step_by(2).take_while(|word| is_one_of(word, &["at", "after"]));
     if !prefixes.any(|word| word.text == "after") {
         return Ok(());
     }
     let label = "the next step would not wait for this one";
-    Err(Diagnostic::new("`after` cannot delay a sequence of steps", step.whole(), label)
+    Err(Diagnostic::new("`after` cannot delay a sequence of steps", step.full_span(), label)
         .hint("start the sequence with a `wait`, or write separate steps, each with its `after`"))
 }
 
@@ -253,12 +257,13 @@ fn reject_delay(step: &Line, roster: &Roster) -> Result<(), Diagnostic> {
 fn fill_in_nodes(
     step: &mut Line,
     previous_nodes: &mut Option<String>,
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Result<(), Diagnostic> {
-    let canonical = normalise_with_names(step.clone(), roster)?;
+    let canonical = normalise_with_names(step.clone(), directory)?;
     let Ok(words) = canonical.words() else { return Ok(()) };
     // Skip `at TIME` and `after DURATION`.
-    let verb_index = canonical.text.split_whitespace().count() - from_verb(&canonical.text).count();
+    let verb_index =
+        canonical.text.split_whitespace().count() - words_from_verb(&canonical.text).count();
     let words = words.get(verb_index..).unwrap_or_default();
 
     let Some(operands) = operands_without_nodes(words) else {
@@ -267,12 +272,12 @@ fn fill_in_nodes(
     };
     let Some(nodes) = previous_nodes else {
         let label = "no earlier fault on this line has a single target";
-        return Err(Diagnostic::new("this step needs a node", step.whole(), label));
+        return Err(Diagnostic::new("this step needs a node", step.full_span(), label));
     };
 
     if NodeCount::find(&format!("kill {nodes}")).is_some() {
         let label = format!("`{nodes}` would be chosen again");
-        return Err(Diagnostic::new("this step needs a node", step.whole(), label)
+        return Err(Diagnostic::new("this step needs a node", step.full_span(), label)
             .hint("add `for DURATION` to the fault to undo it on the same nodes"));
     }
 
@@ -283,12 +288,12 @@ fn fill_in_nodes(
 
 /// Returns the operands of a step whose nodes are omitted or replaced by a pronoun.
 fn operands_without_nodes(words: &[Word]) -> Option<&[Word]> {
-    if let Some(operands) = after_any(words, &NODE_ACTIONS) {
+    if let Some(operands) = strip_any_phrase(words, &NODE_ACTIONS) {
         let omits_nodes = matches!(node_list(operands).as_str(), "" | "it" | "them");
         return omits_nodes.then_some(operands);
     }
 
-    let condition = after_any(words, &["wait until", "expect"])?;
+    let condition = strip_any_phrase(words, &["wait until", "expect"])?;
     let first = condition.first()?;
     let omits_nodes = first.text == "it" || is_one_of(first, &PREDICATES);
     omits_nodes.then_some(condition)
@@ -301,10 +306,10 @@ fn update_target(words: &[Word], target: &mut Option<String>) {
         return;
     }
 
-    if let Some(operands) = after_any(words, &NODE_ACTIONS) {
+    if let Some(operands) = strip_any_phrase(words, &NODE_ACTIONS) {
         *target = Some(node_list(operands));
     } else if is_fault_verb(&verb.text) {
-        *target = only_target(words);
+        *target = single_target(words);
     }
 }
 
@@ -324,18 +329,18 @@ fn insert_nodes(step: &mut Line, first_operand: Option<&Word>, nodes: &str) {
 
 /// Returns the target of a fault that is not one of the [`NODE_ACTIONS`]. A fault between two named
 /// sides has none.
-fn only_target(words: &[Word]) -> Option<String> {
-    if let Some(operands) = after_any(words, &["clock", "slow disk"]) {
+fn single_target(words: &[Word]) -> Option<String> {
+    if let Some(operands) = strip_any_phrase(words, &["clock", "slow disk"]) {
         return operands.first().map(|node| node.text.clone());
     }
-    let groups = after_any(words, &["partition", "flap"])?;
+    let groups = strip_any_phrase(words, &["partition", "flap"])?;
     let bar = groups.iter().position(|word| word.text == "|")?;
-    after_any(&groups[bar..], &["| rest"])?;
+    strip_any_phrase(&groups[bar..], &["| rest"])?;
     Some(node_list(groups))
 }
 
 /// Returns the words that follow one of `phrases` at the start of `words`.
-fn after_any<'w>(words: &'w [Word], phrases: &[&str]) -> Option<&'w [Word]> {
+fn strip_any_phrase<'w>(words: &'w [Word], phrases: &[&str]) -> Option<&'w [Word]> {
     phrases.iter().find_map(|phrase| {
         let (start, rest) = words.split_at_checked(phrase.split(' ').count())?;
         start.iter().map(|word| word.text.as_str()).eq(phrase.split(' ')).then_some(rest)
@@ -346,7 +351,7 @@ fn after_any<'w>(words: &'w [Word], phrases: &[&str]) -> Option<&'w [Word]> {
 fn node_list(operands: &[Word]) -> String {
     let names: Vec<String> = operands
         .iter()
-        .take_while(|word| !is_one_of(word, &AFTER_NODES))
+        .take_while(|word| !is_one_of(word, &NODE_LIST_TERMINATORS))
         .map(|word| if word.quoted { format!("'{}'", word.text) } else { word.text.clone() })
         .collect();
     names.join(" ")

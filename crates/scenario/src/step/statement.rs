@@ -1,14 +1,15 @@
 //! One step of a script, together with the shell command that it contains.
 
 use crate::diagnostic::Diagnostic;
-use crate::pasted::programs::Tool;
+use crate::pasted::programs::ContainerTool;
 use crate::pasted::{
-    Invocation, Launcher, Lifecycle, LifecycleAction, ShellCommand, ShellLine, Surroundings,
+    Launcher, LifecycleAction, LifecycleCommand, PasteContext, PastedInvocation, ShellCommand,
+    ShellLine,
 };
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::step::{
-    CliRunMode, Command, ContainerRules, Context, Entry, Step, TypedLine, from_verb, launch,
-    parse_native, phrases, process, redis_cli, timing, typed, unsimulated_note,
+    CliRunMode, Command, ContainerRules, Context, Entry, InputLine, Step, launch, parse_native,
+    phrases, process, redis_cli, timing, typed, unsimulated_note, words_from_verb,
 };
 use crate::words::{Cursor, Line, Remarks, Word, offset_in};
 use sim_store::time::Span;
@@ -33,10 +34,10 @@ impl Statement {
     /// Reads a line whose phrases are canonical. `shell` is the open shell in a container.
     pub(crate) fn of(
         line: Line,
-        roster: &Roster,
+        directory: &NodeDirectory,
         shell: Option<&Launcher>,
     ) -> Result<Statement, Diagnostic> {
-        let Some((start, shell_line)) = read_command(&line, roster, shell)? else {
+        let Some((start, shell_line)) = read_command(&line, directory, shell)? else {
             return Ok(Statement::native(line));
         };
         let mut statement = Statement::pasted(line.part(0..start), shell_line, line);
@@ -46,7 +47,7 @@ impl Statement {
         statement.container_rules = rules_of(lifecycle);
 
         // The operands can use the phrases of a step, as in `docker pause redis-1 for 2 seconds`.
-        let reworded = phrases::normalise_step(statement.line.clone(), roster);
+        let reworded = phrases::normalise_step(statement.line.clone(), directory);
         if reworded.text != statement.line.text {
             statement.line = reworded;
             statement.pasted = None;
@@ -61,20 +62,24 @@ impl Statement {
 
     /// Returns a statement that runs redis-cli in place of `line`. It takes over any `beside NODE:`
     /// from `model`.
-    pub(crate) fn running(
-        invocation: Invocation,
+    pub(crate) fn from_invocation(
+        invocation: PastedInvocation,
         model: Option<&Statement>,
         line: &Line,
     ) -> Statement {
         let prefix = model.and_then(|model| model.pasted.as_ref()).map_or("", |pasted| {
             let prefix = &pasted.prefix.text;
-            from_verb(prefix).next().map_or("", |verb| &prefix[offset_in(prefix, verb)..])
+            words_from_verb(prefix).next().map_or("", |verb| &prefix[offset_in(prefix, verb)..])
         });
         Statement::pasted(line.with_text(prefix), invocation.into(), line.clone())
     }
 
-    fn pasted(prefix: Line, ShellLine { command, shown }: ShellLine, written: Line) -> Statement {
-        let text = format!("{}{shown}", prefix.text);
+    fn pasted(
+        prefix: Line,
+        ShellLine { command, display_text }: ShellLine,
+        written: Line,
+    ) -> Statement {
+        let text = format!("{}{display_text}", prefix.text);
         let line = if text == written.text.trim_end() { written } else { written.with_text(&text) };
         Statement { line, container_rules: None, pasted: Some(PastedCommand { prefix, command }) }
     }
@@ -83,7 +88,7 @@ impl Statement {
         Some(&self.pasted.as_ref()?.command)
     }
 
-    pub(crate) fn invocation(&self) -> Option<&Invocation> {
+    pub(crate) fn invocation(&self) -> Option<&PastedInvocation> {
         match self.command()? {
             ShellCommand::RedisCli(invocation) => Some(invocation),
             _ => None,
@@ -95,49 +100,49 @@ impl Statement {
         let Some(PastedCommand { prefix, command }) = &self.pasted else {
             return parse_native(&self.line, context);
         };
-        let roster = context.roster;
+        let directory = context.roster;
 
         let words = prefix.words()?;
-        let mut cursor = Cursor::new(prefix, &words, roster);
+        let mut cursor = Cursor::new(prefix, &words, directory);
         let (at, after) = timing::parse_prefix(&mut cursor, context.start)?;
-        let first = from_verb(&self.line.text).next().unwrap_or_default();
-        let begin = offset_in(&self.line.text, first);
+        let first = words_from_verb(&self.line.text).next().unwrap_or_default();
+        let start_offset = offset_in(&self.line.text, first);
         let verb = Word {
-            span: self.line.source_span(begin..begin + first.len()),
-            ..Word::starting_at(begin)
+            span: self.line.source_span(start_offset..start_offset + first.len()),
+            ..Word::starting_at(start_offset)
         };
-        let manner = match cursor.peek() {
+        let run_mode = match cursor.peek() {
             Some(_) => launch::mode(&mut cursor)?,
-            None => CliRunMode::Whole,
+            None => CliRunMode::Foreground,
         };
 
         let mut remarks = Remarks::default();
-        let (step, lasts) = match command {
+        let (step, duration) = match command {
             ShellCommand::RedisCli(invocation) => {
-                let cli = redis_cli::resolve(invocation, manner, roster, &mut remarks)?;
+                let cli = redis_cli::resolve(invocation, run_mode, directory, &mut remarks)?;
                 (Step::Command(Command::RedisCli(cli)), None)
             }
-            _ if manner != CliRunMode::Whole => {
+            _ if run_mode != CliRunMode::Foreground => {
                 let span = self.line.source_span(prefix.text.len()..self.line.text.len());
                 let error = Diagnostic::new("expected redis-cli", span, "not allowed here");
                 return Err(error.hint("write this command as a step of its own"));
             }
-            ShellCommand::Shell(_) => (Step::Command(Command::Nothing), None),
+            ShellCommand::Shell(_) => (Step::Command(Command::NoOp), None),
             ShellCommand::Unsimulated(name) => {
                 remarks.add_note(Some(unsimulated_note(name)));
-                (Step::Command(Command::Nothing), None)
+                (Step::Command(Command::NoOp), None)
             }
             ShellCommand::Cat { launcher, path, pipes } => {
-                let node = redis_cli::container_node(launcher, roster)?;
-                let mut step = typed::show_own_file(path, node, roster)?;
+                let node = redis_cli::container_node(launcher, directory)?;
+                let mut step = typed::show_own_file(path, node, directory)?;
                 typed::attach_filters(&mut step, pipes)?;
                 (step, None)
             }
-            ShellCommand::Lifecycle(lifecycle) => lifecycle_step(lifecycle, &self.line, roster)?,
+            ShellCommand::Lifecycle(lifecycle) => lifecycle_step(lifecycle, &self.line, directory)?,
         };
-        timing::check(&step, Some(&verb), after, lasts, roster.len() as u32)?;
+        timing::check(&step, Some(&verb), after, duration, directory.len() as u32)?;
 
-        let mut entry = Entry::Step { at, after, lasts, begin, step };
+        let mut entry = Entry::Step { at, after, duration, start_offset, step };
         self.add_piped_input(&mut entry);
         Ok((entry, remarks))
     }
@@ -155,8 +160,8 @@ impl Statement {
             _ => false,
         };
         if may_prompt {
-            let end = self.line.whole().end;
-            cli.typed.push(TypedLine::new("yes".to_owned(), end..end));
+            let end = self.line.full_span().end;
+            cli.stdin.push(InputLine::new("yes".to_owned(), end..end));
         }
     }
 }
@@ -164,11 +169,11 @@ impl Statement {
 /// Reads the shell command of a line, and returns it with its offset.
 fn read_command(
     line: &Line,
-    roster: &Roster,
+    directory: &NodeDirectory,
     shell: Option<&Launcher>,
 ) -> Result<Option<(usize, ShellLine)>, Diagnostic> {
-    let mut words = from_verb(&line.text).peekable();
-    let launch_words = words.peek().map_or(0, |verb| launch::length(verb));
+    let mut words = words_from_verb(&line.text).peekable();
+    let launch_words = words.peek().map_or(0, |verb| launch::prefix_length(verb));
     let Some(program) = words.nth(launch_words) else { return Ok(None) };
     if line.text.contains(['\n', '\r']) {
         return Ok(None);
@@ -177,12 +182,12 @@ fn read_command(
     // A launch mode stands for a terminal of its own.
     let shell = shell.filter(|_| launch_words == 0);
     let start = offset_in(&line.text, program);
-    let surroundings = Surroundings { shell, is_runbook: roster.is_runbook };
-    Ok(ShellLine::read(line, start, surroundings)?.map(|shell_line| (start, shell_line)))
+    let paste_context = PasteContext { shell, is_runbook: directory.is_runbook };
+    Ok(ShellLine::read(line, start, paste_context)?.map(|shell_line| (start, shell_line)))
 }
 
-fn rules_of(lifecycle: &Lifecycle) -> Option<ContainerRules> {
-    let skips_unchanged = lifecycle.tool == Tool::Compose;
+fn rules_of(lifecycle: &LifecycleCommand) -> Option<ContainerRules> {
+    let skips_unchanged = lifecycle.tool == ContainerTool::Compose;
     let has_rules = match lifecycle.action {
         LifecycleAction::Logs => false,
         LifecycleAction::Pause => !lifecycle.is_signal,
@@ -193,15 +198,15 @@ fn rules_of(lifecycle: &Lifecycle) -> Option<ContainerRules> {
 
 /// Returns the step for a command such as `docker stop`, and the duration after its `for`.
 fn lifecycle_step(
-    lifecycle: &Lifecycle,
+    lifecycle: &LifecycleCommand,
     line: &Line,
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Result<(Step, Option<Span>), Diagnostic> {
     let verb = Word { text: lifecycle.action.verb().to_owned(), ..lifecycle.subcommand.clone() };
     let words = [std::slice::from_ref(&verb), &lifecycle.operands].concat();
-    let (words, lasts) = timing::split_duration(&words)?;
+    let (words, duration) = timing::split_duration(&words)?;
 
-    let mut cursor = Cursor::new(line, &words[1..], roster);
+    let mut cursor = Cursor::new(line, &words[1..], directory);
     let mut step = match lifecycle.action {
         LifecycleAction::Logs => Step::Log(process::nodes_or_all(&mut cursor)?),
         LifecycleAction::Restart => process::restart(&mut cursor, &verb)?,
@@ -209,5 +214,5 @@ fn lifecycle_step(
     };
     cursor.finish()?;
     typed::attach_filters(&mut step, &lifecycle.pipes)?;
-    Ok((step, lasts))
+    Ok((step, duration))
 }

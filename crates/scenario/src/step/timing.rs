@@ -45,7 +45,7 @@ pub(super) fn parse_prefix(
     start: Wall,
 ) -> Result<(Option<Time>, Option<Span>), Diagnostic> {
     let at = cursor.value_after("at", "a point in time", |text| units::instant(text, start))?;
-    let after = cursor.value_after("after", "a duration such as `5s`", units::positive)?;
+    let after = cursor.value_after("after", "a duration such as `5s`", units::positive_duration)?;
     Ok((at, after))
 }
 
@@ -68,10 +68,10 @@ pub(super) fn split_duration(words: &[Word]) -> Result<(&[Word], Option<Span>), 
         return Ok((words, None));
     }
 
-    Ok((step, Some(duration.parse_with("a duration", units::positive)?)))
+    Ok((step, Some(duration.parse_with("a duration", units::positive_duration)?)))
 }
 
-fn can_be_watched(step: &Step) -> bool {
+fn can_be_monitored(step: &Step) -> bool {
     matches!(step, Step::ExpectReply(_))
         || step.condition().is_some_and(|condition| !condition.reads_output())
 }
@@ -81,13 +81,13 @@ pub(super) fn check(
     step: &Step,
     verb: Option<&Word>,
     after: Option<Span>,
-    lasts: Option<Span>,
+    duration: Option<Span>,
     node_count: u32,
 ) -> Result<(), Diagnostic> {
     let Some(verb) = verb else { return Ok(()) };
 
-    if lasts.is_some() {
-        if step.is_assertion() && !can_be_watched(step) {
+    if duration.is_some() {
+        if step.is_assertion() && !can_be_monitored(step) {
             let message = "this expectation does not accept `for DURATION`";
             let error = Diagnostic::new(message, verb.span.clone(), "can only be checked once");
             return Err(error.hint("put a `wait` step before it"));
@@ -113,11 +113,11 @@ fn can_be_delayed(step: &Step) -> bool {
         Step::Process(..)
         | Step::RestartAt(..)
         | Step::Pods(_)
-        | Step::Disturb(_)
+        | Step::Faults(_)
         | Step::Pattern(_)
         | Step::StartWorkload(_)
         | Step::Note(_) => true,
-        Step::Command(Command::RedisCli(cli)) => cli.manner != CliRunMode::Background,
+        Step::Command(Command::RedisCli(cli)) => cli.mode != CliRunMode::Background,
         _ => false,
     }
 }
@@ -129,7 +129,7 @@ fn can_be_undone(step: &Step, nodes: u32) -> bool {
             !matches!(action, ProcessAction::Start | ProcessAction::Restart | ProcessAction::Resume)
         }
         Step::RestartAt(..) => true,
-        Step::Disturb(faults) => faults.iter().all(|fault| fault.inverse(&baseline).is_some()),
+        Step::Faults(faults) => faults.iter().all(|fault| fault.inverse(&baseline).is_some()),
         _ => false,
     }
 }

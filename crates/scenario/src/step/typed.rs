@@ -8,7 +8,7 @@ use crate::inquiry::QueryTarget;
 use crate::pasted::hints::hint_for;
 use crate::pasted::pipeline::Pipes;
 use crate::pasted::programs::is_quit;
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::shell::Filter;
 use crate::source::ByteSpan;
 use crate::step::{NamedHosts, Step};
@@ -28,9 +28,9 @@ pub enum Command {
     /// Starts a node, as in `redis-server NODE/redis.conf`.
     Server(NodeNo),
     /// Prints a node's file, as in `cat NODE/FILE`.
-    Show(ShownFile),
+    Cat(CatFile),
     /// A command that has no effect on the simulation, such as `cd` or `mkdir`.
-    Nothing,
+    NoOp,
     /// Sets the password for later commands, as in `export REDISCLI_AUTH=secret`. An empty password
     /// turns authentication off.
     Password(String),
@@ -46,10 +46,10 @@ pub struct RedisCli {
     /// The arguments, without the program name, and with addresses in place of node names.
     pub words: Vec<String>,
     /// The lines of standard input.
-    pub typed: Vec<TypedLine>,
-    pub manner: CliRunMode,
+    pub stdin: Vec<InputLine>,
+    pub mode: CliRunMode,
     /// The nodes on which a [direct](CliRunMode::Direct) command runs in turn, if it has several.
-    pub on_each: Option<QueryTarget>,
+    pub targets: Option<QueryTarget>,
     /// The programs that the output is piped through. If empty, the output goes to the terminal.
     pub filters: Vec<Filter>,
     pub hosts: NamedHosts,
@@ -63,13 +63,13 @@ pub struct RedisCli {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CliRunMode {
     /// Runs to completion.
-    Whole,
+    Foreground,
     /// Kills redis-cli after it has sent this many requests.
     Aborted(NonZeroU32),
     /// Runs in the background. The script continues once all input has been typed.
     Background,
     /// Runs alongside the given node, so that redis-cli is always on the same side of a partition.
-    Beside(NodeNo),
+    SameSideAsNode(NodeNo),
     /// Runs a plain Redis command and waits for it to finish. redis-cli
     /// [connects](RedisCli::connected_to) to the given node, or to the first running node if none
     /// is given.
@@ -79,8 +79,8 @@ pub enum CliRunMode {
 impl RedisCli {
     /// Returns the command line for the transcript, with `&` if it runs in the background.
     #[must_use]
-    pub fn shown(&self) -> String {
-        match self.manner {
+    pub fn display_text(&self) -> String {
+        match self.mode {
             CliRunMode::Background => format!("{} &", self.line),
             _ => self.line.clone(),
         }
@@ -94,9 +94,9 @@ impl RedisCli {
 
     /// Returns the node on whose side of a partition redis-cli runs, if any.
     #[must_use]
-    pub fn beside(&self) -> Option<NodeNo> {
-        match self.manner {
-            CliRunMode::Beside(node) => Some(node),
+    pub fn same_side_node(&self) -> Option<NodeNo> {
+        match self.mode {
+            CliRunMode::SameSideAsNode(node) => Some(node),
             _ => self.hosts.container,
         }
     }
@@ -116,7 +116,7 @@ impl RedisCli {
 
 /// A line of input for redis-cli.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TypedLine {
+pub struct InputLine {
     pub text: String,
     pub span: ByteSpan,
     /// Whether the cluster settles before this line of a session is typed. `auto-wait` sets this,
@@ -129,11 +129,11 @@ pub struct TypedLine {
     pub is_optional: bool,
 }
 
-impl TypedLine {
+impl InputLine {
     #[must_use]
-    pub fn new(text: String, span: ByteSpan) -> TypedLine {
+    pub fn new(text: String, span: ByteSpan) -> InputLine {
         let is_optional = text.trim() == "yes";
-        TypedLine { text, span, follows_auto_wait: false, prompt_node: None, is_optional }
+        InputLine { text, span, follows_auto_wait: false, prompt_node: None, is_optional }
     }
 
     /// Returns true if the line ends a session.
@@ -151,7 +151,7 @@ impl TypedLine {
 
 /// The file to print in a `cat` step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ShownFile {
+pub struct CatFile {
     pub node: NodeNo,
     pub file: NodeFile,
     /// The path as written in the step.
@@ -169,20 +169,20 @@ pub(super) fn attach_filters(step: &mut Step, pipes: &Pipes) -> Result<(), Diagn
     let filters = pipes.filters.clone();
     match step {
         Step::Command(Command::RedisCli(cli)) => {
-            cli.line.push_str(pipes.shown());
+            cli.line.push_str(pipes.display_text());
             cli.filters = filters;
         }
-        Step::Command(Command::Show(file)) => file.filters = filters,
-        Step::Command(Command::Nothing) => {}
+        Step::Command(Command::Cat(file)) => file.filters = filters,
+        Step::Command(Command::NoOp) => {}
         Step::Log(nodes) => {
             *step = Step::Command(Command::PipedLogs(std::mem::take(nodes), filters));
         }
-        _ => return Err(cannot_pipe(pipes, "only redis-cli, `cat` and `log` can be piped")),
+        _ => return Err(cannot_pipe_error(pipes, "only redis-cli, `cat` and `log` can be piped")),
     }
     Ok(())
 }
 
-pub(super) fn cannot_pipe(pipes: &Pipes, reason: &str) -> Diagnostic {
+pub(super) fn cannot_pipe_error(pipes: &Pipes, reason: &str) -> Diagnostic {
     Diagnostic::new("the output of this step cannot be piped", pipes.span.clone(), reason)
         .hint("remove the pipe and the programs after it")
 }
@@ -218,21 +218,21 @@ pub(super) fn show_file(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagn
         return Err(error.hint("remove this option"));
     }
     let (node, file) = path(word, cursor.roster())?;
-    let document = ShownFile { node, file, path: word.text.clone(), filters: Vec::new() };
-    Ok(Step::Command(Command::Show(document)))
+    let document = CatFile { node, file, path: word.text.clone(), filters: Vec::new() };
+    Ok(Step::Command(Command::Cat(document)))
 }
 
 /// Parses the operand of `cat` in the container of `node`, whose files can be in any directory.
 pub(super) fn show_own_file(
     word: &Word,
     node: NodeNo,
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Result<Step, Diagnostic> {
     let name = word.text.rsplit('/').next().unwrap_or_default();
-    let own = Word { text: format!("{}/{name}", roster.name(node)), ..word.clone() };
-    let (node, file) = path(word, roster).or_else(|_| in_node_directory(&own, roster))?;
-    let path = format!("{}/{name}", roster.name(node));
-    Ok(Step::Command(Command::Show(ShownFile { node, file, path, filters: Vec::new() })))
+    let own = Word { text: format!("{}/{name}", directory.name(node)), ..word.clone() };
+    let (node, file) = path(word, directory).or_else(|_| in_node_directory(&own, directory))?;
+    let path = format!("{}/{name}", directory.name(node));
+    Ok(Step::Command(Command::Cat(CatFile { node, file, path, filters: Vec::new() })))
 }
 
 /// Parses `export REDISCLI_AUTH=PASSWORD`.
@@ -258,34 +258,35 @@ pub(super) fn no_op(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
             return Err(error.hint("write each command as a separate step"));
         }
     }
-    Ok(Step::Command(Command::Nothing))
+    Ok(Step::Command(Command::NoOp))
 }
 
 /// Resolves a path to a node and one of its files.
-fn path(word: &Word, roster: &Roster) -> Result<(NodeNo, NodeFile), Diagnostic> {
+fn path(word: &Word, directory: &NodeDirectory) -> Result<(NodeNo, NodeFile), Diagnostic> {
     if !word.quoted && word.text.contains(['*', '?', '[']) {
         let message = format!("unsupported shell syntax: `{}`", word.text);
         let label = "globs are not supported";
         return Err(Diagnostic::new(message, word.span.clone(), label)
             .hint("write a step for each file, for example `cat 7000/nodes.conf`"));
     }
-    if let Some(found) = roster.files().at(&word.text) {
+    if let Some(found) = directory.files().at(&word.text) {
         return Ok(found);
     }
-    in_node_directory(word, roster).or_else(|error| named_by_port(&word.text, roster).ok_or(error))
+    in_node_directory(word, directory)
+        .or_else(|error| find_file_by_port(&word.text, directory).ok_or(error))
 }
 
 /// Resolves a path that contains a node's port, such as `conf/redis-7001.conf` or `node7001/redis.log`.
-fn named_by_port(path: &str, roster: &Roster) -> Option<(NodeNo, NodeFile)> {
+fn find_file_by_port(path: &str, directory: &NodeDirectory) -> Option<(NodeNo, NodeFile)> {
     let mut numbers = path.rsplit(|c: char| !c.is_ascii_digit());
-    let (port, node) = numbers.find_map(|port| Some((port, roster.find(port).ok()?)))?;
+    let (port, node) = numbers.find_map(|port| Some((port, directory.find(port).ok()?)))?;
     // The address may be wrong even though its port exists.
     if path.contains(':') {
         return None;
     }
 
     let name = path.rsplit('/').next()?;
-    if let Some(file) = roster.files().of(node, name) {
+    if let Some(file) = directory.files().of(node, name) {
         return Some((node, file));
     }
     let file = match name.replace(port, "").replace(['-', '_'], "").as_str() {
@@ -297,7 +298,10 @@ fn named_by_port(path: &str, roster: &Roster) -> Option<(NodeNo, NodeFile)> {
 }
 
 /// Resolves a path that ends with `NODE/FILE`.
-fn in_node_directory(word: &Word, roster: &Roster) -> Result<(NodeNo, NodeFile), Diagnostic> {
+fn in_node_directory(
+    word: &Word,
+    roster: &NodeDirectory,
+) -> Result<(NodeNo, NodeFile), Diagnostic> {
     let Some((directory, name)) = word.text.trim_start_matches("./").rsplit_once('/') else {
         let message = format!("unknown file `{}`", word.text);
         return Err(Diagnostic::new(message, word.span.clone(), "expected `NODE/FILE`")

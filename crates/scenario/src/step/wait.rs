@@ -17,36 +17,36 @@ pub(super) fn wait(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
             return Ok(Step::WaitForPods);
         }
         cursor.keyword("redis-cli")?;
-        return Ok(Step::WaitForTool(limit(cursor)?));
+        return Ok(Step::WaitForCli(parse_timeout(cursor)?));
     }
     if cursor.take_if("until").is_none() {
         let what = "a duration, a range, `until CONDITION` or `for redis-cli`";
         return Ok(Step::Wait(cursor.value(what, units::span_range)?));
     }
-    conjunction::parse(cursor, until)
+    conjunction::parse(cursor, parse_until)
 }
 
 /// Parses a single condition after `wait until`, with its optional timeout.
-fn until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
-    if inquiry::begins(cursor) {
-        let (inquiry, limit) = inquiry::parse_with_limit(cursor)?;
-        return Ok(Step::WaitReply(inquiry, limit));
+fn parse_until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
+    if inquiry::is_at_query(cursor) {
+        let (query, limit) = inquiry::parse_with_limit(cursor)?;
+        return Ok(Step::WaitReply(query, limit));
     }
-    if let Some(text) = client::heard(cursor)? {
-        return Ok(Step::WaitHeard(text, limit(cursor)?));
+    if let Some(text) = client::parse_expected_message(cursor)? {
+        return Ok(Step::WaitMessage(text, parse_timeout(cursor)?));
     }
 
-    if let [first, second, ..] = cursor.ahead()
+    if let [first, second, ..] = cursor.remaining()
         && [first, second].map(|word| word.text.as_str()) == ["cluster", "settles"]
     {
         cursor.keyword("cluster")?;
         cursor.keyword("settles")?;
-        return Ok(Step::WaitUntil(Condition::Settled, limit(cursor)?));
+        return Ok(Step::WaitUntil(Condition::Settled, parse_timeout(cursor)?));
     }
 
     let first_word_span = cursor.peek().map(|word| word.span.clone());
     let condition = condition::parse(cursor)?;
-    if let Condition::Output(_) = innermost(&condition)
+    if let Condition::Output(_) = innermost_condition(&condition)
         && let Some(first_word_span) = first_word_span
     {
         let message = "cannot wait for output";
@@ -57,12 +57,12 @@ fn until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
         )
         .hint("use `expect output contains …` after the command"));
     }
-    Ok(Step::WaitUntil(condition, limit(cursor)?))
+    Ok(Step::WaitUntil(condition, parse_timeout(cursor)?))
 }
 
 /// Parses an optional timeout, such as `within 30s`.
-fn limit(cursor: &mut Cursor<'_>) -> Result<Option<Span>, Diagnostic> {
-    cursor.value_after("within", "a duration", units::positive)
+fn parse_timeout(cursor: &mut Cursor<'_>) -> Result<Option<Span>, Diagnostic> {
+    cursor.value_after("within", "a duration", units::positive_duration)
 }
 
 /// Parses `expect [always] CONDITION`, `expect workload NAME …`, `expect invariants hold` or
@@ -85,11 +85,11 @@ pub(super) fn expect(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnost
 
 /// Parses a single assertion after `expect`.
 fn expectation(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
-    if inquiry::begins(cursor) {
+    if inquiry::is_at_query(cursor) {
         return inquiry::parse(cursor).map(Step::ExpectReply);
     }
-    if let Some(text) = client::heard(cursor)? {
-        return Ok(Step::ExpectHeard(text));
+    if let Some(text) = client::parse_expected_message(cursor)? {
+        return Ok(Step::ExpectMessage(text));
     }
     if cursor.take_if("workload").is_some() {
         return workload::expect(cursor);
@@ -106,9 +106,9 @@ fn expectation(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     condition::parse(cursor).map(Step::Expect)
 }
 
-fn innermost(condition: &Condition) -> &Condition {
+fn innermost_condition(condition: &Condition) -> &Condition {
     match condition {
-        Condition::Not(inner) => innermost(inner),
+        Condition::Not(inner) => innermost_condition(inner),
         other => other,
     }
 }

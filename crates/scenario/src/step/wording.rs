@@ -6,43 +6,44 @@ use crate::pasted::programs::program_name;
 use crate::pasted::prompt::{self, ShellPrompt, Vocabulary, without_prompt};
 use crate::pasted::tool::without_kubectl_scope;
 use crate::pasted::typography::{straighten_quotes, with_hyphens};
-use crate::roster::Roster;
-use crate::step::{Statement, from_verb, is_comment, is_verb, phrases, verbs};
+use crate::roster::NodeDirectory;
+use crate::step::{Statement, is_comment, is_verb, phrases, verbs, words_from_verb};
 use crate::words::{Line, Word};
 
 const VOCABULARY: Vocabulary = Vocabulary { is_verb, opens_phrase: phrases::opens_phrase };
 
 /// Verbs of steps that contain no free text, so their dashes and arrows can be normalised safely.
-const PLAIN: [&str; 8] = ["cut", "delay", "drop", "hold", "release", "heal", "clock", "power-off"];
+const VERBS_WITHOUT_TEXT: [&str; 8] =
+    ["cut", "delay", "drop", "hold", "release", "heal", "clock", "power-off"];
 
 /// Cleans up a pasted line and rewrites it in canonical form.
 ///
 /// # Errors
 /// Fails if a typographic quote is not closed.
 pub fn normalise_line(line: Line) -> Result<Line, Diagnostic> {
-    normalise_with_names(line, &Roster::default())
+    normalise_with_names(line, &NodeDirectory::default())
 }
 
-/// Like [`normalise_line`], for a line that may use the names in `roster`.
+/// Like [`normalise_line`], for a line that may use the names in `directory`.
 ///
 /// # Errors
 /// Fails if a typographic quote is not closed.
-pub fn normalise_with_names(line: Line, roster: &Roster) -> Result<Line, Diagnostic> {
-    let line = with_canonical_phrases(clean_line(line)?, roster);
+pub fn normalise_with_names(line: Line, directory: &NodeDirectory) -> Result<Line, Diagnostic> {
+    let line = with_canonical_phrases(clean_line(line)?, directory);
     // The parser reports an invalid shell command.
-    let statement = Statement::of(line.clone(), roster, None);
+    let statement = Statement::of(line.clone(), directory, None);
     Ok(statement.map_or(line, |statement| statement.line))
 }
 
 /// Replaces the alternative phrasings in a line that has been cleaned.
-pub(crate) fn with_canonical_phrases(line: Line, roster: &Roster) -> Line {
+pub(crate) fn with_canonical_phrases(line: Line, directory: &NodeDirectory) -> Line {
     // No phrase applies to these programs, and their lines are the longest.
     let program = line.text.split_whitespace().next().unwrap_or_default();
     if is_comment(&line) || matches!(program, "redis-cli" | "docker") {
         return line;
     }
-    let mut line = phrases::normalise_step(without_kubectl_scope(line), roster);
-    straighten_words(&mut line);
+    let mut line = phrases::normalise_step(without_kubectl_scope(line), directory);
+    normalise_dashes(&mut line);
     line
 }
 
@@ -60,7 +61,7 @@ pub(crate) fn clean_prompted_line(
     // Comments are free text, so they are left unchanged.
     if !is_comment(&line) {
         straighten_quotes(&mut line)?;
-        straighten_verb(&mut line);
+        normalise_verb_dashes(&mut line);
     }
     Ok((line, prompt))
 }
@@ -87,8 +88,8 @@ fn join_lines(line: &mut Line) {
 }
 
 /// Restores the hyphens of the verb, so that `power–off` becomes `power-off`.
-fn straighten_verb(line: &mut Line) {
-    let Some(verb) = from_verb(&line.text).next() else { return };
+fn normalise_verb_dashes(line: &mut Line) {
+    let Some(verb) = words_from_verb(&line.text).next() else { return };
     let plain = with_hyphens(verb);
     if plain != verb && verbs().any(|known| known == program_name(&plain)) {
         let at = line.text.find(verb).unwrap_or(0);
@@ -97,18 +98,18 @@ fn straighten_verb(line: &mut Line) {
     }
 }
 
-/// Replaces typographic dashes and arrows in the [`PLAIN`] steps.
-fn straighten_words(line: &mut Line) {
+/// Replaces typographic dashes and arrows in the [`VERBS_WITHOUT_TEXT`] steps.
+fn normalise_dashes(line: &mut Line) {
     // The long arrow is the only ASCII spelling that is replaced.
     if line.text.is_ascii() && !line.text.contains("-->") {
         return;
     }
 
-    if !from_verb(&line.text).next().is_some_and(|verb| PLAIN.contains(&verb)) {
+    if !words_from_verb(&line.text).next().is_some_and(|verb| VERBS_WITHOUT_TEXT.contains(&verb)) {
         return;
     }
     let Ok(words) = line.words() else { return };
-    let mut replacements = plain_arrows_and_signs(&words);
+    let mut replacements = ascii_replacements(&words);
 
     // Skip words with escapes, whose parsed text differs from the text in the line.
     replacements.retain(|(word, _)| line.text[word.at..].starts_with(&word.text));
@@ -122,7 +123,7 @@ fn straighten_words(line: &mut Line) {
 }
 
 /// Returns the arrows and negative numbers among `words`, each with its ASCII spelling.
-fn plain_arrows_and_signs(words: &[Word]) -> Vec<(&Word, String)> {
+fn ascii_replacements(words: &[Word]) -> Vec<(&Word, String)> {
     let mut replacements = Vec::new();
     for word in words {
         let plain = with_hyphens(&word.text);
@@ -225,7 +226,7 @@ mod tests {
         assert_eq!(at("127.0.0.1:7000[2](TX)> get key"), address("127.0.0.1", 7000));
         assert_eq!(at("redis 127.0.0.1:6379>"), address("127.0.0.1", 6379));
         assert_eq!(at("[::1]:7000> x"), address("::1", 7000));
-        assert_eq!(redis_prompt("127.0.0.1:7000> get key").unwrap().typed, 16);
+        assert_eq!(redis_prompt("127.0.0.1:7000> get key").unwrap().input_start, 16);
         assert!(redis_prompt("not connected> ping").is_some());
         assert!(redis_prompt("redis> ping").is_some());
         for line in

@@ -4,7 +4,7 @@ use crate::condition::{COMPARISONS, Comparison};
 use crate::diagnostic::Diagnostic;
 use crate::step::Step;
 use crate::units;
-use crate::words::{Cursor, Word, unknown};
+use crate::words::{Cursor, Word, unknown_word_error};
 use sim_engine::workload::Counter;
 
 const NAME: &str = "a workload name";
@@ -14,7 +14,13 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagno
     let step = match verb.text.as_str() {
         "start" => Step::StartWorkload,
         "stop" => Step::StopWorkload,
-        _ => return Err(unknown(verb, "`start` or `stop`", &[("start", ()), ("stop", ())])),
+        _ => {
+            return Err(unknown_word_error(
+                verb,
+                "`start` or `stop`",
+                &[("start", ()), ("stop", ())],
+            ));
+        }
     };
     cursor.keyword("workload")?;
     Ok(step(cursor.take(NAME)?.text.clone()))
@@ -23,17 +29,17 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagno
 /// An assertion on a workload counter, such as `lost = 0` or `kept = acknowledged`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WorkloadAssertion {
-    pub figure: Counter,
+    pub counter: Counter,
     pub comparison: Comparison,
-    pub operand: Operand,
+    pub operand: WorkloadOperand,
 }
 
 /// The right-hand side of a workload assertion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operand {
+pub enum WorkloadOperand {
     Number(u64),
     /// Another counter of the same workload.
-    Figure(Counter),
+    Counter(Counter),
 }
 
 /// Parses `NAME COUNTER COMPARISON VALUE`, where the value is a number or another counter.
@@ -44,9 +50,9 @@ pub(super) fn expect(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     const OPERAND: &str = "a number or another workload counter";
     let is_name = |word: &Word| word.text.starts_with(|first: char| first.is_ascii_alphabetic());
     let operand = if cursor.peek().is_some_and(is_name) {
-        Operand::Figure(cursor.one_of(OPERAND, &Counter::ALL)?)
+        WorkloadOperand::Counter(cursor.one_of(OPERAND, &Counter::ALL)?)
     } else {
-        Operand::Number(cursor.value(OPERAND, |text| units::count(text, 0, u64::MAX))?)
+        WorkloadOperand::Number(cursor.value(OPERAND, |text| units::count(text, 0, u64::MAX))?)
     };
-    Ok(Step::ExpectWorkload(name, WorkloadAssertion { figure: counter, comparison, operand }))
+    Ok(Step::ExpectWorkload(name, WorkloadAssertion { counter, comparison, operand }))
 }

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::{GroupKind, Roster};
+use crate::roster::{GroupKind, NodeDirectory};
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::words::{Cursor, Word, node};
@@ -48,12 +48,12 @@ impl Cursor<'_> {
         // Consume `zone` or `host`.
         self.next += 1;
 
-        let word = self.take(&format!("a {} name", kind.word()))?;
+        let word = self.take(&format!("a {} name", kind.keyword()))?;
         let mut nodes = Vec::new();
         for name in split_at_commas(word) {
             let group = self.roster.group(kind, &name.text);
             if group.is_empty() {
-                return Err(no_group(kind, &name, self.roster));
+                return Err(unknown_group_error(kind, &name, self.roster));
             }
             let group: Vec<_> = group.iter().map(|&node| (node, name.span.clone())).collect();
             self.reject_duplicates(&nodes, &group)?;
@@ -88,7 +88,7 @@ impl Cursor<'_> {
             let mut next = self.clone();
             next.take_if("and");
             // In `7000 7001 = x`, the second word is a key.
-            let is_key = next.ahead().get(1).is_some_and(|word| word.text == "=");
+            let is_key = next.remaining().get(1).is_some_and(|word| word.text == "=");
             if is_key || !next.peek().is_some_and(|word| self.begins_with_node(word)) {
                 return Ok(nodes.into_iter().map(|(node, _)| node).collect());
             }
@@ -128,7 +128,7 @@ impl Cursor<'_> {
             if let Some((_, first)) = before.iter().find(|(other, _)| other == node) {
                 let message = format!("node {} is listed twice", self.roster.name(*node));
                 return Err(Diagnostic::new(message, again.clone(), "listed again here")
-                    .see(first.clone(), "first listed here"));
+                    .with_secondary(first.clone(), "first listed here"));
             }
         }
         Ok(())
@@ -142,13 +142,13 @@ pub(crate) fn port_range(text: &str) -> Option<RangeInclusive<u16>> {
 }
 
 /// Resolves a node, or a range in which every port belongs to one node.
-fn node_or_range(word: &Word, roster: &Roster) -> Result<Vec<NodeNo>, Diagnostic> {
-    let Some(ports) = port_range(&word.text) else { return Ok(vec![node(word, roster)?]) };
+fn node_or_range(word: &Word, directory: &NodeDirectory) -> Result<Vec<NodeNo>, Diagnostic> {
+    let Some(ports) = port_range(&word.text) else { return Ok(vec![node(word, directory)?]) };
     if ports.is_empty() {
         let message = format!("empty range `{}`", word.text);
         return Err(Diagnostic::new(message, word.span.clone(), "the lower port comes first"));
     }
-    ports.map(|port| node(&Word { text: port.to_string(), ..word.clone() }, roster)).collect()
+    ports.map(|port| node(&Word { text: port.to_string(), ..word.clone() }, directory)).collect()
 }
 
 /// Splits a comma-separated list such as `7000,7001,` into names. If the word contains no names, it
@@ -161,18 +161,18 @@ fn split_at_commas(word: &Word) -> Vec<Word> {
         let span = if is_verbatim { start..start + name.len() } else { word.span.clone() };
         start += name.len() + 1;
         if !name.is_empty() {
-            names.push(Word { text: name.to_owned(), span, meant: Vec::new(), ..*word });
+            names.push(Word { text: name.to_owned(), span, literal_braces: Vec::new(), ..*word });
         }
     }
     if names.is_empty() { vec![word.clone()] } else { names }
 }
 
-fn no_group(kind: GroupKind, word: &Word, roster: &Roster) -> Diagnostic {
-    let what = kind.word();
+fn unknown_group_error(kind: GroupKind, word: &Word, directory: &NodeDirectory) -> Diagnostic {
+    let what = kind.keyword();
     let message = format!("unknown {what} `{}`", word.text);
-    let hint = suggest::hint(&word.text, roster.group_names(kind))
+    let hint = suggest::hint(&word.text, directory.group_names(kind))
         .unwrap_or_else(|| format!("set `{what} = \"…\"` in the `[[node]]` tables"));
     Diagnostic::new(message, word.span.clone(), format!("no node belongs to this {what}"))
         .hint(hint)
-        .about(Topic::UnknownNode)
+        .with_topic(Topic::UnknownNode)
 }

@@ -5,9 +5,9 @@ use std::str::CharIndices;
 
 use crate::diagnostic::Diagnostic;
 use crate::source::{ByteSpan, Source};
-use crate::template::Expanded;
+use crate::template::ExpandedText;
 use crate::units::InvalidValue;
-use crate::words::{bad_value, incomplete};
+use crate::words::{bad_value, incomplete_step_error};
 
 /// The text of a step, with the source position of each byte.
 #[derive(Debug, Clone)]
@@ -35,13 +35,13 @@ pub struct Word {
     /// Whether any part of the word was quoted.
     pub quoted: bool,
     /// The offsets in `text` of literal opening braces.
-    pub meant: Vec<usize>,
+    pub literal_braces: Vec<usize>,
 }
 
 impl Word {
     /// Creates an empty word at offset `at`. Its span is set once its end is known.
     pub(crate) fn starting_at(at: usize) -> Word {
-        Word { text: String::new(), span: 0..0, at, quoted: false, meant: Vec::new() }
+        Word { text: String::new(), span: 0..0, at, quoted: false, literal_braces: Vec::new() }
     }
 
     /// Returns true if the word is `keyword` and is not quoted.
@@ -51,7 +51,7 @@ impl Word {
 
     /// Returns the error for a step that ends after this word. `expected` describes what is missing.
     pub(crate) fn missing_after(&self, expected: &str) -> Diagnostic {
-        incomplete(self.span.end, expected)
+        incomplete_step_error(self.span.end, expected)
     }
 
     /// Returns the error for a word after the end of a step.
@@ -96,7 +96,7 @@ impl Escapes {
 }
 
 /// Returns the spelling of each of the last `words` of a line, with the space before it.
-pub(crate) fn written_words<'l>(line: &'l Line, words: &[Word]) -> impl Iterator<Item = &'l str> {
+pub(crate) fn raw_words<'l>(line: &'l Line, words: &[Word]) -> impl Iterator<Item = &'l str> {
     let end_before = |offset: usize| {
         let text = &line.text[..offset];
         let length = text.trim_end().len();
@@ -135,15 +135,15 @@ impl Line {
 
     /// Creates a line from the TOML string at `span`, after its placeholders have been expanded.
     #[must_use]
-    pub fn expanded(expanded: Expanded, span: ByteSpan, source: &Source) -> Line {
-        let Expanded { text, meant } = expanded;
-        Line { literal_braces: meant, ..Line::new(text, span, source) }
+    pub fn expanded(expanded: ExpandedText, span: ByteSpan, source: &Source) -> Line {
+        let ExpandedText { text, literal_braces } = expanded;
+        Line { literal_braces, ..Line::new(text, span, source) }
     }
 
     /// Like [`Line::expanded`], but for text in which the placeholders were replaced with sample
     /// values. In such a line, two placeholders may resolve to the same node.
     #[must_use]
-    pub fn example(expanded: Expanded, span: ByteSpan, source: &Source) -> Line {
+    pub fn example(expanded: ExpandedText, span: ByteSpan, source: &Source) -> Line {
         Line { is_example: true, ..Line::expanded(expanded, span, source) }
     }
 
@@ -157,7 +157,7 @@ impl Line {
 
     /// Returns the source span of the whole text.
     #[must_use]
-    pub fn whole(&self) -> ByteSpan {
+    pub fn full_span(&self) -> ByteSpan {
         self.source_span(0..self.text.len())
     }
 
@@ -195,7 +195,7 @@ impl Line {
     }
 
     /// Creates a line of synthetic text that maps to offset `at` in this line.
-    pub(crate) fn inserted(&self, at: usize, text: &str) -> Line {
+    pub(crate) fn synthetic(&self, at: usize, text: &str) -> Line {
         let mut line = self.part(at..at);
         line.replace(0..0, text);
         line
@@ -258,7 +258,7 @@ impl Line {
 
     /// Returns another text in place of this line. Every part of it has the span of the whole line.
     pub(crate) fn with_text(&self, text: &str) -> Line {
-        self.reworded(Some(self.inserted(0, text)))
+        self.reworded(Some(self.synthetic(0, text)))
     }
 
     /// Splits the line at unquoted whitespace, and resolves quotes and escapes.
@@ -333,7 +333,7 @@ impl Line {
     /// Appends a character to `word`, tracking literal braces.
     fn push(&self, word: &mut Word, at: usize, letter: char) {
         if self.literal_braces.contains(&at) {
-            word.meant.push(word.text.len());
+            word.literal_braces.push(word.text.len());
         }
         word.text.push(letter);
     }

@@ -119,7 +119,7 @@ fn parse_range(word: &Word) -> Result<Option<NumberRange>, Diagnostic> {
 /// Finds the first brace range, such as `{1..4}`, and returns the text inside the braces.
 fn find_range(word: &Word) -> Option<&str> {
     for (offset, _) in word.text.match_indices('{') {
-        let is_literal = word.meant.contains(&offset);
+        let is_literal = word.literal_braces.contains(&offset);
         if is_literal {
             continue;
         }

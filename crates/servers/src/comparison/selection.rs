@@ -27,8 +27,8 @@ pub fn is_unchecked(step: &Step, backend: BackendKind) -> bool {
     match step {
         Step::ExpectInvariants(_) => true,
         Step::ExpectWorkload(_, assertion) if backend == BackendKind::WallClock => {
-            !can_be_counted(assertion.figure)
-                || matches!(assertion.operand, WorkloadOperand::Figure(other) if !can_be_counted(other))
+            !can_be_counted(assertion.counter)
+                || matches!(assertion.operand, WorkloadOperand::Counter(other) if !can_be_counted(other))
         }
         _ => false,
     }

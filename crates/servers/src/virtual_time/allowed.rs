@@ -127,13 +127,14 @@ impl DryRun<'_> {
     }
 
     fn check_step(&mut self, planned: &PlannedStep) {
-        let resolved = if planned.has_names { self.with_examples(planned) } else { None };
+        let resolved =
+            if planned.has_runtime_placeholders { self.with_examples(planned) } else { None };
         match &resolved.as_ref().unwrap_or(planned).step {
             Step::Command(Command::RedisCli(cli)) => self.check_redis_cli(cli, &planned.span),
             Step::Send(query)
             | Step::ExpectReply(query)
             | Step::WaitReply(query, _)
-            | Step::Listen(query) => self.report(self.check_query(query), &planned.span),
+            | Step::Subscribe(query) => self.report(self.check_query(query), &planned.span),
             _ => {}
         }
         self.names.extend(defined_name(&planned.step));
@@ -149,7 +150,7 @@ impl DryRun<'_> {
 
     /// Reports the arguments and typed lines of a redis-cli step that the allowlist refuses.
     fn check_redis_cli(&mut self, cli: &RedisCli, span: &ByteSpan) {
-        let cli = if matches!(cli.manner, CliRunMode::Direct(_)) {
+        let cli = if matches!(cli.mode, CliRunMode::Direct(_)) {
             // A bare Redis command is routed at run time, so check it against an arbitrary node.
             let address = self.plan.roster.address(NodeNo(0));
             self.addresses.translate_cli(&cli.connected_to(address))
@@ -166,7 +167,7 @@ impl DryRun<'_> {
             }
         };
 
-        for typed in &cli.typed {
+        for typed in &cli.stdin {
             self.report(self.allowlist.cli_input(input, &typed.text), &typed.span);
         }
     }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use crate::process::ports::BUS_OFFSET;
 use sim_engine::network::NodeNo;
 use sim_runner::report::masking::split_token;
-use sim_scenario::roster::{DEFAULT_IP, Roster};
+use sim_scenario::roster::{DEFAULT_IP, NodeDirectory};
 use sim_scenario::step::{RedisCli, Renaming};
 use sim_store::resp::Reply;
 
@@ -15,14 +15,14 @@ const DEFAULT_PORT: u16 = 6379;
 /// Maps each node's scenario address to its real address.
 #[derive(Debug, Clone)]
 pub(crate) struct AddressBook {
-    pub(crate) scenario: Roster,
-    pub(crate) real: Roster,
+    pub(crate) scenario: NodeDirectory,
+    pub(crate) real: NodeDirectory,
 }
 
 impl AddressBook {
     /// Assigns each node one of `ports` on the loopback interface.
-    pub(crate) fn new(scenario: &Roster, ports: &[u16]) -> AddressBook {
-        let mut real = Roster::default();
+    pub(crate) fn new(scenario: &NodeDirectory, ports: &[u16]) -> AddressBook {
+        let mut real = NodeDirectory::default();
         for &port in ports {
             // This cannot fail, because the ports are distinct.
             let _ = real.add(SocketAddr::new(DEFAULT_IP, port));
@@ -40,7 +40,7 @@ impl AddressBook {
     }
 
     fn renaming<'r>(&'r self, moved: &'r dyn Fn(NodeNo) -> Option<NodeNo>) -> Renaming<'r> {
-        Renaming { before: &self.scenario, now: &self.real, moved }
+        Renaming { before: &self.scenario, after: &self.real, moved }
     }
 
     /// Rewrites a redis-cli invocation to use the real addresses.
@@ -55,7 +55,7 @@ impl AddressBook {
         let mut translated = self.renaming(&Some).redis_cli(&cli).unwrap_or(cli);
         let command_start = translated.words.len() - translated.command().len();
         self.translate_rest(&mut translated.words[command_start..]);
-        for typed in &mut translated.typed {
+        for typed in &mut translated.stdin {
             typed.text = self.typed_line(&typed.text);
         }
         translated
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn addresses_are_translated_in_both_directions() {
-        let mut scenario = Roster::default();
+        let mut scenario = NodeDirectory::default();
         for address in ["127.0.0.1:7000", "10.0.0.1:6379", "10.0.0.2:6379"] {
             scenario.add(address.parse().unwrap()).unwrap();
         }
@@ -224,7 +224,7 @@ mod tests {
                 "-p 12000 cluster meet 127.0.0.1 12001 22001",
             ),
         ] {
-            let cli = book.redis_cli(&RedisCli::new(words(input), CliRunMode::Whole));
+            let cli = book.redis_cli(&RedisCli::new(words(input), CliRunMode::Foreground));
             assert_eq!(cli.words, words(expected));
         }
     }

@@ -313,7 +313,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
     }
 
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
-        self.start_terminal(Job::Foreground, cli, self.plan.header.typing)?;
+        self.start_terminal(Job::Foreground, cli, self.plan.header.typing_delay)?;
 
         // A background job stays in the foreground until all its input has been typed.
         self.run_until(|run| {

@@ -120,8 +120,9 @@ impl Transport for Sockets {
     }
 
     fn address(&self, node: NodeNo) -> SocketAddr {
-        let roster = if self.translates { &self.addresses.scenario } else { &self.addresses.real };
-        roster.address(node)
+        let directory =
+            if self.translates { &self.addresses.scenario } else { &self.addresses.real };
+        directory.address(node)
     }
 
     fn connect(&mut self, to: SocketAddr) -> ClientNo {

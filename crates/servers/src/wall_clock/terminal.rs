@@ -14,7 +14,7 @@ use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::shell::FilterOutput;
 use sim_scenario::source::ByteSpan;
-use sim_scenario::step::{CliRunMode, RedisCli, TypedLine};
+use sim_scenario::step::{CliRunMode, InputLine, RedisCli};
 use sim_store::time::{Span, Time};
 
 /// A running redis-cli. It must be polled, because each line of input is only sent after a prompt.
@@ -25,7 +25,7 @@ pub(crate) struct RealTerminal {
     /// The location of the step in the scenario file.
     pub(crate) span: ByteSpan,
     program: CheckedCli,
-    pending_input: VecDeque<TypedLine>,
+    pending_input: VecDeque<InputLine>,
     /// The simulated time it takes to type one line.
     typing_time: Span,
     typing_ends_at: Option<Time>,
@@ -60,7 +60,7 @@ impl RealTerminal {
             span,
             program: cluster.start_client(&cli)?,
             awaits_eof: cli.is_session() || cli.reads_argument(),
-            pending_input: std::mem::take(&mut cli.typed).into(),
+            pending_input: std::mem::take(&mut cli.stdin).into(),
             typing_time,
             typing_ends_at: None,
             answered_screen_len: 0,
@@ -73,7 +73,7 @@ impl RealTerminal {
 
     /// Returns true for a background job whose input has all been typed.
     pub(crate) fn can_move_to_background(&self) -> bool {
-        self.cli.manner == CliRunMode::Background && self.pending_input.is_empty()
+        self.cli.mode == CliRunMode::Background && self.pending_input.is_empty()
     }
 
     /// Updates `is_running`, and answers a new prompt with the next line of input or with EOF. A

@@ -40,14 +40,14 @@ pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
 /// Returns an error if a step cannot run on the wall clock.
 fn unsupported_step(planned: &PlannedStep) -> Option<Diagnostic> {
     let label = match &planned.step {
-        Step::Command(Command::RedisCli(cli)) => match cli.manner {
+        Step::Command(Command::RedisCli(cli)) => match cli.mode {
             CliRunMode::Aborted(_) => {
                 "the real redis-cli cannot be interrupted after a given number of requests"
             }
-            CliRunMode::Beside(_) => {
+            CliRunMode::SameSideAsNode(_) => {
                 "the real redis-cli runs locally and cannot be placed behind a partition"
             }
-            CliRunMode::Whole | CliRunMode::Background | CliRunMode::Direct(_) => return None,
+            CliRunMode::Foreground | CliRunMode::Background | CliRunMode::Direct(_) => return None,
         },
         Step::Process(ProcessAction::PowerOff | ProcessAction::Reboot, _) => {
             "only the server process can be stopped, not its host"
@@ -55,7 +55,7 @@ fn unsupported_step(planned: &PlannedStep) -> Option<Diagnostic> {
         Step::Pods(_) => "a pod can only be replaced on virtual time",
         Step::Upgrade(..) => "all real servers run the same executable",
         Step::RestartAt(..) => "real servers cannot change their address during a run",
-        Step::Disturb(faults) => faults.iter().find_map(unsupported_fault)?,
+        Step::Faults(faults) => faults.iter().find_map(unsupported_fault)?,
         _ => return None,
     };
     let message = format!("`{}` is not supported on real servers in wall-clock time", planned.text);
@@ -103,7 +103,7 @@ pub(crate) fn is_slow(plan: &Plan) -> bool {
 /// Returns true if the scenario has network faults or added latency, both of which require proxies.
 pub(crate) fn needs_proxies(plan: &Plan) -> bool {
     let has_network_faults = plan.steps.iter().any(|planned| match &planned.step {
-        Step::Disturb(faults) => faults.iter().any(is_network_fault),
+        Step::Faults(faults) => faults.iter().any(is_network_fault),
         Step::Pattern(_) => true,
         _ => false,
     });

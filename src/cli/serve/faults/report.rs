@@ -15,7 +15,7 @@ use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
 use sim_runner::report::write_json_line;
 use sim_scenario::durations::rounded_seconds;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::time::Span;
 
 /// The number of leading columns that hold words: the fault and its verdict.
@@ -111,7 +111,7 @@ impl FaultReport<'_> {
         }
         for verdict in &with_findings {
             let label = format!("{}: ", verdict.run.fault.name());
-            let text = format!("{}.", Visible(&findings(verdict).join("; ")));
+            let text = format!("{}.", Escaped(&findings(verdict).join("; ")));
             write!(out, "{}", width().hanging(&label, &text))?;
         }
 

@@ -82,7 +82,7 @@ fn output_collapsed_by_console_log_is_rejected() {
     ];
     for text in folded {
         let (problem, place) = first_error(text);
-        assert_eq!(problem, ListingErrorKind::Folded, "{text}");
+        assert_eq!(problem, ListingErrorKind::Abbreviated, "{text}");
         assert!(matches!(place, "Array" | "Object"), "{place}");
     }
 }
@@ -277,7 +277,7 @@ fn error_replies_are_explained() {
     );
     let shards = fs::read_to_string("tests/data/listings/8.2.3/shards.txt").unwrap();
     let cut = &shards[..shards.rfind("\"role\"").unwrap()];
-    assert!(matches!(first_error(cut).0, ListingErrorKind::CutOff(_)), "{:?}", first_error(cut));
+    assert!(matches!(first_error(cut).0, ListingErrorKind::Truncated(_)), "{:?}", first_error(cut));
 }
 
 proptest! {
@@ -295,7 +295,7 @@ proptest! {
         }
         let text = String::from_utf8(bytes).unwrap();
         if let Err(mistakes) = read(&text) {
-            prop_assert!(mistakes.iter().all(|mistake| text.get(mistake.place.clone()).is_some()));
+            prop_assert!(mistakes.iter().all(|mistake| text.get(mistake.span.clone()).is_some()));
         }
     }
 }

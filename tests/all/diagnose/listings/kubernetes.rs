@@ -2,7 +2,7 @@
 
 use crate::support::project::Project;
 use sim_scenario::listing::{
-    ListedCluster, ListingErrorKind, ManagedService, read, read_files, survey,
+    ListedCluster, ListingErrorKind, ManagedService, read, read_files, read_merged,
 };
 
 const EXAMPLE: &str = include_str!("../../../../examples/kubernetes/cluster.txt");
@@ -113,7 +113,7 @@ fn a_pod_with_a_new_address_is_matched_by_name() {
 #[test]
 fn a_node_without_an_address_is_accepted_beside_its_peers() {
     let lone = format!("{} :6379@16379 myself,master - 0 0 0 connected\n", "7".repeat(40));
-    let (merged, _) = survey(&[(0, parts().1), (0, &lone)]).unwrap();
+    let (merged, _) = read_merged(&[(0, parts().1), (0, &lone)]).unwrap();
     assert_eq!(
         merged.cluster.nodes.iter().filter(|node| node.is_up).count(),
         merged.cluster.nodes.len()

@@ -37,7 +37,7 @@ fn cluster(text: &str) -> ListedCluster {
 fn first_error(text: &str) -> (ListingErrorKind, &str) {
     let mut mistakes = read(text).expect_err("the listing should be invalid");
     let mistake = mistakes.remove(0);
-    (mistake.problem, &text[mistake.place])
+    (mistake.problem, &text[mistake.span])
 }
 
 /// Returns the fields of each node that do not depend on the listing's format.
@@ -60,7 +60,7 @@ fn roles_slots_and_epochs_are_as_listed() {
     assert_eq!((runs[0].0.number(), runs[0].1.number(), runs.len()), (0, 2_729, 1));
     assert_eq!(cluster.nodes[1].master(), Some(cluster.nodes[4].id));
     assert_eq!(cluster.nodes[9].config_epoch, 6);
-    assert!(cluster.nodes.iter().all(|node| node.is_up && !node.never_takes_over));
+    assert!(cluster.nodes.iter().all(|node| node.is_up && !node.nofailover));
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn fail_nofailover_and_transient_flags_are_parsed() {
     let flagged = |from: &str, to: &str| cluster(&NODES.replacen(from, to, 1));
     assert!(!flagged("79 master", "79 master,fail").nodes[4].is_up);
     assert!(!flagged("79 master", "79 master,fail?").nodes[4].is_up);
-    assert!(flagged("slave a8", "slave,nofailover a8").nodes[1].never_takes_over);
+    assert!(flagged("slave a8", "slave,nofailover a8").nodes[1].nofailover);
     let leaving =
         "07c37dfeb235213a872192d90877d0cd55635b91 :0@0 slave,noaddr - 0 0 3 disconnected\n";
     let meeting = "17c37dfeb235213a872192d90877d0cd55635b91 10.0.0.9:6379@16379 handshake - 0 0 0 connected\n";
@@ -208,7 +208,7 @@ fn merging_prefers_myself_lines_then_greater_epochs() {
 #[test]
 fn missing_own_address_is_taken_from_the_prompt() {
     let without = NODES.replace("10.0.0.1:6379@16379 myself", ":6379@16379 myself");
-    assert_eq!(first_error(&without).0, ListingErrorKind::Homeless);
+    assert_eq!(first_error(&without).0, ListingErrorKind::NoHost);
     let asked = format!("10.0.0.1:6379> cluster nodes\n{without}");
     assert_eq!(node_summaries(&asked), node_summaries(NODES));
     let asked = format!("$ redis-cli -h 10.0.0.1 cluster nodes\n{without}");
@@ -227,7 +227,7 @@ fn truncated_listing_is_rejected() {
     }
     assert!(matches!(
         first_error(&NODES[..NODES.find("6380@").unwrap()]),
-        (ListingErrorKind::CutOff(_), _)
+        (ListingErrorKind::Truncated(_), _)
     ));
     let without_first: String = NODES.lines().skip(1).map(|line| format!("{line}\n")).collect();
     let (problem, place) = first_error(&without_first);
@@ -263,10 +263,10 @@ fn two_clusters_are_not_joined() {
         .collect();
     let other = other.replace("10.0.0.", "10.9.0.");
     assert_eq!(cluster(&other).nodes.len(), 6);
-    assert_eq!(first_error(&format!("{NODES}{other}")).0, ListingErrorKind::TwoClusters);
+    assert_eq!(first_error(&format!("{NODES}{other}")).0, ListingErrorKind::MultipleClusters);
     assert_eq!(
         first_error(&format!("{NODES}\n$ redis-cli cluster nodes\n{other}")).0,
-        ListingErrorKind::TwoClusters
+        ListingErrorKind::MultipleClusters
     );
 }
 
@@ -340,7 +340,7 @@ proptest! {
         }
         let text = String::from_utf8(bytes).unwrap();
         if let Err(mistakes) = read(&text) {
-            prop_assert!(mistakes.iter().all(|mistake| text.get(mistake.place.clone()).is_some()));
+            prop_assert!(mistakes.iter().all(|mistake| text.get(mistake.span.clone()).is_some()));
         }
     }
 }

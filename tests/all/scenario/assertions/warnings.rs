@@ -149,7 +149,7 @@ fn a_failed_command_in_a_session_is_reported_at_its_line() {
     let warnings = warnings_of(&plan);
     let [warning] = &warnings[..] else { panic!("{warnings:?}") };
     let Step::Command(Command::RedisCli(cli)) = &plan.steps[0].step else { unreachable!() };
-    assert_eq!(warning.span, cli.typed[1].span);
+    assert_eq!(warning.span, cli.stdin[1].span);
 }
 
 #[test]

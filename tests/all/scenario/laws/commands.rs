@@ -70,14 +70,14 @@ fn survives_rewriting(case: &Case) -> Verdict {
 
     let file = parsed(case)?;
     let serialised = reload("the serialised file", &file.to_toml().unwrap(), &expected)?;
-    let with_waits = sim_scenario::with_written_waits(&file, &serialised);
+    let with_waits = sim_scenario::with_explicit_waits(&file, &serialised);
     reload("the file with written waits", &with_waits.to_toml().unwrap(), &expected)?;
 
     // Tools leave out steps that change nothing, so no other step may depend on those.
     let checks_output = plan.steps.iter().any(|planned| planned.text.contains("output contains"));
     let is_needed = |planned: &&PlannedStep| match &planned.step {
-        Step::Note(_) | Step::Command(Command::Nothing) => false,
-        Step::Command(Command::RedisCli(cli)) if cli.manner != CliRunMode::Background => {
+        Step::Note(_) | Step::Command(Command::NoOp) => false,
+        Step::Command(Command::RedisCli(cli)) if cli.mode != CliRunMode::Background => {
             checks_output || planned.step.kind() != StepKind::Query
         }
         _ => true,

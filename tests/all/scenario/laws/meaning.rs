@@ -90,7 +90,7 @@ pub fn require_same_effects(expected: &[Effect], actual: &[Effect]) -> Verdict {
 
 pub fn effects_of(planned: &PlannedStep, plan: &Plan) -> Vec<Effect> {
     let description = match &planned.step {
-        Step::Note(_) | Step::Command(Command::Nothing) => return Vec::new(),
+        Step::Note(_) | Step::Command(Command::NoOp) => return Vec::new(),
         Step::Command(Command::RedisCli(cli)) => return requests_of(cli, planned, plan),
         Step::WaitUntil(..) if planned.text == auto_wait::WAIT => return vec![Effect::Settle],
         Step::Pods(pods) if pods.action == PodAction::RollingRestart => {
@@ -102,21 +102,21 @@ pub fn effects_of(planned: &PlannedStep, plan: &Plan) -> Vec<Effect> {
         // The other steps have no pasted form, and `rest` rightly depends on the declared nodes.
         _ => planned.text.clone(),
     };
-    let timing = (planned.at, planned.after, planned.lasts);
+    let timing = (planned.at, planned.after, planned.duration);
     vec![Effect::Other(format!("{description} {timing:?}"), planned.container_rules)]
 }
 
 fn requests_of(cli: &RedisCli, planned: &PlannedStep, plan: &Plan) -> Vec<Effect> {
     let has = |option: &str| cli.words.iter().any(|word| word == option);
-    let node = match cli.manner {
+    let node = match cli.mode {
         CliRunMode::Direct(node) => node,
         _ => cli.server_address().and_then(|address| plan.roster.at(address)),
     };
-    let is_direct = matches!(cli.manner, CliRunMode::Direct(_));
+    let is_direct = matches!(cli.mode, CliRunMode::Direct(_));
     let mut request = Request {
         words: cli.command().to_vec(),
         node,
-        container: cli.beside(),
+        container: cli.same_side_node(),
         follows_redirections: has("-c") && !is_direct,
         password: cli.words.iter().skip_while(|word| *word != "-a").nth(1).cloned(),
         is_confirmed: false,
@@ -126,7 +126,7 @@ fn requests_of(cli: &RedisCli, planned: &PlannedStep, plan: &Plan) -> Vec<Effect
     if let Some(subcommand) = cli.cluster_command() {
         let arguments = cli.words.iter().skip_while(|word| *word != "--cluster");
         request.words = arguments.filter(|word| *word != "--cluster-yes").cloned().collect();
-        let is_answered = cli.typed.iter().any(|line| line.text == "yes");
+        let is_answered = cli.stdin.iter().any(|line| line.text == "yes");
         request.is_confirmed = match subcommand {
             "create" | "reshard" => is_answered || has("--cluster-yes"),
             "fix" => is_answered,
@@ -138,7 +138,7 @@ fn requests_of(cli: &RedisCli, planned: &PlannedStep, plan: &Plan) -> Vec<Effect
     }
 
     let mut effects = Vec::new();
-    for line in &cli.typed {
+    for line in &cli.stdin {
         if line.follows_auto_wait {
             effects.push(Effect::Settle);
         }

@@ -132,7 +132,7 @@ impl SafetyReview<'_> {
         if replica.master().is_some_and(|master| self.layout.live_replicas(master).count() == 1) {
             guards.push(self.backup(vec![id]));
         }
-        if !replica.never_takes_over {
+        if !replica.nofailover {
             guards.push(self.hold(SafetyTest::FirstSync, &[replica]));
         }
         guards
@@ -167,7 +167,7 @@ impl SafetyReview<'_> {
     fn guard_resyncs(&self, may_differ: impl Fn(&ListedNode) -> bool) -> Vec<Safeguard> {
         let mut guards = Vec::new();
         for node in self.layout.cluster().nodes.iter().filter(|node| node.is_up) {
-            let is_replica = node.master().is_some() || node.facts.is_orphan;
+            let is_replica = node.master().is_some() || node.facts.has_unknown_master;
             if !is_replica || key_count(node) == Some(0) || !may_differ(node) {
                 continue;
             }

@@ -164,8 +164,8 @@ impl SafetyReview<'_> {
     }
 
     fn of_replicate(&self, address: SocketAddr, master: NodeId) -> Vec<Hazard> {
-        let mut hazards =
-            self.of_slotless_masters(|node| node.address == address && !node.facts.is_orphan);
+        let mut hazards = self
+            .of_slotless_masters(|node| node.address == address && !node.facts.has_unknown_master);
         hazards.push(Hazard::Resync(self.layout.with_replicas(&self.ids_at(address))));
         if self.layout.replicas(master).all(|replica| replica.address != address) {
             hazards.push(Hazard::ReplicaMigration { gaining: vec![master] });
@@ -175,7 +175,8 @@ impl SafetyReview<'_> {
         let shard = self.layout.node(master).and_then(ListedNode::master).unwrap_or(master);
         let moving = self.layout.ids(|node| {
             node.address == address
-                && (node.facts.is_orphan || node.master().is_some_and(|former| former != shard))
+                && (node.facts.has_unknown_master
+                    || node.master().is_some_and(|former| former != shard))
         });
         hazards.extend(moving.into_iter().map(Hazard::ChangeOfShard));
         hazards
@@ -283,20 +284,21 @@ impl SafetyReview<'_> {
 impl Diagnosis {
     pub(super) fn election_candidates(&self) -> Vec<&ListedNode> {
         let mut replicas = self.replicas_of_failing_masters();
-        replicas.retain(|replica| !replica.never_takes_over);
+        replicas.retain(|replica| !replica.nofailover);
         replicas
     }
 
     /// Returns the running replicas whose master is forgotten, down, or flagged in any listing.
     fn replicas_of_failing_masters(&self) -> Vec<&ListedNode> {
-        let flagged = self.entries().filter(|entry| entry.flags.failing() || entry.flags.noaddr);
+        let flagged = self.entries().filter(|entry| entry.flags.is_failing() || entry.flags.noaddr);
         let mut failing: BTreeSet<NodeId> = flagged.map(|entry| entry.id).collect();
         failing.extend(self.ids(|node| !node.is_up));
 
         let running = self.cluster().nodes.iter().filter(|node| node.is_up);
         running
             .filter(|node| {
-                node.facts.is_orphan || node.master().is_some_and(|id| failing.contains(&id))
+                node.facts.has_unknown_master
+                    || node.master().is_some_and(|id| failing.contains(&id))
             })
             .collect()
     }

@@ -26,7 +26,7 @@ pub(crate) struct Shortfall<'a> {
 
 /// Returns true if a stopped node without slots was not a replica.
 pub(super) fn is_replaced_master(node: &ListedNode) -> bool {
-    node.master().is_none() && !node.facts.is_orphan
+    node.master().is_none() && !node.facts.has_unknown_master
 }
 
 pub(super) fn uptime(node: &ListedNode) -> Option<u64> {

@@ -8,7 +8,7 @@ use crate::diagnosis::{Concern, Diagnosis, EvidenceGap, Problem, Symptom};
 use crate::report::diagnosis::{symptoms, wrapped};
 use crate::report::words::join_names;
 use sim_runner::story::narration::the_slots;
-use sim_scenario::listing::SignalKind;
+use sim_scenario::listing::EvidenceKind;
 use sim_scenario::units::plural;
 use sim_store::id::NodeId;
 
@@ -136,57 +136,57 @@ fn explain_gap(gap: EvidenceGap) -> (&'static str, &'static str) {
 }
 
 /// Returns the name in JSON and the explanation of a signal.
-fn explain(kind: &SignalKind) -> (&'static str, String) {
+fn explain(kind: &EvidenceKind) -> (&'static str, String) {
     let (name, text) = match kind {
-        SignalKind::ClusterDown => (
+        EvidenceKind::ClusterDown => (
             "cluster-down",
             "A node reports that the cluster is down, but no listing shows why. That node may \
              have another view or have just started or rejoined, or the line is from another \
              time. Pass its CLUSTER NODES and its log.",
         ),
-        SignalKind::SuspectedSlots
-        | SignalKind::FailedSlots
-        | SignalKind::AssignedSlots(_)
-        | SignalKind::KnownNodes(_)
-        | SignalKind::SlotOwners(_) => (
+        EvidenceKind::SuspectedSlots
+        | EvidenceKind::FailedSlots
+        | EvidenceKind::AssignedSlots(_)
+        | EvidenceKind::KnownNodes(_)
+        | EvidenceKind::SlotOwners(_) => (
             "contradiction",
             &*format!(
                 "CLUSTER INFO matches no listing. If a listing is incomplete or outdated, the rest of \
                  this report may be wrong. {ASK_FOR_LISTINGS}"
             ),
         ),
-        SignalKind::UncoveredSlots
-        | SignalKind::EmptyMaster
-        | SignalKind::NoReplica
-        | SignalKind::OpenSlots => (
+        EvidenceKind::UncoveredSlots
+        | EvidenceKind::EmptyMaster
+        | EvidenceKind::NoReplica
+        | EvidenceKind::OpenSlots => (
             "contradiction",
             &*format!("redis-cli reports a problem that no listing shows. {ASK_FOR_LISTINGS}"),
         ),
-        SignalKind::Disagreement => (
+        EvidenceKind::Disagreement => (
             "contradiction",
             &*format!(
                 "The nodes disagree on who owns the slots, but redis-cli does not show how. {ASK_FOR_LISTINGS}"
             ),
         ),
-        SignalKind::RoleDiffers => (
+        EvidenceKind::RoleDiffers => (
             "contradiction",
             "INFO shows another mode, role or master than the listing. Take both again, and \
              include the commands.",
         ),
-        SignalKind::ConnectionFailed(..) => (
+        EvidenceKind::ConnectionFailed(..) => (
             "connection-failed",
             "redis-cli could not connect to an address that no listing flags as failed.",
         ),
-        SignalKind::CommandRejected => {
+        EvidenceKind::CommandRejected => {
             ("command-rejected", "A command failed, so output may be missing.")
         }
-        SignalKind::ClusterDisabled => symptoms::explain(Symptom::ClusterDisabled),
-        SignalKind::PersistenceError => symptoms::explain(Symptom::PersistenceError),
-        SignalKind::WritesBlocked => symptoms::explain(Symptom::WritesBlocked),
-        SignalKind::NotInSync => symptoms::explain(Symptom::NotInSync),
-        SignalKind::UnexpectedErrors => symptoms::explain(Symptom::UnexpectedErrors),
-        SignalKind::PodNotReady => symptoms::explain(Symptom::PodNotReady),
-        SignalKind::WorkerNotReady => symptoms::explain(Symptom::WorkerNotReady),
+        EvidenceKind::ClusterDisabled => symptoms::explain(Symptom::ClusterDisabled),
+        EvidenceKind::PersistenceError => symptoms::explain(Symptom::PersistenceError),
+        EvidenceKind::WritesBlocked => symptoms::explain(Symptom::WritesBlocked),
+        EvidenceKind::NotInSync => symptoms::explain(Symptom::NotInSync),
+        EvidenceKind::UnexpectedErrors => symptoms::explain(Symptom::UnexpectedErrors),
+        EvidenceKind::PodNotReady => symptoms::explain(Symptom::PodNotReady),
+        EvidenceKind::WorkerNotReady => symptoms::explain(Symptom::WorkerNotReady),
         _ => ("not-understood", "These warnings or errors were not understood."),
     };
     (name, text.to_owned())

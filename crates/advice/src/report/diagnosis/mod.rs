@@ -183,7 +183,7 @@ impl DiagnosisReport<'_> {
         }
 
         // `--cluster call` waits for a frozen node without a timeout.
-        if diagnosis.entries().any(|entry| entry.flags.failing()) {
+        if diagnosis.entries().any(|entry| entry.flags.is_failing()) {
             writeln!(
                 out,
                 "For a {extent} check, add this output (if it hangs, each node's INFO):"
@@ -337,7 +337,7 @@ impl DiagnosisReport<'_> {
         }
 
         let nodes = &self.diagnosis.cluster().nodes;
-        let has_failure_flags = self.diagnosis.entries().any(|entry| entry.flags.failing());
+        let has_failure_flags = self.diagnosis.entries().any(|entry| entry.flags.is_failing());
         if has_failure_flags && nodes.iter().any(|node| !node.is_up) {
             sentences.push("A node that counts as down may be running but unreachable.".to_owned());
         }

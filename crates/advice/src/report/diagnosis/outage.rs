@@ -24,11 +24,11 @@ impl PossibleOutage {
             let flagged = view
                 .entries
                 .iter()
-                .filter(|entry| !entry.slots.is_empty() && entry.flags.failing());
+                .filter(|entry| !entry.slots.is_empty() && entry.flags.is_failing());
             reasons.push(format!(
                 "{} flags {} as failing, so it reaches no majority of the masters. Either it is cut \
                  off, or the masters have lost quorum, in which case no replica can be elected.",
-                report.source_name(view.author()),
+                report.source_name(view.queried_node()),
                 report.names(&Vec::from_iter(flagged.map(|entry| entry.id)))
             ));
         }

@@ -365,7 +365,7 @@ impl DiagnosisReport<'_> {
             self.describe_direction(moves)
         );
 
-        let mut marks = self.diagnosis.entries().flat_map(|entry| &entry.open);
+        let mut marks = self.diagnosis.entries().flat_map(|entry| &entry.open_slots);
         if marks.all(|mark| mark.is_importing) {
             text += " An importing mark comes from a migration, or from a start with keys of \
                 another master's slots, as after a restore.";

@@ -272,7 +272,7 @@ fn sequencing(plan: &Plan, step: &PodStep) -> Vec<String> {
     let mut assumed = Vec::new();
     if options.readiness != Readiness::None {
         let period = approx_duration(options.probe_period);
-        assumed.push(format!("a {} readiness probe every {period}", options.readiness.word()));
+        assumed.push(format!("a {} readiness probe every {period}", options.readiness.keyword()));
     } else if options.waits_for_other_pods() {
         assumed.push("no readiness probe".to_owned());
     }

@@ -250,7 +250,7 @@ impl WhatifReport<'_> {
 }
 
 fn restarts_hosts(fault: &str) -> bool {
-    let words: Vec<&str> = step::from_verb(fault).take(2).collect();
+    let words: Vec<&str> = step::words_from_verb(fault).take(2).collect();
     matches!(words.as_slice(), ["restart", "host" | "zone"])
 }
 

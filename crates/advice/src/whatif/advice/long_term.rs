@@ -172,8 +172,8 @@ fn replica(master: NodeId, address: SocketAddr) -> Option<ListedNode> {
         role: ListedRole::ReplicaOf(master),
         config_epoch: 0,
         is_up: true,
-        never_takes_over: false,
-        place: 0..0,
+        nofailover: false,
+        span: 0..0,
         facts: NodeFacts { info: Some(info), ..NodeFacts::default() },
     })
 }

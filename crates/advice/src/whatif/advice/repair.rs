@@ -109,11 +109,11 @@ impl Advisor<'_> {
 
     /// Returns one member that has kept its address, followed by all that have moved.
     fn nodes_to_introduce(&self, run: &Run) -> Vec<NodeNo> {
-        let roster = &self.plan().roster;
-        let (moved, stayed): (Vec<NodeNo>, Vec<NodeNo>) = roster
+        let directory = &self.plan().roster;
+        let (moved, stayed): (Vec<NodeNo>, Vec<NodeNo>) = directory
             .members()
             .filter(|&node| self.is_member(run, node))
-            .partition(|&node| run.nodes[node.index()].address != roster.address(node));
+            .partition(|&node| run.nodes[node.index()].address != directory.address(node));
         stayed.into_iter().take(1).chain(moved).collect()
     }
 

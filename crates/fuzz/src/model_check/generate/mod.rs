@@ -197,7 +197,7 @@ fn from_fuzzer(
     // Drop the steps that need the model's internals: invariant checks, and the crash points that
     // come with atomic slot migrations.
     case.steps.retain(|timed| match &timed.step {
-        Step::Disturb(faults) => !matches!(faults[..], [Fault::Arm(..) | Fault::Disarm(_)]),
+        Step::Faults(faults) => !matches!(faults[..], [Fault::Arm(..) | Fault::Disarm(_)]),
         step => !matches!(step, Step::ExpectInvariants(_)),
     });
     let file = ScenarioFile { title: None, seed: None, ..case.into_file() };

@@ -8,7 +8,7 @@ use crate::exhaustive::ScheduleSpace;
 use crate::exhaustive::survival::{KeylessShards, LossKind, Survival};
 use crate::report::layout::{indented, wrapped};
 use crate::report::shortened;
-use sim_scenario::units::{human, plural};
+use sim_scenario::units::{human_readable, plural};
 
 const INDENT: &str = "           ";
 
@@ -47,7 +47,7 @@ impl SearchScope {
     /// Describes the test cases, without the faults during the script.
     pub(in crate::report) fn of_rows(space: &ScheduleSpace, survival: &Survival) -> SearchScope {
         let mut scope = SearchScope::default();
-        let length = human(survival.cut_length);
+        let length = human_readable(survival.cut_length);
         let faults = format!("kills, restarts, and whole and partial cuts of at least {length}");
         let when = if space.base().procedure.is_some() { "after the script, " } else { "" };
         let seeds = plural(space.bounds().grids[0].runs as usize, "seed");

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::report::masking;
 use sim_engine::network::NodeNo;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_store::id::NodeId;
 
 /// The name for one node ID. Names are ordered by the node's initial address.
@@ -23,14 +23,14 @@ pub(super) struct StableName {
 pub(in crate::report) struct StableNames(BTreeMap<NodeId, StableName>);
 
 impl StableNames {
-    pub(super) fn add(&mut self, roster: &Roster, node: NodeNo, id: NodeId) {
+    pub(super) fn add(&mut self, directory: &NodeDirectory, node: NodeNo, id: NodeId) {
         if self.0.contains_key(&id) {
             return;
         }
 
-        let address = roster.address(node);
+        let address = directory.address(node);
         let generation = 1 + self.0.values().filter(|name| name.address == address).count();
-        let mut text = roster.name(node);
+        let mut text = directory.name(node);
         if generation > 1 {
             text += &format!("#{generation}");
         }

@@ -4,13 +4,13 @@ use crate::report::stable::{self, Epochs, StableNames};
 use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
 use sim_scenario::plan::Plan;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_store::id::Ids;
 
 /// An observer that collects the IDs of a run's nodes, in order to replace them with names.
 #[derive(Debug)]
 pub struct StableOutput {
-    roster: Roster,
+    roster: NodeDirectory,
     names: StableNames,
     epochs: Epochs,
 }

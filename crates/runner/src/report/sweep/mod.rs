@@ -17,7 +17,7 @@ use crate::report::write_json_line;
 use crate::runner::record::Ending;
 use crate::sweep::{Distribution, Measure, Results, Run, Seeds, Unit};
 use sim_scenario::durations::seconds;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
@@ -43,7 +43,7 @@ impl SweepReport<'_> {
     /// Writes a table with one row per measure, followed by the failed seeds.
     pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
         if !self.title.is_empty() {
-            writeln!(out, "{}", Visible(self.title))?;
+            writeln!(out, "{}", Escaped(self.title))?;
         }
         writeln!(out, "{}, {}", runs_of(self.seeds), units(&self.results.measures))?;
         writeln!(out)?;

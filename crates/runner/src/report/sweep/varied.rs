@@ -8,7 +8,7 @@ use crate::report::sweep::{
     SweepLineKind, csv_head, csv_rows, head, json_lines, line, row, runs_of, units, write_table,
 };
 use crate::sweep::{Results, Seeds};
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 
 /// One value of the setting and the sweep results for that value.
 pub type VariedCase = (String, Results);
@@ -31,7 +31,7 @@ impl VariedReport<'_> {
         let Some((_, first_case)) = self.cases.first() else { return Ok(()) };
         let measures = &first_case.measures;
         if !self.title.is_empty() {
-            writeln!(out, "{}", Visible(self.title))?;
+            writeln!(out, "{}", Escaped(self.title))?;
         }
         let units = units(measures);
         writeln!(out, "For each {}: {}, {units}", self.key, runs_of(self.seeds))?;

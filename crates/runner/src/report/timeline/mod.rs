@@ -19,7 +19,7 @@ use crate::story::timeline::{Cell, Line, NodeSymbol, Timeline, served_slots};
 use crate::story::{Story, service_text};
 use sim_engine::workload;
 use sim_scenario::durations::offset as seconds;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::slot::SLOTS;
 use sim_store::time::{Span, Time, Wall};
 
@@ -74,7 +74,7 @@ impl TimelineReport<'_> {
         let names = &self.timeline.names;
         let title = &self.story.plan.header.title;
         if !title.is_empty() {
-            write!(out, "{}", width.paragraph(&Visible(title).to_string()))?;
+            write!(out, "{}", width.paragraph(&Escaped(title).to_string()))?;
         }
 
         let outages = Outage::all(self.story);
@@ -159,7 +159,7 @@ impl TimelineReport<'_> {
             heading += &format!(
                 "\nRun on {}, fingerprint {}. Events come from the logs and from polling \
                  CLUSTER NODES. Failure reports and causes are not available.",
-                Visible(&self.story.servers()),
+                Escaped(&self.story.servers()),
                 fingerprint(self.story.summary.fingerprint),
             );
         }
@@ -213,7 +213,7 @@ impl TimelineReport<'_> {
             description += &format!(" (last at {})", seconds(line.until, zero));
         }
         let description_width = width.minus(TIME_WIDTH + total_width(columns) + SHARE_WIDTH);
-        let wrapped = description_width.lines(&Visible(&description).to_string());
+        let wrapped = description_width.lines(&Escaped(&description).to_string());
 
         // On continuation lines, the other columns are blank but keep their colours.
         for (index, text) in wrapped.iter().enumerate() {
@@ -232,7 +232,7 @@ impl TimelineReport<'_> {
 
         // Log lines are not wrapped, so that they can be searched for.
         for text in line.plot.log() {
-            writeln!(out, "{:TIME_WIDTH$}| {}", "", Visible(text))?;
+            writeln!(out, "{:TIME_WIDTH$}| {}", "", Escaped(text))?;
         }
         Ok(())
     }
@@ -293,7 +293,7 @@ fn workload_summary(workload: &workload::WorkloadSummary) -> String {
     let refused: u64 = workload.refused.values().sum();
     let mut text = format!(
         "Workload \"{}\": {} writes acknowledged, {} lost, {} refused.",
-        Visible(&workload.name),
+        Escaped(&workload.name),
         count(workload.acknowledged),
         count(workload.losses.len() as u64),
         count(refused)

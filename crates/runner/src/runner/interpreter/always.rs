@@ -8,7 +8,7 @@ use sim_engine::stage::NEVER;
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::source::ByteSpan;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// The longest time between two checks of an `expect always` step.
@@ -69,7 +69,8 @@ impl dyn Backend<'_> + '_ {
 
             // A live session continues after a failure, which must not recur in every later step.
             let failed = self.script_mut().standing.checks.remove(index);
-            let message = format!("this expectation does not hold at +{}", human(Span(now.0)));
+            let message =
+                format!("this expectation does not hold at +{}", human_readable(Span(now.0)));
             let failure = Diagnostic::new(message, failed.span, observed.found);
             return Err(Halt::Failed(Ending::Unexpected, failure));
         }

@@ -11,7 +11,7 @@ use sim_engine::world::ProcessStatus;
 use sim_scenario::argv;
 use sim_scenario::files::NodeFile;
 use sim_scenario::shell::{Filter, FilterOutput};
-use sim_scenario::step::{CliRunMode, Command, RedisCli, ShownFile};
+use sim_scenario::step::{CatFile, CliRunMode, Command, RedisCli};
 
 impl dyn Backend<'_> + '_ {
     /// Echoes a command at the prompt and runs it. `text` is the step as written.
@@ -32,7 +32,7 @@ impl dyn Backend<'_> + '_ {
 
         // The output of redis-cli is only stored when it exits.
         self.script_mut().begin_output(match command {
-            Command::Version | Command::Show(_) | Command::PipedLogs(..) => OutputSource::Text,
+            Command::Version | Command::Cat(_) | Command::PipedLogs(..) => OutputSource::Text,
             _ => OutputSource::Missing,
         });
         self.emit(RecordEvent::Command(self.prompt_line(command, text)))?;
@@ -46,14 +46,14 @@ impl dyn Backend<'_> + '_ {
             }
             Command::Version => self.print(Channel::Stdout, &self.server_version()),
             Command::Server(node) => self.run_server(*node),
-            Command::Show(document) => self.show_file(document),
+            Command::Cat(document) => self.show_file(document),
             Command::PipedLogs(nodes, filters) => self.filter_logs(nodes, filters),
             Command::Password(password) => {
                 self.script_mut().password =
                     if password.is_empty() { None } else { Some(password.clone()) };
                 Ok(())
             }
-            Command::Nothing => Ok(()),
+            Command::NoOp => Ok(()),
         }
     }
 
@@ -63,14 +63,14 @@ impl dyn Backend<'_> + '_ {
     }
 
     fn fail_to_start(&mut self, cli: &RedisCli, error: &str) -> RunResult {
-        self.emit(RecordEvent::Command(cli.shown()))?;
+        self.emit(RecordEvent::Command(cli.display_text()))?;
         self.emit(RecordEvent::Output(Job::Foreground, Channel::Stderr, error.to_owned()))?;
         self.emit(RecordEvent::Exited(Job::Foreground, 1))?;
         self.script_mut().set_cli_output(cli.clone(), error.to_owned(), "", 1);
 
         // The attempt takes time, so a pause that only refuses a command still has an effect.
         if cli.hosts.container.is_some_and(|node| self.is_frozen(node)) {
-            self.advance(self.now() + self.plan().header.start_up)?;
+            self.advance(self.now() + self.plan().header.cli_startup)?;
         }
         Ok(())
     }
@@ -103,11 +103,11 @@ impl dyn Backend<'_> + '_ {
     /// Returns the line that the transcript shows for a command.
     fn prompt_line(&self, command: &Command, text: &str) -> String {
         let Command::RedisCli(cli) = command else { return text.to_owned() };
-        match cli.manner {
-            CliRunMode::Beside(node) => {
-                format!("{} # beside {}", cli.shown(), self.plan().name(node))
+        match cli.mode {
+            CliRunMode::SameSideAsNode(node) => {
+                format!("{} # beside {}", cli.display_text(), self.plan().name(node))
             }
-            _ => cli.shown(),
+            _ => cli.display_text(),
         }
     }
 
@@ -141,9 +141,9 @@ impl dyn Backend<'_> + '_ {
 
     /// Returns a redis-cli for each target of a bare Redis command (one without `redis-cli`).
     pub(super) fn connect_direct(&self, cli: &RedisCli) -> Option<Vec<RedisCli>> {
-        let CliRunMode::Direct(named) = cli.manner else { return None };
+        let CliRunMode::Direct(named) = cli.mode else { return None };
         let mut nodes =
-            cli.on_each.as_ref().map_or_else(Vec::new, |target| self.target_nodes(target));
+            cli.targets.as_ref().map_or_else(Vec::new, |target| self.target_nodes(target));
         // Even if no node is running, redis-cli runs once and reports the refused connection.
         if nodes.is_empty() {
             nodes.push(named.or_else(|| self.first_running_node()).unwrap_or(NodeNo(0)));
@@ -194,7 +194,7 @@ impl dyn Backend<'_> + '_ {
         self.print(Channel::Stdout, &String::from_utf8_lossy(&filtered.output))
     }
 
-    fn show_file(&mut self, document: &ShownFile) -> RunResult {
+    fn show_file(&mut self, document: &CatFile) -> RunResult {
         let text = self.file(document.node, document.file);
         if text.is_none() {
             let message = format!("cat: {}: No such file or directory\n", document.path);

@@ -16,7 +16,7 @@ use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_fi
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_node::wire::flags::Flags;
-use sim_scenario::condition::{Condition, Field, Operand, PeerStatus, State};
+use sim_scenario::condition::{ClusterInfoState, Condition, Field, FieldOperand, PeerStatus};
 use sim_scenario::plan::Plan;
 use sim_store::slot::Slot;
 
@@ -89,7 +89,7 @@ impl<'a> WatchedCondition<'a> {
                 Truth::Unanswered if self.reader == Reader::Observer => Truth::True,
                 value => !value,
             },
-            Condition::Every(per_node) => {
+            Condition::EachRunning(per_node) => {
                 let included = per_node.iter().filter(|entry| is_included(plan, view, entry));
                 Truth::all(included.map(|(_, part)| self.evaluate(view, part)))
             }
@@ -100,7 +100,7 @@ impl<'a> WatchedCondition<'a> {
 
             // Conditions on the whole cluster.
             Condition::Cluster(state) => {
-                let expects_ok = *state == State::Ok;
+                let expects_ok = *state == ClusterInfoState::Ok;
                 self.on_all(view, |_, is_ok| is_ok == expects_ok)
             }
             Condition::Healthy => {
@@ -122,23 +122,23 @@ impl<'a> WatchedCondition<'a> {
 
             // Conditions on one node.
             Condition::Running(node, running) => Truth::from(view.is_up(*node) == *running),
-            Condition::State(node, state) => {
-                self.on_node(view, *node, || Some(view.state_ok(*node)? == (*state == State::Ok)))
-            }
+            Condition::State(node, state) => self.on_node(view, *node, || {
+                Some(view.state_ok(*node)? == (*state == ClusterInfoState::Ok))
+            }),
             Condition::SlotCount(node, comparison, count) => self.on_node(view, *node, || {
                 Some(comparison.holds(view.myself(*node)?.slot_count.into(), *count))
             }),
-            Condition::Knows(node, count) => {
+            Condition::KnownNodes(node, count) => {
                 self.on_node(view, *node, || Some(view.known_nodes(*node)? as u64 == *count))
             }
-            Condition::Sees(node, subject, status) => {
+            Condition::PeerStatus(node, subject, status) => {
                 self.on_node(view, *node, || sees(view, *node, *subject, *status))
             }
             Condition::Field(node, field, comparison, operand) => self.on_node(view, *node, || {
                 let info = view.info(*node)?;
                 let operand_value = match operand {
-                    Operand::Number(value) => *value,
-                    Operand::Field(other) => number(&info, other),
+                    FieldOperand::Number(value) => *value,
+                    FieldOperand::Field(other) => number(&info, other),
                 };
                 Some(comparison.holds(number(&info, field), operand_value))
             }),
@@ -307,7 +307,7 @@ pub(super) fn was_removed<V: ClusterView + ?Sized>(plan: &Plan, view: &V, node: 
     view.current_epoch(node).is_some_and(|epoch| epoch != 0)
 }
 
-/// Returns the subconditions of a compound condition. For `Every`, nodes that are not running are
+/// Returns the subconditions of a compound condition. For `EachRunning`, nodes that are not running are
 /// skipped.
 fn parts<'v, 'c: 'v>(
     plan: &'v Plan,
@@ -316,7 +316,7 @@ fn parts<'v, 'c: 'v>(
 ) -> Box<dyn Iterator<Item = &'c Condition> + 'v> {
     // The iterator is lazy, because `is_active` may have to query a real server.
     match condition {
-        Condition::Every(per_node) => {
+        Condition::EachRunning(per_node) => {
             let active = per_node.iter().filter(|entry| is_included(plan, view, entry));
             Box::new(active.map(|(_, part)| part))
         }

@@ -74,7 +74,7 @@ impl dyn Backend<'_> + '_ {
             return Selection::Nothing(RecordEvent::Step(step.text.clone(), took));
         }
 
-        let part = TimedStep { lasts: step.lasts, ..Step::Process(*action, selected).into() };
+        let part = TimedStep { duration: step.duration, ..Step::Process(*action, selected).into() };
         let text = part.line(&self.plan().roster).unwrap_or_else(UnwritableStep::into_line);
         Selection::Part(Box::new(PlannedStep { text, step: part.step, ..step.clone() }))
     }

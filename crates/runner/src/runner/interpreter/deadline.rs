@@ -14,7 +14,7 @@ use sim_engine::stage::NEVER;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{PlannedStep, continuation};
 use sim_scenario::step::Step;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// The time for which a step may make no progress. It is also the default `within` of `wait until`.
@@ -94,13 +94,14 @@ impl ScriptState {
     /// Gives a step of a live session its deadline.
     pub(crate) fn set_deadline(&mut self, step: &PlannedStep, now: Time) {
         // The `for` of a fault runs while the session goes on.
-        let stated_end = if step.waits() { continuation::stated_end(step, now) } else { now };
+        let stated_end =
+            if step.is_waiting_step() { continuation::latest_explicit_end(step, now) } else { now };
         self.deadline = Deadline::Sliding(ProgressWatch {
             stated_end,
             last_progress: stated_end,
             last_check: stated_end,
             requests: 0,
-            awaits_background: matches!(step.step, Step::WaitForTool(_)),
+            awaits_background: matches!(step.step, Step::WaitForCli(_)),
         });
     }
 
@@ -115,7 +116,7 @@ impl ScriptState {
             Err(Halt::TimeUp) => "the step has not ended".to_owned(),
             Ok(()) | Err(Halt::Cancelled) => return true,
         };
-        let message = format!("timed out after {}", human(took));
+        let message = format!("timed out after {}", human_readable(took));
         let failure = Diagnostic::new(message, self.span.clone(), awaited);
         *outcome = Err(Halt::Failed(Ending::InVain, failure));
         true

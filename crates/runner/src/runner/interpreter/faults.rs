@@ -63,7 +63,7 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn start_faults(&mut self, step: &PlannedStep) -> RunResult<Already> {
         let faults = step.step.faults();
         let settings = self.settings_of(&faults);
-        let ends_at = step.lasts.map_or(NEVER, |lasts| self.now() + lasts);
+        let ends_at = step.duration.map_or(NEVER, |lasts| self.now() + lasts);
         self.forget_ended_pauses(&faults);
 
         // The step is redundant if active faults keep all of its settings in place for as long.

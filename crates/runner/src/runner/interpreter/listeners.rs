@@ -89,7 +89,7 @@ impl dyn Backend<'_> + '_ {
 
         let first_round = 0;
         let password = self.script().password.clone();
-        for node in self.target_nodes(&query.asked) {
+        for node in self.target_nodes(&query.target) {
             let net = self.transport();
             let client = net.connect(net.address(node));
             if let Some(password) = &password {

@@ -90,7 +90,7 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{Command, ProcessAction, Step};
 use sim_scenario::template::BoundValue;
-use sim_scenario::units::{human, is_supported_date};
+use sim_scenario::units::{human_readable, is_supported_date};
 use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::time::{Span, Time, Wall};
 use timers::Timers;
@@ -283,7 +283,8 @@ impl ScriptState {
     }
 
     pub(crate) fn limit_reached(&self, plan: &Plan) -> Diagnostic {
-        let message = format!("the run reached its time limit of {}", human(plan.header.limit));
+        let message =
+            format!("the run reached its time limit of {}", human_readable(plan.header.limit));
         let diagnostic = if self.span.is_empty()
             && let Some(first) = plan.steps.first()
         {
@@ -312,7 +313,7 @@ impl ScriptState {
         match step.step {
             // These steps state their duration.
             Step::Wait(_) | Step::Pattern(_) => false,
-            Step::Expect(_) | Step::ExpectReply(_) if step.lasts.is_some() => false,
+            Step::Expect(_) | Step::ExpectReply(_) if step.duration.is_some() => false,
             // Only a longer run can show whether a condition will hold; see `FailedAssertion`.
             _ if step.step.is_assertion() => true,
             _ => self.horizon.since(began) >= STUCK_AFTER,
@@ -382,7 +383,7 @@ impl dyn Backend<'_> + '_ {
 
         self.script_mut().current_step = Some((index, self.now()));
         self.announce(step, StepProgress::Begins(index));
-        let outcome = if step.has_names {
+        let outcome = if step.has_runtime_placeholders {
             self.resolved(number, step).and_then(|step| self.reviewed_step(number, &step))
         } else {
             self.reviewed_step(number, step)
@@ -436,7 +437,7 @@ impl dyn Backend<'_> + '_ {
 
     fn wait_for_date(&mut self, at: Time) -> RunResult {
         if at < self.now() && self.has_virtual_time() {
-            let label = format!("the time is already +{}", human(Span(self.now().0)));
+            let label = format!("the time is already +{}", human_readable(Span(self.now().0)));
             return self.script().impossible("this step is scheduled in the past", label);
         }
         self.advance(at)
@@ -470,35 +471,35 @@ impl dyn Backend<'_> + '_ {
             // These steps emit their own records, so they return without the report below.
             Step::Command(command) => return self.run_in_foreground(command, text),
             Step::Note(note) => return self.emit(RecordEvent::Note(note.clone())),
-            Step::Ask => return self.show_lesson_question(),
+            Step::AskQuestion => return self.show_lesson_question(),
             Step::Let(name, value) => return self.bind(name, value, text),
             Step::StopWorkload(name) => return self.stop_and_report_workload(name, text),
             Step::Expect(condition) => {
-                return match step.lasts {
+                return match step.duration {
                     Some(period) => self.expect_throughout(condition, period, text),
                     None => self.expect(condition, text),
                 };
             }
             Step::ExpectReply(query) => {
-                return match step.lasts {
+                return match step.duration {
                     Some(period) => self.expect_reply_throughout(query, period, text),
                     None => self.expect_reply(query, text),
                 };
             }
             Step::ExpectAlways(condition) => return self.expect_always(condition, text),
-            Step::ExpectHeard(message) => return self.expect_message(message, text),
+            Step::ExpectMessage(message) => return self.expect_message(message, text),
             Step::ExpectWorkload(name, assertion) => {
                 return self.expect_workload(name, *assertion, text);
             }
             Step::ExpectInvariants(invariants) => return self.expect_invariants(invariants, text),
 
             // Clients.
-            Step::Listen(query) => self.listen(query),
+            Step::Subscribe(query) => self.listen(query),
             Step::Send(query) => self.send(query)?,
 
             Step::StartWorkload(_)
             | Step::Pattern(_)
-            | Step::Disturb(_)
+            | Step::Faults(_)
             | Step::Process(..)
             | Step::RestartAt(..)
             | Step::Upgrade(..)
@@ -521,10 +522,10 @@ impl dyn Backend<'_> + '_ {
                 skip_reason = self.wait_until(condition, *within)?
             }
             Step::WaitReply(query, within) => skip_reason = self.wait_reply(query, *within)?,
-            Step::WaitHeard(message, within) => {
+            Step::WaitMessage(message, within) => {
                 skip_reason = self.wait_for_message(message, *within)?
             }
-            Step::WaitForTool(within) => skip_reason = self.wait_for_background(*within)?,
+            Step::WaitForCli(within) => skip_reason = self.wait_for_background(*within)?,
             Step::WaitForPods => self.wait_for_pods(None)?,
 
             // The log lines follow the report of the step.
@@ -552,7 +553,7 @@ impl dyn Backend<'_> + '_ {
             Step::Pattern(pattern) => {
                 self.start_pattern(number, step, pattern).map(Progress::EndsAt)
             }
-            Step::Disturb(_) | Step::Process(ProcessAction::Pause, _) => {
+            Step::Faults(_) | Step::Process(ProcessAction::Pause, _) => {
                 self.start_faults(step).map(Progress::Done)
             }
             Step::Process(..) | Step::RestartAt(..) | Step::Upgrade(..) => {
@@ -590,7 +591,7 @@ impl dyn Backend<'_> + '_ {
 
     fn show_lesson_question(&mut self) -> RunResult {
         let Some(lesson) = &self.plan().lesson else { return Ok(()) };
-        for line in lesson.predict.lines() {
+        for line in lesson.prediction_question.lines() {
             self.emit(RecordEvent::Note(line))?;
         }
         Ok(())

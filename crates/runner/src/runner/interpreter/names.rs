@@ -91,7 +91,7 @@ impl dyn Backend<'_> + '_ {
 }
 
 fn count_of(step: &PlannedStep) -> Option<NodeCount> {
-    if step.has_names { NodeCount::find(&step.text) } else { None }
+    if step.has_runtime_placeholders { NodeCount::find(&step.text) } else { None }
 }
 
 /// Keeps a random selection of at most `count` nodes.
@@ -217,17 +217,17 @@ pub fn resolve(
     let text = expanded.text.clone();
     let line = Line::expanded(expanded, planned.span.clone(), &plan.source);
     let context = Context { roster: &plan.roster, start: plan.header.start };
-    let mut step = match step::parse_again(&line, &planned.step, context)? {
+    let mut step = match step::reparse(&line, &planned.step, context)? {
         Entry::Step { step, .. } => step,
-        Entry::Typed(_) => planned.step.clone(),
+        Entry::Input(_) => planned.step.clone(),
     };
 
     // The input of redis-cli is on separate lines of the script, which were not parsed again.
     if let Step::Command(Command::RedisCli(original)) = &planned.step
         && let Step::Command(Command::RedisCli(cli)) = &mut step
     {
-        cli.typed.clone_from(&original.typed);
-        for input in &mut cli.typed {
+        cli.stdin.clone_from(&original.stdin);
+        for input in &mut cli.stdin {
             input.text = template::expand(&input.text, |name| placeholders.value(name)).text;
         }
     }
@@ -245,8 +245,9 @@ struct PlaceholderScope<'a> {
 impl PlaceholderScope<'_> {
     /// Returns the replacement for a placeholder such as `victim.port`, given without its braces.
     fn value(&self, placeholder: &str) -> Option<String> {
-        let roster = &self.plan.roster;
-        let value = template::resolve(placeholder, roster, |name| self.names.get(name).copied())?;
+        let directory = &self.plan.roster;
+        let value =
+            template::resolve(placeholder, directory, |name| self.names.get(name).copied())?;
         Some(match value {
             PlaceholderValue::Name(node) => self.plan.name(node),
             PlaceholderValue::Id(node) => {
@@ -268,7 +269,7 @@ impl PlaceholderScope<'_> {
     fn check_ids_are_known(&self) -> Result<(), Diagnostic> {
         let lines = self.step.lines();
         for piece in lines.iter().flat_map(|line| template::pieces(line)) {
-            let TemplatePiece::Pair(_, name) = piece else { continue };
+            let TemplatePiece::Braced(_, name) = piece else { continue };
             let Some(node) = name.strip_suffix(".id") else { continue };
 
             // Every node has a port, even while it has no ID.

@@ -10,7 +10,7 @@ use crate::runner::interpreter::error_match::{ErrorMatch, has_other_code, name_o
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::warnings::Doubt;
 use crate::runner::interpreter::{ScriptState, printed_errors};
-use sim_scenario::step::{RedisCli, TypedLine};
+use sim_scenario::step::{InputLine, RedisCli};
 
 /// The origin of [`ScriptState::output`].
 #[derive(Debug, Clone)]
@@ -145,7 +145,7 @@ impl<'a> CheckedOutput<'a> {
     }
 
     fn doubt_about_search(self, expected: &str) -> Option<Doubt> {
-        let cli = self.cli().filter(|cli| cli.typed.is_empty())?;
+        let cli = self.cli().filter(|cli| cli.stdin.is_empty())?;
         Doubt::about_search(cli.command(), self.text, expected)
     }
 
@@ -265,7 +265,7 @@ impl<'a> CheckedOutput<'a> {
     /// commands, as it does for an unknown option.
     pub(super) fn rejection(self) -> Option<&'a str> {
         let OutputSource::RedisCli(output) = self.source else { return None };
-        let has_commands = !output.cli.command().is_empty() || !output.cli.typed.is_empty();
+        let has_commands = !output.cli.command().is_empty() || !output.cli.stdin.is_empty();
         let last_line = self.text.lines().rfind(|line| !line.trim().is_empty());
         last_line.filter(|_| output.has_failed && has_commands)
     }
@@ -283,14 +283,14 @@ impl<'a> CheckedOutput<'a> {
     }
 
     /// Returns each line that was typed into a session, with the first error of its reply.
-    pub(super) fn typed_lines(self) -> Vec<(&'a TypedLine, Option<&'a str>)> {
+    pub(super) fn typed_lines(self) -> Vec<(&'a InputLine, Option<&'a str>)> {
         // The output of a pipeline comes after all input, so it belongs to no single line.
         let Some(cli) = self.cli().filter(|cli| cli.is_session() && cli.filters.is_empty()) else {
             return Vec::new();
         };
 
-        let mut inputs = cli.typed.iter();
-        let mut typed: Vec<(&TypedLine, Option<&str>)> = Vec::new();
+        let mut inputs = cli.stdin.iter();
+        let mut typed: Vec<(&InputLine, Option<&str>)> = Vec::new();
         for line in self.lines(cli) {
             if matches!(line.kind, LineKind::Echo(_)) {
                 typed.extend(inputs.next().map(|input| (input, None)));
@@ -305,7 +305,7 @@ impl<'a> CheckedOutput<'a> {
 
     fn lines(self, cli: &RedisCli) -> Vec<Line> {
         let is_session = cli.is_session();
-        let mut inputs = cli.typed.iter().peekable();
+        let mut inputs = cli.stdin.iter().peekable();
         let mut lines = Vec::new();
         let mut start = 0;
         for whole_line in self.text.split_inclusive('\n') {

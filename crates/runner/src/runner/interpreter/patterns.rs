@@ -140,18 +140,22 @@ impl dyn Backend<'_> + '_ {
     fn generate(&mut self, step_number: u64, pattern: &Pattern) -> Option<GeneratedPattern> {
         let network = self.intact_network();
         match pattern {
-            Pattern::Flap { groups, every, lasts } => {
-                let faults = Flap::new(&network, groups, *every, *lasts).ok()?.into();
+            Pattern::Flap { groups, interval, duration } => {
+                let faults = Flap::new(&network, groups, *interval, *duration).ok()?.into();
                 let group_of = network.group_of(groups);
-                Some(GeneratedPattern { faults, group_of, end: network.start + *lasts })
+                Some(GeneratedPattern { faults, group_of, end: network.start + *duration })
             }
-            Pattern::FlapPaths { paths, every, lasts } => {
-                let flap = Flap::of_paths(network.start, paths.clone(), *every, *lasts);
+            Pattern::FlapPaths { paths, interval, duration } => {
+                let flap = Flap::of_paths(network.start, paths.clone(), *interval, *duration);
                 let faults = flap.ok()?.into();
-                Some(GeneratedPattern { faults, group_of: Vec::new(), end: network.start + *lasts })
+                Some(GeneratedPattern {
+                    faults,
+                    group_of: Vec::new(),
+                    end: network.start + *duration,
+                })
             }
-            Pattern::Swizzle { nodes, every } => {
-                let schedule = swizzle(&network, nodes, *every, &mut self.script_mut().choices);
+            Pattern::Swizzle { nodes, interval } => {
+                let schedule = swizzle(&network, nodes, *interval, &mut self.script_mut().choices);
                 // The step ends with the last change that a permanent cut does not hide.
                 let last_visible = schedule.iter().rfind(|(_, fault)| self.can_have_effect(fault));
                 let &(end, _) = last_visible.or(schedule.iter().next_back())?;

@@ -128,7 +128,7 @@ impl dyn Backend<'_> + '_ {
     /// Returns false for a node that has never run, such as one that is declared for a later scale-up.
     fn pod_exists(&self, node: NodeNo) -> bool {
         let plan = self.plan();
-        let is_formed = plan.formation.is_some_and(|formation| node.0 < formation.running);
+        let is_formed = plan.initial_cluster.is_some_and(|formation| node.0 < formation.running);
         if is_formed || self.status(node) != ProcessStatus::Down {
             return true;
         }
@@ -425,7 +425,7 @@ impl dyn Backend<'_> + '_ {
 
         // The transcript shows the command without the password.
         let mut command = argv!["cluster", "failover"];
-        let line = RedisCli::to(replica, command.clone()).line;
+        let line = RedisCli::for_address(replica, command.clone()).line;
         self.emit_from_timer(RecordEvent::Step(line, StepDuration::default()))?;
 
         let config = &self.plan().nodes[node.index()].config;
@@ -434,7 +434,7 @@ impl dyn Backend<'_> + '_ {
         {
             command = [argv!["--no-auth-warning", "-a", password], command].concat();
         }
-        self.spawn_redis_cli(&RedisCli::to(replica, command))?;
+        self.spawn_redis_cli(&RedisCli::for_address(replica, command))?;
         Ok(true)
     }
 
@@ -562,8 +562,8 @@ impl dyn Backend<'_> + '_ {
     }
 
     fn pod_name(&self, node: NodeNo) -> String {
-        let roster = &self.plan().roster;
-        roster.pod(node).map_or_else(|| roster.name(node), str::to_owned)
+        let directory = &self.plan().roster;
+        directory.pod(node).map_or_else(|| directory.name(node), str::to_owned)
     }
 
     /// Emits an event, and makes it visible to `expect output`.

@@ -15,7 +15,7 @@ use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{ProcessAction, Step};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// The hint for a server that cannot listen on its addresses.
@@ -82,7 +82,7 @@ impl dyn Backend<'_> + '_ {
         let nodes = match &step.step {
             Step::Process(ProcessAction::Reboot, _) => return Ok(()),
             Step::Process(ProcessAction::Pause, nodes) => nodes,
-            Step::Process(_, nodes) if step.lasts.is_some() => nodes,
+            Step::Process(_, nodes) if step.duration.is_some() => nodes,
             _ => return Ok(()),
         };
         // The backend checks the first node before it changes anything.
@@ -97,7 +97,7 @@ impl dyn Backend<'_> + '_ {
     /// Begins a step that acts on processes or machines, except for `pause`.
     pub(super) fn begin_process_step(&mut self, step: &PlannedStep) -> RunResult {
         self.review_process_step(&step.step);
-        let stays_down = step.lasts.is_some();
+        let stays_down = step.duration.is_some();
         let mut grace_ends = NEVER;
         let tasks = match &step.step {
             // All nodes are launched before the first wait, so that they start concurrently.
@@ -222,8 +222,10 @@ impl dyn Backend<'_> + '_ {
         for (node, grace) in overdue {
             if self.status(node) != ProcessStatus::Down {
                 let name = self.plan().name(node);
-                let text =
-                    format!("container {name} has exceeded its grace period of {}", human(grace));
+                let text = format!(
+                    "container {name} has exceeded its grace period of {}",
+                    human_readable(grace)
+                );
                 self.kill_after_grace(node, format!("{text}, and is killed"))?;
             }
         }

@@ -12,7 +12,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::ProcessStatus;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::time::{Span, Time};
 
@@ -118,7 +118,7 @@ impl dyn Backend<'_> + '_ {
                 Ok(verdict.map(|doubt| doubt.or_else(|| late_reply(query, slowest))))
             }
             Err(Halt::TimeUp) if self.now() < self.script().horizon => {
-                Ok(Err(self.describe_no_reply(&query.asked)))
+                Ok(Err(self.describe_no_reply(&query.target)))
             }
             Err(halt) => Err(halt),
         }
@@ -162,7 +162,7 @@ impl dyn Backend<'_> + '_ {
         if hit_run_limit && self.script().stops_on_request() {
             return Err(Halt::TimeUp);
         }
-        let found = last_mismatch.unwrap_or_else(|| self.describe_no_reply(&query.asked));
+        let found = last_mismatch.unwrap_or_else(|| self.describe_no_reply(&query.target));
         Err(self.timed_out(begin, hit_run_limit, Observed::found(&found)))
     }
 
@@ -216,13 +216,13 @@ impl dyn Backend<'_> + '_ {
         reply_deadline: &dyn Fn(Time) -> Time,
     ) -> RunResult<Answer> {
         let mut slowest = Span::ZERO;
-        let nodes = self.target_nodes(&query.asked);
+        let nodes = self.target_nodes(&query.target);
         if nodes.is_empty() {
             return Ok(Answer { verdict: Err("no node is running".to_owned()), slowest });
         }
 
         let follows_redirects =
-            matches!(query.asked, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
+            matches!(query.target, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
         let mut clients = Vec::new();
         for &node in &nodes {
             let mut client = self.client_for(node, follows_redirects);
@@ -280,7 +280,7 @@ impl dyn Backend<'_> + '_ {
     /// Returns a warning if `on all ping` has left out a node, since finding one is its only use.
     fn skipped_by_ping(&self, query: &ClientQuery) -> Option<Doubt> {
         let name = query.command_at(0).next()?;
-        if query.asked != QueryTarget::Running || !name.eq_ignore_ascii_case("ping") {
+        if query.target != QueryTarget::Running || !name.eq_ignore_ascii_case("ping") {
             return None;
         }
         let mut members = self.plan().roster.members();
@@ -377,7 +377,7 @@ fn late_reply(query: &ClientQuery, took: Span) -> Option<Doubt> {
     }
     Some(Doubt {
         message: "this expectation does not hold now, only after a delay",
-        label: format!("the reply took {}", human(took)),
+        label: format!("the reply took {}", human_readable(took)),
         hint: "to accept the delay, write `wait until` instead of `expect`".to_owned(),
     })
 }

@@ -6,10 +6,10 @@ use crate::runner::interpreter::view::{ClusterView, PeerEntry, peers};
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
 use sim_node::wire::flags::Flags;
-use sim_scenario::diagnostic::FOUND;
+use sim_scenario::diagnostic::FOUND_PREFIX;
 use sim_scenario::plan::Plan;
 use sim_scenario::units;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::SLOTS;
@@ -29,7 +29,7 @@ pub struct Observed {
 impl Observed {
     /// Creates a failed condition's label from a description of the state.
     pub(crate) fn found(state: &str) -> Observed {
-        format!("{FOUND}{state}").into()
+        format!("{FOUND_PREFIX}{state}").into()
     }
 }
 
@@ -163,7 +163,7 @@ pub(crate) fn listed(names: &[String]) -> String {
 
 /// Returns a hint that explains how long failure detection takes.
 pub(crate) fn detection_hint(view: &dyn ClusterView, node: NodeNo) -> Option<String> {
-    let timeout = human(view.node_timeout(node)?);
+    let timeout = human_readable(view.node_timeout(node)?);
     Some(format!(
         "a node flags a peer as PFAIL only after cluster-node-timeout, which is {timeout}"
     ))

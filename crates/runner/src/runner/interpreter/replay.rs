@@ -14,7 +14,7 @@ use sim_engine::stage::NEVER;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::recording::{Interruption, SESSION_END};
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// How long a step that ended within the session's limit may continue past it in a replay.
@@ -103,7 +103,7 @@ impl dyn Backend<'_> + '_ {
         let Err(Halt::Failed(Ending::InVain, failure)) = outcome else { return outcome };
 
         let remark = match interruption {
-            Interruption::SessionEnd => format!("interrupted after {}", human(took)),
+            Interruption::SessionEnd => format!("interrupted after {}", human_readable(took)),
             Interruption::Timeout | Interruption::FailedAssertion => {
                 format!("{}: {}", failure.message, failure.label)
             }

@@ -43,7 +43,7 @@ impl Round {
 }
 
 fn partial_negation(query: &ClientQuery, found: &str) -> Doubt {
-    let for_every_reply = match query.test {
+    let for_every_reply = match query.check {
         ReplyCheck::Equal(_) => "`!=` without `not`",
         ReplyCheck::Contains(_) => "`contains TEXT = 0 times` without `not`",
         _ => "a step for each",
@@ -113,18 +113,18 @@ pub(super) fn check_round(query: &ClientQuery, replies: &[NamedReply], round: u6
 }
 
 fn matched_fragment(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) -> Option<Doubt> {
-    let ReplyCheck::Contains(expected) = &query.test else { return None };
+    let ReplyCheck::Contains(expected) = &query.check else { return None };
     let expected = expected.at(round);
     answers.iter().find_map(|answer| Doubt::about_fragment(&answer.text, &expected))
 }
 
 /// Returns `None` if the answers pass the query's test.
 fn find_failure(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) -> Option<Round> {
-    let test = &query.test;
-    if matches!(test, ReplyCheck::Same | ReplyCheck::Different) {
+    let test = &query.check;
+    if matches!(test, ReplyCheck::AllEqual | ReplyCheck::AllDistinct) {
         let found = match answers {
             [only] => return Some(Round::Unanswered(format!("only {} is running", only.node))),
-            _ if *test == ReplyCheck::Same => describe_difference(answers)?,
+            _ if *test == ReplyCheck::AllEqual => describe_difference(answers)?,
             _ => describe_duplicate(answers)?,
         };
         return Some(Round::Mismatch { found, doubt: None });
@@ -153,7 +153,7 @@ fn find_failure(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) ->
 }
 
 fn doubtful_search(query: &ClientQuery, answer: &CheckedText<'_>, round: u64) -> Option<Doubt> {
-    let ReplyCheck::Contains(expected) = &query.test else { return None };
+    let ReplyCheck::Contains(expected) = &query.check else { return None };
     let command: Vec<String> = query.command_at(round).collect();
     Doubt::about_search(&command, &answer.text, &expected.at(round))
 }
@@ -164,18 +164,18 @@ fn asks_for_error(query: &ClientQuery, error: &str, round: u64) -> ErrorMatch {
     if query.negated || query.field.is_some() {
         return ErrorMatch::Accidental;
     }
-    match &query.test {
+    match &query.check {
         ReplyCheck::Equal(expected) if expected.at(round) == error.trim_end() => ErrorMatch::Named,
         ReplyCheck::Contains(expected) | ReplyCheck::ContainsTimes(expected, ..) => {
             ErrorMatch::of(error, &expected.at(round))
         }
         ReplyCheck::Matches(pattern) => ErrorMatch::of_pattern(error, &pattern.at(round)),
-        ReplyCheck::Answered
+        ReplyCheck::NoError
         | ReplyCheck::Equal(_)
         | ReplyCheck::NotEqual(_)
         | ReplyCheck::Number(..)
-        | ReplyCheck::Same
-        | ReplyCheck::Different => ErrorMatch::Accidental,
+        | ReplyCheck::AllEqual
+        | ReplyCheck::AllDistinct => ErrorMatch::Accidental,
     }
 }
 
@@ -185,7 +185,7 @@ fn is_about_other_error(query: &ClientQuery, error: &str, round: u64) -> bool {
     | ReplyCheck::NotEqual(text)
     | ReplyCheck::Contains(text)
     | ReplyCheck::ContainsTimes(text, ..)
-    | ReplyCheck::Matches(text)) = &query.test
+    | ReplyCheck::Matches(text)) = &query.check
     else {
         return false;
     };
@@ -205,7 +205,7 @@ fn text_to_check(
 ) -> Result<String, String> {
     // redis-cli prints nil as an empty line to a pipe and as `(nil)` to a terminal. Accept both.
     if matches!(reply, Reply::Nil | Reply::NilArray) {
-        match &query.test {
+        match &query.check {
             ReplyCheck::Equal(expected)
             | ReplyCheck::NotEqual(expected)
             | ReplyCheck::Contains(expected)
@@ -285,7 +285,7 @@ fn evaluate(test: &ReplyCheck, text: &str, n: u64) -> Truth {
             let Some(order) = compare_number(text, *number) else { return Truth::Unanswered };
             comparison.holds(order, Ordering::Equal)
         }
-        ReplyCheck::Answered | ReplyCheck::Same | ReplyCheck::Different => true,
+        ReplyCheck::NoError | ReplyCheck::AllEqual | ReplyCheck::AllDistinct => true,
     })
 }
 

@@ -24,7 +24,7 @@ use sim_engine::network::Site;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::auto_wait;
 use sim_scenario::source::ByteSpan;
-use sim_scenario::step::{CliRunMode, RedisCli, TypedLine};
+use sim_scenario::step::{CliRunMode, InputLine, RedisCli};
 
 /// A backend on virtual time, which runs the model of redis-cli.
 ///
@@ -101,7 +101,7 @@ impl AwaitedCli {
         }
         // A negative count repeats the command forever.
         let repetitions: u32 = cli.option_value("-r").map_or(1, |text| text.parse().unwrap_or(0));
-        let commands = repetitions.saturating_mul(cli.typed.len().max(1) as u32);
+        let commands = repetitions.saturating_mul(cli.stdin.len().max(1) as u32);
         AwaitedCli {
             tool: *tool,
             requests_max: commands.saturating_mul(Self::REQUESTS_PER_COMMAND),
@@ -178,14 +178,14 @@ impl dyn TerminalHost<'_> + '_ {
     /// Runs redis-cli until it exits. A background job only runs until it has read all of its
     /// input.
     pub fn redis_cli(&mut self, cli: &RedisCli) -> RunResult {
-        self.advance(self.now() + self.plan().header.start_up)?;
+        self.advance(self.now() + self.plan().header.cli_startup)?;
         // The hint describes the cluster as it is before the command runs.
         let failure_hint = self.hint_for(cli);
         let mut terminal = self.open_terminal(cli);
         let unread_line = self.interact(cli, &mut terminal)?;
 
         let tool = terminal.tool;
-        if cli.manner == CliRunMode::Background && unread_line.is_none() {
+        if cli.mode == CliRunMode::Background && unread_line.is_none() {
             if cli.is_session() {
                 // Close the input so that the session exits after its last command.
                 self.end_input(tool);
@@ -243,11 +243,11 @@ impl dyn TerminalHost<'_> + '_ {
 
     /// Starts redis-cli in a new terminal.
     fn open_terminal(&mut self, cli: &RedisCli) -> Terminal {
-        let kill_after_requests = match cli.manner {
+        let kill_after_requests = match cli.mode {
             CliRunMode::Aborted(requests) => Some(requests),
             _ => None,
         };
-        let site = cli.beside().map_or(Site::Clients, Site::Beside);
+        let site = cli.same_side_node().map_or(Site::Clients, Site::Beside);
 
         let stdout_is_terminal = cli.prints_to_terminal();
         let shell = ShellEnvironment {
@@ -283,7 +283,7 @@ impl dyn TerminalHost<'_> + '_ {
         &mut self,
         cli: &'c RedisCli,
         terminal: &mut Terminal,
-    ) -> RunResult<Option<&'c TypedLine>> {
+    ) -> RunResult<Option<&'c InputLine>> {
         self.terminals_mut().foreground = Some(AwaitedCli::of(terminal));
         let outcome = self.feed_input(cli, terminal);
         self.terminals_mut().foreground = None;
@@ -306,9 +306,9 @@ impl dyn TerminalHost<'_> + '_ {
         &mut self,
         cli: &'c RedisCli,
         terminal: &mut Terminal,
-    ) -> RunResult<Option<&'c TypedLine>> {
+    ) -> RunResult<Option<&'c InputLine>> {
         let tool = terminal.tool;
-        let mut input = cli.typed.iter().peekable();
+        let mut input = cli.stdin.iter().peekable();
         let mut last_typed = None;
 
         loop {
@@ -322,7 +322,7 @@ impl dyn TerminalHost<'_> + '_ {
             match self.tools().status(tool) {
                 CliStatus::Running => {
                     // The script moves on once a background job has read all of its input.
-                    if cli.manner == CliRunMode::Background && input.peek().is_none() {
+                    if cli.mode == CliRunMode::Background && input.peek().is_none() {
                         return Ok(None);
                     }
                     if let Err(halt) = self.run_tool(tool) {
@@ -333,7 +333,7 @@ impl dyn TerminalHost<'_> + '_ {
                 CliStatus::WaitingForInput { question } => {
                     if let Some(line) = input.next() {
                         self.note_other_node(&question, line);
-                        self.advance(self.now() + self.plan().header.typing)?;
+                        self.advance(self.now() + self.plan().header.typing_delay)?;
                         self.type_line(tool, &line.text);
                         last_typed = Some(line);
                     } else if cli.is_session() || cli.reads_argument() {
@@ -346,7 +346,7 @@ impl dyn TerminalHost<'_> + '_ {
                     // A script that is not strict shows a written answer as a skipped step.
                     let plan = self.plan();
                     let shows_unread = !plan.strict && !plan.roster.is_runbook;
-                    let is_missed = |line: &&TypedLine| {
+                    let is_missed = |line: &&InputLine| {
                         !line.is_optional || (shows_unread && !line.span.is_empty())
                     };
                     let unread = input.clone().find(is_missed);
@@ -419,7 +419,7 @@ impl dyn TerminalHost<'_> + '_ {
         let job = Job::Beside(self.terminals().detached_count);
         let terminal = Terminal { job, ..self.open_terminal(cli) };
         self.terminals_mut().detached_count += 1;
-        for line in &cli.typed {
+        for line in &cli.stdin {
             self.type_line(terminal.tool, &line.text);
         }
         self.end_input(terminal.tool);

@@ -7,7 +7,7 @@ use crate::runner::{Halt, RunResult};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::ClientQuery;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 impl dyn Backend<'_> + '_ {
@@ -70,9 +70,9 @@ impl dyn Backend<'_> + '_ {
         }
         let message = format!(
             "this expectation stopped holding after {} of {}, at +{}",
-            human(held),
-            human(period),
-            human(Span(self.now().0))
+            human_readable(held),
+            human_readable(period),
+            human_readable(Span(self.now().0))
         );
         let failure = Diagnostic::new(message, self.script().span.clone(), observed.found);
         Halt::Failed(Ending::Unexpected, failure)

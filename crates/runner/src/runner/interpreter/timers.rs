@@ -21,7 +21,7 @@ use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::plan::recording::SESSION_END;
 use sim_scenario::step::{Command, ProcessAction, RedisCli, Step};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 #[derive(Clone)]
@@ -95,7 +95,7 @@ impl Timers {
             let is_fault = match &step.step {
                 Step::Process(ProcessAction::Start | ProcessAction::Resume, _) => false,
                 Step::Process(..) => true,
-                Step::Disturb(faults) => {
+                Step::Faults(faults) => {
                     faults.iter().any(|fault| matches!(fault, Fault::Partition(_) | Fault::Cut(_)))
                 }
                 _ => false,
@@ -202,7 +202,7 @@ impl dyn Backend<'_> + '_ {
             }
         }
 
-        let Some(delay) = step.lasts else { return };
+        let Some(delay) = step.duration else { return };
         let step = step.clone();
         if let [Fault::Arm(node, _)] = faults[..] {
             let nodes = vec![node];
@@ -227,7 +227,7 @@ impl dyn Backend<'_> + '_ {
 
         let now = self.now();
         let ScriptState { timers, faults, .. } = self.script_mut();
-        let Some(delay) = step.lasts else {
+        let Some(delay) = step.duration else {
             // A step without `for` is permanent.
             for node in nodes {
                 timers.cancel_restart(node);
@@ -415,8 +415,8 @@ impl dyn Backend<'_> + '_ {
         let Some((&(at, _), timer)) = pending else { return Ok(()) };
         self.script_mut().span = timer.step.span.clone();
 
-        let now = human(Span(self.now().0));
-        let due = human(Span(at.0));
+        let now = human_readable(Span(self.now().0));
+        let due = human_readable(Span(at.0));
         let label = format!("it is due at +{due}, but the script ends at +{now}");
         self.script().unexpected("this step never ran", label)
     }

@@ -4,10 +4,10 @@ use crate::runner::interpreter::{Already, Backend, ClusterView, Observed, Watche
 use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::{Halt, RunResult};
 use sim_engine::stage::NEVER;
-use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// How many node timeouts a cluster gets to detect nodes that are down at startup and fail over.
@@ -77,14 +77,17 @@ impl dyn Backend<'_> + '_ {
             let mut detections = Vec::new();
             for node in plan.roster.members() {
                 for &down in &absent {
-                    detections.push((node, Condition::Sees(node, down, PeerStatus::Fail)));
+                    detections.push((node, Condition::PeerStatus(node, down, PeerStatus::Fail)));
                 }
             }
             deadline = self.now() + node_timeout.times(TIMEOUTS_TO_SETTLE);
-            self.wait_for(&mut WaitGoal::new(plan, &Condition::Every(detections)), deadline)?;
+            self.wait_for(&mut WaitGoal::new(plan, &Condition::EachRunning(detections)), deadline)?;
         }
 
-        self.wait_for(&mut WaitGoal::new(plan, &Condition::Cluster(State::Ok)), deadline)?;
+        self.wait_for(
+            &mut WaitGoal::new(plan, &Condition::Cluster(ClusterInfoState::Ok)),
+            deadline,
+        )?;
         Ok(())
     }
 
@@ -158,7 +161,7 @@ impl dyn Backend<'_> + '_ {
 
     /// Builds the error for a wait that has timed out or has reached the run's time limit.
     pub(super) fn timed_out(&self, begin: Time, at_limit: bool, found: Observed) -> Halt {
-        let waited = human(self.now().elapsed_since(begin));
+        let waited = human_readable(self.now().elapsed_since(begin));
         let span = self.script().span.clone();
         let Observed { found, hint } = found;
         if !at_limit {
@@ -166,7 +169,7 @@ impl dyn Backend<'_> + '_ {
             return Halt::Failed(Ending::InVain, failure.maybe_hint(hint));
         }
 
-        let limit = human(self.plan().header.limit);
+        let limit = human_readable(self.plan().header.limit);
         let message = format!("the run reached its time limit of {limit} after waiting {waited}");
         let hint = hint.or_else(|| self.script().limit_hint(self.plan()));
         Halt::Failed(Ending::Limit, Diagnostic::new(message, span, found).maybe_hint(hint))

@@ -7,7 +7,7 @@ use crate::runner::record::{self, RecordEvent};
 use sim_engine::workload::{Counter, WorkloadSummary};
 use sim_scenario::condition::Comparison;
 use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
-use sim_scenario::units::{human, plural};
+use sim_scenario::units::{human_readable, plural};
 use sim_store::time::Span;
 
 impl dyn Backend<'_> + '_ {
@@ -44,12 +44,12 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn expect_workload(
         &mut self,
         name: &str,
-        WorkloadAssertion { figure: counter, comparison, operand }: WorkloadAssertion,
+        WorkloadAssertion { counter, comparison, operand }: WorkloadAssertion,
         text: &str,
     ) -> RunResult {
         let is_supported = match operand {
             WorkloadOperand::Number(_) => self.can_count(counter),
-            WorkloadOperand::Figure(other) => self.can_count(counter) && self.can_count(other),
+            WorkloadOperand::Counter(other) => self.can_count(counter) && self.can_count(other),
         };
         if !is_supported {
             self.script_mut().warn(Some(Doubt {
@@ -69,7 +69,9 @@ impl dyn Backend<'_> + '_ {
         let mut found = summary.counter(counter);
         let mut workloads = self.plan().workloads.iter();
         if counter == Counter::Lost
-            && workloads.any(|workload| workload.settings.name == name && workload.stopped_for_good)
+            && workloads.any(|workload| {
+                workload.settings.name == name && workload.counts_stopped_copies_as_lost
+            })
             && let Some(gone) = summary.without_copy
         {
             // The other unknown writes are on a running replica.
@@ -78,7 +80,7 @@ impl dyn Backend<'_> + '_ {
         }
         let (other, label) = match operand {
             WorkloadOperand::Number(number) => (number, describe_figure(&summary, counter, found)),
-            WorkloadOperand::Figure(asked) => {
+            WorkloadOperand::Counter(asked) => {
                 let other = summary.counter(asked);
                 (other, format!("`{}` is {found}, `{}` is {other}", counter.name(), asked.name()))
             }
@@ -102,7 +104,7 @@ impl dyn Backend<'_> + '_ {
     fn check_no_outage_is_endless(&self, summary: &WorkloadSummary) -> RunResult {
         let mut workloads = self.plan().workloads.iter();
         let workload = workloads.find(|workload| workload.settings.name == summary.name);
-        let Some(limit) = workload.and_then(|workload| workload.endless_after) else {
+        let Some(limit) = workload.and_then(|workload| workload.permanent_outage_after) else {
             return Ok(());
         };
 
@@ -111,8 +113,10 @@ impl dyn Backend<'_> + '_ {
         if longest < limit {
             return Ok(());
         }
-        let label =
-            format!("an outage has not ended after {}, so it counts as endless", human(longest));
+        let label = format!(
+            "an outage has not ended after {}, so it counts as endless",
+            human_readable(longest)
+        );
         self.script().unexpected("this expectation is not met", label)
     }
 }
@@ -124,7 +128,7 @@ fn describe_figure(summary: &WorkloadSummary, counter: Counter, value: u64) -> S
         Counter::Refused => format!("{} {were} refused", plural(value as usize, "write")),
         Counter::LongestOutage => {
             let longest = summary.outages.iter().max_by_key(|outage| outage.to.since(outage.from));
-            let length = human(Span::millis(value));
+            let length = human_readable(Span::millis(value));
             if longest.is_some_and(|outage| !outage.recovered) {
                 return format!("an outage had not ended after {length}");
             }

@@ -57,7 +57,7 @@ impl LiveSession<'_> {
     pub(super) fn with_node_names(&self, text: &str) -> Result<String, StepError> {
         // `let` has its own syntax for references, and the parser reports unbalanced quotes.
         let line = Line::detached(text);
-        if step::is_comment(&line) || step::from_verb(text).next() == Some("let") {
+        if step::is_comment(&line) || step::words_from_verb(text).next() == Some("let") {
             return Ok(text.to_owned());
         }
         let Ok(words) = line.words() else { return Ok(text.to_owned()) };
@@ -109,7 +109,7 @@ impl LiveSession<'_> {
     fn name_in_shard(&self, role: ShardRole, slot: Slot) -> Result<String, StepError> {
         match in_shard(&self.plan, &WorldView(&self.stage().world), role, slot) {
             Some(node) => Ok(self.plan.name(node)),
-            None => Err(StepError::invalid(&format!("slot {slot} has no {}", role.word()))),
+            None => Err(StepError::invalid(&format!("slot {slot} has no {}", role.keyword()))),
         }
     }
 
@@ -119,7 +119,7 @@ impl LiveSession<'_> {
         plan: &Plan,
         step: PlannedStep,
     ) -> Result<PlannedStep, StepError> {
-        if !step.has_names {
+        if !step.has_runtime_placeholders {
             return Ok(step);
         }
         let view = WorldView(&self.stage().world);

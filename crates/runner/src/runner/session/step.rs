@@ -21,7 +21,7 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{AmbiguousWrite, CliRunMode, Command, ProcessAction, Step};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// A valid step whose nodes and variables are resolved. It can still be dropped without any effect.
@@ -42,22 +42,22 @@ impl ParsedStep {
             Step::Wait(_)
             | Step::WaitUntil(..)
             | Step::WaitReply(..)
-            | Step::WaitHeard(..)
-            | Step::WaitForTool(_)
+            | Step::WaitMessage(..)
+            | Step::WaitForCli(_)
             | Step::WaitForPods
             | Step::Pods(_)
             | Step::Pattern(_)
             | Step::Process(ProcessAction::Reboot, _) => true,
             Step::Expect(_) | Step::ExpectReply(_) => self.is_lasting_expectation(),
-            Step::Command(Command::RedisCli(cli)) => !matches!(cli.manner, CliRunMode::Direct(_)),
+            Step::Command(Command::RedisCli(cli)) => !matches!(cli.mode, CliRunMode::Direct(_)),
             Step::Command(_)
             | Step::Process(..)
             | Step::RestartAt(..)
-            | Step::Disturb(_)
+            | Step::Faults(_)
             | Step::ExpectAlways(_)
             | Step::Send(_)
-            | Step::Listen(_)
-            | Step::ExpectHeard(_)
+            | Step::Subscribe(_)
+            | Step::ExpectMessage(_)
             | Step::StartWorkload(_)
             | Step::StopWorkload(_)
             | Step::ExpectWorkload(..)
@@ -66,14 +66,14 @@ impl ParsedStep {
             | Step::Let(..)
             | Step::Log(_)
             | Step::Note(_)
-            | Step::Ask => false,
+            | Step::AskQuestion => false,
         }
     }
 
     /// Returns true for `expect … for DURATION`.
     #[must_use]
     pub fn is_lasting_expectation(&self) -> bool {
-        self.step.step.is_assertion() && self.step.lasts.is_some()
+        self.step.step.is_assertion() && self.step.duration.is_some()
     }
 
     #[must_use]
@@ -128,8 +128,8 @@ impl RunningStep {
             Step::Expect(_)
             | Step::Wait(_)
             | Step::WaitUntil(..)
-            | Step::WaitHeard(..)
-            | Step::WaitForTool(_) => true,
+            | Step::WaitMessage(..)
+            | Step::WaitForCli(_) => true,
             _ => false,
         }
     }
@@ -169,7 +169,7 @@ impl RunningStep {
                 let run = runner.suspend();
 
                 // A background redis-cli also prints between steps, when no sink collects it.
-                if had_background && matches!(step.step, Step::WaitForTool(_)) {
+                if had_background && matches!(step.step, Step::WaitForCli(_)) {
                     printed.0.clone_from(&run.script.output);
                 }
                 (Some(Box::new(run)), outcome)
@@ -240,13 +240,13 @@ impl LiveSession<'_> {
             ));
         }
 
-        if let Step::WaitUntil(_, limit) | Step::WaitReply(_, limit) | Step::WaitHeard(_, limit) =
+        if let Step::WaitUntil(_, limit) | Step::WaitReply(_, limit) | Step::WaitMessage(_, limit) =
             &mut step.step
             && limit.is_none()
         {
             *limit = Some(STEP_TIMEOUT);
             // Add the timeout to the recorded line, so that a replay times out at the same moment.
-            step.text.push_str(&format!(" within {}", human(STEP_TIMEOUT)));
+            step.text.push_str(&format!(" within {}", human_readable(STEP_TIMEOUT)));
         }
 
         let lines = step.lines();
@@ -262,7 +262,7 @@ impl LiveSession<'_> {
         let begin = self.now();
         let run = self.run.as_ref().expect("steps run one at a time");
         // A read may have to wait for a timer.
-        let takes_no_time = step.lasts.is_none() && run.script.timers.is_empty();
+        let takes_no_time = step.duration.is_none() && run.script.timers.is_empty();
         let work = match &step.step {
             Step::ExpectReply(inquiry) if inquiry.is_read_only() && takes_no_time => {
                 let copy = RunCopy::of(&plan, &run.stage, &run.script);
@@ -309,7 +309,7 @@ impl LiveSession<'_> {
         let is_assertion = !has_expired || step.is_assertion();
         let step_end = match &outcome {
             // `ask` has no effect here, and a scenario without a lesson would reject it.
-            Ok(()) if step == Step::Ask => None,
+            Ok(()) if step == Step::AskQuestion => None,
             Ok(()) => Some(StepEnd::Completed),
             Err(Halt::Failed(Ending::Unexpected, _)) => Some(StepEnd::Unmet),
             Err(Halt::Failed(Ending::InVain, _)) => Some(StepEnd::TimedOut { end, is_assertion }),
@@ -341,10 +341,10 @@ impl LiveSession<'_> {
         }
 
         let affects_later_steps = is_context(step)
-            || done.lines.iter().any(|line| !AmbiguousWrite::all_in(line).is_empty());
+            || done.lines.iter().any(|line| !AmbiguousWrite::find_all(line).is_empty());
         // After a wait for redis-cli has timed out, the process is still running.
         let is_failed_wait =
-            (has_timed_out || done.end == StepEnd::Unmet) && matches!(step, Step::WaitForTool(_));
+            (has_timed_out || done.end == StepEnd::Unmet) && matches!(step, Step::WaitForCli(_));
         if affects_later_steps && !is_failed_wait {
             self.context = self.plan.clone();
         }

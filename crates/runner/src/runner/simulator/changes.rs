@@ -254,9 +254,9 @@ fn reads_uncounted_state(condition: &Condition) -> Option<NodeNo> {
     match *condition {
         Condition::Field(node, ..)
         | Condition::Key(node, ..)
-        | Condition::Sees(node, _, Connected | Disconnected | ReplicaOf(_)) => Some(node),
+        | Condition::PeerStatus(node, _, Connected | Disconnected | ReplicaOf(_)) => Some(node),
 
-        Condition::Sees(..)
+        Condition::PeerStatus(..)
         | Condition::Cluster(_)
         | Condition::Healthy
         | Condition::Served
@@ -268,10 +268,10 @@ fn reads_uncounted_state(condition: &Condition) -> Option<NodeNo> {
         | Condition::SlotCount(..)
         | Condition::Running(..)
         | Condition::State(..)
-        | Condition::Knows(..)
+        | Condition::KnownNodes(..)
         | Condition::Output(_) => None,
 
-        Condition::Not(_) | Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
+        Condition::Not(_) | Condition::EachRunning(_) | Condition::Each(_) | Condition::All(_) => {
             unreachable!("the condition is elementary")
         }
     }

@@ -46,13 +46,15 @@ pub(crate) fn quiet_from(steps: &[PlannedStep], options: &Options) -> usize {
 }
 
 fn ignores_timing(step: &PlannedStep, options: &Options) -> bool {
-    if step.after.is_some() || step.lasts.is_some() {
+    if step.after.is_some() || step.duration.is_some() {
         return false;
     }
     match &step.step {
-        Step::Wait(_) | Step::Note(_) | Step::Ask | Step::Log(_) | Step::ExpectInvariants(_) => {
-            true
-        }
+        Step::Wait(_)
+        | Step::Note(_)
+        | Step::AskQuestion
+        | Step::Log(_)
+        | Step::ExpectInvariants(_) => true,
         Step::Expect(condition) => is_stable(condition),
         // The counters are final once the clients have stopped and the checker has compared the replicas.
         Step::ExpectWorkload(..) => options.judged && !options.ends_despite_clients,
@@ -63,7 +65,7 @@ fn ignores_timing(step: &PlannedStep, options: &Options) -> bool {
 fn is_stable(condition: &Condition) -> bool {
     match condition {
         Condition::Not(inner) => is_stable(inner),
-        Condition::Every(each) | Condition::Each(each) => {
+        Condition::EachRunning(each) | Condition::Each(each) => {
             each.iter().all(|(_, inner)| is_stable(inner))
         }
         Condition::All(parts) => parts.iter().all(is_stable),

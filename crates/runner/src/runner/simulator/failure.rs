@@ -12,7 +12,7 @@ use crate::runner::simulator::timing::{OtherWaits, StepResults};
 use crate::runner::{Halt, Options, WorldView};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Simulation;
-use sim_scenario::condition::{Condition, State};
+use sim_scenario::condition::{ClusterInfoState, Condition};
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
@@ -84,7 +84,7 @@ impl FailedAssertion {
         if !is_unmet || !is_caused_by_step || !step.step.is_assertion() {
             return None;
         }
-        if step.has_names {
+        if step.has_runtime_placeholders {
             // An assertion makes no random choices, so its number does not matter.
             step = runner.interpreter().resolved(0, &step).ok()?;
         }
@@ -96,7 +96,7 @@ impl FailedAssertion {
         last_event.set(2 * runner.stage.world.stats().events + FREE_EVENTS);
         runner.pacer = Some(&mut stop_after_last_event);
         // Waiting longer is pointless for an `expect … for` that held at first.
-        let has_held = step.lasts.is_some() && failed > began;
+        let has_held = step.duration.is_some() && failed > began;
         let outlook = if has_held { None } else { runner.look_ahead(&step.step) };
 
         let early_steps = EarlyStep::suspects(plan, &setbacks.borrow(), &results);
@@ -140,7 +140,7 @@ impl Runner<'_> {
     /// Returns a condition that must hold for a query to get a regular reply. Returns `None` for a
     /// query to all running nodes, which requires no particular node.
     fn precondition(&self, query: &ClientQuery) -> Option<Condition> {
-        if query.asked == QueryTarget::Running {
+        if query.target == QueryTarget::Running {
             return None;
         }
         if !query.negated
@@ -151,7 +151,7 @@ impl Runner<'_> {
 
         let view = WorldView(&self.stage.world);
         let mut requirements = Vec::new();
-        for node in (self as &dyn Backend<'_>).target_nodes(&query.asked) {
+        for node in (self as &dyn Backend<'_>).target_nodes(&query.target) {
             requirements.push(Condition::Running(node, true));
 
             // A node in state `fail` refuses commands with keys, unless configured otherwise.
@@ -160,7 +160,7 @@ impl Runner<'_> {
                 config.get("cluster-allow-reads-when-down").is_some_and(|value| value == "yes");
             let is_cluster_node = view.state_ok(node).is_some();
             if query.key().is_some() && is_cluster_node && !reads_when_down {
-                requirements.push(Condition::State(node, State::Ok));
+                requirements.push(Condition::State(node, ClusterInfoState::Ok));
             }
 
             if let Some(owner) = self.redirection_target(query, node) {
@@ -172,7 +172,7 @@ impl Runner<'_> {
 
     /// Returns the node to which `node` redirects a query, if the query follows redirections.
     fn redirection_target(&self, query: &ClientQuery, node: NodeNo) -> Option<NodeNo> {
-        if matches!(query.asked, QueryTarget::Nodes(_)) {
+        if matches!(query.target, QueryTarget::Nodes(_)) {
             return None;
         }
         let view = WorldView(&self.stage.world);
@@ -202,7 +202,7 @@ impl Runner<'_> {
                 interpreter.wait_reply(query, Some(period))
             }
             Step::WaitReply(query, _) => interpreter.wait_reply(query, Some(period)),
-            Step::ExpectHeard(text) | Step::WaitHeard(text, _) => {
+            Step::ExpectMessage(text) | Step::WaitMessage(text, _) => {
                 interpreter.wait_for_message(text, Some(period))
             }
             _ => return None,

@@ -13,7 +13,7 @@ use sim_engine::world::World;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::Span;
 
 /// Creates an invariant checker if the options or an `expect invariants` step require one.
@@ -115,5 +115,5 @@ fn invariant_error(
 pub(crate) fn describe_violation(violation: &Violation, plan: &Plan) -> String {
     let nodes: Vec<String> = violation.nodes.iter().map(|&node| plan.name(node)).collect();
     let of = if nodes.is_empty() { String::new() } else { format!(" ({})", nodes.join(", ")) };
-    format!("at +{}: {}{of}", human(Span(violation.at.0)), violation.kind.message())
+    format!("at +{}: {}{of}", human_readable(Span(violation.at.0)), violation.kind.message())
 }

@@ -81,13 +81,13 @@ impl LogStore {
             let (shown_nodes, shows_whole_file) = match &step.step {
                 Step::Log(nodes) => (nodes.as_slice(), false),
                 Step::Command(Command::PipedLogs(nodes, _)) => (nodes.as_slice(), true),
-                Step::Command(Command::Show(document)) if document.file == NodeFile::Log => {
+                Step::Command(Command::Cat(document)) if document.file == NodeFile::Log => {
                     (std::slice::from_ref(&document.node), true)
                 }
                 _ => continue,
             };
 
-            if step.has_names {
+            if step.has_runtime_placeholders {
                 // A variable is resolved only when the step runs, so it could refer to any node.
                 for log in &mut logs {
                     log.keep_for_step(index, shows_whole_file);

@@ -58,7 +58,7 @@ impl Runner<'_> {
     /// The tables do not count against the memory budget. Their size is known in advance and is
     /// limited only by the host's memory.
     pub(crate) fn check_node_tables(&self) -> RunResult {
-        let nodes = self.plan.formation.map_or(0, |formation| formation.nodes());
+        let nodes = self.plan.initial_cluster.map_or(0, |formation| formation.nodes());
         let bytes = nodes * nodes * BYTES_PER_PAIR;
         if bytes < SMALL_TABLES || host_memory::has_room_for(bytes) {
             return Ok(());

@@ -161,7 +161,7 @@ impl<'a> Runner<'a> {
         options: &'a Options,
         sink: &'a mut dyn Sink,
     ) -> Runner<'a> {
-        simulation.ignores_non_members = plan.ignores_outsiders;
+        simulation.ignores_non_members = plan.ignores_non_members;
         let is_live = options.live_logs != LiveLogs::None;
         let logs = LogStore::new(plan.nodes.len(), &plan.steps, is_live);
         Runner {
@@ -304,7 +304,7 @@ fn shows_a_log_file(plan: &Plan) -> bool {
 
 pub(super) fn shows_log_file(step: &Step) -> bool {
     match step {
-        Step::Command(Command::Show(document)) => document.file == NodeFile::Log,
+        Step::Command(Command::Cat(document)) => document.file == NodeFile::Log,
         Step::Command(Command::PipedLogs(..)) => true,
         _ => false,
     }

@@ -16,7 +16,7 @@ use sim_scenario::condition::Condition;
 use sim_scenario::plan::{PlannedStep, auto_wait};
 use sim_scenario::roster::DEFAULT_IP;
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// Recent steps whose effects take time to propagate.
@@ -56,13 +56,13 @@ impl Runner<'_> {
             }
             Step::Process(_, nodes) => nodes.first().copied(),
             // A partition is tracked too, but has no single victim.
-            Step::Disturb(faults) if faults.iter().any(is_cut) => None,
+            Step::Faults(faults) if faults.iter().any(is_cut) => None,
             _ => return,
         };
         self.recent.added.clear();
 
         // A temporary fault (one with `for`) may be intended to end before the cluster detects it.
-        if step.lasts.is_some() {
+        if step.duration.is_some() {
             self.recent.fault = None;
             return;
         }
@@ -87,12 +87,12 @@ impl Runner<'_> {
         let time_passed = if elapsed == Span::ZERO {
             "no time has passed".to_owned()
         } else {
-            format!("only {} have passed", human(elapsed))
+            format!("only {} have passed", human_readable(elapsed))
         };
         Some(format!(
             "no node has detected `{}` yet: {time_passed}, and cluster-node-timeout is {}",
             fault.step,
-            human(timeout)
+            human_readable(timeout)
         ))
     }
 
@@ -104,7 +104,7 @@ impl Runner<'_> {
         Some(format!(
             "{description}. To see the failure, add {}`wait {}` after it",
             until.unwrap_or_default(),
-            human(self.stage.node_timeout().times(2)),
+            human_readable(self.stage.node_timeout().times(2)),
         ))
     }
 
@@ -168,7 +168,7 @@ impl Runner<'_> {
     /// Splits the condition `joined` into the part that gossip will satisfy, and the rest.
     fn join_conditions(&self, NewNode { node, contact }: NewNode) -> (Condition, Vec<Condition>) {
         let view = WorldView(&self.stage.world);
-        let Condition::Every(parts) = Condition::joined(node, &self.plan.roster) else {
+        let Condition::EachRunning(parts) = Condition::joined(node, &self.plan.roster) else {
             unreachable!("`joined` has a part for each node");
         };
         let running = parts.into_iter().filter(|&(peer, _)| view.is_up(peer));
@@ -180,7 +180,10 @@ impl Runner<'_> {
             let is_known = view.id(peer).is_some_and(|id| view.find(contact, id).is_some());
             peer == contact || is_known
         });
-        (Condition::Every(in_own_cluster), unrelated.into_iter().map(|(_, part)| part).collect())
+        (
+            Condition::EachRunning(in_own_cluster),
+            unrelated.into_iter().map(|(_, part)| part).collect(),
+        )
     }
 
     fn holds(&self, condition: &Condition) -> bool {

@@ -7,7 +7,7 @@ use sim_engine::world::disk::DurationModel;
 use sim_engine::world::interception::{Interception, MessageFilter};
 use sim_engine::world::{Fault, World};
 use sim_scenario::source::ByteSpan;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// A fault that may not have been triggered yet.
@@ -139,8 +139,8 @@ impl Runner<'_> {
         let new_latency = if is_repair { default } else { DurationModel::Fixed(sync_time) };
         if self.stage.world.sync_latency(node) == new_latency {
             let latency = match new_latency {
-                DurationModel::Fixed(span) => human(span),
-                DurationModel::Jittered(span) => format!("about {}", human(span)),
+                DurationModel::Fixed(span) => human_readable(span),
+                DurationModel::Jittered(span) => format!("about {}", human_readable(span)),
             };
             let name = self.plan.name(node);
             let label = format!("a disk sync on node {name} already takes {latency}");

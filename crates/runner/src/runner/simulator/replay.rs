@@ -20,7 +20,7 @@ impl Runner<'_> {
 
         // A copy of the run has no workloads, tools or variables, which a timer may also need.
         let has_other_clients = !self.stage.workloads.is_empty() || self.stage.cli.any_running();
-        if has_other_clients || step.has_names || !self.script.timers.is_empty() {
+        if has_other_clients || step.has_runtime_placeholders || !self.script.timers.is_empty() {
             return next_step;
         }
 

@@ -12,13 +12,13 @@ use crate::runner::interpreter::{
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
 use sim_node::effect::admission::{Admission, PauseReason};
-use sim_scenario::condition::{Condition, State};
+use sim_scenario::condition::{ClusterInfoState, Condition};
 use sim_scenario::plan::Plan;
 use sim_store::id::NodeId;
 use sim_store::slot::Slot;
 use sim_store::time::Span;
 
-const CLUSTER_IS_OK: &Condition = &Condition::Cluster(State::Ok);
+const CLUSTER_IS_OK: &Condition = &Condition::Cluster(ClusterInfoState::Ok);
 
 pub(super) struct ServiceCache<'a> {
     plan: &'a Plan,

@@ -232,7 +232,7 @@ impl Runner<'_> {
 
     /// Waits until the nodes of a pre-formed cluster are running and serving.
     pub(crate) fn settle(&mut self) -> RunResult {
-        let Some(formation) = self.plan.formation else { return Ok(()) };
+        let Some(formation) = self.plan.initial_cluster else { return Ok(()) };
 
         // Each node only has to be seen running once, so the scan resumes where it stopped.
         let mut waiting = self.plan.roster.all().take(formation.nodes() as usize).peekable();

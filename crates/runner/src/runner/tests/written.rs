@@ -7,7 +7,7 @@ use crate::runner::{self, Options};
 use sim_engine::network::NodeNo;
 use sim_engine::world::schedule::{NetworkBaseline, flap};
 use sim_scenario::load;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 use sim_scenario::step::schedule_lines;
 use sim_store::time::{Span, Time};
 
@@ -28,14 +28,14 @@ fn of_steps(steps: Vec<String>) -> u64 {
 
 #[test]
 fn written_schedule_matches_its_pattern() {
-    let mut roster = Roster::default();
+    let mut directory = NodeDirectory::default();
     for port in 7_000..7_006 {
-        roster.add(([127, 0, 0, 1], port).into()).unwrap();
+        directory.add(([127, 0, 0, 1], port).into()).unwrap();
     }
     let network = NetworkBaseline { start: Time(3_000_000), nodes: 6, cut: BTreeSet::new() };
     let groups = [vec![NodeNo(0), NodeNo(4)], (1..4).chain([5]).map(NodeNo).collect()];
     let schedule = flap(&network, &groups, Span::secs(2), Span::secs(9)).unwrap();
-    let mut lines = schedule_lines(&schedule, Time::ZERO, &roster).unwrap();
+    let mut lines = schedule_lines(&schedule, Time::ZERO, &directory).unwrap();
     let first =
         "after 3s cut 7000 7004 -> 7001 7002 7003 7005 and 7001 7002 7003 7005 -> 7000 7004";
     assert_eq!(lines[0], first);

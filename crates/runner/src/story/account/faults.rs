@@ -73,10 +73,10 @@ fn of_paths(fault: &Fault, cuts: &mut Cuts, ledger: &Ledger<'_>) -> Vec<Fact<'st
     if !matches!(fault, Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal) {
         return Vec::new();
     }
-    let roster = &ledger.story.plan.roster;
-    let was_split = cuts.splits(roster.all());
+    let directory = &ledger.story.plan.roster;
+    let was_split = cuts.splits(directory.all());
     let before = cuts.paths().clone();
-    let is_healed = cuts.apply(fault, roster.all());
+    let is_healed = cuts.apply(fault, directory.all());
     let changed = Vec::from_iter(before.symmetric_difference(cuts.paths()).copied());
     if changed.is_empty() {
         return Vec::new();
@@ -93,7 +93,7 @@ fn of_paths(fault: &Fault, cuts: &mut Cuts, ledger: &Ledger<'_>) -> Vec<Fact<'st
 
     // Other cuts do not hide the sides of a new partition.
     let mut own = Cuts::default();
-    own.apply(fault, roster.all());
+    own.apply(fault, directory.all());
     let sides = sides.or_else(|| split(&own, ledger));
     vec![sides.map_or(Fact::Links(changed, LinkEvent::Cut), Fact::Split)]
 }

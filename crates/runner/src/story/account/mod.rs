@@ -184,6 +184,6 @@ fn results<'s>(story: &'s Story<'_>, outages: &[Outage], events: &[Timed<'_>]) -
 fn has_several_clusters(story: &Story<'_>) -> bool {
     let mut changes = story.operations().done.iter().map(|operation| &operation.change);
     let created = changes.clone().filter(|change| matches!(change, ClusterChange::Created { .. }));
-    created.count() + usize::from(story.plan.formation.is_some()) > 1
+    created.count() + usize::from(story.plan.initial_cluster.is_some()) > 1
         || changes.any(|change| matches!(change, ClusterChange::Merged(..)))
 }

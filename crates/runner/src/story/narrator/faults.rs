@@ -154,7 +154,7 @@ impl Narrator<'_> {
     }
 
     fn scenario_syntax(&self, faults: &[Fault]) -> Option<String> {
-        let lines = Step::Disturb(faults.to_vec()).lines(self.roster).ok()?;
+        let lines = Step::Faults(faults.to_vec()).lines(self.roster).ok()?;
         Some(lines.join("; "))
     }
 

@@ -24,13 +24,13 @@ pub use summaries::{Action, Participants};
 use crate::story::Story;
 use crate::story::narration::{Names, capitalize, verb};
 use sim_engine::network::NodeNo;
-use sim_scenario::roster::Roster;
+use sim_scenario::roster::NodeDirectory;
 
 /// Describes events and states, using the display names of the nodes.
 #[derive(Debug, Clone, Copy)]
 pub struct Narrator<'a> {
     names: &'a Names,
-    roster: &'a Roster,
+    roster: &'a NodeDirectory,
     /// True for a run on real servers, where only the observed state can serve as a reason.
     is_real: bool,
 }
@@ -43,8 +43,8 @@ impl<'a> Narrator<'a> {
 
     /// Returns a narrator for a run on the model that has no recorded story.
     #[must_use]
-    pub fn of_model(names: &'a Names, roster: &'a Roster) -> Narrator<'a> {
-        Narrator { names, roster, is_real: false }
+    pub fn of_model(names: &'a Names, directory: &'a NodeDirectory) -> Narrator<'a> {
+        Narrator { names, roster: directory, is_real: false }
     }
 
     fn name(&self, node: NodeNo) -> &str {

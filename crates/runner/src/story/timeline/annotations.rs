@@ -137,7 +137,7 @@ impl Hindsight {
 /// Returns the index of the first event after the cluster has started to serve all slots, or zero
 /// if the story does not include such a startup.
 fn end_of_startup(story: &Story<'_>) -> usize {
-    if story.plan.formation.is_some() {
+    if story.plan.initial_cluster.is_some() {
         return 0;
     }
     let clients = &story.service.clients;

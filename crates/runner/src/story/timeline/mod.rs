@@ -238,15 +238,15 @@ fn insert_client_lines(
 
 /// Groups nodes into shards. A node without a known master forms its own shard.
 fn shards(story: &Story<'_>, view: &View) -> Vec<Shard> {
-    let roster = &story.plan.roster;
+    let directory = &story.plan.roster;
     let master_of = |node: NodeNo| match view.node(node).role() {
         NodeRole::Replica(Some(master)) => story.node(master),
         _ => None,
     };
 
     let mut shards = Vec::new();
-    for master in roster.members().filter(|&node| master_of(node).is_none()) {
-        let replicas = roster.members().filter(|&node| master_of(node) == Some(master));
+    for master in directory.members().filter(|&node| master_of(node).is_none()) {
+        let replicas = directory.members().filter(|&node| master_of(node) == Some(master));
         shards.push(Shard { master, replicas: replicas.collect() });
     }
     shards

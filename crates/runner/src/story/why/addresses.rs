@@ -14,7 +14,7 @@ pub(super) const MASTER_LINK: &str = "master_link_status";
 /// Returns the queried node if the subject is the `master_link_status` of a single node.
 fn master_link_owner(subject: &Subject) -> Option<NodeNo> {
     let Subject::Reply(query) = subject else { return None };
-    let QueryTarget::Nodes(nodes) = &query.asked else { return None };
+    let QueryTarget::Nodes(nodes) = &query.target else { return None };
     match (query.field.as_deref(), nodes.as_slice()) {
         (Some(MASTER_LINK), &[node]) => Some(node),
         _ => None,

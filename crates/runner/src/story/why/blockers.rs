@@ -16,7 +16,7 @@ impl Explainer<'_> {
     /// reaching the observer, so that is ruled out first.
     pub(super) fn blocker(&self, condition: &Condition, end: usize) -> Option<Blocker> {
         match *condition {
-            Condition::Sees(observer, node, PeerStatus::Master) => {
+            Condition::PeerStatus(observer, node, PeerStatus::Master) => {
                 let is_observer_behind =
                     observer != node && self.view_before(end).node(node).role() == NodeRole::Master;
                 if !is_observer_behind {
@@ -27,10 +27,10 @@ impl Explainer<'_> {
                 Some(Blocker::new(because, self.last_promotion(node, end)))
             }
             Condition::SlotOwner(slot, Some(node)) => self.not_the_owner(node, slot, end),
-            Condition::Sees(observer, node, PeerStatus::Fail) if observer == node => {
+            Condition::PeerStatus(observer, node, PeerStatus::Fail) if observer == node => {
                 Some(Blocker::new("a node never flags itself".to_owned(), Vec::new()))
             }
-            Condition::Sees(_, node, PeerStatus::Fail) => Some(
+            Condition::PeerStatus(_, node, PeerStatus::Fail) => Some(
                 self.failed_elsewhere(node, self.hindsight.first_action, end)
                     .unwrap_or_else(|| self.no_failure(node, end)),
             ),
@@ -54,13 +54,13 @@ impl Explainer<'_> {
         let end = self.story.turns.len();
         let Subject::Condition(condition) = subject else { return None };
         let (node, outcome, blocker) = match *condition {
-            Condition::Sees(_, node, PeerStatus::Master) => {
+            Condition::PeerStatus(_, node, PeerStatus::Master) => {
                 (node, "does not take over", self.failover_obstacle(node, end)?)
             }
             Condition::SlotOwner(slot, Some(node)) if self.could_inherit(node, slot, end) => {
                 (node, "does not take over", self.failover_obstacle(node, end)?)
             }
-            Condition::Sees(_, node, PeerStatus::Fail)
+            Condition::PeerStatus(_, node, PeerStatus::Fail)
                 if self.failed_elsewhere(node, begin, end).is_none() =>
             {
                 let blocker = self.no_failure_since(node, begin, end)?;

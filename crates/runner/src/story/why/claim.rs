@@ -2,7 +2,7 @@
 
 use crate::story::why::Explainer;
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::step::Step;
 
 impl Explainer<'_> {
@@ -11,20 +11,24 @@ impl Explainer<'_> {
         let name = |node| self.names.of_node(node);
         match condition {
             Condition::Not(inner) => self.condition(inner, !holds),
-            Condition::Sees(observer, peer, status) => {
+            Condition::PeerStatus(observer, peer, status) => {
                 self.peer_status(*observer, *peer, status, holds)
             }
             Condition::State(node, state) => {
-                let is_ok = (*state == State::Ok) == holds;
+                let is_ok = (*state == ClusterInfoState::Ok) == holds;
                 let predicate = if is_ok { "reports cluster_state:ok" } else { "refuses clients" };
                 format!("{} {predicate}", name(*node))
             }
-            Condition::Cluster(State::Ok) if holds => {
+            Condition::Cluster(ClusterInfoState::Ok) if holds => {
                 "all running nodes report cluster_state:ok".to_owned()
             }
-            Condition::Cluster(State::Ok) => "not all nodes serve clients".to_owned(),
-            Condition::Cluster(State::Fail) if holds => "all nodes refuse clients".to_owned(),
-            Condition::Cluster(State::Fail) => "not all nodes report cluster_state:fail".to_owned(),
+            Condition::Cluster(ClusterInfoState::Ok) => "not all nodes serve clients".to_owned(),
+            Condition::Cluster(ClusterInfoState::Fail) if holds => {
+                "all nodes refuse clients".to_owned()
+            }
+            Condition::Cluster(ClusterInfoState::Fail) => {
+                "not all nodes report cluster_state:fail".to_owned()
+            }
             Condition::Served if holds => "all slots are served".to_owned(),
             Condition::Served => "not all slots are served".to_owned(),
             Condition::Healthy if holds => "the cluster is healthy".to_owned(),

@@ -48,7 +48,7 @@ use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_engine::service::{Access, UnavailableCause};
 use sim_node::effect::notice::NodeRole;
-use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::durations::seconds;
 use sim_store::time::Time;
 
@@ -325,7 +325,8 @@ impl<'s> Explainer<'s> {
     /// Returns true if the subject is a node's own role as a master, and that node has lost it to a
     /// newer claim for good.
     fn ends_demoted(&self, subject: &Subject) -> bool {
-        let &Subject::Condition(Condition::Sees(observer, node, PeerStatus::Master)) = subject
+        let &Subject::Condition(Condition::PeerStatus(observer, node, PeerStatus::Master)) =
+            subject
         else {
             return false;
         };
@@ -375,7 +376,8 @@ impl<'s> Explainer<'s> {
         let found = match subject {
             Subject::Condition(condition) if interval.to.is_none() => self.blocker(condition, end),
             Subject::Condition(
-                Condition::Sees(_, node, PeerStatus::Master) | Condition::SlotOwner(_, Some(node)),
+                Condition::PeerStatus(_, node, PeerStatus::Master)
+                | Condition::SlotOwner(_, Some(node)),
             ) => self.earlier_obstacle(
                 *node,
                 self.story.turns.partition_point(|event| event.at < until),
@@ -446,7 +448,10 @@ impl<'s> Explainer<'s> {
 
         let is_serving = matches!(
             subject,
-            Subject::Condition(Condition::Cluster(State::Ok) | Condition::State(_, State::Ok))
+            Subject::Condition(
+                Condition::Cluster(ClusterInfoState::Ok)
+                    | Condition::State(_, ClusterInfoState::Ok)
+            )
         );
         let hint = if is_serving {
             SEE_TIMELINE.to_owned()

@@ -7,8 +7,8 @@ use crate::story::why::incident::Incident;
 use crate::story::why::question::Question;
 use crate::story::why::subject::Subject;
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{Condition, PeerStatus, State};
-use sim_scenario::roster::Roster;
+use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
+use sim_scenario::roster::NodeDirectory;
 use sim_store::slot::Slot;
 
 /// Words that do not affect the meaning of a question.
@@ -107,8 +107,8 @@ enum QuestionTopic {
 }
 
 /// Parses a question in plain English.
-pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, NotUnderstood> {
-    if let Some(key) = lost_key(text, roster) {
+pub(super) fn read(text: &str, directory: &NodeDirectory) -> Result<Question, NotUnderstood> {
+    if let Some(key) = lost_key(text, directory) {
         return Ok(Question::Lost(Some(key.to_owned())));
     }
 
@@ -121,7 +121,7 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, NotUnderstoo
     let mut topics = Vec::new();
     let mut is_negated = false;
     for word in words.iter().filter(|word| !word.is_empty() && !is_in(FILLERS, word)) {
-        if let Ok(node) = roster.find(word.strip_suffix("'s").unwrap_or(word)) {
+        if let Ok(node) = directory.find(word.strip_suffix("'s").unwrap_or(word)) {
             nodes.push(node);
         } else if is_in(NEGATIONS, word) {
             is_negated = !is_negated;
@@ -250,7 +250,7 @@ fn is_about_outage(topics: &[QuestionTopic], is_negated: bool) -> bool {
 
 /// Returns the key in "why was KEY lost?" or "why was key KEY lost?". The first form does not accept
 /// words that have a meaning in questions, such as "data".
-fn lost_key<'t>(text: &'t str, roster: &Roster) -> Option<&'t str> {
+fn lost_key<'t>(text: &'t str, directory: &NodeDirectory) -> Option<&'t str> {
     let words = text.trim_end_matches(['?', ' ']).split_whitespace();
     let words: Vec<&str> = words.skip_while(|word| word.to_lowercase() == "why").collect();
     let [verb, subject @ .., state] = words.as_slice() else { return None };
@@ -261,7 +261,7 @@ fn lost_key<'t>(text: &'t str, roster: &Roster) -> Option<&'t str> {
 
     let key = match *subject {
         ["key", key] | ["the", "key", key] => key,
-        [key] if !is_reserved(key) && roster.find(key).is_err() => key,
+        [key] if !is_reserved(key) && directory.find(key).is_err() => key,
         _ => return None,
     };
     Some(key.trim_matches(['`', '\'', '"']))
@@ -317,16 +317,20 @@ fn question(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Opt
         }
 
         // The state of a node or of the cluster.
-        (Some(node), [Master]) => ask(Condition::Sees(node, node, PeerStatus::Master), is_negated),
+        (Some(node), [Master]) => {
+            ask(Condition::PeerStatus(node, node, PeerStatus::Master), is_negated)
+        }
         (Some(node), [Replica]) => {
-            ask(Condition::Sees(node, node, PeerStatus::Replica), is_negated)
+            ask(Condition::PeerStatus(node, node, PeerStatus::Replica), is_negated)
         }
-        (Some(node), [Refusal]) => ask(Condition::State(node, State::Fail), is_negated),
-        (Some(node), [Service]) => ask(Condition::State(node, State::Ok), is_negated),
+        (Some(node), [Refusal]) => ask(Condition::State(node, ClusterInfoState::Fail), is_negated),
+        (Some(node), [Service]) => ask(Condition::State(node, ClusterInfoState::Ok), is_negated),
         (None, [Cluster, Failure | Refusal] | [Refusal]) => {
-            ask(Condition::Cluster(State::Ok), !is_negated)
+            ask(Condition::Cluster(ClusterInfoState::Ok), !is_negated)
         }
-        (None, [Cluster, Service] | [Service]) => ask(Condition::Cluster(State::Ok), is_negated),
+        (None, [Cluster, Service] | [Service]) => {
+            ask(Condition::Cluster(ClusterInfoState::Ok), is_negated)
+        }
 
         // Refused commands and lost writes.
         (None, [Data, Refusal | Failure] | [Refusal, Data]) if !is_negated => Question::Refusal,

@@ -11,7 +11,7 @@ use crate::story::why::service::CLUSTER_OK;
 use crate::story::why::subject::Subject;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{self, Condition, State};
+use sim_scenario::condition::{self, ClusterInfoState, Condition};
 use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
 use sim_scenario::inquiry::{self, ClientQuery};
 use sim_scenario::plan::Plan;
@@ -105,8 +105,8 @@ impl Question {
     #[must_use]
     pub fn fallback(&self) -> Option<Question> {
         match self {
-            Question::Why(Subject::Condition(Condition::Cluster(State::Fail))) => {
-                Some(Question::WhyNot(Subject::Condition(Condition::Cluster(State::Ok))))
+            Question::Why(Subject::Condition(Condition::Cluster(ClusterInfoState::Fail))) => {
+                Some(Question::WhyNot(Subject::Condition(Condition::Cluster(ClusterInfoState::Ok))))
             }
             _ => None,
         }
@@ -149,7 +149,7 @@ impl Question {
                 .and_then(|word| not_understood(text, &word, &source, plan))
                 .unwrap_or_else(|| unrecognised(&source));
         }
-        if !matches!(diagnostic.topic, Topic::UnknownNode | Topic::Wording) {
+        if !matches!(diagnostic.topic, Topic::UnknownNode | Topic::AmbiguousPhrase) {
             diagnostic = diagnostic.hint(format!("supported questions: {FORMS}"));
         }
         Err(Box::new(Rejected { source, diagnostics: vec![diagnostic] }))
@@ -203,7 +203,7 @@ fn read(
 
 /// Parses a query or a condition as a "why" question, or as "why not" if it is negated.
 fn condition(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
-    if inquiry::begins(cursor) {
+    if inquiry::is_at_query(cursor) {
         let query = inquiry::parse(cursor)?;
         let is_negated = query.negated;
         let subject = match query.role_condition() {

@@ -11,11 +11,11 @@ use sim_engine::service::{
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole};
-use sim_scenario::condition::{Condition, State};
+use sim_scenario::condition::{ClusterInfoState, Condition};
 use sim_store::slot::Slot;
 use sim_store::time::Time;
 
-pub(super) const CLUSTER_OK: Subject = Subject::Condition(Condition::Cluster(State::Ok));
+pub(super) const CLUSTER_OK: Subject = Subject::Condition(Condition::Cluster(ClusterInfoState::Ok));
 
 impl Explainer<'_> {
     /// Explains the worst outage, optionally of one slot or at one time.

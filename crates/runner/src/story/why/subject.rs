@@ -39,8 +39,8 @@ impl Explainer<'_> {
             Subject::Condition(condition) => self.condition(condition, holds),
             Subject::Reply(ClientQuery {
                 field: Some(field),
-                asked: QueryTarget::Nodes(nodes),
-                test: ReplyCheck::Equal(value),
+                target: QueryTarget::Nodes(nodes),
+                check: ReplyCheck::Equal(value),
                 ..
             }) if field == MASTER_LINK && nodes.len() == 1 => {
                 let is_up = (value.at(0) == "up") == holds;
@@ -74,7 +74,7 @@ impl Explainer<'_> {
     /// Returns true if an event could have changed the reply to a query.
     pub(super) fn may_change(&self, inquiry: &ClientQuery, index: usize) -> bool {
         let event = &self.story.turns[index];
-        let is_queried = event.act.node().is_some_and(|node| match &inquiry.asked {
+        let is_queried = event.act.node().is_some_and(|node| match &inquiry.target {
             QueryTarget::Nodes(nodes) => nodes.contains(&node),
             QueryTarget::Cluster(_) | QueryTarget::Running | QueryTarget::AnyNode => true,
         });

@@ -8,7 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
-use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
@@ -95,7 +95,7 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
     match (condition, &event.act) {
         // Compound conditions.
         (Condition::Not(inner), _) => could_cause(story, inner, !holds, event),
-        (Condition::Every(per_node) | Condition::Each(per_node), _) => {
+        (Condition::EachRunning(per_node) | Condition::Each(per_node), _) => {
             per_node.iter().any(|(_, inner)| could_cause(story, inner, holds, event))
         }
         (Condition::All(parts), _) => {
@@ -117,11 +117,11 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
             !holds && stopped == node
         }
         (Condition::State(node, state), Act::Notice(actor, Notice::State { ok, .. })) => {
-            let is_in_state = *ok == (*state == State::Ok);
+            let is_in_state = *ok == (*state == ClusterInfoState::Ok);
             actor == node && is_in_state == holds
         }
         (Condition::Cluster(state), Act::Notice(_, Notice::State { ok, .. })) => {
-            let is_in_state = *ok == (*state == State::Ok);
+            let is_in_state = *ok == (*state == ClusterInfoState::Ok);
             is_in_state == holds
         }
         (Condition::Healthy | Condition::Served, act) => match act {
@@ -133,11 +133,11 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
         },
 
         // One node's view, which only its own notices change.
-        (Condition::Sees(observer, peer, status), Act::Notice(actor, notice)) => {
+        (Condition::PeerStatus(observer, peer, status), Act::Notice(actor, notice)) => {
             actor == observer
                 && affected_peer(story, *observer, *notice, status, holds) == Some(*peer)
         }
-        (Condition::Knows(node, _), Act::Notice(actor, notice)) => {
+        (Condition::KnownNodes(node, _), Act::Notice(actor, notice)) => {
             actor == node && changes_membership(*notice)
         }
         (Condition::Field(node, field, ..), Act::Notice(actor, notice)) => {
@@ -226,19 +226,19 @@ pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Tim
     let earlier = &explainer.story.turns[..end];
 
     match *condition {
-        Condition::State(node, State::Ok) => {
+        Condition::State(node, ClusterInfoState::Ok) => {
             let down = last_notice(earlier, |actor, notice| {
                 actor == node && matches!(notice, Notice::State { ok: false, .. })
             });
             down.or_else(|| final_exit(earlier, node)).into_iter().collect()
         }
-        Condition::Cluster(State::Ok) | Condition::Healthy | Condition::Served => {
+        Condition::Cluster(ClusterInfoState::Ok) | Condition::Healthy | Condition::Served => {
             let down =
                 last_notice(earlier, |_, notice| matches!(notice, Notice::State { ok: false, .. }));
             down.into_iter().collect()
         }
         Condition::Running(node, true)
-        | Condition::Sees(_, node, PeerStatus::Master)
+        | Condition::PeerStatus(_, node, PeerStatus::Master)
         | Condition::SlotOwner(_, Some(node)) => final_exit(earlier, node).into_iter().collect(),
         _ => Vec::new(),
     }
@@ -274,13 +274,13 @@ pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<Strin
     for event in story.turns.iter().filter(|event| !event.is_found) {
         let Act::Notice(node, notice) = event.act else { continue };
         let text = match (condition, notice) {
-            (Condition::Sees(_, _, PeerStatus::Fail), Notice::Fail { peer: about, .. }) => {
+            (Condition::PeerStatus(_, _, PeerStatus::Fail), Notice::Fail { peer: about, .. }) => {
                 story.node(about).map(|peer| format!("`{} sees {} fail`", name(node), name(peer)))
             }
-            (Condition::Sees(_, _, PeerStatus::Pfail), Notice::Pfail { peer: about, .. }) => {
+            (Condition::PeerStatus(_, _, PeerStatus::Pfail), Notice::Pfail { peer: about, .. }) => {
                 story.node(about).map(|peer| format!("`{} sees {} pfail`", name(node), name(peer)))
             }
-            (Condition::Sees(_, _, PeerStatus::Master), Notice::Promoted { .. }) => {
+            (Condition::PeerStatus(_, _, PeerStatus::Master), Notice::Promoted { .. }) => {
                 Some(format!("`{0} sees {0} master`", name(node)))
             }
             (Condition::State(..) | Condition::Cluster(_), Notice::State { ok: false, .. }) => {
@@ -297,7 +297,7 @@ pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<Strin
 
     // List suggestions about the same node first.
     let prefix = match condition {
-        Condition::Sees(node, ..) | Condition::State(node, _) => format!("`{} ", name(*node)),
+        Condition::PeerStatus(node, ..) | Condition::State(node, _) => format!("`{} ", name(*node)),
         _ => String::new(),
     };
     suggestions.shared_sort_by_key(|text| !text.starts_with(&prefix));

@@ -13,7 +13,7 @@ use sim_node::Node;
 use sim_node::clients::command::{keys_of_write, may_write, name_and_key};
 use sim_node::config::Mode;
 use sim_scenario::step::quote_word;
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::keys::value::Value;
 use sim_store::resp::Reply;
 use sim_store::slot::Slot;
@@ -376,7 +376,7 @@ fn quoted(args: &[Vec<u8>]) -> String {
     let mut text = String::from_utf8_lossy(&args[0]).to_uppercase();
     for word in &args[1..] {
         let word = quote_word(&String::from_utf8_lossy(&word[..word.len().min(VALUE_MAX)]));
-        let word = Visible(&word).to_string();
+        let word = Escaped(&word).to_string();
         if text.len() + word.len() >= QUOTED_MAX {
             return text + " …";
         }

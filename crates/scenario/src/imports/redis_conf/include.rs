@@ -11,7 +11,10 @@ pub(super) fn is_pattern(name: &str) -> bool {
 }
 
 /// Returns the files that match `pattern`, sorted by name. The result may be empty.
-pub(super) fn matching(pattern: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
+pub(super) fn matching_files(
+    pattern: &str,
+    files: ListDirectory<'_>,
+) -> Result<Vec<String>, String> {
     // Start in the directory before the first wildcard.
     let mut components = pattern.split('/').peekable();
     let mut base = String::new();
@@ -29,7 +32,7 @@ pub(super) fn matching(pattern: &str, files: ListDirectory<'_>) -> Result<Vec<St
             for entry in entries(directory, files)? {
                 let is_directory = entry.ends_with('/');
                 let name = entry.strip_suffix('/').unwrap_or(&entry);
-                if is_directory == wants_directory && fits(component, name) {
+                if is_directory == wants_directory && matches_glob(component, name) {
                     matches.push(format!("{directory}{entry}"));
                 }
             }
@@ -49,7 +52,7 @@ fn entries(directory: &str, files: ListDirectory<'_>) -> Result<Vec<String>, Str
 }
 
 /// Matches a name against a shell glob. As in a shell, `*` does not match hidden files.
-fn fits(pattern: &str, name: &str) -> bool {
+fn matches_glob(pattern: &str, name: &str) -> bool {
     let is_shown = !name.starts_with('.') || pattern.starts_with('.');
     is_shown && glob::matches(pattern.replace("[!", "[^").as_bytes(), name.as_bytes())
 }
@@ -67,7 +70,7 @@ mod tests {
             "nowhere/" => Ok(Vec::new()),
             _ => Err(format!("unexpected read of {name}")),
         };
-        matching(pattern, &mut files).unwrap()
+        matching_files(pattern, &mut files).unwrap()
     }
 
     #[test]

@@ -30,7 +30,7 @@ pub(super) struct ConfSettings {
     /// Notes about the directives that were ignored.
     pub(super) notes: Vec<String>,
     /// The ignored lines that may matter to a real cluster.
-    pub(super) not_understood: Vec<String>,
+    pub(super) unrecognised: Vec<String>,
 }
 
 /// Parses a redis.conf and all files that it includes, for nodes of the given version.
@@ -47,21 +47,21 @@ pub(super) fn read(
         imports,
         errors,
         directives: Vec::new(),
-        save: None,
+        save_index: None,
         not_modelled: Vec::new(),
-        known: BTreeSet::new(),
-        not_understood: Vec::new(),
+        not_modelled_set: BTreeSet::new(),
+        unrecognised: Vec::new(),
         notes: Vec::new(),
         depth: 0,
         has_cycle: false,
     };
     reader.read(text);
 
-    let ConfReader { directives, not_modelled, not_understood, mut notes, .. } = reader;
+    let ConfReader { directives, not_modelled, unrecognised, mut notes, .. } = reader;
     if !not_modelled.is_empty() {
         notes.insert(0, format!("redis.conf: not modelled: {}", not_modelled.join(", ")));
     }
-    ConfSettings { directives, notes, not_understood }
+    ConfSettings { directives, notes, unrecognised }
 }
 
 /// Builds a directive whose name and value divide the span of their line.
@@ -80,7 +80,7 @@ fn may_be_valid_later(name: &str, value: &str) -> bool {
     let is_unchecked =
         config::newer_directive(name).is_some_and(|newer| newer.support != Support::Modelled);
     is_unchecked
-        || config::find(name).is_some_and(|known| others::is_of_later_version(known, value))
+        || config::find(name).is_some_and(|known| others::needs_later_version(known, value))
 }
 
 struct ConfReader<'a, 'f> {
@@ -90,12 +90,12 @@ struct ConfReader<'a, 'f> {
     errors: &'a mut Vec<Diagnostic>,
     directives: Vec<Directive>,
     /// The index of the directive that combines all `save` lines.
-    save: Option<usize>,
+    save_index: Option<usize>,
     /// The ignored directives, in file order.
     not_modelled: Vec<String>,
     /// The same entries as `not_modelled`, as a set for detecting duplicates.
-    known: BTreeSet<String>,
-    not_understood: Vec<String>,
+    not_modelled_set: BTreeSet<String>,
+    unrecognised: Vec<String>,
     notes: Vec<String>,
     depth: usize,
     has_cycle: bool,
@@ -170,8 +170,8 @@ impl ConfReader<'_, '_> {
     /// Merges a `save` line into the combined directive. Save points accumulate, but an empty value
     /// or the first `save` line of a file resets them.
     fn merge_save_points(&mut self, line: Directive, is_first: bool) {
-        let Some(index) = self.save else {
-            self.save = Some(self.directives.len());
+        let Some(index) = self.save_index else {
+            self.save_index = Some(self.directives.len());
             return self.directives.push(line);
         };
         let points = &mut self.directives[index].value.value;
@@ -228,51 +228,51 @@ impl ConfReader<'_, '_> {
         };
 
         if !others::is_routine(directive) {
-            self.not_understood.push(entry.clone());
+            self.unrecognised.push(entry.clone());
         }
-        if self.known.insert(entry.clone()) {
+        if self.not_modelled_set.insert(entry.clone()) {
             self.not_modelled.push(entry);
         }
     }
 
     /// Returns true once a cycle has been found or a read limit has been reached. Any further
     /// `include` would only repeat the error.
-    fn stops_including(&self) -> bool {
+    fn should_skip_includes(&self) -> bool {
         self.has_cycle || self.imports.is_exhausted()
     }
 
     /// Reads the files of an `include` line. `file` is a name or a glob pattern.
     fn include(&mut self, file: &str, span: &ByteSpan) {
-        if self.stops_including() {
+        if self.should_skip_includes() {
             return;
         }
         if !include::is_pattern(file) {
             return self.include_one(file, span);
         }
 
-        match include::matching(file, &mut |directory| self.imports.read(directory)) {
+        match include::matching_files(file, &mut |directory| self.imports.read(directory)) {
             // A note must not quote a file outside the scenario's directory.
             Ok(found) if found.is_empty() && self.imports.is_outside(span) => {
                 self.note_ignored(file, span);
             }
             Ok(found) if found.is_empty() => {
                 self.notes.push(format!("redis.conf: no files match {file}"));
-                self.not_understood.push(format!("include {file}"));
+                self.unrecognised.push(format!("include {file}"));
             }
             Ok(found) => {
                 for file in &found {
                     self.include_one(file, span);
                 }
             }
-            Err(why) => {
+            Err(reason) => {
                 let message = format!("cannot expand the pattern {file}");
-                self.errors.push(Diagnostic::new(message, span.clone(), why));
+                self.errors.push(Diagnostic::new(message, span.clone(), reason));
             }
         }
     }
 
     fn include_one(&mut self, file: &str, span: &ByteSpan) {
-        if self.stops_including() {
+        if self.should_skip_includes() {
             return;
         }
         if self.depth == DEPTH_MAX {

@@ -41,7 +41,7 @@ pub(super) const CREDENTIALS: [&str; 5] =
     ["masterauth", "masteruser", "primaryauth", "primaryuser", "requirepass"];
 
 /// Values of supported directives that are only valid in later versions.
-const LATER_VALUES: [(&str, &str); 5] = [
+const NEWER_VERSION_VALUES: [(&str, &str); 5] = [
     ("loglevel", "nothing"),
     ("maxmemory-policy", "allkeys-lrm"),
     ("maxmemory-policy", "volatile-lrm"),
@@ -69,8 +69,8 @@ pub(super) fn is_routine(directive: &str) -> bool {
 /// Returns the known directive that `name` is probably a typo of.
 pub(super) fn typo_of(name: &str) -> Option<&'static str> {
     /// An upper bound on the length of known directive names.
-    const LETTERS_MAX: usize = 50;
-    if name.len() > LETTERS_MAX || config::newer_directive(name).is_some() {
+    const NAME_LENGTH_MAX: usize = 50;
+    if name.len() > NAME_LENGTH_MAX || config::newer_directive(name).is_some() {
         return None;
     }
     let known = config::directives().flat_map(ConfigDirective::names).chain(NODE_SPECIFIC);
@@ -95,11 +95,11 @@ fn is_same_word_by_word(name: &str, known: &str) -> bool {
 
 /// Returns true if a value that Redis 6.2 rejects could be valid in a later version and is safe to
 /// ignore.
-pub(super) fn is_of_later_version(directive: &ConfigDirective, value: &str) -> bool {
+pub(super) fn needs_later_version(directive: &ConfigDirective, value: &str) -> bool {
     if value.is_empty() || value.contains(char::is_whitespace) {
         return false;
     }
-    let is_listed = LATER_VALUES
+    let is_listed = NEWER_VERSION_VALUES
         .iter()
         .any(|(name, later)| *name == directive.name && later.eq_ignore_ascii_case(value));
     if is_listed {

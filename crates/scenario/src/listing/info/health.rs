@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::listing::info::{InfoReply, part};
-use crate::listing::signals::{Signal, SignalKind};
+use crate::listing::info::{InfoReply, subfield};
+use crate::listing::signals::{Evidence, EvidenceKind};
 use crate::listing::{ListedNode, is_synthetic};
 use sim_store::id::NodeId;
 
@@ -12,7 +12,7 @@ const LAG_MAX: u64 = 10;
 
 /// Returns true if a master's line about a replica shows too much lag.
 pub(super) fn is_lagging(line: &str) -> bool {
-    part(line, "lag").and_then(|lag| lag.parse::<u64>().ok()).is_some_and(|lag| lag > LAG_MAX)
+    subfield(line, "lag").and_then(|lag| lag.parse::<u64>().ok()).is_some_and(|lag| lag > LAG_MAX)
 }
 
 fn running_master<'n>(replica: &ListedNode, nodes: &'n [ListedNode]) -> Option<&'n ListedNode> {
@@ -27,9 +27,9 @@ impl InfoReply {
         &self,
         nodes: &[ListedNode],
         author: Option<NodeId>,
-    ) -> Vec<Signal> {
+    ) -> Vec<Evidence> {
         let node = nodes.iter().find(|node| Some(node.id) == author);
-        let mut signals = Vec::new();
+        let mut evidences = Vec::new();
         for (name, value) in &self.fields {
             let mut kind = self.warning(name, value);
             if kind.is_none()
@@ -38,17 +38,17 @@ impl InfoReply {
                 kind = self.contradiction(name, value, node, nodes);
             }
             if let Some(kind) = kind {
-                signals.push(Signal::new(kind, &format!("{name}:{value}"), author));
+                evidences.push(Evidence::new(kind, &format!("{name}:{value}"), author));
             }
         }
 
-        signals.extend(self.out_of_memory(author));
-        signals.extend(self.unexpected_errors(node));
-        signals
+        evidences.extend(self.out_of_memory(author));
+        evidences.extend(self.unexpected_errors(node));
+        evidences
     }
 
     /// Returns a signal if a replica may have failed to execute commands from its master.
-    fn unexpected_errors(&self, node: Option<&ListedNode>) -> Option<Signal> {
+    fn unexpected_errors(&self, node: Option<&ListedNode>) -> Option<Evidence> {
         let count = self.number("unexpected_error_replies")?;
         // A master's data is authoritative, whatever it skipped before its promotion.
         let is_master = self.is_master().or(node.map(|node| node.master().is_none()));
@@ -57,11 +57,11 @@ impl InfoReply {
         }
 
         let quote = format!("unexpected_error_replies:{count}");
-        Some(Signal::new(SignalKind::UnexpectedErrors, &quote, node.map(|node| node.id)))
+        Some(Evidence::new(EvidenceKind::UnexpectedErrors, &quote, node.map(|node| node.id)))
     }
 
     /// Returns a signal if the node is over its memory limit and may not evict keys.
-    fn out_of_memory(&self, author: Option<NodeId>) -> Option<Signal> {
+    fn out_of_memory(&self, author: Option<NodeId>) -> Option<Evidence> {
         let used = self.number("used_memory")?;
         let limit = self.number("maxmemory")?;
         let is_over_limit = limit != 0 && self.counted_memory()? > limit;
@@ -70,37 +70,37 @@ impl InfoReply {
         }
 
         let quote = format!("used_memory:{used} maxmemory:{limit} maxmemory_policy:noeviction");
-        Some(Signal::new(SignalKind::WritesBlocked, &quote, author))
+        Some(Evidence::new(EvidenceKind::WritesBlocked, &quote, author))
     }
 
     /// Returns the problem that a single INFO field shows, if any.
-    fn warning(&self, name: &str, value: &str) -> Option<SignalKind> {
+    fn warning(&self, name: &str, value: &str) -> Option<EvidenceKind> {
         // A master describes each replica as `slave0:ip=…,state=online,offset=…,lag=0`.
         if name.starts_with("slave")
-            && let Some(state) = part(value, "state")
+            && let Some(state) = subfield(value, "state")
         {
             let is_in_sync = state == "online" && !is_lagging(value);
-            return if is_in_sync { None } else { Some(SignalKind::NotInSync) };
+            return if is_in_sync { None } else { Some(EvidenceKind::NotInSync) };
         }
 
         match (name, value) {
             ("master_link_status", "down") | ("loading" | "async_loading", "1") => {
-                Some(SignalKind::NotInSync)
+                Some(EvidenceKind::NotInSync)
             }
             ("min_slaves_good_slaves", "0") if self.get("role") == Some("master") => {
-                Some(SignalKind::WritesBlocked)
+                Some(EvidenceKind::WritesBlocked)
             }
             ("paused_actions", "all" | "write") | ("shutdown_in_milliseconds", _) => {
-                Some(SignalKind::WritesBlocked)
+                Some(EvidenceKind::WritesBlocked)
             }
             ("redis_mode" | "server_mode", "standalone" | "sentinel") => {
-                Some(SignalKind::ClusterDisabled)
+                Some(EvidenceKind::ClusterDisabled)
             }
             (_, "err") if name.starts_with("rdb_") || name.starts_with("aof_") => {
-                Some(SignalKind::PersistenceError)
+                Some(EvidenceKind::PersistenceError)
             }
             (_, "err" | "error" | "fail" | "failed") if !name.starts_with("cluster_") => {
-                Some(SignalKind::Error)
+                Some(EvidenceKind::Error)
             }
             _ => None,
         }
@@ -113,18 +113,18 @@ impl InfoReply {
         value: &str,
         node: &ListedNode,
         nodes: &[ListedNode],
-    ) -> Option<SignalKind> {
+    ) -> Option<EvidenceKind> {
         match name {
             "role" => {
-                let is_listed_as_master = node.master().is_none() && !node.facts.is_orphan;
+                let is_listed_as_master = node.master().is_none() && !node.facts.has_unknown_master;
                 let reports_master = value == "master";
-                (reports_master != is_listed_as_master).then_some(SignalKind::RoleDiffers)
+                (reports_master != is_listed_as_master).then_some(EvidenceKind::RoleDiffers)
             }
             "master_host" => {
                 let listed = running_master(node, nodes)?.address.ip();
                 let reported = self.master_address()?.ip();
                 let differs = reported != listed && !is_synthetic(listed);
-                differs.then_some(SignalKind::RoleDiffers)
+                differs.then_some(EvidenceKind::RoleDiffers)
             }
             "master_port" => {
                 let listed = running_master(node, nodes)?.address;
@@ -132,7 +132,7 @@ impl InfoReply {
                 // With TLS, the listing can show another port than the one used for replication.
                 let is_known_node = nodes.iter().any(|peer| peer.address == reported);
                 let differs = reported.port() != listed.port() && is_known_node;
-                differs.then_some(SignalKind::RoleDiffers)
+                differs.then_some(EvidenceKind::RoleDiffers)
             }
             "connected_slaves" => {
                 let connected: usize = value.parse().ok()?;
@@ -140,7 +140,7 @@ impl InfoReply {
                     .iter()
                     .filter(|peer| peer.is_up && peer.master() == Some(node.id))
                     .count();
-                (connected < running).then_some(SignalKind::NotInSync)
+                (connected < running).then_some(EvidenceKind::NotInSync)
             }
             _ => None,
         }

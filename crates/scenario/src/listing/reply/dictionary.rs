@@ -7,7 +7,7 @@ use crate::listing::entry::{
 };
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextWord;
-use crate::listing::reply::{ReplyCursor, truncated};
+use crate::listing::reply::{ReplyCursor, truncated_error};
 use crate::listing::values::ListedValue;
 use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
@@ -68,13 +68,13 @@ fn node(reply: &mut ReplyCursor<'_, '_>) -> Result<ListedEntry, EntryError> {
 
     let mut fields = ScalarFields::default();
     let mut slots = SlotSet::default();
-    let mut open = Vec::new();
+    let mut open_slots = Vec::new();
     let mut span = address.span();
     // A key with a colon is the address of the next node.
     while let Some(key) = reply.next_if(|key| !key.text.contains(':')) {
         match key.text {
             "slots" => slots = reply.slots()?,
-            "migrations" => open = migrations(reply),
+            "migrations" => open_slots = migrations(reply),
             name => {
                 let value = reply.value_of(key)?;
                 fields.set(name, value, reply.ids)?;
@@ -83,8 +83,8 @@ fn node(reply: &mut ReplyCursor<'_, '_>) -> Result<ListedEntry, EntryError> {
         }
     }
 
-    let Some(id) = fields.id else { return truncated(span, "the node ID") };
-    let Some(flags) = fields.flags else { return truncated(span, "the node's flags") };
+    let Some(id) = fields.id else { return truncated_error(span, "the node ID") };
+    let Some(flags) = fields.flags else { return truncated_error(span, "the node's flags") };
     Ok(ListedEntry {
         id,
         host,
@@ -94,7 +94,7 @@ fn node(reply: &mut ReplyCursor<'_, '_>) -> Result<ListedEntry, EntryError> {
         master: fields.master,
         config_epoch: fields.config_epoch,
         slots,
-        open,
+        open_slots,
         span,
         details: EntryDetails { is_connected: fields.is_connected, ..EntryDetails::default() },
     })
@@ -105,12 +105,12 @@ fn migrations(reply: &mut ReplyCursor<'_, '_>) -> Vec<ListedOpenSlot> {
     const KEYS_AND_VALUES: usize = 6;
     let mut open = Vec::new();
     while let Some((pairs, remaining)) = reply.values.split_at_checked(KEYS_AND_VALUES)
-        && pairs[0].opens
+        && pairs[0].follows_open_bracket
     {
         if let Some(slot) = lookup(pairs, "slot").parse().ok().and_then(Slot::new) {
-            let other = reply.ids.read(lookup(pairs, "node_id")).ok();
+            let peer = reply.ids.read(lookup(pairs, "node_id")).ok();
             let is_importing = lookup(pairs, "state") == "importing";
-            open.push(ListedOpenSlot { slot, other, is_importing });
+            open.push(ListedOpenSlot { slot, peer, is_importing });
         }
         reply.values = remaining;
     }

@@ -53,16 +53,16 @@ pub(super) fn structs<'t>(line: TextLine<'t>) -> Option<(ReplyForm, TextLine<'t>
 /// Parses shards that were printed without field names: `[{[{0 5460}] [{ID 10.0.0.1 10.0.0.1  6379
 /// 0 master 224 online}]}]`.
 pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntry>, EntryError> {
-    const BETWEEN_SHARDS: &str = "]} {[";
-    const AFTER_SLOTS: &str = "] [{";
-    const BETWEEN_NODES: &str = "} {";
+    const SHARD_SEPARATOR: &str = "]} {[";
+    const SLOTS_TERMINATOR: &str = "] [{";
+    const NODE_SEPARATOR: &str = "} {";
 
     let mut entries = Vec::new();
-    for shard in split(line, BETWEEN_SHARDS) {
-        let [slots, nodes @ ..] = &split(shard, AFTER_SLOTS)[..] else { continue };
+    for shard in split(line, SHARD_SEPARATOR) {
+        let [slots, nodes @ ..] = &split(shard, SLOTS_TERMINATOR)[..] else { continue };
         let slots = ranges(*slots)?;
         let mut members = Vec::new();
-        for node in nodes.iter().flat_map(|nodes| split(*nodes, BETWEEN_NODES)) {
+        for node in nodes.iter().flat_map(|nodes| split(*nodes, NODE_SEPARATOR)) {
             members.push(member(node, ids)?);
         }
         entries.extend(shards::shard(slots, members));
@@ -76,7 +76,7 @@ fn member<'t>(node: TextLine<'t>, ids: &ListedIds) -> Result<shards::ShardMember
     let words = split(TextLine { text: &node.text[..length], ..node }, " ");
     if words.len() != FIELDS.len() {
         let end = node.at + length;
-        return Err((ListingErrorKind::CutOff("the remaining fields of the node"), end..end));
+        return Err((ListingErrorKind::Truncated("the remaining fields of the node"), end..end));
     }
 
     let values = words.iter().map(|word| ListedValue::new(word.text, word.at));

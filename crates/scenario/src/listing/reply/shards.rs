@@ -4,7 +4,7 @@ use crate::listing::ListingErrorKind;
 use crate::listing::entry::{EntryDetails, EntryError, ListedEntry, ListedFlags, ListedHealth};
 use crate::listing::host::{self, ListedHost};
 use crate::listing::ids::ListedIds;
-use crate::listing::reply::{ReplyCursor, truncated};
+use crate::listing::reply::{ReplyCursor, truncated_error};
 use crate::listing::values::ListedValue;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
@@ -106,7 +106,11 @@ fn nodes<'t>(
     while reply.peek().is_some_and(|key| !is_shard_key(key.text)) {
         members.extend(node(reply)?);
     }
-    if members.is_empty() { truncated(key.span(), "the nodes of this shard") } else { Ok(members) }
+    if members.is_empty() {
+        truncated_error(key.span(), "the nodes of this shard")
+    } else {
+        Ok(members)
+    }
 }
 
 /// Parses one node, which ends when a field name repeats. Returns `None` for the shard ID that
@@ -147,11 +151,11 @@ pub(super) fn member<'t>(
     let field = |name: &str| fields.iter().find(|(key, _)| *key == name).map(|(_, value)| *value);
 
     // A missing field is reported before an invalid one.
-    let Some(id) = field("id") else { return truncated(last.span(), "the node ID") };
-    let Some(role) = field("role") else { return truncated(last.span(), "the node's role") };
+    let Some(id) = field("id") else { return truncated_error(last.span(), "the node ID") };
+    let Some(role) = field("role") else { return truncated_error(last.span(), "the node's role") };
     let non_tls_port = field("port").filter(|port| port.text != "0");
     let Some(port) = non_tls_port.or(field("tls-port")) else {
-        return truncated(last.span(), "the node's port");
+        return truncated_error(last.span(), "the node's port");
     };
 
     let id = ids.read_at(id.text, id.span())?;

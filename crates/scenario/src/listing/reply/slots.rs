@@ -5,7 +5,7 @@ use indexmap::IndexMap;
 use crate::listing::entry::{EntryError, ListedEntry};
 use crate::listing::host::{self, ListedHost};
 use crate::listing::lines::TextWord;
-use crate::listing::reply::{ReplyCursor, truncated};
+use crate::listing::reply::{ReplyCursor, truncated_error};
 use crate::listing::values::ListedValue;
 use crate::listing::{ListingErrorKind, entry, ids};
 use sim_store::id::NodeId;
@@ -40,7 +40,7 @@ fn ranges(mut reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError
         };
 
         let Some(owner) = node(&mut reply)? else {
-            return truncated(span, "the master of these slots");
+            return truncated_error(span, "the master of these slots");
         };
         let owner_id = owner.id;
         let owner = entries.entry(owner_id).or_insert(owner);
@@ -109,7 +109,7 @@ fn identity(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<ListedEntry>, Entr
     };
 
     let Some(port_value) = reply.next() else {
-        return truncated(endpoint.span(), "the node's port");
+        return truncated_error(endpoint.span(), "the node's port");
     };
     let port = port_value.number().ok_or((ListingErrorKind::NoNumber, port_value.span()))?;
     let host = ListedHost::read(endpoint.text)
@@ -126,7 +126,7 @@ fn identity(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<ListedEntry>, Entr
 
     // redis-py omits node IDs.
     let Some(id) = reply.ids.synthesise(endpoint.text, port) else {
-        return truncated(port_value.span(), "the node ID");
+        return truncated_error(port_value.span(), "the node ID");
     };
     Ok(Some(ListedEntry::new(id, host, port, endpoint.at..port_value.span().end)))
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::argv;
-use crate::condition::{Condition, State};
+use crate::condition::{ClusterInfoState, Condition};
 use crate::step::{ProcessAction, RedisCli, Step};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
@@ -32,13 +32,13 @@ fn messages(result: Result<Plan, Box<Rejected>>) -> Vec<String> {
 fn generated_steps_match_their_parsed_lines() {
     let (second, moved) = (Span::secs(1), "10.0.0.9:7002".parse().unwrap());
     let mut script = builder("wait 1s");
-    script.push(TimedStep { after: Some(second), ..kill(0).lasting(second) });
+    script.push(TimedStep { after: Some(second), ..kill(0).with_duration(second) });
     script.push(Step::Process(ProcessAction::Reboot, vec![NodeNo(1)]));
     script.push(Fault::Partition(vec![vec![NodeNo(0), NodeNo(1)]]));
     script.push(Step::RestartAt(NodeNo(2), moved));
     script.push(RedisCli::cluster_manager(argv!["check", moved]));
-    script.push(RedisCli::to(moved, argv!["set", "a key", "a value"]));
-    script.push(Step::wait_until(Condition::Cluster(State::Ok), second));
+    script.push(RedisCli::for_address(moved, argv!["set", "a key", "a value"]));
+    script.push(Step::wait_until(Condition::Cluster(ClusterInfoState::Ok), second));
     script.push(Step::wait_for_info(NodeNo(2), "role", "master", second));
     let built = script.finish().unwrap();
     let lines: Vec<String> = built.steps.iter().flat_map(PlannedStep::lines).collect();
@@ -46,7 +46,9 @@ fn generated_steps_match_their_parsed_lines() {
     assert_eq!(lines[3], "partition 7000 7001 | rest");
     let values = |plan: Plan| -> Vec<_> {
         let steps = plan.steps.into_iter();
-        steps.map(|it| (it.text, it.after, it.lasts, it.has_names, it.step)).collect()
+        steps
+            .map(|it| (it.text, it.after, it.duration, it.has_runtime_placeholders, it.step))
+            .collect()
     };
     assert_eq!(values(built), values(load(lines).unwrap()));
 }
@@ -55,9 +57,9 @@ fn generated_steps_match_their_parsed_lines() {
 fn a_node_id_in_braces_is_a_placeholder() {
     let mut script = builder("wait 1s");
     let address = script.plan.roster.address(NodeNo(0));
-    script.push(RedisCli::to(address, argv!["cluster", "forget", "{7001.id}"]));
+    script.push(RedisCli::for_address(address, argv!["cluster", "forget", "{7001.id}"]));
     let step = script.finish().unwrap().steps.pop().unwrap();
-    assert!(step.has_names && step.text.ends_with("forget {7001.id}"), "{step:?}");
+    assert!(step.has_runtime_placeholders && step.text.ends_with("forget {7001.id}"), "{step:?}");
 }
 
 #[test]
@@ -75,8 +77,8 @@ fn unwritable_step_is_rejected() {
     for step in [
         kill(3).into(),
         Step::Process(ProcessAction::Kill, Vec::new()).into(),
-        Step::wait(Span::secs(1)).lasting(Span::secs(1)),
-        RedisCli::to("127.0.0.1:9".parse().unwrap(), argv!["ping"]).into(),
+        Step::wait(Span::secs(1)).with_duration(Span::secs(1)),
+        RedisCli::for_address("127.0.0.1:9".parse().unwrap(), argv!["ping"]).into(),
     ] {
         let mut script = builder("wait 1s");
         script.push(step);
@@ -87,9 +89,9 @@ fn unwritable_step_is_rejected() {
 #[test]
 fn parsed_lines_use_earlier_names_and_have_spans() {
     let mut script = builder("let victim = any master");
-    script.parse(&[ExtraStep { place: "the fault", text: "kill {victim}" }]);
-    assert!(script.clone().finish().unwrap().steps[1].has_names);
-    script.parse(&[ExtraStep { place: "the fault", text: "pause 7009" }]);
+    script.parse(&[ExtraStep { source_name: "the fault", text: "kill {victim}" }]);
+    assert!(script.clone().finish().unwrap().steps[1].has_runtime_placeholders);
+    script.parse(&[ExtraStep { source_name: "the fault", text: "pause 7009" }]);
     let Rejected { source, diagnostics } = *script.finish().unwrap_err();
     let [error] = &diagnostics[..] else { panic!("{diagnostics:?}") };
     assert_eq!(source.piece(error.span.start).name, "the fault");

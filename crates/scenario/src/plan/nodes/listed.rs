@@ -6,8 +6,8 @@ use crate::diagnostic::Diagnostic;
 use crate::file::{ClusterTable, Directive, Directives, ZoneHosts};
 use crate::listing::{self, ListedNode, ListingError, TextRange};
 use crate::located::Located;
-use crate::plan::nodes::{Builder, Formed};
-use crate::plan::{Formation, start};
+use crate::plan::nodes::{Builder, InitialClusterAndMasters};
+use crate::plan::{InitialCluster, start};
 use crate::roster::GroupKind;
 use crate::source::ByteSpan;
 use sim_engine::network::NodeNo;
@@ -24,9 +24,9 @@ impl Builder<'_, '_> {
         &mut self,
         text: &Located<String>,
         cluster: &ClusterTable,
-    ) -> Option<Formed> {
+    ) -> Option<InitialClusterAndMasters> {
         self.reject_conflicting_keys(cluster);
-        self.must_be_in_cluster_mode();
+        self.require_cluster_mode();
         let listing = match listing::read(&text.value) {
             Ok(listing) => listing,
             Err(errors) => {
@@ -47,7 +47,7 @@ impl Builder<'_, '_> {
 
         let mut numbers = BTreeMap::new();
         for node in up.iter().chain(&down) {
-            let number = self.add_listed_node(node, span_in(text, &node.place))?;
+            let number = self.add_listed_node(node, span_in(text, &node.span))?;
             numbers.insert(node.id, number);
         }
         self.add_short_names(&listing.nodes, &numbers);
@@ -62,14 +62,14 @@ impl Builder<'_, '_> {
             if let Some(zone) = &node.facts.zone
                 && !in_zone_hosts.contains_key(&number)
             {
-                self.roster.join(GroupKind::Zone, zone, number);
+                self.roster.add_to_group(GroupKind::Zone, zone, number);
             }
         }
 
-        let (start, spread) = start::read(cluster, self.header, self.reader);
+        let (start, start_spread) = start::read(cluster, self.header, self.reader);
         let running = u32::try_from(up.len()).ok()?;
         let current_epoch = listing.current_epoch.map(Epoch);
-        let formation = Formation { running, current_epoch, start, spread };
+        let formation = InitialCluster { running, current_epoch, start, start_spread };
         Some((formation, masters(&listing.nodes, &numbers)))
     }
 
@@ -110,7 +110,7 @@ impl Builder<'_, '_> {
         self.check_port(&Located { value: port, span: span.clone() }, Mode::Cluster);
 
         let mut overrides = Vec::new();
-        if node.never_takes_over {
+        if node.nofailover {
             overrides.push(Directive::new("cluster-replica-no-failover", "yes"));
         }
         let config = self.configure(port, &Directives(overrides), self.version);
@@ -118,9 +118,9 @@ impl Builder<'_, '_> {
         self.nodes[number.index()].id = Some(node.id);
 
         // Register the names by which steps can refer to the node.
-        self.roster.join(GroupKind::Host, &ip.to_string(), number);
+        self.roster.add_to_group(GroupKind::Host, &ip.to_string(), number);
         if let Some(name) = &node.host_name {
-            self.roster.join(GroupKind::Host, name, number);
+            self.roster.add_to_group(GroupKind::Host, name, number);
             let replaces_address = listing::is_synthetic(ip);
             self.roster.add_alias(number, &format!("{name}:{port}"), replaces_address);
         }
@@ -174,10 +174,10 @@ impl Builder<'_, '_> {
                         let message = format!("node {} is in two zones", self.roster.name(number));
                         let error =
                             Diagnostic::new(message, host.span.clone(), "assigned again here");
-                        self.reader.report(error.see(first, "first assigned here"));
+                        self.reader.report(error.with_secondary(first, "first assigned here"));
                         return assigned;
                     }
-                    self.join(GroupKind::Zone, &zone, number);
+                    self.add_to_group(GroupKind::Zone, &zone, number);
                 }
             }
         }
@@ -225,12 +225,12 @@ pub(crate) fn listing_diagnostics(
 }
 
 fn diagnostic(text: &Located<String>, error: ListingError) -> Diagnostic {
-    let ListingError { problem, place: part, see } = error;
+    let ListingError { problem, span: part, related } = error;
     let hint = problem.hint().map(str::to_owned);
     let found = Diagnostic::new(problem.to_string(), span_in(text, &part), problem.expected());
     let found = found.maybe_hint(hint);
-    match see {
-        Some((other, label)) => found.see(span_in(text, &other), label),
+    match related {
+        Some((other, label)) => found.with_secondary(span_in(text, &other), label),
         None => found,
     }
 }

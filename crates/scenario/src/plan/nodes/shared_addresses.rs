@@ -7,13 +7,13 @@ use std::net::IpAddr;
 use crate::diagnostic::Diagnostic;
 use crate::file::{Directive, ScenarioFile};
 use crate::plan::NodePlan;
-use crate::plan::nodes::{BUS_OFFSET, Builder, for_port};
+use crate::plan::nodes::{BUS_OFFSET, Builder, substitute_port};
 
 impl Builder<'_, '_> {
     pub(super) fn check_shared_addresses(&mut self, file: &ScenarioFile) {
         let has_addresses =
             file.cluster.as_ref().is_some_and(|table| table.value.addresses.is_some());
-        for directive in &self.shared.0 {
+        for directive in &self.shared_directives.0 {
             if has_addresses {
                 self.check_against_nodes(directive);
             } else if directive.is("port") {
@@ -48,7 +48,7 @@ impl Builder<'_, '_> {
 fn contradicts(directive: &Directive, node: &NodePlan) -> bool {
     let name = directive.name.value.to_ascii_lowercase();
     let port = node.address.port();
-    let value = for_port(&directive.value.value, port);
+    let value = substitute_port(&directive.value.value, port);
     if name == "port" {
         return value != port.to_string();
     }

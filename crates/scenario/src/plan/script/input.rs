@@ -1,12 +1,14 @@
 //! Gives each line of input to its redis-cli step.
 
 use crate::diagnostic::Diagnostic;
-use crate::plan::script::session::{Gap, InputMark, Receiver, Session, command_name};
-use crate::plan::script::terminal::Opening;
+use crate::plan::script::session::{
+    InputMark, InputReceiver, InterveningSteps, Session, command_name,
+};
+use crate::plan::script::terminal::SessionToOpen;
 use crate::plan::script::{Nesting, StepReader};
 use crate::plan::{LineContext, PlannedStep};
 use crate::source::ByteSpan;
-use crate::step::{self, CliRunMode, Command, Entry, Step, TypedLine, is_routed};
+use crate::step::{self, CliRunMode, Command, Entry, InputLine, Step, is_routed};
 use crate::template;
 use crate::words::Line;
 
@@ -25,20 +27,21 @@ impl StepReader<'_, '_> {
         }
         // This rejects a line break.
         let entry = step::parse(input, self.context)?;
-        let Entry::Typed(text) = &entry else { unreachable!("the line starts with `> `") };
-        let mut typed = TypedLine::new(text.clone(), input.whole());
+        let Entry::Input(text) = &entry else { unreachable!("the line starts with `> `") };
+        let mut typed = InputLine::new(text.clone(), input.full_span());
         self.earlier_lines.push(input.text.clone());
 
-        if let Some(opening) = self.terminal.opening_for(input, mark, steps) {
-            self.open_session(opening, &typed, mark, nesting, steps)?;
+        if let Some(open) = self.terminal.session_for_input(input, mark, steps) {
+            self.open_session(open, &typed, mark, nesting, steps)?;
         }
         let session = self.terminal.session.as_ref().and_then(|session| session.receiver(steps));
-        let Some(receiver) = session.or_else(|| Receiver::adjacent(steps)) else {
+        let Some(receiver) = session.or_else(|| InputReceiver::adjacent(steps)) else {
             return Err(unexpected_input(typed, steps.last()));
         };
 
         let cli = receiver.cli;
-        let warnings = self.misreadings(written, input, &entry, cli.reads_argument(), nesting);
+        let warnings =
+            self.ambiguity_warnings(written, input, &entry, cli.reads_argument(), nesting);
         self.reader.warnings.extend(warnings);
         if cli.is_session() {
             self.note_comment_in_session(input);
@@ -47,16 +50,16 @@ impl StepReader<'_, '_> {
             typed.prompt_node = cli.prompt_node(host, *port, self.context.roster);
         }
 
-        let Receiver { index, gap, wait, .. } = receiver;
+        let InputReceiver { index, gap, wait, .. } = receiver;
         if let Some(wait) = wait {
             steps.remove(wait);
             typed.follows_auto_wait = true;
         }
         let planned = &mut steps[index];
         if *mark == InputMark::None && self.is_session_input(planned)
-            || gap == Gap::Idle && wait.is_none()
+            || gap == InterveningSteps::Idle && wait.is_none()
         {
-            planned.context = LineContext::Completed;
+            planned.context = LineContext::HasImplicitParts;
         }
         self.terminal.record_input(planned, &typed, mark);
         self.attach(typed, planned, nesting);
@@ -68,19 +71,19 @@ impl StepReader<'_, '_> {
         self.terminal.session.as_ref().is_some_and(|it| it.is_pasted && it.span == planned.span)
     }
 
-    fn attach(&self, typed: TypedLine, planned: &mut PlannedStep, nesting: Nesting) {
+    fn attach(&self, typed: InputLine, planned: &mut PlannedStep, nesting: Nesting) {
         let expanded = template::expand(&typed.text, |name| self.sample_value(name, nesting));
-        planned.has_names |= expanded.text != typed.text;
+        planned.has_runtime_placeholders |= expanded.text != typed.text;
         if let Step::Command(Command::RedisCli(cli)) = &mut planned.step {
-            cli.typed.push(typed);
+            cli.stdin.push(typed);
         }
     }
 
     /// Adds the step of a session whose first line is `typed`.
     fn open_session(
         &mut self,
-        Opening { statement, original }: Opening,
-        typed: &TypedLine,
+        SessionToOpen { statement, original }: SessionToOpen,
+        typed: &InputLine,
         mark: &InputMark,
         nesting: Nesting,
         steps: &mut Vec<PlannedStep>,
@@ -88,7 +91,7 @@ impl StepReader<'_, '_> {
         let has_options = statement.invocation().is_some_and(|cli| !cli.has_only_server());
         let has_settings = original.as_ref().is_some_and(|original| !original.settings.is_empty());
         let context = if has_options || has_settings {
-            LineContext::Completed
+            LineContext::HasImplicitParts
         } else {
             LineContext::Independent
         };
@@ -111,7 +114,7 @@ impl StepReader<'_, '_> {
     }
 
     /// Adds a note if a copy of a session may differ from the original.
-    fn note_lost_state(&mut self, original: &Session, typed: &TypedLine, mark: &InputMark) {
+    fn note_lost_state(&mut self, original: &Session, typed: &InputLine, mark: &InputMark) {
         if original.is_in_transaction {
             let text = "the session is opened again here, which ends its MULTI or WATCH";
             self.note_at(&typed.span, text);
@@ -138,13 +141,13 @@ impl StepReader<'_, '_> {
     ) {
         let Step::Command(Command::RedisCli(cli)) = &planned.step else { return };
         let Some(session) = &self.terminal.session else { return };
-        if cli.manner != CliRunMode::Direct(None) || cli.on_each.is_some() {
+        if cli.mode != CliRunMode::Direct(None) || cli.targets.is_some() {
             return;
         }
 
         let reason = if session.awaits_bare_input(steps) && !session.is_pasted {
             "a session's input follows it directly, and starts with `> `"
-        } else if session.is_pasted && session.is_left && !is_routed(cli.command()) {
+        } else if session.is_pasted && session.is_inactive && !is_routed(cli.command()) {
             "another redis-cli, or the end of its server, has closed that session"
         } else {
             return;
@@ -183,7 +186,7 @@ impl StepReader<'_, '_> {
     }
 }
 
-fn unexpected_input(typed: TypedLine, step: Option<&PlannedStep>) -> Diagnostic {
+fn unexpected_input(typed: InputLine, step: Option<&PlannedStep>) -> Diagnostic {
     let message = "no redis-cli is waiting for this input";
     let program = typed.text.split(' ').next().unwrap_or_default();
     let hint = if program == "redis-cli" || step::is_container_tool(program) {
@@ -193,7 +196,7 @@ fn unexpected_input(typed: TypedLine, step: Option<&PlannedStep>) -> Diagnostic 
     };
     let error = Diagnostic::new(message, typed.span, "unexpected input line").hint(hint);
     match step {
-        Some(step) => error.see(step.span.clone(), "this step does not read input"),
+        Some(step) => error.with_secondary(step.span.clone(), "this step does not read input"),
         None => error,
     }
 }

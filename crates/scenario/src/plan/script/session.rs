@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::pasted::Invocation;
+use crate::pasted::PastedInvocation;
 use crate::plan::{PlannedStep, auto_wait};
 use crate::source::ByteSpan;
-use crate::step::{CliRunMode, Command, RedisCli, Statement, Step, StepKind, TypedLine, has_key};
+use crate::step::{CliRunMode, Command, InputLine, RedisCli, Statement, Step, StepKind, has_key};
 use crate::words::Line;
 use sim_engine::network::NodeNo;
 
@@ -25,7 +25,7 @@ pub(super) enum InputMark {
 
 /// The steps between a redis-cli step and a later line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Gap {
+pub(super) enum InterveningSteps {
     Empty,
     Comments,
     /// Also commands such as `echo`, or one `wait until cluster settles`.
@@ -33,31 +33,33 @@ pub(super) enum Gap {
 }
 
 /// A redis-cli step that can still get input, because no later step has done anything.
-pub(super) struct Receiver<'s> {
+pub(super) struct InputReceiver<'s> {
     pub(super) index: usize,
     pub(super) planned: &'s PlannedStep,
     pub(super) cli: &'s RedisCli,
-    pub(super) gap: Gap,
+    pub(super) gap: InterveningSteps,
     /// The index of the `wait until cluster settles` in the gap.
     pub(super) wait: Option<usize>,
 }
 
-impl<'s> Receiver<'s> {
+impl<'s> InputReceiver<'s> {
     /// Only a few steps are skipped, so that a script of comments parses in linear time.
     const GAP_MAX: usize = 100;
 
-    pub(super) fn in_steps(steps: &'s [PlannedStep]) -> Option<Receiver<'s>> {
-        let mut gap = Gap::Empty;
+    pub(super) fn find_in(steps: &'s [PlannedStep]) -> Option<InputReceiver<'s>> {
+        let mut gap = InterveningSteps::Empty;
         let mut wait = None;
         for (index, planned) in steps.iter().enumerate().rev().take(Self::GAP_MAX + 1) {
             match &planned.step {
                 Step::Command(Command::RedisCli(cli)) => {
-                    return Some(Receiver { index, planned, cli, gap, wait });
+                    return Some(InputReceiver { index, planned, cli, gap, wait });
                 }
-                Step::Note(_) => gap = gap.max(Gap::Comments),
-                Step::Command(Command::Nothing) if planned.at.is_none() => gap = Gap::Idle,
+                Step::Note(_) => gap = gap.max(InterveningSteps::Comments),
+                Step::Command(Command::NoOp) if planned.at.is_none() => {
+                    gap = InterveningSteps::Idle
+                }
                 Step::WaitUntil(..) if wait.is_none() && planned.lines() == [auto_wait::WAIT] => {
-                    gap = Gap::Idle;
+                    gap = InterveningSteps::Idle;
                     wait = Some(index);
                 }
                 _ => return None,
@@ -67,14 +69,14 @@ impl<'s> Receiver<'s> {
     }
 
     /// Returns the redis-cli step that only comments follow.
-    pub(super) fn adjacent(steps: &'s [PlannedStep]) -> Option<Receiver<'s>> {
-        Receiver::in_steps(steps).filter(|receiver| receiver.gap <= Gap::Comments)
+    pub(super) fn adjacent(steps: &'s [PlannedStep]) -> Option<InputReceiver<'s>> {
+        InputReceiver::find_in(steps).filter(|receiver| receiver.gap <= InterveningSteps::Comments)
     }
 }
 
 /// Returns true if the script waits for this redis-cli.
 pub(super) fn is_in_foreground(planned: &PlannedStep, cli: &RedisCli) -> bool {
-    cli.manner != CliRunMode::Background && planned.after.is_none()
+    cli.mode != CliRunMode::Background && planned.after.is_none()
 }
 
 /// A session in the foreground that has not received `exit`.
@@ -84,7 +86,7 @@ pub(super) fn is_in_foreground(planned: &PlannedStep, cli: &RedisCli) -> bool {
 #[derive(Clone)]
 pub(super) struct Session {
     /// The command line, which has the session's options and container.
-    pub(super) opener: Statement,
+    pub(super) command_line: Statement,
     /// The resolved command line, without input.
     pub(super) cli: RedisCli,
     /// The location of the step that takes the input.
@@ -96,32 +98,32 @@ pub(super) struct Session {
     pub(super) is_pasted: bool,
     /// Whether the script has moved on, to another redis-cli or by stopping the session's node. Only
     /// a prompt then leads back to the session.
-    pub(super) is_left: bool,
+    pub(super) is_inactive: bool,
     /// Whether a command with a key may have redirected the session since its latest prompt.
     pub(super) may_have_moved: bool,
     pub(super) is_in_transaction: bool,
     /// The latest of each of the [`SETTINGS`], which a copy of the session repeats.
-    pub(super) settings: BTreeMap<String, TypedLine>,
+    pub(super) settings: BTreeMap<String, InputLine>,
     pub(super) has_bare_input: bool,
     has_marked_input: bool,
 }
 
 impl Session {
     pub(super) fn new(
-        opener: Statement,
+        command_line: Statement,
         cli: RedisCli,
         span: ByteSpan,
         node: Option<NodeNo>,
         is_pasted: bool,
     ) -> Session {
         Session {
-            opener,
+            command_line,
             cli,
             span,
             node,
             prompt: None,
             is_pasted,
-            is_left: false,
+            is_inactive: false,
             may_have_moved: false,
             is_in_transaction: false,
             settings: BTreeMap::new(),
@@ -131,28 +133,31 @@ impl Session {
     }
 
     /// Returns the command line for the node in the latest prompt. `line` is the line that needs it.
-    pub(super) fn invocation(&self, line: &Line) -> Invocation {
-        let opener = self.opener.invocation().expect("a session is opened by redis-cli");
+    pub(super) fn invocation(&self, line: &Line) -> PastedInvocation {
+        let opener = self.command_line.invocation().expect("a session is opened by redis-cli");
         match &self.prompt {
-            Some((host, port)) => opener.for_server(host, *port, &line.whole()),
+            Some((host, port)) => opener.for_server(host, *port, &line.full_span()),
             None => opener.clone(),
         }
     }
 
     /// Returns the session's step, if it can still get input.
-    pub(super) fn receiver<'s>(&self, steps: &'s [PlannedStep]) -> Option<Receiver<'s>> {
-        Receiver::in_steps(steps).filter(|receiver| receiver.planned.span == self.span)
+    pub(super) fn receiver<'s>(&self, steps: &'s [PlannedStep]) -> Option<InputReceiver<'s>> {
+        InputReceiver::find_in(steps).filter(|receiver| receiver.planned.span == self.span)
     }
 
     /// Returns true if the session's step ends the script so far, and its input has no marks.
     pub(super) fn awaits_bare_input(&self, steps: &[PlannedStep]) -> bool {
-        let is_adjacent = self.receiver(steps).is_some_and(|it| it.gap <= Gap::Comments);
+        let is_adjacent =
+            self.receiver(steps).is_some_and(|it| it.gap <= InterveningSteps::Comments);
         is_adjacent && (self.has_bare_input || !self.has_marked_input)
     }
 
     /// Returns true if a line with a prompt goes on in the same step, rather than in a copy.
-    pub(super) fn continues_at_prompt(&self, gap: Gap) -> bool {
-        gap == Gap::Empty || (gap == Gap::Comments && self.is_pasted) || self.is_in_transaction
+    pub(super) fn continues_at_prompt(&self, steps: InterveningSteps) -> bool {
+        steps == InterveningSteps::Empty
+            || (steps == InterveningSteps::Comments && self.is_pasted)
+            || self.is_in_transaction
     }
 
     /// Returns true if a command with a key can have another result here than as a step of its own.
@@ -163,7 +168,7 @@ impl Session {
             || !self.settings.is_empty()
     }
 
-    pub(super) fn record_input(&mut self, typed: &TypedLine, mark: &InputMark) {
+    pub(super) fn record_input(&mut self, typed: &InputLine, mark: &InputMark) {
         self.has_bare_input |= *mark == InputMark::None;
         self.has_marked_input |= *mark != InputMark::None;
         if let InputMark::Prompt { host, port } = mark {
@@ -174,14 +179,14 @@ impl Session {
         self.may_have_moved |= self.cli.follows_redirections() && has_key(&typed.text);
 
         let command = typed.words();
-        self.is_left |= StepKind::ends_server(&command);
+        self.is_inactive |= StepKind::ends_server(&command);
         match command_name(typed).as_str() {
             "multi" | "watch" => self.is_in_transaction = true,
             "exec" | "discard" | "unwatch" => self.is_in_transaction = false,
             "readwrite" => drop(self.settings.remove("readonly")),
             "reset" => self.settings.clear(),
             name if SETTINGS.contains(&name) && (name == "readonly" || command.len() > 1) => {
-                let setting = TypedLine::new(typed.text.clone(), typed.span.clone());
+                let setting = InputLine::new(typed.text.clone(), typed.span.clone());
                 self.settings.insert(name.to_owned(), setting);
             }
             _ => {}
@@ -196,6 +201,6 @@ impl Session {
 }
 
 /// Returns the first word of an input line, in lowercase.
-pub(super) fn command_name(typed: &TypedLine) -> String {
+pub(super) fn command_name(typed: &InputLine) -> String {
     typed.text.split_whitespace().next().unwrap_or_default().to_ascii_lowercase()
 }

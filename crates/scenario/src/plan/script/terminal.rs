@@ -3,49 +3,57 @@
 use std::collections::BTreeMap;
 
 use crate::diagnostic::Diagnostic;
-use crate::pasted::pipeline::{Comments, Pipeline};
-use crate::pasted::programs::{is_quit, is_tool};
+use crate::pasted::pipeline::{CommentSyntax, Pipeline};
+use crate::pasted::programs::{is_container_tool, is_quit};
 use crate::pasted::prompt::ShellPrompt;
-use crate::pasted::{Invocation, Launcher, ShellCommand, Surroundings};
-use crate::plan::script::session::{Gap, InputMark, Receiver, Session, is_in_foreground};
+use crate::pasted::{Launcher, PasteContext, PastedInvocation, ShellCommand};
+use crate::plan::script::session::{
+    InputMark, InputReceiver, InterveningSteps, Session, is_in_foreground,
+};
 use crate::plan::{LineContext, PlannedStep};
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::step::{
-    self, Command, PodStep, ProcessAction, RedisCli, Statement, Step, TypedLine, is_routed,
+    self, Command, InputLine, PodStep, ProcessAction, RedisCli, Statement, Step, is_routed,
     node_in_prompt,
 };
-use crate::words::{Line, from_verb};
+use crate::words::{Line, words_from_verb};
 use sim_engine::network::NodeNo;
 
 /// The meaning of a line in its terminal.
 #[allow(clippy::large_enum_variant, reason = "only one exists at a time")]
-pub(super) enum Reading {
+pub(super) enum LineMeaning {
     Step(Statement, LineContext),
     /// A line of input, which starts with `> `.
     Input(Line, InputMark),
 }
 
 /// A session that has to be opened before an input line.
-pub(super) struct Opening {
+pub(super) struct SessionToOpen {
     pub(super) statement: Statement,
     /// The session of which it is a copy.
     pub(super) original: Option<Session>,
 }
 
-pub(super) struct Terminal<'a> {
-    roster: &'a Roster,
+pub(super) struct TerminalState<'a> {
+    roster: &'a NodeDirectory,
     /// The launcher of the open shell in a container.
     shell: Option<Launcher>,
     pub(super) session: Option<Session>,
     /// The sessions in other terminals, to which a prompt can return.
-    others: BTreeMap<NodeNo, Session>,
+    other_sessions: BTreeMap<NodeNo, Session>,
     has_had_pasted_session: bool,
 }
 
-impl<'a> Terminal<'a> {
-    pub(super) fn new(roster: &'a Roster) -> Terminal<'a> {
-        let others = BTreeMap::new();
-        Terminal { roster, shell: None, session: None, others, has_had_pasted_session: false }
+impl<'a> TerminalState<'a> {
+    pub(super) fn new(directory: &'a NodeDirectory) -> TerminalState<'a> {
+        let other_sessions = BTreeMap::new();
+        TerminalState {
+            roster: directory,
+            shell: None,
+            session: None,
+            other_sessions,
+            has_had_pasted_session: false,
+        }
     }
 
     /// Reads a line whose phrases are canonical. `steps` are the steps before it.
@@ -54,19 +62,22 @@ impl<'a> Terminal<'a> {
         line: Line,
         prompt: Option<&ShellPrompt>,
         steps: &[PlannedStep],
-    ) -> Result<Reading, Diagnostic> {
+    ) -> Result<LineMeaning, Diagnostic> {
         if step::input_text(&line.text).is_some() {
-            return Ok(Reading::Input(line, InputMark::Arrow));
+            return Ok(LineMeaning::Input(line, InputMark::Arrow));
         }
         if let Some(prompted) = step::redis_prompt(&line.text) {
             let mark = match prompted.address {
                 Some((host, port)) => InputMark::Prompt { host, port },
                 None => InputMark::Arrow,
             };
-            return Ok(Reading::Input(as_input(&line, prompted.typed..line.text.len()), mark));
+            return Ok(LineMeaning::Input(
+                as_input(&line, prompted.input_start..line.text.len()),
+                mark,
+            ));
         }
 
-        let is_for_tool = from_verb(&line.text).next().is_some_and(is_tool);
+        let is_for_tool = words_from_verb(&line.text).next().is_some_and(is_container_tool);
         if !is_for_tool && let Some(host) = prompt.and_then(|prompt| prompt.host.as_ref()) {
             self.move_shell_to(host);
         }
@@ -74,11 +85,11 @@ impl<'a> Terminal<'a> {
         let context = match statement.command() {
             None => return self.read_bare(statement, prompt.is_some(), steps),
             Some(ShellCommand::Shell(_)) => LineContext::OpensShell,
-            Some(ShellCommand::RedisCli(cli)) if cli.has_piped_yes => LineContext::Completed,
-            Some(_) if self.shell.is_some() && !is_for_tool => LineContext::Completed,
+            Some(ShellCommand::RedisCli(cli)) if cli.has_piped_yes => LineContext::HasImplicitParts,
+            Some(_) if self.shell.is_some() && !is_for_tool => LineContext::HasImplicitParts,
             Some(_) => LineContext::Independent,
         };
-        Ok(Reading::Step(statement, context))
+        Ok(LineMeaning::Step(statement, context))
     }
 
     /// Follows a prompt such as `root@redis-4:/data#` from one container's shell to another's.
@@ -101,13 +112,14 @@ impl<'a> Terminal<'a> {
         statement: Statement,
         has_shell_prompt: bool,
         steps: &[PlannedStep],
-    ) -> Result<Reading, Diagnostic> {
+    ) -> Result<LineMeaning, Diagnostic> {
         let line = &statement.line;
         let text = line.text.trim();
         let whole = 0..line.text.trim_end().len();
-        if text == "yes" && Receiver::adjacent(steps).is_some_and(|it| it.cli.is_cluster_manager())
+        if text == "yes"
+            && InputReceiver::adjacent(steps).is_some_and(|it| it.cli.is_cluster_manager())
         {
-            return Ok(Reading::Input(as_input(line, whole), InputMark::None));
+            return Ok(LineMeaning::Input(as_input(line, whole), InputMark::None));
         }
         if is_quit(text) {
             return Ok(self.read_exit(statement, has_shell_prompt, steps));
@@ -120,21 +132,21 @@ impl<'a> Terminal<'a> {
             // redis-cli has these two commands as well as the shell.
             if is_next_line && !has_shell_prompt && text == "clear" {
                 let comment = Statement::native(line.with_text("# clear"));
-                return Ok(Reading::Step(comment, LineContext::Completed));
+                return Ok(LineMeaning::Step(comment, LineContext::HasImplicitParts));
             }
             let is_echo = is_next_line && !has_shell_prompt && name == "echo";
-            let may_return = !has_shell_prompt && !session.is_left;
+            let may_return = !has_shell_prompt && !session.is_inactive;
             if (is_echo || is_command && (is_next_line || may_return))
-                && let Some(reading) = read_command(line, session, is_next_line)?
+                && let Some(meaning) = read_command(line, session, is_next_line)?
             {
-                return Ok(reading);
+                return Ok(meaning);
             }
         }
 
         let needs_prompt = is_command && self.has_had_pasted_session;
         let context =
             if needs_prompt { LineContext::AfterSession } else { LineContext::Independent };
-        Ok(Reading::Step(statement, context))
+        Ok(LineMeaning::Step(statement, context))
     }
 
     /// Reads `exit` or `quit`, which leaves the session if there is one, and otherwise the shell.
@@ -143,18 +155,21 @@ impl<'a> Terminal<'a> {
         statement: Statement,
         has_shell_prompt: bool,
         steps: &[PlannedStep],
-    ) -> Reading {
+    ) -> LineMeaning {
         let line = &statement.line;
         let text = line.text.trim().to_ascii_lowercase();
         let session = self.session.as_ref().filter(|_| !has_shell_prompt);
         if let Some(session) = session
             && let Some(receiver) = session.receiver(steps)
-            && (receiver.gap <= Gap::Comments || session.has_bare_input)
+            && (receiver.gap <= InterveningSteps::Comments || session.has_bare_input)
         {
-            return Reading::Input(as_input(line, 0..line.text.trim_end().len()), InputMark::None);
+            return LineMeaning::Input(
+                as_input(line, 0..line.text.trim_end().len()),
+                InputMark::None,
+            );
         }
 
-        let is_for_session = session.is_some_and(|session| !session.is_left);
+        let is_for_session = session.is_some_and(|session| !session.is_inactive);
         let context = if self.session.is_some() {
             LineContext::AfterSession
         } else {
@@ -162,52 +177,63 @@ impl<'a> Terminal<'a> {
         };
         self.session = None;
         if is_for_session {
-            return Reading::Step(Statement::native(line.with_text(&text)), context);
+            return LineMeaning::Step(Statement::native(line.with_text(&text)), context);
         }
         if text == "exit" {
             self.shell = None;
         }
-        Reading::Step(statement, context)
+        LineMeaning::Step(statement, context)
     }
 
     /// Returns the session to open for an input line, or `None` if an earlier step takes the line.
-    pub(super) fn opening_for(
+    pub(super) fn session_for_input(
         &self,
         input: &Line,
         mark: &InputMark,
         steps: &[PlannedStep],
-    ) -> Option<Opening> {
+    ) -> Option<SessionToOpen> {
         match mark {
             InputMark::Arrow => None,
-            InputMark::Prompt { host, port } if self.continues_at(host, *port, input, steps) => {
+            InputMark::Prompt { host, port }
+                if self.continues_at_prompt(host, *port, input, steps) =>
+            {
                 None
             }
-            InputMark::Prompt { host, port } => Some(self.opening_at(host, *port, input)),
+            InputMark::Prompt { host, port } => Some(self.session_for_prompt(host, *port, input)),
             InputMark::None => {
                 let is_answer =
-                    Receiver::adjacent(steps).is_some_and(|it| it.cli.is_cluster_manager());
-                let session = self.session.as_ref().filter(|session| !session.is_left)?;
+                    InputReceiver::adjacent(steps).is_some_and(|it| it.cli.is_cluster_manager());
+                let session = self.session.as_ref().filter(|session| !session.is_inactive)?;
                 if session.receiver(steps).is_some() || is_answer && input.text.ends_with("> yes") {
                     return None;
                 }
-                let statement =
-                    Statement::running(session.invocation(input), Some(&session.opener), input);
-                Some(Opening { statement, original: Some(session.clone()) })
+                let statement = Statement::from_invocation(
+                    session.invocation(input),
+                    Some(&session.command_line),
+                    input,
+                );
+                Some(SessionToOpen { statement, original: Some(session.clone()) })
             }
         }
     }
 
     /// Returns true if the last redis-cli step takes a line with the prompt `host:port>`.
-    fn continues_at(&self, host: &str, port: u16, input: &Line, steps: &[PlannedStep]) -> bool {
-        let Some(Receiver { planned, cli, gap, .. }) = Receiver::in_steps(steps) else {
+    fn continues_at_prompt(
+        &self,
+        host: &str,
+        port: u16,
+        input: &Line,
+        steps: &[PlannedStep],
+    ) -> bool {
+        let Some(InputReceiver { planned, cli, gap, .. }) = InputReceiver::find_in(steps) else {
             return false;
         };
-        if !cli.can_prompt(host, port, self.roster) {
+        if !cli.may_show_prompt(host, port, self.roster) {
             return false;
         }
         let Some(session) = self.session.as_ref().filter(|session| session.span == planned.span)
         else {
-            return gap == Gap::Empty && !is_in_foreground(planned, cli);
+            return gap == InterveningSteps::Empty && !is_in_foreground(planned, cli);
         };
 
         let node = cli.prompt_node(host, port, self.roster);
@@ -218,22 +244,25 @@ impl<'a> Terminal<'a> {
 
     /// Returns the session for the prompt `host:port>`. That is a copy of the one that has shown or
     /// could show this prompt, if there is one.
-    fn opening_at(&self, host: &str, port: u16, input: &Line) -> Opening {
-        let current = self.session.as_ref().filter(|it| it.cli.can_prompt(host, port, self.roster));
+    fn session_for_prompt(&self, host: &str, port: u16, input: &Line) -> SessionToOpen {
+        let current =
+            self.session.as_ref().filter(|it| it.cli.may_show_prompt(host, port, self.roster));
         let container = current.map_or(self.shell_node(), |session| session.cli.hosts.container);
         let node = node_in_prompt(host, port, container, self.roster);
-        let other = node.and_then(|node| self.others.get(&node));
+        let other = node.and_then(|node| self.other_sessions.get(&node));
         let other =
             other.filter(|session| session.cli.prompt_node(host, port, self.roster) == node);
         let original = current.filter(|session| session.node == node).or(other).or(current);
 
         // The `> ` stands in place of the prompt.
         let span = input.source_span(0.."> ".len());
-        let plain = Invocation::plain(self.shell.clone(), span.clone());
-        let model = original.and_then(|session| session.opener.invocation()).unwrap_or(&plain);
+        let plain = PastedInvocation::plain(self.shell.clone(), span.clone());
+        let model =
+            original.and_then(|session| session.command_line.invocation()).unwrap_or(&plain);
         let invocation = model.for_server(host, port, &span);
-        let statement = Statement::running(invocation, original.map(|it| &it.opener), input);
-        Opening { statement, original: original.cloned() }
+        let statement =
+            Statement::from_invocation(invocation, original.map(|it| &it.command_line), input);
+        SessionToOpen { statement, original: original.cloned() }
     }
 
     /// Updates the state after a step. `written` is its line in the author's wording.
@@ -249,7 +278,7 @@ impl<'a> Terminal<'a> {
                 self.shell = Some(launcher.clone());
             }
             (Some(ShellCommand::RedisCli(_)), Step::Command(Command::RedisCli(cli))) => {
-                let is_command_of_session = planned.context == LineContext::Completed
+                let is_command_of_session = planned.context == LineContext::HasImplicitParts
                     && written.text.split_whitespace().next().is_some_and(step::is_direct);
                 if cli.is_session() && is_in_foreground(planned, cli) {
                     self.open_session(statement, planned, cli);
@@ -268,16 +297,16 @@ impl<'a> Terminal<'a> {
         if let Some(previous) = self.session.take()
             && let Some(node) = previous.node
         {
-            self.others.insert(node, previous);
+            self.other_sessions.insert(node, previous);
         }
         let node = cli.server_address().and_then(|address| self.roster.at(address));
         if let Some(node) = node {
-            self.others.remove(&node);
+            self.other_sessions.remove(&node);
         }
 
-        let surroundings = Surroundings { shell: None, is_runbook: self.roster.is_runbook };
+        let paste_context = PasteContext { shell: None, is_runbook: self.roster.is_runbook };
         let is_in_container = opener.invocation().is_some_and(|it| it.launcher.is_some());
-        let is_pasted = surroundings.is_pasted(is_in_container);
+        let is_pasted = paste_context.is_pasted(is_in_container);
         self.has_had_pasted_session |= is_pasted;
         let span = planned.span.clone();
         self.session = Some(Session::new(opener.clone(), cli.clone(), span, node, is_pasted));
@@ -285,7 +314,7 @@ impl<'a> Terminal<'a> {
 
     fn leave_session(&mut self) {
         if let Some(session) = &mut self.session {
-            session.is_left = true;
+            session.is_inactive = true;
         }
     }
 
@@ -302,7 +331,7 @@ impl<'a> Terminal<'a> {
             self.leave_session();
         }
         // The tool was not typed into the shell of its own container.
-        let is_for_tool = written.text.split_whitespace().next().is_some_and(is_tool);
+        let is_for_tool = written.text.split_whitespace().next().is_some_and(is_container_tool);
         if is_for_tool && is_target(self.shell_node()) {
             self.shell = None;
         }
@@ -312,7 +341,7 @@ impl<'a> Terminal<'a> {
     pub(super) fn record_input(
         &mut self,
         receiver: &PlannedStep,
-        typed: &TypedLine,
+        typed: &InputLine,
         mark: &InputMark,
     ) {
         let Some(session) = self.session.as_mut().filter(|it| it.span == receiver.span) else {
@@ -330,9 +359,9 @@ fn read_command(
     line: &Line,
     session: &Session,
     is_next_line: bool,
-) -> Result<Option<Reading>, Diagnostic> {
+) -> Result<Option<LineMeaning>, Diagnostic> {
     // Characters such as `$` are plain text in a session.
-    let pipeline = Pipeline::split(line, Comments::Spaced).ok();
+    let pipeline = Pipeline::split(line, CommentSyntax::LoneHash).ok();
     let has_pipes = pipeline.as_ref().is_some_and(|it| !it.pipes.filters.is_empty());
     let command = pipeline.as_ref().map_or(line, |pipeline| &pipeline.command);
 
@@ -344,18 +373,18 @@ fn read_command(
     }
     if !has_pipes {
         let input = as_input(line, 0..command.text.trim_end().len());
-        return Ok(Some(Reading::Input(input, InputMark::None)));
+        return Ok(Some(LineMeaning::Input(input, InputMark::None)));
     }
-    if name == "echo" || session.is_left {
+    if name == "echo" || session.is_inactive {
         return Ok(None);
     }
 
     // A session has no pipes, so the command runs in a redis-cli of its own.
-    let Pipeline { command, pipes } = Pipeline::split(line, Comments::All)?;
+    let Pipeline { command, pipes } = Pipeline::split(line, CommentSyntax::AnyHashPrefix)?;
     let invocation =
         session.invocation(line).with_command(&command.command_words()?, &command, pipes);
-    let statement = Statement::running(invocation, Some(&session.opener), line);
-    Ok(Some(Reading::Step(statement, LineContext::Completed)))
+    let statement = Statement::from_invocation(invocation, Some(&session.command_line), line);
+    Ok(Some(LineMeaning::Step(statement, LineContext::HasImplicitParts)))
 }
 
 /// Returns a part of a line as the input line `> TEXT`.

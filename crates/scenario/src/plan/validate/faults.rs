@@ -14,41 +14,41 @@ use sim_store::time::Wall;
 
 /// The faults that earlier steps may have left active.
 #[derive(Debug)]
-pub(super) struct FaultsInForce {
+pub(super) struct PossibleFaults {
     /// Whether a partition or cut may still be in place.
-    cut: bool,
+    has_partition: bool,
     /// Whether an earlier step started holding back messages.
-    held: bool,
+    has_held_messages: bool,
     /// Whether an earlier step set a crash point.
-    armed: bool,
+    has_crash_point: bool,
     /// The nodes that have a disk snapshot.
-    copied: BTreeSet<NodeNo>,
+    nodes_with_snapshot: BTreeSet<NodeNo>,
     /// The sum of the jumps applied to each node's clock, in microseconds. `None` if the jumps are
     /// not statically known.
-    jumps: Option<BTreeMap<NodeNo, i64>>,
+    clock_offsets: Option<BTreeMap<NodeNo, i64>>,
 }
 
-impl Default for FaultsInForce {
-    fn default() -> FaultsInForce {
-        FaultsInForce {
-            cut: false,
-            held: false,
-            armed: false,
-            copied: BTreeSet::new(),
-            jumps: Some(BTreeMap::new()),
+impl Default for PossibleFaults {
+    fn default() -> PossibleFaults {
+        PossibleFaults {
+            has_partition: false,
+            has_held_messages: false,
+            has_crash_point: false,
+            nodes_with_snapshot: BTreeSet::new(),
+            clock_offsets: Some(BTreeMap::new()),
         }
     }
 }
 
 impl ScriptCheck<'_> {
     /// Assumes that any fault may be active from now on. Called after a fault with unknown timing.
-    pub(super) fn anything_may_be_broken(&mut self) {
-        self.active_faults = FaultsInForce {
-            cut: true,
-            held: true,
-            armed: true,
-            copied: self.roster.all().collect(),
-            jumps: None,
+    pub(super) fn assume_any_fault_active(&mut self) {
+        self.active_faults = PossibleFaults {
+            has_partition: true,
+            has_held_messages: true,
+            has_crash_point: true,
+            nodes_with_snapshot: self.roster.all().collect(),
+            clock_offsets: None,
         };
         self.status.fill(KnownStatus::Unknown);
     }
@@ -57,28 +57,28 @@ impl ScriptCheck<'_> {
     /// leaves active. The faults of one step are all of the same kind.
     pub(super) fn check_faults(&mut self, faults: &[Fault], step: &PlannedStep) {
         match faults {
-            [Fault::Partition(_) | Fault::Cut(_)] => self.active_faults.cut = true,
+            [Fault::Partition(_) | Fault::Cut(_)] => self.active_faults.has_partition = true,
             [fault @ (Fault::Heal | Fault::Mend(_))] => {
-                if !self.active_faults.cut {
+                if !self.active_faults.has_partition {
                     let hint = "add a partition first, such as `partition 7000 | rest`";
                     self.report_no_effect("there is no partition to heal", step, hint);
                 }
                 // Healing only some paths may leave others cut.
                 if *fault == Fault::Heal {
-                    self.active_faults.cut = false;
+                    self.active_faults.has_partition = false;
                 }
             }
-            [Fault::Trap(_, Interception::Hold), ..] => self.active_faults.held = true,
-            [Fault::Release(..), ..] if !self.active_faults.held => {
+            [Fault::Trap(_, Interception::Hold), ..] => self.active_faults.has_held_messages = true,
+            [Fault::Release(..), ..] if !self.active_faults.has_held_messages => {
                 let hint = "hold messages first, for example with `hold PONG 7001 -> 7003`";
                 self.report_no_effect("there are no held messages to release", step, hint);
             }
-            [Fault::Disarm(_), ..] if !self.active_faults.armed => {
+            [Fault::Disarm(_), ..] if !self.active_faults.has_crash_point => {
                 let hint = "set one first, for example with `crash 7001 before fsync`";
                 self.report_no_effect("there is no crash point to disarm", step, hint);
             }
             // The node may be a placeholder, which is only resolved at run time.
-            _ if step.has_names => self.track_faults_on_unknown_node(faults),
+            _ if step.has_runtime_placeholders => self.track_faults_on_unknown_node(faults),
             _ => {
                 for fault in faults {
                     self.check_fault(fault, step);
@@ -90,9 +90,11 @@ impl ScriptCheck<'_> {
     /// Records faults whose node is a placeholder, which is only resolved at run time.
     fn track_faults_on_unknown_node(&mut self, faults: &[Fault]) {
         match faults {
-            [Fault::Snapshot(_), ..] => self.active_faults.copied.extend(self.roster.all()),
-            [Fault::Arm(..)] => self.active_faults.armed = true,
-            [Fault::ClockJump(..), ..] => self.active_faults.jumps = None,
+            [Fault::Snapshot(_), ..] => {
+                self.active_faults.nodes_with_snapshot.extend(self.roster.all())
+            }
+            [Fault::Arm(..)] => self.active_faults.has_crash_point = true,
+            [Fault::ClockJump(..), ..] => self.active_faults.clock_offsets = None,
             _ => {}
         }
     }
@@ -101,20 +103,20 @@ impl ScriptCheck<'_> {
     fn check_fault(&mut self, fault: &Fault, step: &PlannedStep) {
         match *fault {
             Fault::Arm(node, _) => {
-                self.must_run(node, step);
+                self.require_running(node, step);
                 // The node may reach the crash point at any time from now on.
                 self.status[node.index()] = KnownStatus::Unknown;
-                self.active_faults.armed = true;
+                self.active_faults.has_crash_point = true;
             }
             Fault::Move(node, _) => {
-                self.must_not_run(node, step, "only a stopped node can be moved");
+                self.require_not_running(node, step, "only a stopped node can be moved");
             }
             Fault::ClockJump(node, by) => self.clock_jumps(node, by, step),
             Fault::Snapshot(node) => {
-                self.active_faults.copied.insert(node);
+                self.active_faults.nodes_with_snapshot.insert(node);
             }
             Fault::Restore(node) => {
-                self.must_not_run(
+                self.require_not_running(
                     node,
                     step,
                     "the disk can only be changed while the node is stopped",
@@ -122,7 +124,7 @@ impl ScriptCheck<'_> {
                 self.require_snapshot(node, step);
             }
             Fault::LoseDisk(node) => {
-                self.must_not_run(
+                self.require_not_running(
                     node,
                     step,
                     "the disk can only be changed while the node is stopped",
@@ -134,7 +136,7 @@ impl ScriptCheck<'_> {
 
     /// Reports a clock jump that would always put the clock outside the supported date range.
     fn clock_jumps(&mut self, node: NodeNo, by: i64, step: &PlannedStep) {
-        let Some(jumps) = &mut self.active_faults.jumps else { return };
+        let Some(jumps) = &mut self.active_faults.clock_offsets else { return };
         let jumped = jumps.entry(node).or_default();
         *jumped = jumped.saturating_add(by);
         let offset = self.nodes[node.index()].clock_offset.saturating_add(*jumped);
@@ -155,7 +157,7 @@ impl ScriptCheck<'_> {
     }
 
     fn require_snapshot(&mut self, node: NodeNo, step: &PlannedStep) {
-        if !self.active_faults.copied.contains(&node) {
+        if !self.active_faults.nodes_with_snapshot.contains(&node) {
             let name = self.roster.name(node);
             let message = format!("node {name} has no disk snapshot");
             let hint = format!("add `snapshot {name}` before this step");
@@ -164,7 +166,7 @@ impl ScriptCheck<'_> {
     }
 
     /// Reports an error if the node is known to be running.
-    fn must_not_run(&mut self, node: NodeNo, step: &PlannedStep, label: &str) {
+    fn require_not_running(&mut self, node: NodeNo, step: &PlannedStep, label: &str) {
         let since = match &self.status[node.index()] {
             KnownStatus::Running(since) => since.clone(),
             KnownStatus::Paused(since) => Some(since.clone()),
@@ -178,7 +180,7 @@ impl ScriptCheck<'_> {
     }
 
     /// Reports an error if the node is known to be down.
-    fn must_run(&mut self, node: NodeNo, step: &PlannedStep) {
+    fn require_running(&mut self, node: NodeNo, step: &PlannedStep) {
         let (problem, by) = match &self.status[node.index()] {
             KnownStatus::NeverStarted => ("was never started", None),
             KnownStatus::Ended(by) => ("is no longer running", Some(by.clone())),

@@ -45,7 +45,7 @@ impl ScriptCheck<'_> {
             return true;
         }
         // Once the script has changed a node, redis-cli might fail before it prompts.
-        if !self.is_untouched {
+        if !self.has_only_started_nodes {
             return false;
         }
 
@@ -96,7 +96,7 @@ pub(super) fn is_read_only(step: &PlannedStep) -> bool {
         | Step::ExpectAlways(_)
         | Step::Log(_)
         | Step::Note(_)
-        | Step::Ask => true,
+        | Step::AskQuestion => true,
         Step::Process(action, _) => *action == ProcessAction::Start,
         Step::Command(Command::RedisCli(cli)) => {
             READ_ONLY.contains(&cli.command().join(" ").to_ascii_lowercase().as_str())
@@ -117,7 +117,7 @@ pub(super) fn check(
     reaches_prompt: bool,
 ) -> Result<(), Diagnostic> {
     let prompts = prompts(cli);
-    if !cli.has_stdin && prompts.max_lines > 0 && (prompts.will_prompt || !cli.typed.is_empty()) {
+    if !cli.has_stdin && prompts.max_lines > 0 && (prompts.will_prompt || !cli.stdin.is_empty()) {
         let message = "redis-cli cannot read its input";
         let label = "the container has no standard input";
         let hint = "add `-i` after `exec` or `run`; the real command needs it too";
@@ -125,9 +125,9 @@ pub(super) fn check(
     }
 
     // An aborted redis-cli may be killed before it prompts.
-    let is_aborted = matches!(cli.manner, CliRunMode::Aborted(_));
+    let is_aborted = matches!(cli.mode, CliRunMode::Aborted(_));
     let needs_input = prompts.will_prompt && reaches_prompt && !is_aborted;
-    if needs_input && cli.typed.is_empty() {
+    if needs_input && cli.stdin.is_empty() {
         let (message, hint) = if cli.reads_argument() {
             (
                 "missing input for the last argument",
@@ -139,7 +139,7 @@ pub(super) fn check(
         return Err(Diagnostic::new(message, step.span.clone(), prompts.questions).hint(hint));
     }
 
-    if let Some(surplus) = cli.typed.iter().skip(prompts.max_lines).find(|line| !line.is_optional) {
+    if let Some(surplus) = cli.stdin.iter().skip(prompts.max_lines).find(|line| !line.is_optional) {
         let message = "no redis-cli is waiting for this input";
         let error = Diagnostic::new(message, surplus.span.clone(), "unexpected input line");
         let hint = if cli.is_cluster_manager() {
@@ -147,7 +147,7 @@ pub(super) fn check(
         } else {
             "remove this line, or open a session before it: redis-cli without a command"
         };
-        return Err(error.see(step.span.clone(), prompts.questions).hint(hint));
+        return Err(error.with_secondary(step.span.clone(), prompts.questions).hint(hint));
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use crate::diagnostic::Diagnostic;
 use crate::plan::PlannedStep;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
 use crate::roster::GroupKind;
-use crate::roster::{DEFAULT_IP, DEFAULT_PORT, Roster, declaration_hint, looks_like_name};
+use crate::roster::{DEFAULT_IP, DEFAULT_PORT, NodeDirectory, declaration_hint, looks_like_name};
 use crate::step::{CliRunMode, Command, RedisCli, Step};
 use crate::suggest;
 use sim_engine::admin::tools::resolve;
@@ -40,8 +40,8 @@ pub(super) struct KnownAddresses {
 }
 
 impl KnownAddresses {
-    pub(super) fn new(roster: &Roster) -> KnownAddresses {
-        let nodes = roster.all().map(|node| (roster.address(node), node)).collect();
+    pub(super) fn new(directory: &NodeDirectory) -> KnownAddresses {
+        let nodes = directory.all().map(|node| (directory.address(node), node)).collect();
         KnownAddresses {
             nodes,
             moved: BTreeMap::new(),
@@ -63,13 +63,13 @@ impl ScriptCheck<'_> {
     /// Records the address changes of a step, and reports a move to an address that is in use.
     pub(super) fn track_moves(&mut self, step: &PlannedStep) {
         for (node, to) in step.step.moves() {
-            if step.has_names {
+            if step.has_runtime_placeholders {
                 self.addresses.forget();
             } else if let Some(error) = self.address_conflict(node, to, step) {
                 self.errors.push(error);
             } else {
                 self.addresses.nodes.insert(to, node);
-                let is_final = step.after.is_none() && step.lasts.is_none();
+                let is_final = step.after.is_none() && step.duration.is_none();
                 self.addresses.moved.insert(node, is_final.then_some(to));
             }
         }
@@ -79,8 +79,9 @@ impl ScriptCheck<'_> {
     pub(super) fn check_connection(&mut self, step: &PlannedStep, following: &[PlannedStep]) {
         let Step::Command(Command::RedisCli(cli)) = &step.step else { return };
 
-        let is_direct = matches!(cli.manner, CliRunMode::Direct(_));
-        let is_address_known = !step.has_names && !self.addresses.has_unknown_move && !is_direct;
+        let is_direct = matches!(cli.mode, CliRunMode::Direct(_));
+        let is_address_known =
+            !step.has_runtime_placeholders && !self.addresses.has_unknown_move && !is_direct;
         let may_fail = expects_connection_error(following) || reconnects(cli);
         let error =
             if is_address_known && !may_fail { self.connection_error(cli, step) } else { None };
@@ -125,7 +126,9 @@ impl ScriptCheck<'_> {
     /// Returns an error for the first server that redis-cli needs but cannot reach.
     fn connection_error(&self, cli: &RedisCli, step: &PlannedStep) -> Option<Diagnostic> {
         initial_addresses(&cli.words).iter().find_map(|address| {
-            let Ok((ip, port)) = resolve(address) else { return Some(self.no_host(address, step)) };
+            let Ok((ip, port)) = resolve(address) else {
+                return Some(self.unknown_host_error(address, step));
+            };
             match self.addresses.nodes.get(&SocketAddr::new(ip, port)) {
                 Some(node) if self.status[node.index()] == KnownStatus::NeverStarted => {
                     let error = self.never_started(*node, step, "redis-cli cannot connect");
@@ -134,12 +137,12 @@ impl ScriptCheck<'_> {
                     Some(error.hint(hint))
                 }
                 Some(_) => None,
-                None => Some(self.no_node_at(SocketAddr::new(ip, port), cli, step)),
+                None => Some(self.unknown_address_error(SocketAddr::new(ip, port), cli, step)),
             }
         })
     }
 
-    fn no_host(&self, address: &Address, step: &PlannedStep) -> Diagnostic {
+    fn unknown_host_error(&self, address: &Address, step: &PlannedStep) -> Diagnostic {
         let Ok(port) = u16::try_from(address.port) else {
             let message = format!("port {} is out of range", address.port);
             let label = format!("must be between 1 and {}", u16::MAX);
@@ -162,7 +165,12 @@ impl ScriptCheck<'_> {
         Diagnostic::new(message, step.span.clone(), label).maybe_hint(hint)
     }
 
-    fn no_node_at(&self, address: SocketAddr, cli: &RedisCli, step: &PlannedStep) -> Diagnostic {
+    fn unknown_address_error(
+        &self,
+        address: SocketAddr,
+        cli: &RedisCli,
+        step: &PlannedStep,
+    ) -> Diagnostic {
         let is_default = address == SocketAddr::new(DEFAULT_IP, DEFAULT_PORT);
         let (label, hint) = if is_default && !cli.is_cluster_manager() {
             ("without `-p`, redis-cli connects to port 6379", typographic_dash_hint(cli))
@@ -212,5 +220,5 @@ fn typographic_dash_hint(cli: &RedisCli) -> Option<String> {
 
 /// Returns true if the session's input includes `connect HOST PORT`.
 fn reconnects(cli: &RedisCli) -> bool {
-    cli.typed.iter().any(|line| line.text.trim_start().starts_with("connect "))
+    cli.stdin.iter().any(|line| line.text.trim_start().starts_with("connect "))
 }

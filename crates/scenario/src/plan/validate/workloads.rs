@@ -5,7 +5,7 @@ use crate::diagnostic::Diagnostic;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
 use crate::plan::{PlannedStep, WorkloadPlan};
 use crate::source::ByteSpan;
-use crate::step::{WorkloadAssertion as Question, WorkloadOperand as Operand};
+use crate::step::{WorkloadAssertion as Question, WorkloadOperand};
 use crate::suggest;
 use sim_engine::network::Site;
 use sim_engine::workload::{Counter, WorkloadSettings};
@@ -20,7 +20,7 @@ pub(super) struct Workloads<'a> {
 enum WorkloadState {
     NotStarted,
     /// Running. Holds the span of the step or table that started the workload.
-    Since(ByteSpan),
+    Running(ByteSpan),
     Stopped,
 }
 
@@ -28,7 +28,7 @@ impl<'a> Workloads<'a> {
     pub(super) fn new(plans: &'a [WorkloadPlan]) -> Workloads<'a> {
         let states = plans.iter().map(|plan| {
             if plan.started {
-                WorkloadState::Since(plan.span.clone())
+                WorkloadState::Running(plan.span.clone())
             } else {
                 WorkloadState::NotStarted
             }
@@ -84,20 +84,20 @@ impl ScriptCheck<'_> {
 
     pub(super) fn start_workload(&mut self, name: &str, step: &PlannedStep) {
         let Some(number) = self.workload(name, step) else { return };
-        let here = step.span.clone();
-        if let WorkloadState::Since(since) = &self.workloads.states[number] {
+        let step_span = step.span.clone();
+        if let WorkloadState::Running(since) = &self.workloads.states[number] {
             let message = format!("workload `{name}` is already running");
-            let error = Diagnostic::new(message, here.clone(), "started again here");
-            self.errors.push(error.see(since.clone(), "first started here"));
+            let error = Diagnostic::new(message, step_span.clone(), "started again here");
+            self.errors.push(error.with_secondary(since.clone(), "first started here"));
         }
-        self.workloads.states[number] = WorkloadState::Since(here.clone());
+        self.workloads.states[number] = WorkloadState::Running(step_span.clone());
         let plans = self.workloads.plans;
-        self.require_reachable_node(&plans[number], here);
+        self.require_reachable_node(&plans[number], step_span);
     }
 
     pub(super) fn stop_workload(&mut self, name: &str, step: &PlannedStep) {
         let Some(number) = self.workload(name, step) else { return };
-        if !matches!(self.workloads.states[number], WorkloadState::Since(_)) {
+        if !matches!(self.workloads.states[number], WorkloadState::Running(_)) {
             let message = format!("workload `{name}` is not running");
             let error = Diagnostic::new(message, step.span.clone(), "there is nothing to stop");
             self.errors.push(error.hint(format!("add `start workload {name}` before this step")));
@@ -120,9 +120,11 @@ impl ScriptCheck<'_> {
 
     pub(super) fn expect_workload(&mut self, name: &str, check: Question, step: &PlannedStep) {
         let Some(number) = self.workload(name, step) else { return };
-        if let Some(why) = why_trivial(&self.workloads.plans[number].settings, check) {
+        if let Some(reason) =
+            trivial_assertion_reason(&self.workloads.plans[number].settings, check)
+        {
             let message = "this assertion checks nothing";
-            self.errors.push(Diagnostic::new(message, step.span.clone(), why));
+            self.errors.push(Diagnostic::new(message, step.span.clone(), reason));
         }
         if self.workloads.states[number] == WorkloadState::NotStarted {
             let message = format!("workload `{name}` was never started");
@@ -138,19 +140,19 @@ impl ScriptCheck<'_> {
 
 /// Explains why a workload assertion is always true or always false. Returns `None` if it can go
 /// either way.
-fn why_trivial(settings: &WorkloadSettings, check: Question) -> Option<String> {
-    if check.operand == Operand::Figure(check.figure) {
+fn trivial_assertion_reason(settings: &WorkloadSettings, check: Question) -> Option<String> {
+    if check.operand == WorkloadOperand::Counter(check.counter) {
         return Some("the counter is compared with itself".to_owned());
     }
-    if check.comparison == Comparison::AtLeast && check.operand == Operand::Number(0) {
+    if check.comparison == Comparison::AtLeast && check.operand == WorkloadOperand::Number(0) {
         return Some("a counter is always at least 0".to_owned());
     }
 
     let for_operand = match check.operand {
-        Operand::Figure(counter) => missing_key(settings, counter),
-        Operand::Number(_) => None,
+        WorkloadOperand::Counter(counter) => missing_key(settings, counter),
+        WorkloadOperand::Number(_) => None,
     };
-    let key = missing_key(settings, check.figure).or(for_operand)?;
+    let key = missing_key(settings, check.counter).or(for_operand)?;
     Some(format!("this counter is always 0 without `{key}` in `[[workload]]`"))
 }
 

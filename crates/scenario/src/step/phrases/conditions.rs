@@ -1,6 +1,6 @@
 //! Alternative phrasings of conditions.
 
-use crate::step::phrases::{Advice, Synonym};
+use crate::step::phrases::{AmbiguityHint, Synonym};
 
 pub(super) const SYNONYMS: &[Synonym] = &[
     // Subjects.
@@ -165,7 +165,7 @@ pub(super) const SYNONYMS: &[Synonym] = &[
 const LISTED_OWNER: &str = "also holds while the owner is down";
 
 /// Phrases that suggest more than their canonical form checks.
-pub(super) const CAUTIONS: &[Advice] = &[
+pub(super) const WARNINGS: &[AmbiguityHint] = &[
     (
         "NODE serves slot|slots WORD",
         LISTED_OWNER,
@@ -181,7 +181,7 @@ pub(super) const CAUTIONS: &[Advice] = &[
 const TWO_EPOCHS: &str = "could mean currentEpoch or configEpoch";
 const QUOTE_KEY: &str = "this is a Redis Cluster term; quote it if you mean a key";
 
-pub(super) const ADVICE: &[Advice] = &[
+pub(super) const AMBIGUITY_HINTS: &[AmbiguityHint] = &[
     (
         "ANY stay|stays|remain|remains|never|always",
         "expected a plain condition and a period",

@@ -40,7 +40,7 @@ use std::sync::LazyLock;
 use crate::condition::fields;
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::pasted::programs::is_redis_command;
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::step;
 use crate::step::count;
 use crate::step::phrases::pattern::PatternToken;
@@ -57,20 +57,20 @@ const PASSES_MAX: usize = 24;
 /// A pattern and its replacement.
 type Synonym = (&'static str, &'static str);
 /// A pattern for an ambiguous phrase, followed by the error label and the hint to report for it.
-type Advice = (&'static str, &'static str, &'static str);
+type AmbiguityHint = (&'static str, &'static str, &'static str);
 
 static STEP_SYNONYMS: LazyLock<SynonymTable> = LazyLock::new(|| SynonymTable::new(steps::SYNONYMS));
 static CONDITION_SYNONYMS: LazyLock<SynonymTable> =
     LazyLock::new(|| SynonymTable::new(conditions::SYNONYMS));
 
 /// Rewrites a step to its canonical wording. No pattern matches a canonical step.
-pub(crate) fn normalise_step(line: Line, roster: &Roster) -> Line {
-    rewrite(&line, &STEP_SYNONYMS, roster).unwrap_or(line)
+pub(crate) fn normalise_step(line: Line, directory: &NodeDirectory) -> Line {
+    rewrite(&line, &STEP_SYNONYMS, directory).unwrap_or(line)
 }
 
 /// Returns true if an alternative phrasing of a step starts with `word`.
 pub(super) fn opens_phrase(word: &str) -> bool {
-    STEP_SYNONYMS.has_opener(word)
+    STEP_SYNONYMS.has_first_keyword(word)
 }
 
 /// Returns true if `word` is a keyword in any alternative phrasing.
@@ -80,19 +80,24 @@ pub(super) fn is_keyword(word: &str) -> bool {
 
 /// Rewrites `isolate A from B` or `partition A from B` as `partition A | B`. Returns `None` for any
 /// other step.
-pub(crate) fn as_two_sides(line: &Line, roster: &Roster) -> Option<Line> {
-    static TABLE: LazyLock<SynonymTable> = LazyLock::new(|| SynonymTable::new(&[steps::TWO_SIDES]));
-    Some(normalise_step(rewrite_once(line, &TABLE, roster)?, roster))
+pub(crate) fn rewrite_as_partition(line: &Line, directory: &NodeDirectory) -> Option<Line> {
+    static TABLE: LazyLock<SynonymTable> =
+        LazyLock::new(|| SynonymTable::new(&[steps::PARTITION_SYNONYMS]));
+    Some(normalise_step(rewrite_once(line, &TABLE, directory)?, directory))
 }
 
 /// Returns a warning if the author of a step may not expect its `canonical` form.
-pub(crate) fn caution(written: &Line, canonical: &str, roster: &Roster) -> Option<Diagnostic> {
+pub(crate) fn phrase_warning(
+    written: &Line,
+    canonical: &str,
+    directory: &NodeDirectory,
+) -> Option<Diagnostic> {
     if written.text == canonical {
         return None;
     }
-    let advice = advise(written, steps::CAUTIONS, roster)?;
+    let advice = find_ambiguity_error(written, steps::WARNINGS, directory)?;
     let message = format!("this step means `{canonical}`");
-    Some(Diagnostic { message, span: written.whole(), ..advice })
+    Some(Diagnostic { message, span: written.full_span(), ..advice })
 }
 
 /// Returns true if a condition that means `NODE is master` is worded as a change of role.
@@ -103,8 +108,12 @@ pub(crate) fn implies_promotion(text: &str) -> bool {
 }
 
 /// Replaces a generic parse error with a specific one if the line matches a known ambiguous phrase.
-pub(crate) fn explain_step(line: &Line, error: Diagnostic, roster: &Roster) -> Diagnostic {
-    advise(line, steps::ADVICE, roster).unwrap_or(error)
+pub(crate) fn explain_step(
+    line: &Line,
+    error: Diagnostic,
+    directory: &NodeDirectory,
+) -> Diagnostic {
+    find_ambiguity_error(line, steps::AMBIGUITY_HINTS, directory).unwrap_or(error)
 }
 
 /// Parses the rest of the line as a condition. The line is tried as written before any synonyms are
@@ -126,16 +135,18 @@ pub fn parse_condition<T>(
     *cursor = start.clone();
     cursor.rest_words();
     let Some(written) = start.rest_of_line() else { return Err(error) };
-    let roster = cursor.roster();
+    let directory = cursor.roster();
     let separated = separate_operators(written.clone());
-    let canonical = rewrite(&separated, &CONDITION_SYNONYMS, roster).unwrap_or(separated);
+    let canonical = rewrite(&separated, &CONDITION_SYNONYMS, directory).unwrap_or(separated);
     if canonical.text != written.text {
         let words = canonical.words()?;
-        let mut retry = Cursor::new(&canonical, &words, roster);
+        let mut retry = Cursor::new(&canonical, &words, directory);
         match parse_to_end(&mut retry, &parse) {
             Ok(parsed) => {
-                cursor.adopt_remarks(retry);
-                if let Some(advice) = advise(&written, conditions::CAUTIONS, roster) {
+                cursor.merge_remarks(retry);
+                if let Some(advice) =
+                    find_ambiguity_error(&written, conditions::WARNINGS, directory)
+                {
                     let message = format!("this condition means `{}`", canonical.text);
                     cursor.warn(Diagnostic { message, ..advice });
                 }
@@ -146,8 +157,8 @@ pub fn parse_condition<T>(
     }
 
     // A phrase that is known to be ambiguous has a more specific error.
-    match advise(&canonical, conditions::ADVICE, roster) {
-        Some(advice) => Err(Diagnostic { span: written.whole(), ..advice }),
+    match find_ambiguity_error(&canonical, conditions::AMBIGUITY_HINTS, directory) {
+        Some(advice) => Err(Diagnostic { span: written.full_span(), ..advice }),
         None => Err(error),
     }
 }
@@ -196,21 +207,21 @@ fn separate_operators(mut line: Line) -> Line {
 
 /// Repeatedly applies the first synonym that changes the line. Returns `None` if the line is
 /// unchanged.
-fn rewrite(line: &Line, synonyms: &SynonymTable, roster: &Roster) -> Option<Line> {
-    let mut rewritten = rewrite_once(line, synonyms, roster)?;
+fn rewrite(line: &Line, synonyms: &SynonymTable, directory: &NodeDirectory) -> Option<Line> {
+    let mut rewritten = rewrite_once(line, synonyms, directory)?;
     for _ in 1..PASSES_MAX {
-        let Some(next) = rewrite_once(&rewritten, synonyms, roster) else { break };
+        let Some(next) = rewrite_once(&rewritten, synonyms, directory) else { break };
         rewritten = next;
     }
     Some(rewritten)
 }
 
 /// Applies the first synonym that changes the line, if there is one.
-fn rewrite_once(line: &Line, synonyms: &SynonymTable, roster: &Roster) -> Option<Line> {
+fn rewrite_once(line: &Line, synonyms: &SynonymTable, directory: &NodeDirectory) -> Option<Line> {
     let words = line.words().ok()?;
-    for start in starts(&words) {
+    for start in phrase_starts(&words) {
         for ParsedSynonym { pattern, replacement } in synonyms.candidates(words.get(start)) {
-            let Some(found) = PhraseMatch::find(pattern, line, &words, start, roster) else {
+            let Some(found) = PhraseMatch::find(pattern, line, &words, start, directory) else {
                 continue;
             };
             let rewritten = found.replace(replacement);
@@ -222,21 +233,25 @@ fn rewrite_once(line: &Line, synonyms: &SynonymTable, roster: &Roster) -> Option
     None
 }
 
-fn advise(line: &Line, advice: &[Advice], roster: &Roster) -> Option<Diagnostic> {
+fn find_ambiguity_error(
+    line: &Line,
+    advice: &[AmbiguityHint],
+    directory: &NodeDirectory,
+) -> Option<Diagnostic> {
     let words = line.words().ok()?;
-    let start = starts(&words).last()?;
+    let start = phrase_starts(&words).last()?;
     advice.iter().find_map(|(pattern, problem, hint)| {
-        let found = PhraseMatch::find(&pattern::parse(pattern), line, &words, start, roster)?;
+        let found = PhraseMatch::find(&pattern::parse(pattern), line, &words, start, directory)?;
         let phrase = found.part(start..found.end)?;
         let message = format!("cannot interpret `{}`", phrase.text);
         let error = Diagnostic::new(message, phrase.span, found.fill(problem));
-        Some(error.hint(found.fill(hint)).about(Topic::Wording))
+        Some(error.hint(found.fill(hint)).with_topic(Topic::AmbiguousPhrase))
     })
 }
 
 /// Returns the word indices at which a phrase can start: the first word, and the words after
 /// `at TIME` and `after DURATION`.
-fn starts(words: &[Word]) -> impl Iterator<Item = usize> {
+fn phrase_starts(words: &[Word]) -> impl Iterator<Item = usize> {
     let prefixes = words
         .chunks_exact(2)
         .take(2)
@@ -249,7 +264,7 @@ fn starts(words: &[Word]) -> impl Iterator<Item = usize> {
 struct PhraseMatch<'a> {
     line: &'a Line,
     words: &'a [Word],
-    roster: &'a Roster,
+    roster: &'a NodeDirectory,
     start: usize,
     end: usize,
     captures: Vec<(&'static str, Range<usize>)>,
@@ -261,10 +276,10 @@ impl<'a> PhraseMatch<'a> {
         line: &'a Line,
         words: &'a [Word],
         start: usize,
-        roster: &'a Roster,
+        directory: &'a NodeDirectory,
     ) -> Option<PhraseMatch<'a>> {
         let mut found =
-            PhraseMatch { line, words, roster, start, end: start, captures: Vec::new() };
+            PhraseMatch { line, words, roster: directory, start, end: start, captures: Vec::new() };
         let is_match = found.match_tokens(pattern, start);
         is_match.then_some(found)
     }
@@ -322,7 +337,7 @@ impl<'a> PhraseMatch<'a> {
         let match_offset = self.words.get(self.start).map_or(0, |first| first.at);
         let pieces = word.split('+').filter_map(|piece| match piece.strip_prefix('$') {
             Some(name) => self.capture(name),
-            None => Some(self.line.inserted(match_offset, piece)),
+            None => Some(self.line.synthetic(match_offset, piece)),
         });
         Line::join(pieces, "")
     }
@@ -348,19 +363,25 @@ fn is_one_of(word: Option<&Word>, choices: &[&str]) -> bool {
 
 /// Returns the numbers of words that `token` can match at the start of `words`.
 #[inline]
-fn possible_lengths(token: &PatternToken, words: &[Word], roster: &Roster) -> Range<usize> {
+fn possible_lengths(
+    token: &PatternToken,
+    words: &[Word],
+    directory: &NodeDirectory,
+) -> Range<usize> {
     const NO_MATCH: Range<usize> = 0..0;
     match &token.keywords {
         Some(keywords) if words.first().is_some_and(|word| keywords.matches(word)) => 1..2,
         Some(_) => NO_MATCH,
         None if matches!(token.name, "ANY" | "MORE") => 0..words.len() + 1,
-        None => length_of(token.name, words, roster).map_or(NO_MATCH, |length| length..length + 1),
+        None => {
+            length_of(token.name, words, directory).map_or(NO_MATCH, |length| length..length + 1)
+        }
     }
 }
 
 /// Returns the number of words matched by an uppercase token such as `NODES`, or `None` if there is
 /// no match.
-fn length_of(token: &str, words: &[Word], roster: &Roster) -> Option<usize> {
+fn length_of(token: &str, words: &[Word], directory: &NodeDirectory) -> Option<usize> {
     let first = words.first();
     match token {
         // These two test a position without consuming a word.
@@ -372,47 +393,49 @@ fn length_of(token: &str, words: &[Word], roster: &Roster) -> Option<usize> {
         "EOL" => words.is_empty().then_some(0),
 
         // The `not` is optional, so this always matches.
-        "NOT" => Some(optional_not(words)),
+        "NOT" => Some(negation_length(words)),
         "NEGATION" => {
             let is_change = is_one_of(words.get(1), &["longer"]);
             (is_one_of(first, &["not", "no"]) && !is_change).then_some(1)
         }
         "PORTS" if is_ip(&first?.text) => None,
-        "NODES" | "PEERS" | "PORTS" => node_list(words, roster),
-        "SUBJECT" => subject_length(words, roster),
+        "NODES" | "PEERS" | "PORTS" => node_list(words, directory),
+        "SUBJECT" => subject_length(words, directory),
         "WORD" | "FIRST" => first.is_some().then_some(1),
         class => {
             let word = first?;
-            let is_match = !word.quoted && is_in_class(class, &word.text, roster);
+            let is_match = !word.quoted && is_in_class(class, &word.text, directory);
             is_match.then_some(1)
         }
     }
 }
 
 /// Returns 1 if `words` starts with `not`, and 0 otherwise.
-fn optional_not(words: &[Word]) -> usize {
+fn negation_length(words: &[Word]) -> usize {
     usize::from(is_one_of(words.first(), &["not"]))
 }
 
 /// Returns the number of words in `[not] NODES [not]`, where the nodes may be `all` or `others`.
-fn subject_length(words: &[Word], roster: &Roster) -> Option<usize> {
-    let mut length = optional_not(words);
+fn subject_length(words: &[Word], directory: &NodeDirectory) -> Option<usize> {
+    let mut length = negation_length(words);
     if is_one_of(words.get(length), &["all", "others"]) {
         length += 1;
     } else {
-        length += node_list(&words[length..], roster)?;
+        length += node_list(&words[length..], directory)?;
     }
-    Some(length + optional_not(&words[length..]))
+    Some(length + negation_length(&words[length..]))
 }
 
 /// Returns true if `word` matches a single-word token of a phrase pattern, such as `PORT`.
-fn is_in_class(class: &str, word: &str, roster: &Roster) -> bool {
+fn is_in_class(class: &str, word: &str, directory: &NodeDirectory) -> bool {
     let lowercase = || word.to_ascii_lowercase();
     match class {
         "COUNTED" => count::selector_of(word).is_some(),
-        "NODE" | "PEER" => looks_like_node(word, roster),
+        "NODE" | "PEER" => looks_like_node(word, directory),
         "NUMBER" => word.starts_with(|c: char| c.is_ascii_digit()) && word.parse::<f64>().is_ok(),
-        "PROMPT" => word.strip_suffix([':', '>']).is_some_and(|node| looks_like_node(node, roster)),
+        "PROMPT" => {
+            word.strip_suffix([':', '>']).is_some_and(|node| looks_like_node(node, directory))
+        }
         // The flags that limit how long `kubectl rollout status` waits.
         "WATCH" => word.starts_with("--timeout") || matches!(word, "--watch=false" | "-w=false"),
         // The first word after `wait for`, unless that is already the canonical wording.
@@ -420,7 +443,7 @@ fn is_in_class(class: &str, word: &str, roster: &Roster) -> bool {
         "POD" => step::split_pod_name(word).is_some(),
         "PIPE" => word.starts_with('|'),
         "PORT" => word.parse::<u16>().is_ok(),
-        "LABEL" => word.parse::<u16>().is_ok() || roster.has_name(word),
+        "LABEL" => word.parse::<u16>().is_ok() || directory.has_name(word),
         "UNIT" => units::is_unit_of_time(word),
         "DURATION" => units::span_range(word).is_ok(),
         // `VERB` matches a step verb that is not written in lowercase.
@@ -443,8 +466,8 @@ fn is_in_class(class: &str, word: &str, roster: &Roster) -> bool {
 
 /// Returns true if `word` is the name of a node, or looks like a port, an address, or a name defined
 /// by `let`. The parser checks later whether the node exists.
-pub(crate) fn looks_like_node(word: &str, roster: &Roster) -> bool {
-    if roster.has_name(word) {
+pub(crate) fn looks_like_node(word: &str, directory: &NodeDirectory) -> bool {
+    if directory.has_name(word) {
         return true;
     }
     let port = word.rsplit_once(':').map_or(word, |(_, port)| port);
@@ -457,14 +480,14 @@ fn is_ip(word: &str) -> bool {
 }
 
 /// Returns the number of words in a list such as `7000,7001`, `7000, 7001 and 7002` or `zone a`.
-fn node_list(words: &[Word], roster: &Roster) -> Option<usize> {
+fn node_list(words: &[Word], directory: &NodeDirectory) -> Option<usize> {
     let mut length = 0;
     loop {
         length += match &words[length..] {
-            [word, ..] if lists_nodes(word, roster) => 1,
+            [word, ..] if lists_nodes(word, directory) => 1,
             [kind, _name, ..] if is_one_of(Some(kind), &["zone", "host"]) => 2,
             [and, word, ..]
-                if length > 0 && is_one_of(Some(and), &["and"]) && lists_nodes(word, roster) =>
+                if length > 0 && is_one_of(Some(and), &["and"]) && lists_nodes(word, directory) =>
             {
                 2
             }
@@ -475,10 +498,10 @@ fn node_list(words: &[Word], roster: &Roster) -> Option<usize> {
 }
 
 /// Returns true if the word consists of nodes and commas.
-fn lists_nodes(word: &Word, roster: &Roster) -> bool {
+fn lists_nodes(word: &Word, directory: &NodeDirectory) -> bool {
     !word.quoted
         && word.text.split(',').all(|name| {
-            name.is_empty() || looks_like_node(name, roster) || port_range(name).is_some()
+            name.is_empty() || looks_like_node(name, directory) || port_range(name).is_some()
         })
 }
 
@@ -491,10 +514,12 @@ mod tests {
     #[test]
     fn patterns_use_known_tokens_and_captures() {
         let synonyms = steps::SYNONYMS.iter().chain(conditions::SYNONYMS).copied();
-        let advice = steps::ADVICE.iter().chain(steps::CAUTIONS).chain(conditions::ADVICE);
+        let advice =
+            steps::AMBIGUITY_HINTS.iter().chain(steps::WARNINGS).chain(conditions::AMBIGUITY_HINTS);
         let advice =
             advice.flat_map(|&(pattern, problem, hint)| [(pattern, problem), (pattern, hint)]);
-        let word = Word { text: "x".into(), span: 0..0, at: 0, quoted: false, meant: Vec::new() };
+        let word =
+            Word { text: "x".into(), span: 0..0, at: 0, quoted: false, literal_braces: Vec::new() };
         for (pattern, text) in synonyms.chain(advice) {
             let tokens = pattern.split(' ').map(|token| token.trim_matches(['[', ']']));
             let named: Vec<&str> = tokens.filter(|it| it.starts_with(char::is_uppercase)).collect();
@@ -502,7 +527,7 @@ mod tests {
                 .iter()
                 .filter(|token| !token.contains('=') && !["ANY", "MORE"].contains(token))
             {
-                length_of(token, std::slice::from_ref(&word), &Roster::default());
+                length_of(token, std::slice::from_ref(&word), &NodeDirectory::default());
             }
             for reference in text.split('$').skip(1) {
                 let name = reference.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap();

@@ -1,9 +1,9 @@
 //! Alternative phrasings of steps.
 
-use crate::step::phrases::{Advice, Synonym};
+use crate::step::phrases::{AmbiguityHint, Synonym};
 
 /// Reads `A from B` as a partition. `isolate` has this meaning only if the sides list every node.
-pub(super) const TWO_SIDES: Synonym =
+pub(super) const PARTITION_SYNONYMS: Synonym =
     ("partition|isolate NODES from PEERS END", "partition $NODES | $PEERS");
 
 pub(super) const SYNONYMS: &[Synonym] = &[
@@ -80,7 +80,7 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("isolate POD END", "partition $POD | rest"),
     ("partition|isolate NODES from [the] rest|others", "partition $NODES | rest"),
     ("isolate NODES from PEERS END", "cut $NODES <-> $PEERS"),
-    TWO_SIDES,
+    PARTITION_SYNONYMS,
     ("heal [the] all|network|partition|partitions EOL", "heal"),
     // Names.
     ("let WORD = any primary", "let $WORD = any master"),
@@ -134,7 +134,7 @@ pub(super) const SYNONYMS: &[Synonym] = &[
 ];
 
 /// Valid phrases that get a warning, because their author may have meant something else.
-pub(super) const CAUTIONS: &[Advice] = &[
+pub(super) const WARNINGS: &[AmbiguityHint] = &[
     (
         "partition NODES from PEERS END",
         "also cuts both sides off from all other nodes",
@@ -160,7 +160,7 @@ pub(super) const CAUTIONS: &[Advice] = &[
 
 const MANAGER: &str = "this is a `redis-cli --cluster` command, not a step";
 
-pub(super) const ADVICE: &[Advice] = &[
+pub(super) const AMBIGUITY_HINTS: &[AmbiguityHint] = &[
     (
         "add-node|add|addnode|add_node|join",
         MANAGER,

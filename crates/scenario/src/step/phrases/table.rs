@@ -39,7 +39,7 @@ impl SynonymTable {
     }
 
     /// Returns true if a pattern starts with `word`, which is in lowercase.
-    pub(super) fn has_opener(&self, word: &str) -> bool {
+    pub(super) fn has_first_keyword(&self, word: &str) -> bool {
         self.by_keyword.contains_key(word)
     }
 

@@ -33,7 +33,7 @@ fn is_on(flag: &Flag<'_>) -> Result<bool, Diagnostic> {
 
 /// The flags that affect the pods. They are applied together, because their order is irrelevant.
 #[derive(Default)]
-pub(super) struct Flags {
+pub(super) struct PodFlags {
     pub(super) selects_all: bool,
     grace: Option<Span>,
     timeout: Span,
@@ -41,13 +41,13 @@ pub(super) struct Flags {
     skips_eviction: bool,
 }
 
-impl Flags {
+impl PodFlags {
     /// Reads the flags up to the next operand.
     pub(super) fn read_all(
         cursor: &mut Cursor<'_>,
         action: PodAction,
-    ) -> Result<Flags, Diagnostic> {
-        let mut flags = Flags::default();
+    ) -> Result<PodFlags, Diagnostic> {
+        let mut flags = PodFlags::default();
         while cursor.peek().is_some_and(|word| word.text.starts_with('-')) {
             flags.read(cursor, action)?;
         }

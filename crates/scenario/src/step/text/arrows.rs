@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::step::text::fault::{self, affected_paths, can_share_side, side};
 use crate::step::{Pattern, Step};
 use sim_engine::network::Site;
 use sim_engine::world::Fault;
 
 /// Replaces the paths in `line`, which is the text of `step`, if they have a shorter form.
-pub(super) fn shorten(line: String, step: &Step, roster: &Roster) -> String {
+pub(super) fn shorten(line: String, step: &Step, directory: &NodeDirectory) -> String {
     let paths = match step {
         Step::Pattern(Pattern::FlapPaths { paths, .. }) => paths.clone(),
-        Step::Disturb(faults) => match faults.as_slice() {
+        Step::Faults(faults) => match faults.as_slice() {
             [Fault::Cut(paths) | Fault::Mend(paths)] => paths.clone(),
             [Fault::Delay(..) | Fault::Loss(..), ..] => affected_paths(faults),
             _ => return line,
@@ -20,12 +20,12 @@ pub(super) fn shorten(line: String, step: &Step, roster: &Roster) -> String {
         _ => return line,
     };
 
-    let long = fault::paths(&paths, roster);
-    let short = arrows(paths.into_iter().collect(), roster).join(" and ");
+    let long = fault::paths(&paths, directory);
+    let short = arrows(paths.into_iter().collect(), directory).join(" and ");
     if short.len() < long.len() { line.replacen(&long, &short, 1) } else { line }
 }
 
-fn arrows(paths: BTreeSet<(Site, Site)>, roster: &Roster) -> Vec<String> {
+fn arrows(paths: BTreeSet<(Site, Site)>, directory: &NodeDirectory) -> Vec<String> {
     let (mutual, one_way): (BTreeSet<_>, BTreeSet<_>) =
         paths.iter().partition(|&&(from, to)| paths.contains(&(to, from)));
 
@@ -38,7 +38,7 @@ fn arrows(paths: BTreeSet<(Site, Site)>, roster: &Roster) -> Vec<String> {
                     remaining.remove(&(to, from));
                 }
             }
-            arrows.push(format_arrow(&sources, arrow, &destinations, roster));
+            arrows.push(format_arrow(&sources, arrow, &destinations, directory));
         }
     }
     arrows
@@ -66,14 +66,19 @@ fn first_block(paths: &BTreeSet<(Site, Site)>) -> Option<(Vec<Site>, Vec<Site>)>
 }
 
 /// Formats one arrow. If it involves every node, its larger side becomes `rest` or `all`.
-fn format_arrow(sources: &[Site], arrow: &str, destinations: &[Site], roster: &Roster) -> String {
+fn format_arrow(
+    sources: &[Site],
+    arrow: &str,
+    destinations: &[Site],
+    directory: &NodeDirectory,
+) -> String {
     let nodes = sources.iter().chain(destinations).filter(|site| site.node().is_some()).count();
     let has_clients = nodes < sources.len() + destinations.len();
-    let is_abbreviated = nodes == roster.len() && sources.len().max(destinations.len()) > 1;
+    let is_abbreviated = nodes == directory.len() && sources.len().max(destinations.len()) > 1;
     let keyword = if has_clients { "all" } else { "rest" };
 
-    let mut left = side(sources, roster);
-    let mut right = side(destinations, roster);
+    let mut left = side(sources, directory);
+    let mut right = side(destinations, directory);
     if is_abbreviated && sources.len() > destinations.len() {
         left = keyword.to_owned();
     } else if is_abbreviated {
@@ -100,12 +105,12 @@ mod tests {
     use crate::step::text::read;
     use sim_engine::network::NodeNo;
 
-    fn roster() -> Roster {
-        let mut roster = Roster::default();
+    fn roster() -> NodeDirectory {
+        let mut directory = NodeDirectory::default();
         for port in 7000..7005 {
-            roster.add((Ipv4Addr::LOCALHOST, port).into()).unwrap();
+            directory.add((Ipv4Addr::LOCALHOST, port).into()).unwrap();
         }
-        roster
+        directory
     }
 
     #[test]

@@ -1,59 +1,59 @@
 //! Formats conditions and reply assertions.
 
 use crate::condition::{
-    COMPARISONS, Comparison, Condition, Operand, PEER_STATUSES, PREDICATES, PeerStatus, STATES,
-    fields,
+    COMPARISONS, Comparison, Condition, FieldOperand, PEER_STATUSES, PREDICATES, PeerStatus,
+    STATES, fields,
 };
 use crate::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
-use crate::roster::Roster;
-use crate::step::text::{name, names, word, word_for};
+use crate::roster::NodeDirectory;
+use crate::step::text::{keyword_for, name, names, word};
 use crate::words::ArgTemplate;
 use sim_engine::network::NodeNo;
 
-pub(super) fn condition(condition: &Condition, roster: &Roster) -> String {
-    let (node, predicate) = words(condition, roster);
+pub(super) fn condition(condition: &Condition, directory: &NodeDirectory) -> String {
+    let (node, predicate) = words(condition, directory);
     match node {
-        Some(node) => format!("{} {predicate}", name(node, roster)),
+        Some(node) => format!("{} {predicate}", name(node, directory)),
         None => predicate,
     }
 }
 
 /// Returns a condition's subject node, if any, and its formatted predicate.
-fn words(assertion: &Condition, roster: &Roster) -> (Option<NodeNo>, String) {
+fn words(assertion: &Condition, directory: &NodeDirectory) -> (Option<NodeNo>, String) {
     match assertion {
         // Compound conditions.
-        Condition::Not(inner) => (None, negation(inner, roster)),
+        Condition::Not(inner) => (None, negation(inner, directory)),
         Condition::All(parts) => {
-            let parts: Vec<String> = parts.iter().map(|part| condition(part, roster)).collect();
+            let parts: Vec<String> = parts.iter().map(|part| condition(part, directory)).collect();
             (None, parts.join(" and "))
         }
-        Condition::Every(each) => {
+        Condition::EachRunning(each) => {
             if let Some(&(node, _)) = each.last()
-                && *assertion == Condition::joined(node, roster)
+                && *assertion == Condition::joined(node, directory)
             {
                 return (Some(node), "joined".to_owned());
             }
-            let is_all = subjects(each).into_iter().eq(roster.members());
+            let is_all = subjects(each).into_iter().eq(directory.members());
             let nodes = if is_all { "all" } else { "others" };
-            (None, format!("{nodes} {}", shared_predicate(each, roster)))
+            (None, format!("{nodes} {}", shared_predicate(each, directory)))
         }
         Condition::Each(each) => {
-            let nodes = names(&subjects(each), roster);
-            (None, format!("{nodes} {}", shared_predicate(each, roster)))
+            let nodes = names(&subjects(each), directory);
+            (None, format!("{nodes} {}", shared_predicate(each, directory)))
         }
 
         // Conditions that are not about a single node.
-        Condition::Cluster(state) => (None, format!("cluster {}", word_for(&STATES, state))),
+        Condition::Cluster(state) => (None, format!("cluster {}", keyword_for(&STATES, state))),
         Condition::Served => (None, "slots are served".to_owned()),
         Condition::Healthy => (None, "cluster healthy".to_owned()),
         Condition::Settled => (None, "cluster settles".to_owned()),
         Condition::NodesAgree => (None, "nodes agree".to_owned()),
         Condition::EpochsDiffer => (None, "epochs differ".to_owned()),
         Condition::SlotOwner(slot, owner) => {
-            (None, format!("slot {slot} owner {}", owner_name(*owner, roster)))
+            (None, format!("slot {slot} owner {}", owner_name(*owner, directory)))
         }
         Condition::RangeOwner(first, last, owner) => {
-            (None, format!("slot {first}-{last} owner {}", owner_name(*owner, roster)))
+            (None, format!("slot {first}-{last} owner {}", owner_name(*owner, directory)))
         }
         Condition::Output(text) => (None, format!("output contains {}", word::quoted(text))),
 
@@ -61,24 +61,27 @@ fn words(assertion: &Condition, roster: &Roster) -> (Option<NodeNo>, String) {
         Condition::Running(node, true) => (Some(*node), "running".to_owned()),
         Condition::Running(node, false) => (Some(*node), "stopped".to_owned()),
         Condition::State(node, state) => {
-            (Some(*node), format!("state {}", word_for(&STATES, state)))
+            (Some(*node), format!("state {}", keyword_for(&STATES, state)))
         }
         Condition::SlotCount(node, Comparison::Equal, count) => {
             (Some(*node), format!("owns {count} slots"))
         }
         Condition::SlotCount(node, comparison, count) => {
-            (Some(*node), format!("owns {} {count} slots", word_for(&COMPARISONS, comparison)))
+            (Some(*node), format!("owns {} {count} slots", keyword_for(&COMPARISONS, comparison)))
         }
-        Condition::Knows(node, count) => (Some(*node), format!("knows {count}")),
-        Condition::Sees(node, peer, status) => {
-            (Some(*node), format!("sees {} {}", name(*peer, roster), flag(*status, roster)))
+        Condition::KnownNodes(node, count) => (Some(*node), format!("knows {count}")),
+        Condition::PeerStatus(node, peer, status) => {
+            (Some(*node), format!("sees {} {}", name(*peer, directory), flag(*status, directory)))
         }
         Condition::Field(node, field, comparison, operand) => {
             let operand = match operand {
-                Operand::Number(number) => number.to_string(),
-                Operand::Field(other) => other.0.clone(),
+                FieldOperand::Number(number) => number.to_string(),
+                FieldOperand::Field(other) => other.0.clone(),
             };
-            (Some(*node), format!("{} {} {operand}", field.0, word_for(&COMPARISONS, comparison)))
+            (
+                Some(*node),
+                format!("{} {} {operand}", field.0, keyword_for(&COMPARISONS, comparison)),
+            )
         }
         Condition::Key(node, key, value) => {
             (Some(*node), format!("{} = {}", key_name(key), word::quoted(value)))
@@ -87,24 +90,24 @@ fn words(assertion: &Condition, roster: &Roster) -> (Option<NodeNo>, String) {
 }
 
 /// Formats the negation of `inner`.
-fn negation(inner: &Condition, roster: &Roster) -> String {
+fn negation(inner: &Condition, directory: &NodeDirectory) -> String {
     let Condition::All(parts) = inner else {
-        return format!("not {}", condition(inner, roster));
+        return format!("not {}", condition(inner, directory));
     };
 
     // There are no parentheses, so `not (a and b)` is written `not a or not b`.
     let alternatives: Vec<String> = parts
         .iter()
         .map(|part| match part {
-            Condition::Not(positive) => condition(positive, roster),
-            _ => format!("not {}", condition(part, roster)),
+            Condition::Not(positive) => condition(positive, directory),
+            _ => format!("not {}", condition(part, directory)),
         })
         .collect();
     alternatives.join(" or ")
 }
 
-fn owner_name(owner: Option<NodeNo>, roster: &Roster) -> String {
-    owner.map_or_else(|| "none".to_owned(), |owner| name(owner, roster))
+fn owner_name(owner: Option<NodeNo>, directory: &NodeDirectory) -> String {
+    owner.map_or_else(|| "none".to_owned(), |owner| name(owner, directory))
 }
 
 /// Formats a key, with quotes if it would otherwise be parsed as a keyword or a field.
@@ -113,10 +116,10 @@ fn key_name(key: &str) -> String {
     if is_keyword || fields::is_reserved(key) { word::quoted(key) } else { word::word(key) }
 }
 
-fn flag(status: PeerStatus, roster: &Roster) -> String {
+fn flag(status: PeerStatus, directory: &NodeDirectory) -> String {
     match status {
-        PeerStatus::ReplicaOf(master) => format!("replica of {}", name(master, roster)),
-        _ => word_for(&PEER_STATUSES, &status).to_owned(),
+        PeerStatus::ReplicaOf(master) => format!("replica of {}", name(master, directory)),
+        _ => keyword_for(&PEER_STATUSES, &status).to_owned(),
     }
 }
 
@@ -127,11 +130,11 @@ fn subjects(each: &[(NodeNo, Condition)]) -> Vec<NodeNo> {
 }
 
 /// Formats the predicate that all nodes of a multi-node condition share, such as `sees 7002 fail`.
-fn shared_predicate(each: &[(NodeNo, Condition)], roster: &Roster) -> String {
+fn shared_predicate(each: &[(NodeNo, Condition)], directory: &NodeDirectory) -> String {
     let Some((first_node, condition)) = each.first() else { return String::new() };
     let negation_prefix = if let Condition::Not(_) = condition { "not " } else { "" };
-    let Condition::Sees(_, _, status) = without_not(condition) else {
-        let (_, predicate) = words(without_not(condition), roster);
+    let Condition::PeerStatus(_, _, status) = strip_negation(condition) else {
+        let (_, predicate) = words(strip_negation(condition), directory);
         return format!("{negation_prefix}{predicate}");
     };
 
@@ -140,7 +143,7 @@ fn shared_predicate(each: &[(NodeNo, Condition)], roster: &Roster) -> String {
     let mut peers = Vec::new();
     let mut each_observes_itself = each.len() > 1;
     for (_, part) in each {
-        let Condition::Sees(observer, peer, _) = without_not(part) else { continue };
+        let Condition::PeerStatus(observer, peer, _) = strip_negation(part) else { continue };
         if observer == first_node {
             peers.push(*peer);
         }
@@ -149,39 +152,39 @@ fn shared_predicate(each: &[(NodeNo, Condition)], roster: &Roster) -> String {
         }
     }
 
-    let peers = if each_observes_itself { "myself".to_owned() } else { names(&peers, roster) };
-    format!("{negation_prefix}sees {peers} {}", flag(*status, roster))
+    let peers = if each_observes_itself { "myself".to_owned() } else { names(&peers, directory) };
+    format!("{negation_prefix}sees {peers} {}", flag(*status, directory))
 }
 
-fn without_not(condition: &Condition) -> &Condition {
+fn strip_negation(condition: &Condition) -> &Condition {
     if let Condition::Not(inner) = condition { inner } else { condition }
 }
 
 /// Formats a query as `[not] [N times] on NODE… COMMAND TEST`.
-pub(super) fn inquiry(inquiry: &ClientQuery, roster: &Roster) -> String {
+pub(super) fn query(query: &ClientQuery, directory: &NodeDirectory) -> String {
     let mut parts: Vec<String> = Vec::new();
-    if inquiry.negated {
+    if query.negated {
         parts.push("not".to_owned());
     }
-    if inquiry.counts {
-        parts.push(format!("{} times", inquiry.times));
+    if query.has_explicit_count {
+        parts.push(format!("{} times", query.times));
     }
 
-    let (keyword, targets) = match &inquiry.asked {
-        QueryTarget::Nodes(nodes) => ("on", names(nodes, roster)),
+    let (keyword, targets) = match &query.target {
+        QueryTarget::Nodes(nodes) => ("on", names(nodes, directory)),
         QueryTarget::AnyNode => ("via", "any".to_owned()),
         QueryTarget::Running => ("on", "all".to_owned()),
-        QueryTarget::Cluster(node) => ("via", name(*node, roster)),
+        QueryTarget::Cluster(node) => ("via", name(*node, directory)),
     };
-    match &inquiry.field {
+    match &query.field {
         Some(field) => parts.push(format!("{targets} info {}", word::word(field))),
         None => {
             parts.push(format!("{keyword} {targets}"));
-            parts.extend(inquiry.command.iter().map(counted));
+            parts.extend(query.command.iter().map(format_template));
         }
     }
 
-    if let Some(check) = reply_check(&inquiry.test) {
+    if let Some(check) = reply_check(&query.check) {
         parts.push(check);
     }
     parts.join(" ")
@@ -189,24 +192,24 @@ pub(super) fn inquiry(inquiry: &ClientQuery, roster: &Roster) -> String {
 
 fn reply_check(check: &ReplyCheck) -> Option<String> {
     Some(match check {
-        ReplyCheck::Answered => return None,
-        ReplyCheck::Equal(text) => format!("= {}", counted(text)),
-        ReplyCheck::NotEqual(text) => format!("!= {}", counted(text)),
+        ReplyCheck::NoError => return None,
+        ReplyCheck::Equal(text) => format!("= {}", format_template(text)),
+        ReplyCheck::NotEqual(text) => format!("!= {}", format_template(text)),
         ReplyCheck::Number(comparison, number) => {
-            format!("{} {number}", word_for(&COMPARISONS, comparison))
+            format!("{} {number}", keyword_for(&COMPARISONS, comparison))
         }
-        ReplyCheck::Contains(text) => format!("contains {}", counted(text)),
+        ReplyCheck::Contains(text) => format!("contains {}", format_template(text)),
         ReplyCheck::ContainsTimes(text, comparison, number) => {
-            let comparison = word_for(&COMPARISONS, comparison);
-            format!("contains {} {comparison} {number} times", counted(text))
+            let comparison = keyword_for(&COMPARISONS, comparison);
+            format!("contains {} {comparison} {number} times", format_template(text))
         }
-        ReplyCheck::Matches(pattern) => format!("matches {}", counted(pattern)),
-        ReplyCheck::Same => "same".to_owned(),
-        ReplyCheck::Different => "different".to_owned(),
+        ReplyCheck::Matches(pattern) => format!("matches {}", format_template(pattern)),
+        ReplyCheck::AllEqual => "same".to_owned(),
+        ReplyCheck::AllDistinct => "different".to_owned(),
     })
 }
 
-fn counted(text: &ArgTemplate) -> String {
-    let (text, numbers) = text.spelled();
-    word::counted(&text, &numbers)
+fn format_template(text: &ArgTemplate) -> String {
+    let (text, numbers) = text.text_and_offsets();
+    word::word_with_counter(&text, &numbers)
 }

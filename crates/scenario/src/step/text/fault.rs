@@ -1,8 +1,8 @@
 //! Writes fault steps. Each step applies one kind of fault to a set of nodes or paths.
 
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::step::faults::{MESSAGES, REPLICATION};
-use crate::step::text::{UnwritableStep, groups, name, names, word_for};
+use crate::step::text::{UnwritableStep, groups, keyword_for, name, names};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_engine::world::interception::{Interception, MessageMatch};
@@ -11,14 +11,14 @@ use sim_store::time::Span;
 
 /// Formats a list of faults as one step, using the parameters of the first fault. The round-trip
 /// check fails if the other faults have different parameters.
-pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, UnwritableStep> {
+pub(super) fn words(faults: &[Fault], directory: &NodeDirectory) -> Result<String, UnwritableStep> {
     let Some(first) = faults.first() else {
-        let why = "it has no faults".to_owned();
-        return Err(UnwritableStep::Misread { line: String::new(), why });
+        let reason = "it has no faults".to_owned();
+        return Err(UnwritableStep::DoesNotRoundTrip { line: String::new(), reason });
     };
 
-    let nodes = || affected_nodes(faults, roster);
-    let path_list = || checked_paths(first, &affected_paths(faults), roster);
+    let nodes = || affected_nodes(faults, directory);
+    let path_list = || checked_paths(first, &affected_paths(faults), directory);
     Ok(match first {
         // Process faults are written as `Step::Process`. There is no step for setting the clock to
         // an absolute value.
@@ -29,20 +29,20 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unwrita
         | Fault::Pause(_)
         | Fault::Resume(_)
         | Fault::PowerOff(_)
-        | Fault::Clock(..) => return Err(UnwritableStep::NoStep(first.clone())),
-        Fault::Arm(node, armed) => point(&name(*node, roster), *armed),
+        | Fault::Clock(..) => return Err(UnwritableStep::NoSyntax(first.clone())),
+        Fault::Arm(node, armed) => crash_point(&name(*node, directory), *armed),
         Fault::Disarm(_) => format!("disarm {}", nodes()),
         Fault::ClockJump(_, by) => {
             let sign = if *by < 0 { '-' } else { '+' };
             format!("clock {} {sign}{}", nodes(), Span(by.unsigned_abs()))
         }
         Fault::Drift(_, drift) => format!("clock {} drift {drift}ppm", nodes()),
-        Fault::Partition(parts) => format!("partition {}", groups(parts, roster)),
-        Fault::Cut(ends) => format!("cut {}", checked_paths(first, ends, roster)?),
-        Fault::Mend(ends) => format!("heal {}", checked_paths(first, ends, roster)?),
+        Fault::Partition(parts) => format!("partition {}", groups(parts, directory)),
+        Fault::Cut(ends) => format!("cut {}", checked_paths(first, ends, directory)?),
+        Fault::Mend(ends) => format!("heal {}", checked_paths(first, ends, directory)?),
         Fault::Heal => "heal".to_owned(),
         Fault::Delay(_, _, delay) => format!("delay {} {delay}", path_list()?),
-        Fault::Loss(_, _, per_mille) => format!("drop {} {}", share(*per_mille), path_list()?),
+        Fault::Loss(_, _, per_mille) => format!("drop {} {}", percentage(*per_mille), path_list()?),
         Fault::Trap((_, _, kind), Interception::Lose(count)) => {
             format!("drop {count} {} {}", messages(*kind), path_list()?)
         }
@@ -50,19 +50,19 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unwrita
             format!("hold {} {}", messages(*kind), path_list()?)
         }
         Fault::Release(..) => format!("release {}", path_list()?),
-        Fault::SlowDisk(_, takes) => format!("slow disk {} {takes}", nodes()),
+        Fault::SlowDisk(_, latency) => format!("slow disk {} {latency}", nodes()),
         Fault::LoseConfig(_) => format!("lose nodes.conf {}", nodes()),
         Fault::TearConfig(_) => format!("tear nodes.conf {}", nodes()),
         Fault::Snapshot(_) => format!("snapshot {}", nodes()),
         Fault::Restore(_) => format!("restore {}", nodes()),
         Fault::LoseDisk(_) => format!("lose disk {}", nodes()),
-        Fault::Move(node, to) => format!("move {} to {to}", name(*node, roster)),
+        Fault::Move(node, to) => format!("move {} to {to}", name(*node, directory)),
     })
 }
 
-fn affected_nodes(faults: &[Fault], roster: &Roster) -> String {
+fn affected_nodes(faults: &[Fault], directory: &NodeDirectory) -> String {
     let nodes: Vec<NodeNo> = faults.iter().flat_map(Fault::nodes).collect();
-    names(&nodes, roster)
+    names(&nodes, directory)
 }
 
 pub(super) fn affected_paths(faults: &[Fault]) -> Vec<(Site, Site)> {
@@ -73,18 +73,18 @@ pub(super) fn affected_paths(faults: &[Fault]) -> Vec<(Site, Site)> {
 fn checked_paths(
     fault: &Fault,
     endpoints: &[(Site, Site)],
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Result<String, UnwritableStep> {
     if endpoints.iter().any(|path| matches!(path, (Site::Beside(_), _) | (_, Site::Beside(_)))) {
-        return Err(UnwritableStep::NoStep(fault.clone()));
+        return Err(UnwritableStep::NoSyntax(fault.clone()));
     }
-    Ok(paths(endpoints, roster))
+    Ok(paths(endpoints, directory))
 }
 
 /// Returns the keyword for a kind of message.
 fn messages(messages: MessageMatch) -> &'static str {
     match messages {
-        MessageMatch::Bus(kind) => word_for(&MESSAGES, &kind),
+        MessageMatch::Bus(kind) => keyword_for(&MESSAGES, &kind),
         MessageMatch::Replication => REPLICATION,
     }
 }
@@ -99,7 +99,7 @@ fn fault_path(fault: &Fault) -> Option<(Site, Site)> {
 }
 
 /// Formats paths compactly, as in `7000 7001 -> 7002 and 7002 -> 7000 7001`.
-pub(super) fn paths(paths: &[(Site, Site)], roster: &Roster) -> String {
+pub(super) fn paths(paths: &[(Site, Site)], directory: &NodeDirectory) -> String {
     let runs_by_source = paths.chunk_by(|&(from, to), &(next_from, next_to)| {
         from == next_from && can_share_side(to, next_to)
     });
@@ -119,7 +119,7 @@ pub(super) fn paths(paths: &[(Site, Site)], roster: &Roster) -> String {
         }
     }
 
-    let arrows: Vec<String> = arrows.iter().map(|arrow| arrow.format(roster)).collect();
+    let arrows: Vec<String> = arrows.iter().map(|arrow| arrow.format(directory)).collect();
     arrows.join(" and ")
 }
 
@@ -130,8 +130,8 @@ struct Arrow {
 }
 
 impl Arrow {
-    fn format(&self, roster: &Roster) -> String {
-        format!("{} -> {}", side(&self.sources, roster), side(&self.destinations, roster))
+    fn format(&self, directory: &NodeDirectory) -> String {
+        format!("{} -> {}", side(&self.sources, directory), side(&self.destinations, directory))
     }
 }
 
@@ -140,13 +140,13 @@ pub(super) fn can_share_side(a: Site, b: Site) -> bool {
     a.node().is_some() == b.node().is_some()
 }
 
-pub(super) fn side(sites: &[Site], roster: &Roster) -> String {
+pub(super) fn side(sites: &[Site], directory: &NodeDirectory) -> String {
     let nodes: Vec<NodeNo> = sites.iter().filter_map(|site| site.node()).collect();
-    if nodes.is_empty() { "clients".to_owned() } else { names(&nodes, roster) }
+    if nodes.is_empty() { "clients".to_owned() } else { names(&nodes, directory) }
 }
 
 /// Formats a per-mille value as a percentage, such as `10%` or `2.5%`.
-fn share(per_mille: u16) -> String {
+fn percentage(per_mille: u16) -> String {
     match per_mille % 10 {
         0 => format!("{}%", per_mille / 10),
         tenths => format!("{}.{tenths}%", per_mille / 10),
@@ -154,7 +154,7 @@ fn share(per_mille: u16) -> String {
 }
 
 /// Formats a crash point, such as `crash 7000 before fsync` or `power-off 7000 before send FAIL`.
-fn point(node: &str, armed: Armed) -> String {
+fn crash_point(node: &str, armed: Armed) -> String {
     let verb = match armed.blow {
         DeathKind::Kill => "crash",
         DeathKind::PowerOff => "power-off",
@@ -166,7 +166,7 @@ fn point(node: &str, armed: Armed) -> String {
         Point::AfterSave => "after save".to_owned(),
         Point::At(state) => format!("at {}", state.name()),
         Point::BeforeSend(None) => "before send".to_owned(),
-        Point::BeforeSend(Some(kind)) => format!("before send {}", word_for(&MESSAGES, &kind)),
+        Point::BeforeSend(Some(kind)) => format!("before send {}", keyword_for(&MESSAGES, &kind)),
     };
     format!("{verb} {node} {point}")
 }

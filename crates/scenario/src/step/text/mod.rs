@@ -19,10 +19,10 @@ use thiserror::Error;
 
 pub use renaming::Renaming;
 pub use schedule::schedule_lines;
-pub use word::quote as quote_word;
+pub use word::quote_word;
 
 use crate::diagnostic::Diagnostic;
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::source::Source;
 use crate::step::{self, Command, Context, Entry, Pattern, RedisCli, Step, TimedStep};
 use crate::template;
@@ -37,15 +37,15 @@ use sim_store::time::{Span, Time, Wall};
 pub enum UnwritableStep {
     /// The fault has no step syntax, such as setting a clock to an absolute value.
     #[error("no step can express this fault: {0:?}")]
-    NoStep(Fault),
+    NoSyntax(Fault),
     #[error("this fault is scheduled before the script starts: {0:?}")]
     TooEarly(Fault),
     /// The generated line is invalid, or parses as a different step.
-    #[error("the step cannot be written as `{line}`: {why}")]
-    Misread {
+    #[error("the step cannot be written as `{line}`: {reason}")]
+    DoesNotRoundTrip {
         line: String,
         /// The parser's error, or a description of the mismatch.
-        why: String,
+        reason: String,
     },
 }
 
@@ -54,7 +54,7 @@ impl UnwritableStep {
     #[must_use]
     pub fn into_line(self) -> String {
         match self {
-            UnwritableStep::Misread { line, .. } => line,
+            UnwritableStep::DoesNotRoundTrip { line, .. } => line,
             other => other.to_string(),
         }
     }
@@ -65,8 +65,8 @@ impl TimedStep {
     ///
     /// # Errors
     /// Fails if the step cannot be written.
-    pub fn line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
-        let line = lines(None, self.after, self.lasts, &self.step, roster)?.swap_remove(0);
+    pub fn line(&self, directory: &NodeDirectory) -> Result<String, UnwritableStep> {
+        let line = lines(None, self.after, self.duration, &self.step, directory)?.swap_remove(0);
         // Unescape the braces so that placeholders still work.
         let is_command = matches!(self.step, Step::Command(_));
         Ok(if is_command { template::expand(&line, |_| None).text } else { line })
@@ -76,8 +76,8 @@ impl TimedStep {
     ///
     /// # Errors
     /// Fails if the step cannot be written.
-    pub fn short_line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
-        Ok(arrows::shorten(self.line(roster)?, &self.step, roster))
+    pub fn short_line(&self, directory: &NodeDirectory) -> Result<String, UnwritableStep> {
+        Ok(arrows::shorten(self.line(directory)?, &self.step, directory))
     }
 }
 
@@ -87,7 +87,7 @@ impl Step {
     pub fn partition_groups(&self) -> Option<&[Vec<NodeNo>]> {
         match self {
             Step::Pattern(Pattern::Flap { groups, .. }) => Some(groups),
-            Step::Disturb(faults) => match faults.as_slice() {
+            Step::Faults(faults) => match faults.as_slice() {
                 [Fault::Partition(groups)] => Some(groups),
                 _ => None,
             },
@@ -99,7 +99,7 @@ impl Step {
     pub fn partition_groups_mut(&mut self) -> Option<&mut Vec<Vec<NodeNo>>> {
         match self {
             Step::Pattern(Pattern::Flap { groups, .. }) => Some(groups),
-            Step::Disturb(faults) => match faults.as_mut_slice() {
+            Step::Faults(faults) => match faults.as_mut_slice() {
                 [Fault::Partition(groups)] => Some(groups),
                 _ => None,
             },
@@ -108,11 +108,11 @@ impl Step {
     }
 
     /// Adds the implicit `| rest` group to a partition that has only one group.
-    pub(crate) fn with_rest(mut self, roster: &Roster) -> Step {
+    pub(crate) fn with_rest_group(mut self, directory: &NodeDirectory) -> Step {
         if let Some(groups) = self.partition_groups_mut()
             && let [group] = groups.as_slice()
         {
-            groups.push(roster.all().filter(|node| !group.contains(node)).collect());
+            groups.push(directory.all().filter(|node| !group.contains(node)).collect());
         }
         self
     }
@@ -121,8 +121,8 @@ impl Step {
     ///
     /// # Errors
     /// Fails if the step cannot be written.
-    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, UnwritableStep> {
-        lines(None, None, None, self, roster)
+    pub fn lines(&self, directory: &NodeDirectory) -> Result<Vec<String>, UnwritableStep> {
+        lines(None, None, None, self, directory)
     }
 }
 
@@ -131,12 +131,12 @@ impl Entry {
     ///
     /// # Errors
     /// Fails if the entry cannot be written.
-    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, UnwritableStep> {
+    pub fn lines(&self, directory: &NodeDirectory) -> Result<Vec<String>, UnwritableStep> {
         match self {
-            Entry::Step { at, after, lasts, begin: _, step } => {
-                lines(*at, *after, *lasts, step, roster)
+            Entry::Step { at, after, duration, start_offset: _, step } => {
+                lines(*at, *after, *duration, step, directory)
             }
-            Entry::Typed(text) => Ok(vec![typed_line(text)?]),
+            Entry::Input(text) => Ok(vec![format_input_line(text)?]),
         }
     }
 
@@ -145,16 +145,16 @@ impl Entry {
     ///
     /// # Errors
     /// Fails if the entry cannot be written.
-    pub fn short_line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
-        let line = self.lines(roster)?.join(" ");
+    pub fn short_line(&self, directory: &NodeDirectory) -> Result<String, UnwritableStep> {
+        let line = self.lines(directory)?.join(" ");
         let Entry::Step { step, .. } = self else { return Ok(line) };
         let Some(groups) = step.partition_groups() else {
-            return Ok(arrows::shorten(line, step, roster));
+            return Ok(arrows::shorten(line, step, directory));
         };
 
         let Some((last_group, earlier_groups)) = groups.split_last() else { return Ok(line) };
         let earlier_nodes: BTreeSet<NodeNo> = earlier_groups.iter().flatten().copied().collect();
-        let is_rest = roster
+        let is_rest = directory
             .all()
             .filter(|node| !earlier_nodes.contains(node))
             .eq(last_group.iter().copied());
@@ -163,13 +163,13 @@ impl Entry {
         }
 
         // Groups are disjoint, so this string can only match the last group.
-        let last_group_text = format!("| {}", names(last_group, roster));
+        let last_group_text = format!("| {}", names(last_group, directory));
         Ok(line.replacen(&last_group_text, "| rest", 1))
     }
 }
 
 /// Formats the `at` and `after` prefixes of a step.
-pub(crate) fn times(at: Option<Time>, after: Option<Span>) -> String {
+pub(crate) fn time_prefixes(at: Option<Time>, after: Option<Span>) -> String {
     let at = at.map(|at| format!("at +{} ", Span(at.0)));
     let after = after.map(|after| format!("after {after} "));
     [at, after].into_iter().flatten().collect()
@@ -179,38 +179,38 @@ pub(crate) fn times(at: Option<Time>, after: Option<Span>) -> String {
 fn lines(
     at: Option<Time>,
     after: Option<Span>,
-    lasts: Option<Span>,
+    duration: Option<Span>,
     step: &Step,
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Result<Vec<String>, UnwritableStep> {
-    let suffix = lasts.map_or_else(String::new, |lasts| format!(" for {lasts}"));
-    let line = format!("{}{}{suffix}", times(at, after), words(step, roster)?);
+    let suffix = duration.map_or_else(String::new, |duration| format!(" for {duration}"));
+    let line = format!("{}{}{suffix}", time_prefixes(at, after), words(step, directory)?);
 
-    let parsed = match read(&line, roster) {
+    let parsed = match read(&line, directory) {
         Ok(parsed) => parsed,
         Err(error) => {
-            let why = format!("{}: {}", error.message, error.label);
-            return Err(UnwritableStep::Misread { line, why });
+            let reason = format!("{}: {}", error.message, error.label);
+            return Err(UnwritableStep::DoesNotRoundTrip { line, reason });
         }
     };
     // Normalise the step as the parser would: input is on separate lines, and a partition with one
     // group gains `| rest`.
     let round_trips = match parsed {
-        Entry::Step { begin, .. } => {
-            let step = without_input(step).with_rest(roster);
-            parsed == Entry::Step { at, after, lasts, begin, step }
+        Entry::Step { start_offset, .. } => {
+            let step = without_input(step).with_rest_group(directory);
+            parsed == Entry::Step { at, after, duration, start_offset, step }
         }
-        Entry::Typed(_) => false,
+        Entry::Input(_) => false,
     };
     if !round_trips {
-        let why = "it parses as a different step".to_owned();
-        return Err(UnwritableStep::Misread { line, why });
+        let reason = "it parses as a different step".to_owned();
+        return Err(UnwritableStep::DoesNotRoundTrip { line, reason });
     }
 
     let mut lines = vec![line];
     if let Step::Command(Command::RedisCli(cli)) = step {
-        for input in &cli.typed {
-            lines.push(typed_line(&input.text)?);
+        for input in &cli.stdin {
+            lines.push(format_input_line(&input.text)?);
         }
     }
     Ok(lines)
@@ -220,43 +220,43 @@ fn lines(
 fn without_input(step: &Step) -> Step {
     match step {
         Step::Command(Command::RedisCli(cli)) => {
-            Step::Command(Command::RedisCli(RedisCli { typed: Vec::new(), ..cli.clone() }))
+            Step::Command(Command::RedisCli(RedisCli { stdin: Vec::new(), ..cli.clone() }))
         }
         other => other.clone(),
     }
 }
 
 /// Formats a line of redis-cli input.
-pub(crate) fn typed(text: &str) -> String {
+pub(crate) fn format_input(text: &str) -> String {
     if text.is_empty() { ">".to_owned() } else { format!("> {text}") }
 }
 
 /// Formats a line of redis-cli input and checks that it round-trips. Placeholders are not escaped.
-fn typed_line(text: &str) -> Result<String, UnwritableStep> {
-    let line = typed(text);
-    let why = match step::normalise_line(Line::detached(&line)) {
+fn format_input_line(text: &str) -> Result<String, UnwritableStep> {
+    let line = format_input(text);
+    let reason = match step::normalise_line(Line::detached(&line)) {
         _ if line.contains(['\n', '\r']) => "it contains a line break".to_owned(),
         Ok(read) if read.text == line => return Ok(line),
         Ok(_) => "it parses as different input".to_owned(),
         Err(error) => error.message,
     };
-    Err(UnwritableStep::Misread { line, why })
+    Err(UnwritableStep::DoesNotRoundTrip { line, reason })
 }
 
 /// Parses a line as the loader would, but rejects placeholders, since they are only resolved at run
 /// time.
-fn read(text: &str, roster: &Roster) -> Result<Entry, Diagnostic> {
+fn read(text: &str, directory: &NodeDirectory) -> Result<Entry, Diagnostic> {
     let span = 0..text.len();
     let source = Source::new("", text);
     let line =
-        step::normalise_with_names(Line::new(text.to_owned(), span.clone(), &source), roster)?;
+        step::normalise_with_names(Line::new(text.to_owned(), span.clone(), &source), directory)?;
 
     // Unescape the braces. The callback substitutes nothing, and only records the first
     // placeholder. In a comment, any pair of braces counts as a placeholder.
     let is_comment = step::is_comment(&line);
     let mut placeholder = None;
     let expanded = template::expand(&line.text, |inner| {
-        let is_placeholder = is_comment || template::resolve(inner, roster, |_| None).is_some();
+        let is_placeholder = is_comment || template::resolve(inner, directory, |_| None).is_some();
         if is_placeholder && placeholder.is_none() {
             placeholder = Some(inner.to_owned());
         }
@@ -267,40 +267,43 @@ fn read(text: &str, roster: &Roster) -> Result<Entry, Diagnostic> {
         return Err(Diagnostic::new(message, span, "cannot be escaped here"));
     }
 
-    step::parse(&Line::expanded(expanded, span, &source), Context { roster, start: Wall(0) })
+    step::parse(
+        &Line::expanded(expanded, span, &source),
+        Context { roster: directory, start: Wall(0) },
+    )
 }
 
 /// Formats a step without its timing.
-fn words(step: &Step, roster: &Roster) -> Result<String, UnwritableStep> {
+fn words(step: &Step, directory: &NodeDirectory) -> Result<String, UnwritableStep> {
     Ok(match step {
-        Step::Command(command) => terminal::command(command, roster),
-        Step::Process(action, nodes) => short::process(*action, nodes, roster),
-        Step::RestartAt(node, to) => format!("restart {} at {to}", name(*node, roster)),
-        Step::Pods(pods) => pods.words(&names(&pods.nodes, roster)),
+        Step::Command(command) => terminal::command(command, directory),
+        Step::Process(action, nodes) => short::process(*action, nodes, directory),
+        Step::RestartAt(node, to) => format!("restart {} at {to}", name(*node, directory)),
+        Step::Pods(pods) => pods.words(&names(&pods.nodes, directory)),
         Step::WaitForPods => "wait for pods".to_owned(),
-        Step::Disturb(faults) => fault::words(faults, roster)?,
-        Step::Pattern(pattern) => short::pattern(pattern, roster),
+        Step::Faults(faults) => fault::words(faults, directory)?,
+        Step::Pattern(pattern) => short::pattern(pattern, directory),
         Step::Wait(range) => format!("wait {}", short::range(range.low, range.high)),
         Step::WaitUntil(condition, limit) => {
-            let condition = assertion::condition(condition, roster);
-            format!("wait until {condition}{}", short::within(*limit))
+            let condition = assertion::condition(condition, directory);
+            format!("wait until {condition}{}", short::timeout_suffix(*limit))
         }
-        Step::WaitForTool(limit) => format!("wait for redis-cli{}", short::within(*limit)),
-        Step::Expect(condition) => format!("expect {}", assertion::condition(condition, roster)),
-        Step::Send(inquiry) => format!("send {}", assertion::inquiry(inquiry, roster)),
-        Step::ExpectReply(inquiry) => format!("expect {}", assertion::inquiry(inquiry, roster)),
-        Step::WaitReply(inquiry, limit) => {
-            let inquiry = assertion::inquiry(inquiry, roster);
-            format!("wait until {inquiry}{}", short::within(*limit))
+        Step::WaitForCli(limit) => format!("wait for redis-cli{}", short::timeout_suffix(*limit)),
+        Step::Expect(condition) => format!("expect {}", assertion::condition(condition, directory)),
+        Step::Send(query) => format!("send {}", assertion::query(query, directory)),
+        Step::ExpectReply(query) => format!("expect {}", assertion::query(query, directory)),
+        Step::WaitReply(query, limit) => {
+            let query = assertion::query(query, directory);
+            format!("wait until {query}{}", short::timeout_suffix(*limit))
         }
-        Step::Listen(inquiry) => format!("listen {}", assertion::inquiry(inquiry, roster)),
+        Step::Subscribe(query) => format!("listen {}", assertion::query(query, directory)),
         Step::ExpectAlways(condition) => {
-            format!("expect always {}", assertion::condition(condition, roster))
+            format!("expect always {}", assertion::condition(condition, directory))
         }
-        Step::ExpectHeard(text) => format!("expect listeners heard {}", word::quoted(text)),
-        Step::WaitHeard(text, limit) => {
+        Step::ExpectMessage(text) => format!("expect listeners heard {}", word::quoted(text)),
+        Step::WaitMessage(text, limit) => {
             let text = word::quoted(text);
-            format!("wait until listeners heard {text}{}", short::within(*limit))
+            format!("wait until listeners heard {text}{}", short::timeout_suffix(*limit))
         }
         Step::StartWorkload(name) => format!("start workload {}", word::word(name)),
         Step::StopWorkload(name) => format!("stop workload {}", word::word(name)),
@@ -309,42 +312,42 @@ fn words(step: &Step, roster: &Roster) -> Result<String, UnwritableStep> {
             [invariant] => format!("expect invariant {invariant} holds"),
             _ => "expect invariants hold".to_owned(),
         },
-        Step::Let(name, value) => format!("let {name} = {}", short::let_value(value, roster)),
+        Step::Let(name, value) => format!("let {name} = {}", short::let_value(value, directory)),
         Step::Upgrade(nodes, version) => {
             let versions: Vec<_> = Version::all_with_patches().collect();
-            format!("upgrade {} to {}", names(nodes, roster), word_for(&versions, version))
+            format!("upgrade {} to {}", names(nodes, directory), keyword_for(&versions, version))
         }
-        Step::Log(nodes) => format!("log {}", all_or(nodes, roster)),
+        Step::Log(nodes) => format!("log {}", names_or_all(nodes, directory)),
         Step::Note(text) => word::comment(text),
-        Step::Ask => "ask".to_owned(),
+        Step::AskQuestion => "ask".to_owned(),
     })
 }
 
 /// Returns a node's name. Unknown nodes get a deliberately invalid name, so that the parser rejects
 /// the line.
-fn name(node: NodeNo, roster: &Roster) -> String {
-    if node.index() < roster.len() { roster.name(node) } else { format!("node-{}", node.0) }
+fn name(node: NodeNo, directory: &NodeDirectory) -> String {
+    if node.index() < directory.len() { directory.name(node) } else { format!("node-{}", node.0) }
 }
 
-fn names(nodes: &[NodeNo], roster: &Roster) -> String {
-    let names: Vec<String> = nodes.iter().map(|&node| name(node, roster)).collect();
+fn names(nodes: &[NodeNo], directory: &NodeDirectory) -> String {
+    let names: Vec<String> = nodes.iter().map(|&node| name(node, directory)).collect();
     names.join(" ")
 }
 
 /// Formats a list of nodes, or `all` if it contains every node.
-fn all_or(nodes: &[NodeNo], roster: &Roster) -> String {
-    let is_all = nodes.len() > 1 && roster.all().eq(nodes.iter().copied());
-    if is_all { "all".to_owned() } else { names(nodes, roster) }
+fn names_or_all(nodes: &[NodeNo], directory: &NodeDirectory) -> String {
+    let is_all = nodes.len() > 1 && directory.all().eq(nodes.iter().copied());
+    if is_all { "all".to_owned() } else { names(nodes, directory) }
 }
 
 /// Formats groups separated by `|`. A single group is followed by `| rest`.
-fn groups(groups: &[Vec<NodeNo>], roster: &Roster) -> String {
-    let groups: Vec<String> = groups.iter().map(|group| names(group, roster)).collect();
+fn groups(groups: &[Vec<NodeNo>], directory: &NodeDirectory) -> String {
+    let groups: Vec<String> = groups.iter().map(|group| names(group, directory)).collect();
     if let [group] = &groups[..] { format!("{group} | rest") } else { groups.join(" | ") }
 }
 
 /// Looks up the keyword for `value` in one of the parser's tables.
-fn word_for<T: PartialEq>(choices: &[(&'static str, T)], value: &T) -> &'static str {
+fn keyword_for<T: PartialEq>(choices: &[(&'static str, T)], value: &T) -> &'static str {
     choices.iter().find(|(_, choice)| choice == value).map_or("?", |(word, _)| word)
 }
 

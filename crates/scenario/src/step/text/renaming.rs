@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::ops::Range;
 
 use crate::inquiry::QueryTarget;
-use crate::roster::{DEFAULT_IP, Roster};
+use crate::roster::{DEFAULT_IP, NodeDirectory};
 use crate::step::arguments::{
     cluster_command, find_called_command, find_command, find_operands, find_value,
 };
@@ -16,16 +16,16 @@ use crate::template::{self, PlaceholderValue, TemplatePiece};
 use sim_engine::network::NodeNo;
 
 /// Commands whose next two arguments are a node's host and port.
-const WITH_ADDRESS: [&[&str]; 4] =
+const ADDRESS_COMMANDS: [&[&str]; 4] =
     [&["cluster", "meet"], &["migrate"], &["replicaof"], &["slaveof"]];
 
 /// A mapping from old nodes to new nodes.
 #[derive(Clone, Copy)]
 pub struct Renaming<'a> {
     /// The original nodes.
-    pub before: &'a Roster,
+    pub before: &'a NodeDirectory,
     /// The new nodes.
-    pub now: &'a Roster,
+    pub after: &'a NodeDirectory,
     /// Maps an original node to its new number, or to `None` if it was removed.
     pub moved: &'a dyn Fn(NodeNo) -> Option<NodeNo>,
 }
@@ -40,20 +40,20 @@ impl Renaming<'_> {
     /// addresses are unchanged.
     pub fn address(&self, address: SocketAddr) -> Option<SocketAddr> {
         match self.before.at(address) {
-            Some(node) => self.node(node).map(|node| self.now.address(node)),
+            Some(node) => self.node(node).map(|node| self.after.address(node)),
             None => Some(address),
         }
     }
 
     /// Renames the nodes in a redis-cli step. Returns `None` if it refers to a removed node.
     pub fn redis_cli(&self, cli: &RedisCli) -> Option<RedisCli> {
-        let manner = match cli.manner {
-            CliRunMode::Beside(node) => CliRunMode::Beside(self.node(node)?),
+        let mode = match cli.mode {
+            CliRunMode::SameSideAsNode(node) => CliRunMode::SameSideAsNode(self.node(node)?),
             CliRunMode::Direct(Some(node)) => CliRunMode::Direct(Some(self.node(node)?)),
             other => other,
         };
-        let mut on_each = cli.on_each.clone();
-        if let Some(QueryTarget::Nodes(nodes)) = &mut on_each {
+        let mut targets = cli.targets.clone();
+        if let Some(QueryTarget::Nodes(nodes)) = &mut targets {
             for node in nodes {
                 *node = self.node(*node)?;
             }
@@ -62,23 +62,23 @@ impl Renaming<'_> {
         let words = self.command_line(&cli.words)?;
         if words == cli.words {
             let hosts = cli.hosts.renumbered(self.moved)?;
-            return Some(RedisCli { manner, on_each, hosts, ..cli.clone() });
+            return Some(RedisCli { mode, targets, hosts, ..cli.clone() });
         }
-        let mut renamed = RedisCli::new(words, manner);
+        let mut renamed = RedisCli::new(words, mode);
         renamed.line.push_str(&template::expand(&pipes(&cli.filters), |_| None).text);
         Some(RedisCli {
-            on_each,
-            typed: cli.typed.clone(),
+            targets,
+            stdin: cli.stdin.clone(),
             filters: cli.filters.clone(),
             ..renamed
         })
     }
 
     /// Renames the nodes in a line of redis-cli input.
-    pub fn typed(&self, text: &str) -> Option<String> {
+    pub fn input_line(&self, text: &str) -> Option<String> {
         let mut words: Vec<String> = text.split(' ').map(str::to_owned).collect();
         self.command(&mut words)?;
-        self.braces(&words.join(" "))
+        self.placeholders(&words.join(" "))
     }
 
     /// Renames the nodes in a client command. Returns the command unchanged if it refers to a
@@ -96,7 +96,7 @@ impl Renaming<'_> {
             None => self.host_and_port_options(&mut renamed)?..words.len(),
         };
         self.command(&mut renamed[command])?;
-        renamed.iter().map(|word| self.braces(word)).collect()
+        renamed.iter().map(|word| self.placeholders(word)).collect()
     }
 
     /// Renames the `HOST:PORT` arguments of `--cluster`. Returns the indices of the Redis command of
@@ -134,7 +134,7 @@ impl Renaming<'_> {
 
     /// Rewrites the address argument of a command such as CLUSTER MEET or MIGRATE.
     fn command(&self, words: &mut [String]) -> Option<()> {
-        for name in WITH_ADDRESS {
+        for name in ADDRESS_COMMANDS {
             if let Some((command, [host, port, ..])) = words.split_at_mut_checked(name.len())
                 && command.iter().zip(name).all(|(word, name)| word.eq_ignore_ascii_case(name))
             {
@@ -157,23 +157,23 @@ impl Renaming<'_> {
         };
 
         let old = self.before.address(node);
-        let new = self.now.address(self.node(node)?);
+        let new = self.after.address(self.node(node)?);
         let host = if old.ip() == new.ip() { host.to_owned() } else { new.ip().to_string() };
         Some((host, new.port().to_string()))
     }
 
     /// Renames the nodes in placeholders such as `{7001.id}` and `{7001.port}`.
-    fn braces(&self, text: &str) -> Option<String> {
+    fn placeholders(&self, text: &str) -> Option<String> {
         let mut renamed = text.to_owned();
         for piece in template::pieces(text).into_iter().rev() {
-            let TemplatePiece::Pair(at, inner) = piece else { continue };
+            let TemplatePiece::Braced(at, inner) = piece else { continue };
             let meaning = template::resolve(inner, self.before, |_| None);
             if let Some(PlaceholderValue::Id(node) | PlaceholderValue::Port(node)) = meaning
                 && let Some((name, _)) = inner.rsplit_once('.')
             {
                 let now = self.node(node)?;
-                if self.now.address(now) != self.before.address(node) {
-                    renamed.replace_range(at + 1..at + 1 + name.len(), &self.now.name(now));
+                if self.after.address(now) != self.before.address(node) {
+                    renamed.replace_range(at + 1..at + 1 + name.len(), &self.after.name(now));
                 }
             }
         }
@@ -189,13 +189,13 @@ mod tests {
     /// has six local nodes and one named host.
     fn renamed(line: &str) -> Option<String> {
         let of = |ports: std::ops::Range<u16>| {
-            let mut roster = Roster::default();
+            let mut directory = NodeDirectory::default();
             for port in ports {
-                roster.add(SocketAddr::new(DEFAULT_IP, port)).unwrap();
+                directory.add(SocketAddr::new(DEFAULT_IP, port)).unwrap();
             }
-            let named = roster.add("10.0.0.1:6379".parse().unwrap()).unwrap();
-            roster.add_alias(named, "cache-7001:6379", true);
-            roster
+            let named = directory.add("10.0.0.1:6379".parse().unwrap()).unwrap();
+            directory.add_alias(named, "cache-7001:6379", true);
+            directory
         };
         let (before, now) = (of(7_000..7_006), of(7_000..7_005));
         let moved = |node: NodeNo| match node.0 {
@@ -204,8 +204,8 @@ mod tests {
             behind => Some(NodeNo(behind - 1)),
         };
         let words = line.split(' ').map(str::to_owned).collect();
-        let renaming = Renaming { before: &before, now: &now, moved: &moved };
-        let cli = renaming.redis_cli(&RedisCli::new(words, CliRunMode::Whole))?;
+        let renaming = Renaming { before: &before, after: &now, moved: &moved };
+        let cli = renaming.redis_cli(&RedisCli::new(words, CliRunMode::Foreground))?;
         cli.line.strip_prefix("redis-cli ").map(str::to_owned)
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::step::network::all_pairs;
 use crate::step::text::{UnwritableStep, lines};
 use crate::step::{ProcessAction, Step};
@@ -20,7 +20,7 @@ use sim_store::time::Time;
 pub fn schedule_lines(
     schedule: &Schedule,
     begin: Time,
-    roster: &Roster,
+    directory: &NodeDirectory,
 ) -> Result<Vec<String>, UnwritableStep> {
     let mut delayed = Vec::new();
     let mut immediate = Vec::new();
@@ -29,14 +29,14 @@ pub fn schedule_lines(
             return Err(UnwritableStep::TooEarly(fault.clone()));
         }
 
-        let step = step(fault).with_rest(roster);
+        let step = step(fault).with_rest_group(directory);
         if *due == begin {
-            immediate.extend(step.lines(roster)?);
+            immediate.extend(step.lines(directory)?);
         } else {
             let at = None;
             let after = Some(due.since(begin));
-            let lasts = None;
-            delayed.extend(lines(at, after, lasts, &step, roster)?);
+            let duration = None;
+            delayed.extend(lines(at, after, duration, &step, directory)?);
         }
     }
 
@@ -49,7 +49,7 @@ fn step(fault: &Fault) -> Step {
     if let Some((action, node)) = ProcessAction::of(fault) {
         return Step::Process(action, vec![node]);
     }
-    Step::Disturb(vec![match fault {
+    Step::Faults(vec![match fault {
         Fault::Cut(ways) => Fault::Cut(grouped(ways)),
         Fault::Mend(ways) => Fault::Mend(grouped(ways)),
         _ => fault.clone(),

@@ -1,25 +1,25 @@
 //! Writes terminal commands, such as redis-cli and `cat`.
 
 use crate::inquiry::QueryTarget;
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::shell::Filter;
-use crate::step::text::{all_or, name, word};
+use crate::step::text::{name, names_or_all, word};
 use crate::step::{CliRunMode, Command, NamedHosts, RedisCli};
 use crate::units::is_digits;
 
 impl RedisCli {
     /// Creates a redis-cli invocation with these arguments, without input or pipes.
     #[must_use]
-    pub fn new(words: Vec<String>, manner: CliRunMode) -> RedisCli {
-        let quoted = words.iter().map(|word| word::quote(word));
+    pub fn new(words: Vec<String>, mode: CliRunMode) -> RedisCli {
+        let quoted = words.iter().map(|word| word::quote_word(word));
         let line: Vec<String> = std::iter::once("redis-cli".to_owned()).chain(quoted).collect();
         let line = line.join(" ");
         RedisCli {
             line,
             words,
-            typed: Vec::new(),
-            manner,
-            on_each: None,
+            stdin: Vec::new(),
+            mode,
+            targets: None,
             filters: Vec::new(),
             hosts: NamedHosts::default(),
             has_tty: true,
@@ -28,22 +28,22 @@ impl RedisCli {
     }
 }
 
-pub(super) fn command(command: &Command, roster: &Roster) -> String {
+pub(super) fn command(command: &Command, directory: &NodeDirectory) -> String {
     match command {
-        Command::RedisCli(cli) => redis_cli(cli, roster),
+        Command::RedisCli(cli) => redis_cli(cli, directory),
         Command::Version => "redis-server -v".to_owned(),
         Command::Server(node) => {
-            let config = format!("{}/redis.conf", name(*node, roster));
+            let config = format!("{}/redis.conf", name(*node, directory));
             format!("redis-server {}", path(&config))
         }
-        Command::Show(document) => {
+        Command::Cat(document) => {
             format!("cat {}{}", path(&document.path), pipes(&document.filters))
         }
         Command::PipedLogs(nodes, filters) => {
-            format!("log {}{}", all_or(nodes, roster), pipes(filters))
+            format!("log {}{}", names_or_all(nodes, directory), pipes(filters))
         }
         Command::Password(password) => format!("export REDISCLI_AUTH={}", word::word(password)),
-        Command::Nothing => "cd".to_owned(),
+        Command::NoOp => "cd".to_owned(),
     }
 }
 
@@ -54,25 +54,25 @@ fn path(path: &str) -> String {
 }
 
 /// Formats a redis-cli step from its original command line, including any pipes.
-fn redis_cli(cli: &RedisCli, roster: &Roster) -> String {
-    let text = if let CliRunMode::Direct(_) = cli.manner { cli.command_text() } else { &cli.line };
+fn redis_cli(cli: &RedisCli, directory: &NodeDirectory) -> String {
+    let text = if let CliRunMode::Direct(_) = cli.mode { cli.command_text() } else { &cli.line };
     // Leave ranges unescaped, so that the parser expands them again.
-    let line = word::with_braces(text, |_, inner| is_expanded_range(inner, cli));
+    let line = word::escape_braces(text, |_, inner| is_expanded_range(inner, cli));
 
-    match cli.manner {
-        CliRunMode::Whole => line,
-        CliRunMode::Direct(None) => match &cli.on_each {
+    match cli.mode {
+        CliRunMode::Foreground => line,
+        CliRunMode::Direct(None) => match &cli.targets {
             None => line,
             Some(QueryTarget::Nodes(nodes)) => {
-                let names: Vec<String> = nodes.iter().map(|&node| name(node, roster)).collect();
+                let names: Vec<String> = nodes.iter().map(|&node| name(node, directory)).collect();
                 format!("on {} {line}", names.join(" "))
             }
             Some(_) => format!("on all {line}"),
         },
-        CliRunMode::Direct(Some(node)) => format!("on {} {line}", name(node, roster)),
+        CliRunMode::Direct(Some(node)) => format!("on {} {line}", name(node, directory)),
         CliRunMode::Aborted(requests) => format!("abort after {requests}: {line}"),
         CliRunMode::Background => format!("in background: {line}"),
-        CliRunMode::Beside(node) => format!("beside {}: {line}", name(node, roster)),
+        CliRunMode::SameSideAsNode(node) => format!("beside {}: {line}", name(node, directory)),
     }
 }
 
@@ -92,7 +92,7 @@ pub(super) fn pipes(filters: &[Filter]) -> String {
     let mut text = String::new();
     for filter in filters {
         let words: Vec<String> =
-            filter.words().iter().map(|word| word::for_a_shell(word)).collect();
+            filter.words().iter().map(|word| word::shell_quote(word)).collect();
         text.push_str(" | ");
         text.push_str(&words.join(" "));
     }

@@ -5,23 +5,23 @@ const KEYWORDS: [&str; 7] = ["=", "contains", "different", "matches", "same", "t
 
 /// Formats `text` as one word, quoting it if necessary.
 pub(super) fn word(text: &str) -> String {
-    counted(text, &[])
+    word_with_counter(text, &[])
 }
 
 /// Like [`word`], but does not escape the `{n}` placeholders at the offsets in `numbers`.
-pub(super) fn counted(text: &str, numbers: &[usize]) -> String {
-    let written = with_braces(text, |at, _| numbers.contains(&at));
-    if KEYWORDS.contains(&text) { in_quotes(&written) } else { quote(&written) }
+pub(super) fn word_with_counter(text: &str, numbers: &[usize]) -> String {
+    let written = escape_braces(text, |at, _| numbers.contains(&at));
+    if KEYWORDS.contains(&text) { in_quotes(&written) } else { quote_word(&written) }
 }
 
 /// Formats `text` as one word that is always quoted.
 pub(super) fn quoted(text: &str) -> String {
-    in_quotes(&with_braces(text, |_, _| false))
+    in_quotes(&escape_braces(text, |_, _| false))
 }
 
 /// Quotes `text` if necessary, without escaping braces.
 #[must_use]
-pub fn quote(text: &str) -> String {
+pub fn quote_word(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:/,+*?@%={}[]()^~".contains(c);
     let is_bare = !text.is_empty() && text.chars().all(is_plain);
     if is_bare { text.to_owned() } else { in_quotes(text) }
@@ -43,22 +43,22 @@ fn in_quotes(text: &str) -> String {
 }
 
 /// Formats an argument of a piped program, using shell quoting rules.
-pub(super) fn for_a_shell(text: &str) -> String {
-    let written = with_braces(text, |_, _| false);
+pub(super) fn shell_quote(text: &str) -> String {
+    let written = escape_braces(text, |_, _| false);
     let suits_single_quotes = text.contains(['\\', '"', '$', '`']) && !text.contains('\'');
-    if suits_single_quotes { format!("'{written}'") } else { quote(&written) }
+    if suits_single_quotes { format!("'{written}'") } else { quote_word(&written) }
 }
 
 /// Formats a comment step. All braces are escaped by doubling them, because they would otherwise be
 /// parsed as placeholders.
 pub(super) fn comment(text: &str) -> String {
-    format!("# {}", doubled(text, |_, _| true)).trim_end().to_owned()
+    format!("# {}", double_braces(text, |_, _| true)).trim_end().to_owned()
 }
 
 /// Escapes braces that could be parsed as a placeholder or a range. A pair of braces is left
 /// unescaped if `stays` returns true for its offset and contents.
-pub(super) fn with_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> String {
-    doubled(text, |offset, inner| may_be_placeholder(inner) && !stays(offset, inner))
+pub(super) fn escape_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> String {
+    double_braces(text, |offset, inner| may_be_placeholder(inner) && !stays(offset, inner))
 }
 
 fn may_be_placeholder(inner: &str) -> bool {
@@ -69,7 +69,7 @@ fn may_be_placeholder(inner: &str) -> bool {
 /// an extra pair, because the parser strips one.
 ///
 /// `needs_escape` receives the offset of the innermost opening brace and the text inside the pair.
-fn doubled(text: &str, needs_escape: impl Fn(usize, &str) -> bool) -> String {
+fn double_braces(text: &str, needs_escape: impl Fn(usize, &str) -> bool) -> String {
     let mut escaped = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(start) = rest.find('{') {
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(word("{tag}key"), "{{tag}}key");
         assert_eq!(word("{{n}}"), "{{{n}}}");
         assert_eq!(word("{\"a\":{}}"), r#""{\"a\":{}}""#);
-        assert_eq!(counted("{n}:{n}", &[0]), "{n}:{{n}}");
+        assert_eq!(word_with_counter("{n}:{n}", &[0]), "{n}:{{n}}");
         assert_eq!(comment("{ }"), "# {{ }}");
     }
 
@@ -118,14 +118,14 @@ mod tests {
         let written =
             ["key:1", "\"\"", "\"a b\"", "\"within\"", r#""a\"\\\n""#, "\"=\"", "\"wörd\""];
         assert_eq!(words, written);
-        assert_eq!(for_a_shell("{print $1}"), "'{print $1}'");
-        assert_eq!(for_a_shell("a b"), "\"a b\"");
+        assert_eq!(shell_quote("{print $1}"), "'{print $1}'");
+        assert_eq!(shell_quote("a b"), "\"a b\"");
     }
 
     proptest! {
         #[test]
         fn escaped_braces_round_trip(text in "[{}a ]{0,12}") {
-            let written = with_braces(&text, |_, _| false);
+            let written = escape_braces(&text, |_, _| false);
             prop_assert_eq!(template::expand(&written, |_| None).text, text);
         }
     }

@@ -16,7 +16,7 @@ use sim_runner::server_log::line::{LogLevel, Writer, parse as parse_line};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::resp::Args;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
@@ -249,7 +249,7 @@ pub(super) fn describe(plan: &Plan, seed: Seed, span: ByteSpan, crash: &Crash) -
     };
 
     let name = plan.name(crash.node);
-    let time = human(Span(crash.at.0));
+    let time = human_readable(Span(crash.at.0));
     let message = format!("node {name} {failure} at +{time} (seed {})", seed.0);
     let label = if span.is_empty() { "before the first step" } else { "during this step" };
     let excerpt = match &crash.end {
@@ -286,9 +286,10 @@ pub(super) fn outcome(
     match (crash, failure) {
         (None, failure) => (ending, failure),
         (Some(crash), None) => (Ending::Unexpected, Some(crash)),
-        (Some(crash), Some(Diagnostic { span, message, .. })) => {
-            (Ending::Unexpected, Some(crash.see(span, format!("the script ended here: {message}"))))
-        }
+        (Some(crash), Some(Diagnostic { span, message, .. })) => (
+            Ending::Unexpected,
+            Some(crash.with_secondary(span, format!("the script ended here: {message}"))),
+        ),
     }
 }
 

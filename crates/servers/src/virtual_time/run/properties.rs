@@ -72,7 +72,8 @@ impl<'p> PropertyChecks<'p> {
         }
 
         let configs = plan.nodes.iter().map(|node| &node.config);
-        let settled = plan.formation.filter(|formation| formation.start == StartState::Converged);
+        let settled =
+            plan.initial_cluster.filter(|formation| formation.start == StartState::Converged);
         let feed = CheckerFeed {
             checker: PropertyChecker::new(Time::ZERO, paths, configs),
             warm_up_starts: settled.map_or(0, |formation| formation.nodes() as usize),
@@ -135,7 +136,7 @@ impl<'p> PropertyChecks<'p> {
 }
 
 fn is_instant_expectation(planned: &PlannedStep) -> bool {
-    planned.step.is_assertion() && planned.at.is_none() && planned.lasts.is_none()
+    planned.step.is_assertion() && planned.at.is_none() && planned.duration.is_none()
 }
 
 fn check_replicas(plan: &Plan, nodes: &RealNodes, checker: &PropertyChecker, report: &mut Report) {

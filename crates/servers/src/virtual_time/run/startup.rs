@@ -80,7 +80,7 @@ pub(super) fn prepare(
 /// created in a settled state, but real servers have to get there, and that must not shift the
 /// times in the script.
 fn warm_up_time(plan: &Plan, model: &Setup) -> Span {
-    if plan.formation.is_none_or(|formation| formation.start != StartState::Converged) {
+    if plan.initial_cluster.is_none_or(|formation| formation.start != StartState::Converged) {
         return Span::ZERO;
     }
 
@@ -116,14 +116,14 @@ fn startup_stream(seed: Seed, number: u64) -> SmallRngStream {
 impl VirtualRun<'_> {
     /// Starts a pre-formed cluster and waits until it serves.
     pub(super) fn start_cluster(&mut self) -> RunResult {
-        let Some(formation) = self.plan.formation else { return Ok(()) };
+        let Some(formation) = self.plan.initial_cluster else { return Ok(()) };
         let members: Vec<NodeNo> =
             self.plan.roster.all().take(formation.nodes() as usize).collect();
         let starts_settled = formation.start == StartState::Converged;
         let warm_up = self.net.nodes.warm_up;
 
         // The nodes start at different times within this period.
-        let spread = if starts_settled { SPREAD.min(warm_up) } else { formation.spread };
+        let spread = if starts_settled { SPREAD.min(warm_up) } else { formation.start_spread };
         self.schedule_starts(&members, spread);
         if warm_up > Span::ZERO {
             self.warm_up()?;

@@ -122,7 +122,7 @@ impl<'a> RealCluster<'a> {
 
     /// Starts the initial nodes and waits for the cluster to converge.
     pub(crate) fn settle(&mut self) -> Result<(), RealError> {
-        let Some(formation) = self.plan.formation else { return Ok(()) };
+        let Some(formation) = self.plan.initial_cluster else { return Ok(()) };
         let begun = Instant::now();
         let running: Vec<NodeNo> =
             self.plan.roster.all().take(formation.nodes() as usize).collect();

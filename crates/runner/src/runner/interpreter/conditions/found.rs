@@ -12,7 +12,9 @@ use crate::runner::interpreter::reasons::{DownReason, listed, name_of};
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry};
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{Condition, Field, Operand, PEER_STATUSES, PeerStatus, State};
+use sim_scenario::condition::{
+    ClusterInfoState, Condition, Field, FieldOperand, PEER_STATUSES, PeerStatus,
+};
 use sim_scenario::units::plural;
 use sim_store::slot::Slot;
 
@@ -26,7 +28,7 @@ impl WatchedCondition<'_> {
         match condition {
             // Compound conditions.
             Condition::Not(inner) => self.describe(view, inner),
-            Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
+            Condition::EachRunning(_) | Condition::Each(_) | Condition::All(_) => {
                 self.describe_parts(view, condition)
             }
 
@@ -55,9 +57,9 @@ impl WatchedCondition<'_> {
             }
             Condition::State(node, _)
             | Condition::SlotCount(node, ..)
-            | Condition::Knows(node, _)
+            | Condition::KnownNodes(node, _)
             | Condition::Field(node, ..)
-            | Condition::Sees(node, ..)
+            | Condition::PeerStatus(node, ..)
             | Condition::Key(node, ..)
                 if is_frozen(view.status(*node)) =>
             {
@@ -71,13 +73,13 @@ impl WatchedCondition<'_> {
                 let count = view.myself(*node).map_or(0, |myself| myself.slot_count);
                 format!("owns {}", plural(usize::from(count), "slot"))
             }),
-            Condition::Knows(node, _) => self.describe_node(view, *node, &|| {
+            Condition::KnownNodes(node, _) => self.describe_node(view, *node, &|| {
                 format!("knows {}", plural(view.known_nodes(*node).unwrap_or(0), "node"))
             }),
             Condition::Field(node, field, _, operand) => self.describe_node(view, *node, &|| {
                 describe_fields(&view.info(*node).unwrap_or_default(), field, operand)
             }),
-            Condition::Sees(node, subject, _) => {
+            Condition::PeerStatus(node, subject, _) => {
                 self.describe_node(view, *node, &|| self.describe_entries(view, *node, *subject))
             }
             Condition::Key(node, key, _) => {
@@ -129,7 +131,7 @@ impl WatchedCondition<'_> {
     }
 
     fn describe_health(&self, view: &dyn ClusterView) -> String {
-        let is_ok = Condition::Cluster(State::Ok);
+        let is_ok = Condition::Cluster(ClusterInfoState::Ok);
         if self.value_of(view, &is_ok) == Truth::True
             && let Some(unserved) = Unserved::find(self.plan, view, Redirects::OfAllNodes)
         {
@@ -249,9 +251,9 @@ impl WatchedCondition<'_> {
 }
 
 /// Quotes the CLUSTER INFO fields on both sides of a comparison.
-fn describe_fields(info: &str, field: &Field, operand: &Operand) -> String {
+fn describe_fields(info: &str, field: &Field, operand: &FieldOperand) -> String {
     let mut text = format!("has {}:{}", field.0, number(info, field));
-    if let Operand::Field(other) = operand {
+    if let FieldOperand::Field(other) = operand {
         text += &format!(" and {}:{}", other.0, number(info, other));
     }
     text

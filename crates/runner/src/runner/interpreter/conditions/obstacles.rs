@@ -6,7 +6,7 @@ use crate::runner::interpreter::reasons::{self, DownReason, Observed};
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::view::ClusterView;
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_store::slot::Slot;
 
 impl WatchedCondition<'_> {
@@ -20,12 +20,12 @@ impl WatchedCondition<'_> {
     /// because a failure has not been detected yet.
     pub(crate) fn already(&self, view: &dyn ClusterView) -> String {
         let is_about_health = match self.condition {
-            Condition::Healthy | Condition::Cluster(State::Ok) | Condition::State(_, State::Ok) => {
-                true
-            }
-            Condition::Every(each) => {
-                each.iter().any(|(_, inner)| matches!(inner, Condition::State(_, State::Ok)))
-            }
+            Condition::Healthy
+            | Condition::Cluster(ClusterInfoState::Ok)
+            | Condition::State(_, ClusterInfoState::Ok) => true,
+            Condition::EachRunning(each) => each
+                .iter()
+                .any(|(_, inner)| matches!(inner, Condition::State(_, ClusterInfoState::Ok))),
             _ => false,
         };
 
@@ -77,20 +77,20 @@ impl WatchedCondition<'_> {
                             only the service to clients, and holds now";
                 Some(hint.to_owned())
             }
-            Condition::Cluster(State::Ok) | Condition::Healthy => {
+            Condition::Cluster(ClusterInfoState::Ok) | Condition::Healthy => {
                 let node =
                     self.plan.roster.members().find(|&node| self.reports_fail(view, node))?;
                 DownReason::of(self.plan, view, node)?.hint(self.plan, view)
             }
-            Condition::State(node, State::Ok) if self.reports_fail(view, *node) => {
+            Condition::State(node, ClusterInfoState::Ok) if self.reports_fail(view, *node) => {
                 DownReason::of(self.plan, view, *node)?.hint(self.plan, view)
             }
-            Condition::Knows(node, _) | Condition::Sees(node, ..)
+            Condition::KnownNodes(node, _) | Condition::PeerStatus(node, ..)
                 if view.known_nodes(*node) == Some(1) =>
             {
                 DownReason::Alone.hint(self.plan, view)
             }
-            Condition::Sees(node, subject, PeerStatus::Pfail | PeerStatus::Fail)
+            Condition::PeerStatus(node, subject, PeerStatus::Pfail | PeerStatus::Fail)
                 if node == subject =>
             {
                 let name = self.plan.name(*node);
@@ -98,13 +98,13 @@ impl WatchedCondition<'_> {
                     "a node never flags itself; `{name} is fail` checks only the other nodes"
                 ))
             }
-            Condition::State(node, State::Fail)
-            | Condition::Sees(node, _, PeerStatus::Pfail | PeerStatus::Fail) => {
+            Condition::State(node, ClusterInfoState::Fail)
+            | Condition::PeerStatus(node, _, PeerStatus::Pfail | PeerStatus::Fail) => {
                 // Waiting longer only helps if there is a failure left to detect.
                 reasons::undetected(self.plan, view)?;
                 reasons::detection_hint(view, *node)
             }
-            Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
+            Condition::EachRunning(_) | Condition::Each(_) | Condition::All(_) => {
                 self.first_false_part(view, condition).and_then(|inner| self.advice(view, inner))
             }
             _ => None,
@@ -117,7 +117,9 @@ impl WatchedCondition<'_> {
         view: &dyn ClusterView,
         condition: &Condition,
     ) -> Option<String> {
-        let &Condition::State(node, State::Ok) = self.first_false_part(view, condition)? else {
+        let &Condition::State(node, ClusterInfoState::Ok) =
+            self.first_false_part(view, condition)?
+        else {
             return None;
         };
         if *condition != Condition::joined(node, &self.plan.roster) {
@@ -131,7 +133,8 @@ impl WatchedCondition<'_> {
             .members()
             .filter(|&peer| peer != node && is_active(self.plan, view, peer))
             .partition(|&peer| {
-                self.value_of(view, &Condition::Sees(peer, node, PeerStatus::Ok)) == Truth::True
+                self.value_of(view, &Condition::PeerStatus(peer, node, PeerStatus::Ok))
+                    == Truth::True
             });
         let first_aware = self.plan.name(*aware.first()?);
         let observers =
@@ -152,9 +155,9 @@ impl WatchedCondition<'_> {
 
         match condition {
             // A node that is down fails every condition on its state.
-            Condition::Sees(node, ..)
+            Condition::PeerStatus(node, ..)
             | Condition::State(node, _)
-            | Condition::Knows(node, _)
+            | Condition::KnownNodes(node, _)
             | Condition::SlotCount(node, ..)
             | Condition::Field(node, ..)
             | Condition::Key(node, ..)
@@ -169,7 +172,7 @@ impl WatchedCondition<'_> {
                 }
             }
             Condition::Healthy => {
-                let is_ok = Condition::Cluster(State::Ok);
+                let is_ok = Condition::Cluster(ClusterInfoState::Ok);
                 if self.value_of(view, &is_ok) != Truth::True {
                     return is_ok;
                 }
@@ -197,7 +200,7 @@ impl WatchedCondition<'_> {
         }
         let Unserved::Outage(_, service) = unserved else { return None };
         let owner = service.node.filter(|&owner| self.reports_fail(view, owner))?;
-        Some(Condition::State(owner, State::Ok))
+        Some(Condition::State(owner, ClusterInfoState::Ok))
     }
 
     /// Returns the first slot of a range that some running member does not assign to `owner`.

@@ -84,7 +84,7 @@ impl CommandOutcome {
             kind,
             key: if is_read { None } else { query.key() },
             is_read,
-            is_in_background: cli.manner == CliRunMode::Background,
+            is_in_background: cli.mode == CliRunMode::Background,
             has_own_error: !query.command.is_empty(),
             error: None,
         }

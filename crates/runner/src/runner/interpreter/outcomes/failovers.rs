@@ -27,7 +27,7 @@ impl dyn Backend<'_> + '_ {
         if !self.script().outcomes.is_enabled {
             return;
         }
-        let line = cli.typed.iter().find(|line| StepKind::of_command(&line.words()) == FAILOVER);
+        let line = cli.stdin.iter().find(|line| StepKind::of_command(&line.words()) == FAILOVER);
         let span = match line {
             Some(line) => line.span.clone(),
             None if cli.kind() == FAILOVER => self.script().span.clone(),
@@ -48,7 +48,7 @@ impl dyn Backend<'_> + '_ {
             && step.kind() == FAILOVER
         {
             let span = self.script().span.clone();
-            self.watch_failovers(&self.target_nodes(&query.asked), &span);
+            self.watch_failovers(&self.target_nodes(&query.target), &span);
         }
     }
 
@@ -100,11 +100,13 @@ impl dyn Backend<'_> + '_ {
 
 /// Returns true if a step checks that `node` is still a replica, or that its failover timed out.
 fn checks_role(planned: &PlannedStep, node: NodeNo) -> bool {
-    let is_node = |other: NodeNo| other == node || planned.has_names;
+    let is_node = |other: NodeNo| other == node || planned.has_runtime_placeholders;
     let is_about_role = |part: &Condition| match part {
-        Condition::Sees(_, peer, PeerStatus::Replica | PeerStatus::ReplicaOf(_)) => is_node(*peer),
+        Condition::PeerStatus(_, peer, PeerStatus::Replica | PeerStatus::ReplicaOf(_)) => {
+            is_node(*peer)
+        }
         Condition::Not(inner) => {
-            matches!(**inner, Condition::Sees(_, peer, PeerStatus::Master) if is_node(peer))
+            matches!(**inner, Condition::PeerStatus(_, peer, PeerStatus::Master) if is_node(peer))
         }
         Condition::Output(text) => text.contains("timed out"),
         _ => false,

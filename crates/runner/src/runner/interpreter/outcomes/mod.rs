@@ -142,7 +142,7 @@ impl dyn Backend<'_> + '_ {
         }
         if step.after.is_none() {
             match &step.step {
-                Step::Command(_) | Step::WaitForTool(_) => self.record_commands(),
+                Step::Command(_) | Step::WaitForCli(_) => self.record_commands(),
                 assertion if assertion.is_assertion() => self.record_check(assertion),
                 _ => {}
             }
@@ -191,7 +191,7 @@ impl dyn Backend<'_> + '_ {
         let mut keys = Vec::new();
         if let Step::ExpectReply(query) | Step::WaitReply(query, _) = assertion
             && !query.negated
-            && matches!(query.test, ReplyCheck::Equal(_) | ReplyCheck::Contains(_))
+            && matches!(query.check, ReplyCheck::Equal(_) | ReplyCheck::Contains(_))
         {
             keys.extend(query.key());
         }

@@ -85,20 +85,23 @@ impl dyn Backend<'_> + '_ {
 
     /// Returns the readiness of every pod, including the unready pods that match no node.
     fn all_pods(&self, step: &PodStep) -> Vec<PodStatus> {
-        let roster = &self.plan().roster;
-        let has_pod_table = roster.members().any(|node| roster.machine(node).is_some());
+        let directory = &self.plan().roster;
+        let has_pod_table = directory.members().any(|node| directory.machine(node).is_some());
         let mut pods = Vec::new();
-        for node in roster.members().filter(|&node| self.pod_exists(node)) {
+        for node in directory.members().filter(|&node| self.pod_exists(node)) {
             let is_ready = self.is_pod_ready(node, step.options.readiness);
             // A dead node that is not in the pod table is only an entry that was never forgotten.
-            if !is_ready && has_pod_table && roster.pod(node).or(roster.machine(node)).is_none() {
+            if !is_ready
+                && has_pod_table
+                && directory.pod(node).or(directory.machine(node)).is_none()
+            {
                 continue;
             }
             pods.push(PodStatus { name: self.pod_name(node), node: Some(node), is_ready });
         }
 
         // Add the rows of the pod table that match no node.
-        for name in &roster.unready_pods {
+        for name in &directory.unready_pods {
             if pods.iter().all(|pod| pod.name != *name) {
                 pods.push(PodStatus { name: name.clone(), node: None, is_ready: false });
             }

@@ -29,7 +29,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// The time between two samples, which is the period of the cluster cron (§7).
@@ -186,8 +186,10 @@ impl SettlingWatch {
     pub(crate) fn describe(&self, plan: &Plan, view: &dyn ClusterView, now: Time) -> Observed {
         let quiet_for = now.since(self.quiet_since);
         let Some(activity) = &self.last_activity else {
-            let text =
-                format!("no change for {}, but a timer may still be running", human(quiet_for));
+            let text = format!(
+                "no change for {}, but a timer may still be running",
+                human_readable(quiet_for)
+            );
             return Observed::found(&text);
         };
 
@@ -208,7 +210,7 @@ impl SettlingWatch {
         let text = if quiet_for < SAMPLE_INTERVAL {
             what
         } else {
-            format!("the last change, {} ago: {what}", human(quiet_for))
+            format!("the last change, {} ago: {what}", human_readable(quiet_for))
         };
         Observed::found(&text)
     }
@@ -228,11 +230,12 @@ impl dyn Backend<'_> + '_ {
             return Err(error);
         }
 
-        let unchanged = format!("no change for {}", human(self.now().since(watch.quiet_since)));
+        let unchanged =
+            format!("no change for {}", human_readable(self.now().since(watch.quiet_since)));
         if watch.quiet_since == begin {
             return Ok(Some(unchanged));
         }
-        Ok(Some(format!("{}, then {unchanged}", human(watch.quiet_since.since(begin)))))
+        Ok(Some(format!("{}, then {unchanged}", human_readable(watch.quiet_since.since(begin)))))
     }
 
     /// Executes a wait that `auto-wait` has inserted, and returns the remark for the transcript.
@@ -267,8 +270,8 @@ impl dyn Backend<'_> + '_ {
             Ok(_) => {
                 let message = format!(
                     "the cluster has not settled within {}, and is still changing after {}",
-                    human(deadline.since(begin)),
-                    human(self.now().since(begin))
+                    human_readable(deadline.since(begin)),
+                    human_readable(self.now().since(begin))
                 );
                 let failure = Diagnostic::new(message, self.script().span.clone(), observed.found);
                 Halt::Failed(Ending::InVain, failure)

@@ -11,7 +11,7 @@ use sim_engine::admin::{Address, initial_addresses};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::step::TypedLine;
+use sim_scenario::step::InputLine;
 
 /// The hint for a redis-cli that is waiting for nodes that cannot reach each other.
 const ENDLESS_JOIN: &str = "redis-cli waits forever here; `heal` lets the nodes meet, and `abort after N:` interrupts \
@@ -50,7 +50,7 @@ impl dyn TerminalHost<'_> + '_ {
         &self,
         halt: Halt,
         terminal: &Terminal,
-        last_typed: Option<&TypedLine>,
+        last_typed: Option<&InputLine>,
     ) -> Halt {
         // Reaching an end time that the user requested is not an error.
         if !matches!(halt, Halt::TimeUp) || self.script().stops_on_request() {
@@ -69,7 +69,10 @@ impl dyn TerminalHost<'_> + '_ {
         diagnostic.label = "redis-cli is still waiting for the reply to this line".to_owned();
         let hint = "redis-cli reads the next line only after the reply to this one; \
             `limit` at the top of the file sets how long a run may take";
-        Halt::Failed(Ending::Limit, diagnostic.see(step_span, "typed into this command").hint(hint))
+        Halt::Failed(
+            Ending::Limit,
+            diagnostic.with_secondary(step_span, "typed into this command").hint(hint),
+        )
     }
 
     /// Describes what a running redis-cli is waiting for, and why it is stuck.
@@ -121,7 +124,7 @@ impl dyn TerminalHost<'_> + '_ {
 
     pub(super) fn unread_input_error(
         &self,
-        line: &TypedLine,
+        line: &InputLine,
         has_failed: bool,
         hint: Option<String>,
     ) -> Halt {
@@ -138,7 +141,7 @@ impl dyn TerminalHost<'_> + '_ {
         let diagnostic = Diagnostic::new(message, line.span.clone(), label).hint(hint);
         Halt::Failed(
             Ending::Impossible,
-            diagnostic.see(self.script().span.clone(), "typed into this command"),
+            diagnostic.with_secondary(self.script().span.clone(), "typed into this command"),
         )
     }
 }

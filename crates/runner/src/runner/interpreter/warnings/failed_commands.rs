@@ -130,8 +130,9 @@ impl ScriptState {
         // An exact value shows whether the write took effect, whereas a looser test may not.
         let loosely_checked_key = match assertion {
             Step::ExpectReply(query) | Step::WaitReply(query, _) => {
-                let is_exact = !query.negated && matches!(query.test, ReplyCheck::Equal(_));
-                let asks_for_text = matches!(query.test, ReplyCheck::Contains(_)) && !query.negated;
+                let is_exact = !query.negated && matches!(query.check, ReplyCheck::Equal(_));
+                let asks_for_text =
+                    matches!(query.check, ReplyCheck::Contains(_)) && !query.negated;
                 if is_exact || asks_for_text { None } else { query.key() }
             }
             _ => None,

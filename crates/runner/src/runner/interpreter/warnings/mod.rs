@@ -178,7 +178,7 @@ impl dyn Backend<'_> + '_ {
 
     fn review_assertion(&mut self, step: &PlannedStep, begin: Time) {
         match &step.step {
-            Step::Ask => {}
+            Step::AskQuestion => {}
             _ if step.is_auto_wait() => self.script_mut().report_failed_operations(),
             assertion if assertion.is_assertion() => {
                 self.script_mut().report_failed_commands(assertion);

@@ -2,7 +2,7 @@
 
 use crate::runner::interpreter::warnings::Doubt;
 use crate::runner::interpreter::{ClusterView, WatchedCondition};
-use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::plan::Plan;
 
 /// A condition that a reader would take a negation to rule out.
@@ -16,7 +16,7 @@ struct Loophole {
 pub(super) fn review(plan: &Plan, view: &dyn ClusterView, condition: &Condition) -> Option<Doubt> {
     match condition {
         Condition::All(parts) => parts.iter().find_map(|part| review(plan, view, part)),
-        Condition::Every(each) | Condition::Each(each) => {
+        Condition::EachRunning(each) | Condition::Each(each) => {
             each.iter().find_map(|(_, part)| review(plan, view, part))
         }
         Condition::Not(negated) => {
@@ -33,13 +33,13 @@ pub(super) fn review(plan: &Plan, view: &dyn ClusterView, condition: &Condition)
 
 fn loophole(view: &dyn ClusterView, negated: &Condition) -> Option<Loophole> {
     Some(match *negated {
-        Condition::Cluster(State::Fail) => Loophole {
-            condition: Condition::Not(Box::new(Condition::Cluster(State::Ok))),
+        Condition::Cluster(ClusterInfoState::Fail) => Loophole {
+            condition: Condition::Not(Box::new(Condition::Cluster(ClusterInfoState::Ok))),
             message: "`not cluster is down` passes as soon as one node reports ok",
             hint: "write `expect cluster is ok`, or `expect NODE state ok` for one node",
         },
-        Condition::Sees(node, peer, PeerStatus::Pfail) => Loophole {
-            condition: Condition::Sees(node, peer, PeerStatus::Fail),
+        Condition::PeerStatus(node, peer, PeerStatus::Pfail) => Loophole {
+            condition: Condition::PeerStatus(node, peer, PeerStatus::Fail),
             message: "this check passes because FAIL has replaced PFAIL",
             hint: "write `expect NODE sees PEER ok` or `expect NODE sees PEER fail`",
         },

@@ -84,7 +84,7 @@ impl dyn Backend<'_> + '_ {
         } else {
             Vec::from_iter(self.target_of(cli))
         };
-        let is_awaited = !is_delayed && cli.manner != CliRunMode::Background;
+        let is_awaited = !is_delayed && cli.mode != CliRunMode::Background;
         for node in reachable {
             if !cli.hosts.is_pod || self.has_exited(node) || self.is_being_stopped(node) {
                 self.unwatch_pod(node);

@@ -44,7 +44,7 @@ impl dyn Backend<'_> + '_ {
 
 /// Returns the nodes whose own view of their role an assertion reads at a single instant.
 fn nodes_with_checked_role(step: &PlannedStep) -> Vec<NodeNo> {
-    if step.lasts.is_some() {
+    if step.duration.is_some() {
         return Vec::new();
     }
     let condition = match &step.step {
@@ -54,7 +54,8 @@ fn nodes_with_checked_role(step: &PlannedStep) -> Vec<NodeNo> {
 
     let mut nodes = Vec::new();
     for part in condition.iter().flat_map(Condition::elementary_parts) {
-        if let Condition::Sees(observer, node, PeerStatus::Master | PeerStatus::Replica) = *part
+        if let Condition::PeerStatus(observer, node, PeerStatus::Master | PeerStatus::Replica) =
+            *part
             && observer == node
         {
             nodes.push(node);

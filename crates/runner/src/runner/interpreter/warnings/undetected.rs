@@ -10,11 +10,11 @@ use crate::runner::interpreter::{Backend, ClusterView, ScriptState};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Counter;
 use sim_node::clients::command::is_query;
-use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, ProcessAction, Step, WorkloadAssertion};
-use sim_scenario::units::human;
+use sim_scenario::units::human_readable;
 use sim_store::resp::args;
 use sim_store::time::Time;
 
@@ -47,7 +47,7 @@ impl LastAction {
             Step::Process(Start | Restart | Resume, _) => {
                 return step.after.is_none().then_some(LastAction::Intervention);
             }
-            Step::Process(..) | Step::Disturb(_) => return Some(LastAction::Fault(now)),
+            Step::Process(..) | Step::Faults(_) => return Some(LastAction::Fault(now)),
             Step::Send(query) | Step::ExpectReply(query) => args(query.command_at(0)),
             Step::Command(Command::RedisCli(cli)) => args(cli.command().iter().cloned()),
             _ => return None,
@@ -87,8 +87,8 @@ impl Victim {
         let timeout = view.node_timeout(self.observer).unwrap_or_default();
         let mut hint = format!(
             "cluster-node-timeout is {}, so put `wait {}` before this step",
-            human(timeout),
-            human(timeout.times(3))
+            human_readable(timeout),
+            human_readable(timeout.times(3))
         );
         if matches!(subject, Subject::StateOk) {
             hint += ", or write `wait until cluster recovers`";
@@ -104,7 +104,8 @@ impl Victim {
 impl Subject {
     fn of_step(step: &PlannedStep, script: &ScriptState) -> Vec<Subject> {
         // Only a claim about the whole cluster also covers a fault before the intervention.
-        let is_about_cluster = step.step.condition() == Some(&Condition::Cluster(State::Ok));
+        let is_about_cluster =
+            step.step.condition() == Some(&Condition::Cluster(ClusterInfoState::Ok));
         if script.warnings.last_action == LastAction::Intervention && !is_about_cluster {
             return Vec::new();
         }
@@ -115,7 +116,7 @@ impl Subject {
                 let mut subjects: Vec<_> =
                     parts.filter_map(|part| Subject::of_condition(part, script)).collect();
                 // `expect 7000 sees 7002 ok for 1s` states that detection takes at least this long.
-                if step.lasts.is_some() {
+                if step.duration.is_some() {
                     subjects.retain(|subject| !matches!(subject, Subject::Flags(_)));
                 }
                 subjects
@@ -130,7 +131,7 @@ impl Subject {
             Step::ExpectWorkload(
                 _,
                 WorkloadAssertion {
-                    figure: Counter::Lost | Counter::Kept | Counter::Failovers,
+                    counter: Counter::Lost | Counter::Kept | Counter::Failovers,
                     ..
                 },
             )
@@ -143,17 +144,18 @@ impl Subject {
         use PeerStatus::{Fail, Master, Pfail, Replica, ReplicaOf};
 
         match *condition {
-            Condition::Cluster(State::Ok) | Condition::State(_, State::Ok) => {
-                Some(Subject::StateOk)
-            }
-            Condition::Cluster(State::Fail)
-            | Condition::State(_, State::Fail)
+            Condition::Cluster(ClusterInfoState::Ok)
+            | Condition::State(_, ClusterInfoState::Ok) => Some(Subject::StateOk),
+            Condition::Cluster(ClusterInfoState::Fail)
+            | Condition::State(_, ClusterInfoState::Fail)
             | Condition::NodesAgree => Some(Subject::Topology),
             Condition::Field(_, ref field, ..) if field.reflects_failures() => {
                 Some(Subject::Topology)
             }
-            Condition::Sees(_, node, PeerStatus::Ok | Pfail | Fail) => Some(Subject::Flags(node)),
-            Condition::Sees(_, node, Master | Replica | ReplicaOf(_))
+            Condition::PeerStatus(_, node, PeerStatus::Ok | Pfail | Fail) => {
+                Some(Subject::Flags(node))
+            }
+            Condition::PeerStatus(_, node, Master | Replica | ReplicaOf(_))
             | Condition::SlotOwner(_, Some(node))
             | Condition::RangeOwner(.., Some(node))
             | Condition::SlotCount(node, ..) => Some(Subject::Role(node)),
@@ -223,7 +225,7 @@ impl dyn Backend<'_> + '_ {
     /// Warns about a wait for a recovery that has ended at once, ahead of a scheduled fault.
     fn review_wait_before_fault(&mut self, step: &PlannedStep) {
         let Step::WaitUntil(
-            Condition::Healthy | Condition::Served | Condition::Cluster(State::Ok),
+            Condition::Healthy | Condition::Served | Condition::Cluster(ClusterInfoState::Ok),
             _,
         ) = step.step
         else {
@@ -231,7 +233,7 @@ impl dyn Backend<'_> + '_ {
         };
         let Some((due, fault)) = self.script().timers.next_fault() else { return };
 
-        let delay = human(due.elapsed_since(self.now()));
+        let delay = human_readable(due.elapsed_since(self.now()));
         let doubt = Doubt {
             message: "this wait ends before the scheduled fault begins",
             label: format!("already true, and `{}` is due in {delay}", fault.text),
@@ -280,8 +282,8 @@ impl ScriptState {
         let hint = format!(
             "cluster-node-timeout is {}, so put `wait {}` after the fault. If this is intended, set \
              `ends-before-detection = true` in `[test]`",
-            human(timeout),
-            human(timeout.times(3))
+            human_readable(timeout),
+            human_readable(timeout.times(3))
         );
         vec![self.locate(Doubt {
             message: ENDS_UNDETECTED,

@@ -11,8 +11,8 @@ use crate::runner::simulator::{Runner, Suspended};
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_scenario::plan::auto_wait::WAIT;
-use sim_scenario::roster::Roster;
-use sim_scenario::units::human;
+use sim_scenario::roster::NodeDirectory;
+use sim_scenario::units::human_readable;
 
 /// The number of steps that a risky part can have, which keeps the time for a long script linear.
 const LOOK_AHEAD: usize = 1_000;
@@ -130,7 +130,7 @@ impl Runner<'_> {
             "`{}` succeeds only because `auto-wait` made it start {} after `{change}`.\nTo count \
              from that step, add `wait 0s` after it. To keep the wait, write `{WAIT}`.",
             step.text,
-            human(head_start),
+            human_readable(head_start),
         );
         Some(RunNote { span: step.span.clone(), text })
     }
@@ -162,13 +162,13 @@ impl Runner<'_> {
     /// Notes a node that is listed again, but that stays forgotten without the waits.
     fn review_forgets(&self, part: &RiskyPart, replay: Replay<'_>) -> Option<RunNote> {
         let (finished, _) = replay.run(&mut Silence);
-        let roster = &self.plan.roster;
+        let directory = &self.plan.roster;
         let is_listed = |world: &World, node| {
             let view = WorldView(world);
-            let mut others = roster.all().filter(|&other| other != node && view.is_up(other));
+            let mut others = directory.all().filter(|&other| other != node && view.is_up(other));
             view.id(node).is_some_and(|id| others.any(|other| view.find(other, id).is_some()))
         };
-        let returned = roster
+        let returned = directory
             .all()
             .find(|&node| is_listed(&self.stage.world, node) && !is_listed(&finished.world, node))
             .filter(|_| finished.summary.failure.is_none())?;
@@ -184,12 +184,12 @@ impl Runner<'_> {
 }
 
 /// Returns each running node together with each node in its table.
-fn listed_pairs(world: &World, roster: &Roster) -> BTreeSet<(NodeNo, NodeNo)> {
+fn listed_pairs(world: &World, directory: &NodeDirectory) -> BTreeSet<(NodeNo, NodeNo)> {
     let view = WorldView(world);
     let nodes: BTreeMap<_, _> =
-        roster.all().filter_map(|node| Some((view.id(node)?, node))).collect();
+        directory.all().filter_map(|node| Some((view.id(node)?, node))).collect();
     let mut pairs = BTreeSet::new();
-    for observer in roster.all().filter(|&node| view.is_up(node)) {
+    for observer in directory.all().filter(|&node| view.is_up(node)) {
         let listed = peers(&view, observer).filter_map(|peer| nodes.get(&peer.id));
         pairs.extend(listed.map(|&node| (observer, node)));
     }

@@ -19,7 +19,7 @@ impl Runner<'_> {
         let mut suspects = Vec::new();
         for &index in hasty_steps {
             if let Step::Command(Command::RedisCli(cli)) = &steps[index].step
-                && cli.manner != CliRunMode::Background
+                && cli.mode != CliRunMode::Background
                 && results.get(&index).is_some_and(|result| result.outcome != Outcome::Succeeded)
                 && !checks_output(&steps[index + 1..])
             {
@@ -43,7 +43,7 @@ impl Runner<'_> {
             };
             // The plan has only stand-ins for the values of placeholders.
             let step = &steps[index];
-            let quotes_value = step.has_names && !cli.is_cluster_manager();
+            let quotes_value = step.has_runtime_placeholders && !cli.is_cluster_manager();
             let name = if quotes_value { step.text.clone() } else { short_name(cli) };
             let text = format!(
                 "`{name}` came too early: it {effect} once the cluster has settled.\n{AUTO_WAIT_CURE}."

@@ -65,7 +65,7 @@ pub(super) fn between_forgets(steps: &[PlannedStep], first: usize) -> Option<Ris
     let node = forgotten_node(&steps[first])?;
     let mut last_forget = first;
     for (index, step) in steps.iter().enumerate().skip(first) {
-        if (step.waits() && !step.is_auto_wait()) || step.step.kind() == StepKind::Fault {
+        if (step.is_waiting_step() && !step.is_auto_wait()) || step.step.kind() == StepKind::Fault {
             break;
         }
         if forgotten_node(step).as_ref() == Some(&node) {
@@ -75,7 +75,7 @@ pub(super) fn between_forgets(steps: &[PlannedStep], first: usize) -> Option<Ris
 
     let mut skipped = Vec::from_iter(first..last_forget);
     skipped.retain(|&index| auto_wait::has_wait(&steps[index]));
-    let last = (last_forget..steps.len()).find(|&index| steps[index].waits())?;
+    let last = (last_forget..steps.len()).find(|&index| steps[index].is_waiting_step())?;
     // Without waits between the FORGETs, the wait after them can still outlast their bans.
     if skipped.is_empty() && steps[last].is_auto_wait() {
         skipped.push(last);

@@ -16,11 +16,11 @@ use crate::runner::{RunResult, would_answer};
 use sim_engine::admin::tools::{CliId, CliStatus};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::{NEVER, Simulation};
-use sim_scenario::condition::{Condition, PeerStatus, State};
+use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::plan::{Plan, PlannedStep, StepOrigin};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{RedisCli, Step};
-use sim_scenario::units::{SpanRange, human};
+use sim_scenario::units::{SpanRange, human_readable};
 use sim_store::time::{Span, Time};
 
 const CURE: &str = "To store the final state, add `wait until cluster settles` before it";
@@ -114,7 +114,7 @@ impl Runner<'_> {
             "`cluster {}` on {} {verb} {about}{} later: {change} there.",
             printed.subcommand,
             self.plan.name(printed.node),
-            human(delay),
+            human_readable(delay),
         );
         let cures = self.cures(delay, is_at_end);
         let span = self.script.span.clone();
@@ -199,7 +199,7 @@ impl Runner<'_> {
             Some(Step::Wait(_)) => self.waits_again(),
             // `7002 is fail` names no observer, so it may also be meant as a wait for the outcome.
             Some(Step::WaitUntil(condition, _)) => {
-                let names_observer = !matches!(condition, Condition::Every(_));
+                let names_observer = !matches!(condition, Condition::EachRunning(_));
                 awaits_symptom(condition, node) && (names_observer || self.waits_again())
             }
             Some(wait) if wait.is_wait() => false,
@@ -210,7 +210,7 @@ impl Runner<'_> {
     /// Returns true if the script goes on to wait, before it acts on the cluster again.
     fn waits_again(&self) -> bool {
         let next = self.remaining_steps().iter().find(|planned| !planned.is_passive());
-        next.is_some_and(PlannedStep::waits)
+        next.is_some_and(PlannedStep::is_waiting_step)
     }
 
     /// Lets a copy settle, but only until the next timer unless `runs_timers`. Returns the first
@@ -297,10 +297,10 @@ fn awaits_symptom(condition: &Condition, node: NodeNo) -> bool {
     use PeerStatus::{Disconnected, Fail, Handshake, Pfail};
 
     match condition {
-        Condition::Sees(observer, _, Pfail | Fail | Handshake | Disconnected)
-        | Condition::State(observer, State::Fail)
+        Condition::PeerStatus(observer, _, Pfail | Fail | Handshake | Disconnected)
+        | Condition::State(observer, ClusterInfoState::Fail)
         | Condition::Field(observer, ..) => *observer == node,
-        Condition::Every(each) | Condition::Each(each) => {
+        Condition::EachRunning(each) | Condition::Each(each) => {
             each.iter().any(|(_, part)| awaits_symptom(part, node))
         }
         Condition::All(parts) => parts.iter().any(|part| awaits_symptom(part, node)),

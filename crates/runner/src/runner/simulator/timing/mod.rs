@@ -63,13 +63,16 @@ impl Runner<'_> {
         let has_chosen_moment = next.is_some_and(|next| next.at.is_some())
             || planned.step.condition() == Some(&Condition::Settled)
             || planned.step.fixed_wait() == Some(Span::ZERO)
-            || (planned.waits() && !planned.step.is_wait());
+            || (planned.is_waiting_step() && !planned.step.is_wait());
         if planned.after.is_some() {
             return;
         }
         if has_chosen_moment {
             self.listings.lead = None;
-        } else if planned.has_names && planned.step.is_assertion() && planned.waits() {
+        } else if planned.has_runtime_placeholders
+            && planned.step.is_assertion()
+            && planned.is_waiting_step()
+        {
             // An assertion makes no random choices, so its number does not matter.
             self.listings.lead = self.interpreter().resolved(0, planned).ok().map(|wait| wait.step);
         } else if !planned.is_passive() {

@@ -3,28 +3,28 @@
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use sim_engine::network::{NodeNo, Site};
 use sim_store::time::Span;
 
 pub(super) const NODES: u32 = 5;
 
-fn of(addresses: &[&str]) -> Roster {
-    let mut roster = Roster::default();
+fn of(addresses: &[&str]) -> NodeDirectory {
+    let mut directory = NodeDirectory::default();
     for address in addresses {
-        roster.add(address.parse().unwrap()).unwrap();
+        directory.add(address.parse().unwrap()).unwrap();
     }
-    roster
+    directory
 }
 
 /// Returns a roster in which some nodes have unique ports and others share one.
-pub(super) fn roster() -> Roster {
+pub(super) fn roster() -> NodeDirectory {
     of(&["127.0.0.1:7000", "127.0.0.1:7001", "10.0.0.1:6379", "10.0.0.2:6379", "[::1]:7002"])
 }
 
 /// Generates rosters of `NODES` nodes, some of which may share a port. The first node is always
 /// 127.0.0.1:7000.
-pub(super) fn rosters() -> impl Strategy<Value = Roster> {
+pub(super) fn rosters() -> impl Strategy<Value = NodeDirectory> {
     let others = ["127.0.0.1:7001", "127.0.0.1:1", "10.0.0.1:7000", "10.0.0.1:7001"];
     let others = others.into_iter().chain(["10.0.0.1:6379", "[::1]:6379", "[fe80::1]:7002"]);
     let others = subsequence(others.collect::<Vec<&str>>(), NODES as usize - 1).prop_shuffle();

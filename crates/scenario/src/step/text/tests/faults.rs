@@ -82,13 +82,13 @@ pub(super) fn faults() -> impl Strategy<Value = Vec<Fault>> {
 
 pub(super) fn pattern() -> impl Strategy<Value = Pattern> {
     prop_oneof![
-        (groups(), spans()).prop_map(|(groups, (mean_interval, lasts))| Pattern::Flap {
+        (groups(), spans()).prop_map(|(groups, (mean_interval, duration))| Pattern::Flap {
             groups,
-            every: mean_interval,
-            lasts
+            interval: mean_interval,
+            duration
         }),
         (nodes(), span())
-            .prop_map(|(nodes, mean_interval)| Pattern::Swizzle { nodes, every: mean_interval }),
+            .prop_map(|(nodes, mean_interval)| Pattern::Swizzle { nodes, interval: mean_interval }),
         (span(), spans(), span()).prop_map(|(mean_interval, duration, until)| {
             Pattern::Random(RandomPartitions { mean_interval, duration, until: Time(until.0) })
         }),

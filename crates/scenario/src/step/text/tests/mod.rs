@@ -50,10 +50,10 @@ fn workload_question() -> impl Strategy<Value = WorkloadAssertion> {
     let counter = || one_of(&Counter::ALL);
     let operand = prop_oneof![
         any::<u64>().prop_map(WorkloadOperand::Number),
-        counter().prop_map(WorkloadOperand::Figure)
+        counter().prop_map(WorkloadOperand::Counter)
     ];
     (counter(), comparison(), operand).prop_map(|(counter, comparison, operand)| {
-        WorkloadAssertion { figure: counter, comparison, operand }
+        WorkloadAssertion { counter, comparison, operand }
     })
 }
 
@@ -62,18 +62,18 @@ fn kind(step: &Step) -> usize {
     match step {
         Step::Command(_) => 0,
         Step::Process(..) => 1,
-        Step::Disturb(_) => 2,
+        Step::Faults(_) => 2,
         Step::Pattern(_) => 3,
         Step::Wait(_) => 4,
         Step::WaitUntil(..) => 5,
-        Step::WaitForTool(_) => 6,
+        Step::WaitForCli(_) => 6,
         Step::Expect(_) => 7,
         Step::Send(_) => 8,
         Step::ExpectReply(_) => 9,
         Step::WaitReply(..) => 10,
-        Step::Listen(_) => 11,
-        Step::ExpectHeard(_) => 12,
-        Step::WaitHeard(..) => 13,
+        Step::Subscribe(_) => 11,
+        Step::ExpectMessage(_) => 12,
+        Step::WaitMessage(..) => 13,
         Step::StartWorkload(_) => 14,
         Step::StopWorkload(_) => 15,
         Step::ExpectWorkload(..) => 16,
@@ -81,7 +81,7 @@ fn kind(step: &Step) -> usize {
         Step::Let(..) => 18,
         Step::Log(_) => 19,
         Step::Note(_) => 20,
-        Step::Ask => 21,
+        Step::AskQuestion => 21,
         Step::RestartAt(..) => 22,
         Step::Upgrade(..) => 23,
         Step::Pods(_) => 24,
@@ -91,37 +91,37 @@ fn kind(step: &Step) -> usize {
 }
 
 /// Returns one strategy for each kind of step.
-fn kinds(roster: &Roster) -> Vec<BoxedStrategy<Step>> {
+fn kinds(directory: &NodeDirectory) -> Vec<BoxedStrategy<Step>> {
     let name = || word_of("[a-z][a-z0-9_-]{0,6}");
     let output = text().prop_map(|text| Step::Expect(Condition::Output(text)));
     let listens = (command(), vec(text(), 1..3)).prop_map(|(command, channels)| {
         let words = std::iter::once("subscribe".to_owned()).chain(channels);
         let command = ClientQuery { command: words.map(ArgTemplate::plain).collect(), ..command };
-        Step::Listen(ClientQuery {
+        Step::Subscribe(ClientQuery {
             times: 1,
-            counts: false,
-            asked: QueryTarget::Running,
+            has_explicit_count: false,
+            target: QueryTarget::Running,
             ..command
         })
     });
     let comment = "[ -~ü“]{0,20}".prop_map(|text| Step::Note(text.trim().to_owned()));
     vec![
-        program(roster).prop_map(Step::Command).boxed(),
+        program(directory).prop_map(Step::Command).boxed(),
         (one_of(&ProcessAction::ALL), nodes())
             .prop_map(|(action, nodes)| Step::Process(action, nodes))
             .boxed(),
-        faults().prop_map(Step::Disturb).boxed(),
+        faults().prop_map(Step::Faults).boxed(),
         pattern().prop_map(Step::Pattern).boxed(),
         spans().prop_map(|(low, high)| Step::Wait(SpanRange { low, high })).boxed(),
         (condition(), limit()).prop_map(|(it, limit)| Step::WaitUntil(it, limit)).boxed(),
-        limit().prop_map(Step::WaitForTool).boxed(),
+        limit().prop_map(Step::WaitForCli).boxed(),
         prop_oneof![condition().prop_map(Step::Expect), output].boxed(),
         command().prop_map(Step::Send).boxed(),
         inquiry().prop_map(Step::ExpectReply).boxed(),
         (inquiry(), limit()).prop_map(|(it, limit)| Step::WaitReply(it, limit)).boxed(),
         listens.boxed(),
-        text().prop_map(Step::ExpectHeard).boxed(),
-        (text(), limit()).prop_map(|(text, limit)| Step::WaitHeard(text, limit)).boxed(),
+        text().prop_map(Step::ExpectMessage).boxed(),
+        (text(), limit()).prop_map(|(text, limit)| Step::WaitMessage(text, limit)).boxed(),
         name().prop_map(Step::StartWorkload).boxed(),
         name().prop_map(Step::StopWorkload).boxed(),
         (name(), workload_question())
@@ -136,7 +136,7 @@ fn kinds(roster: &Roster) -> Vec<BoxedStrategy<Step>> {
         (name(), nameable()).prop_map(|(name, what)| Step::Let(name, what)).boxed(),
         nodes().prop_map(Step::Log).boxed(),
         comment.prop_filter("nested braces", |step| !format!("{step:?}").contains("{{")).boxed(),
-        Just(Step::Ask).boxed(),
+        Just(Step::AskQuestion).boxed(),
         (nodes(), 1..50_000_u16)
             .prop_map(|(nodes, port)| Step::RestartAt(nodes[0], ([10, 0, 0, 9], port).into()))
             .boxed(),
@@ -193,17 +193,17 @@ proptest! {
                 Err(unsayable) => panic!("{unsayable}: {step:?}"),
             };
             let first = read(&lines[0], &roster).unwrap();
-            let Entry::Step { at: None, after: None, lasts: None, begin: 0, step: again } = first
+            let Entry::Step { at: None, after: None, duration: None, start_offset: 0, step: again } = first
             else {
                 panic!("{first:?}")
             };
             prop_assert_eq!(again, without_input(&step));
             let typed = match &step {
-                Step::Command(Command::RedisCli(cli)) => cli.typed.clone(),
+                Step::Command(Command::RedisCli(cli)) => cli.stdin.clone(),
                 _ => Vec::new(),
             };
             let lines = lines[1..].iter().map(|line| read(line, &roster).unwrap());
-            let typed = typed.into_iter().map(|typed| Entry::Typed(typed.text));
+            let typed = typed.into_iter().map(|typed| Entry::Input(typed.text));
             prop_assert!(lines.eq(typed));
         }
     }
@@ -219,7 +219,7 @@ proptest! {
         let kill = Step::Process(ProcessAction::Kill, vec![NodeNo(1)]);
         let note = Step::Note(text.trim().to_owned());
         for (step, lasts) in [(kill, lasts), (note, None)] {
-            let entry = Entry::Step { at, after, lasts, begin: times(at, after).len(), step };
+            let entry = Entry::Step { at, after, duration: lasts, start_offset: time_prefixes(at, after).len(), step };
             let lines = entry.lines(&roster()).unwrap();
             prop_assert_eq!(read(&lines[0], &roster()).unwrap(), entry);
         }
@@ -272,23 +272,23 @@ fn unwritable_steps_are_errors() {
         Fault::Kill(node),
     ];
     for fault in clients {
-        let step = Step::Disturb(vec![fault.clone()]);
-        assert_eq!(step.lines(&roster()), Err(UnwritableStep::NoStep(fault)));
+        let step = Step::Faults(vec![fault.clone()]);
+        assert_eq!(step.lines(&roster()), Err(UnwritableStep::NoSyntax(fault)));
     }
     let jump = |node, by| Fault::ClockJump(NodeNo(node), by);
     let misread = [
-        Step::Disturb(Vec::new()),
-        Step::Disturb(vec![jump(0, 5), jump(1, 6)]),
-        Step::Disturb(vec![Fault::Heal, jump(0, 5)]),
+        Step::Faults(Vec::new()),
+        Step::Faults(vec![jump(0, 5), jump(1, 6)]),
+        Step::Faults(vec![Fault::Heal, jump(0, 5)]),
         Step::Process(ProcessAction::Kill, vec![NodeNo(99)]),
         Step::Process(ProcessAction::Kill, vec![node, node]),
         Step::Note("two\nlines".to_owned()),
         Step::Note("{{round}}".to_owned()),
         Step::Let("round".to_owned(), LetValue::Node(Selector::AnyNode)),
-        Step::Expect(Condition::Every(Vec::new())),
+        Step::Expect(Condition::EachRunning(Vec::new())),
     ];
     for step in misread {
         let lines = step.lines(&roster());
-        assert!(matches!(lines, Err(UnwritableStep::Misread { .. })), "{lines:?}");
+        assert!(matches!(lines, Err(UnwritableStep::DoesNotRoundTrip { .. })), "{lines:?}");
     }
 }

@@ -4,7 +4,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::condition::{COMPARISONS, Comparison, Condition, Field, Operand, PEER_STATUSES, STATES};
+use crate::condition::{
+    COMPARISONS, Comparison, Condition, Field, FieldOperand, PEER_STATUSES, STATES,
+};
 use crate::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::step::text::tests::any::{NODES, all, node, nodes, one_of, text};
 use crate::words::{ArgTemplate, Word};
@@ -22,14 +24,16 @@ pub(super) fn field() -> impl Strategy<Value = Field> {
 
 /// Generates a condition on the node `of`.
 pub(super) fn predicate(of: NodeNo) -> impl Strategy<Value = Condition> {
-    let operand =
-        prop_oneof![any::<u64>().prop_map(Operand::Number), field().prop_map(Operand::Field)];
+    let operand = prop_oneof![
+        any::<u64>().prop_map(FieldOperand::Number),
+        field().prop_map(FieldOperand::Field)
+    ];
     prop_oneof![
         any::<bool>().prop_map(move |up| Condition::Running(of, up)),
         one_of(&STATES).prop_map(move |state| Condition::State(of, state)),
-        (1..=u64::from(NODES)).prop_map(move |count| Condition::Knows(of, count)),
+        (1..=u64::from(NODES)).prop_map(move |count| Condition::KnownNodes(of, count)),
         (node(), one_of(&PEER_STATUSES))
-            .prop_map(move |(other, status)| Condition::Sees(of, other, status)),
+            .prop_map(move |(other, status)| Condition::PeerStatus(of, other, status)),
         (field(), comparison(), operand)
             .prop_map(move |(field, how, operand)| Condition::Field(of, field, how, operand)),
         (text(), text()).prop_map(move |(key, value)| Condition::Key(of, key, value)),
@@ -41,13 +45,13 @@ pub(super) fn of_each(first: &Condition) -> Condition {
     let of = |node: NodeNo| match first.clone() {
         Condition::Running(_, up) => Condition::Running(node, up),
         Condition::State(_, state) => Condition::State(node, state),
-        Condition::Knows(_, count) => Condition::Knows(node, count),
-        Condition::Sees(_, other, status) => Condition::Sees(node, other, status),
+        Condition::KnownNodes(_, count) => Condition::KnownNodes(node, count),
+        Condition::PeerStatus(_, other, status) => Condition::PeerStatus(node, other, status),
         Condition::Field(_, field, how, operand) => Condition::Field(node, field, how, operand),
         Condition::Key(_, key, value) => Condition::Key(node, key, value),
         other => other,
     };
-    Condition::Every(all().into_iter().map(|node| (node, of(node))).collect())
+    Condition::EachRunning(all().into_iter().map(|node| (node, of(node))).collect())
 }
 
 pub(super) fn slot() -> impl Strategy<Value = Slot> {
@@ -73,7 +77,13 @@ pub(super) fn condition() -> impl Strategy<Value = Condition> {
 /// Generates an argument. If `counts` is true, the argument may contain the `{n}` placeholder.
 pub(super) fn counted(counts: bool) -> impl Strategy<Value = ArgTemplate> {
     let numbered = |text: String| {
-        ArgTemplate::new(&Word { text, span: 0..0, at: 0, quoted: true, meant: Vec::new() })
+        ArgTemplate::new(&Word {
+            text,
+            span: 0..0,
+            at: 0,
+            quoted: true,
+            literal_braces: Vec::new(),
+        })
     };
     let plain = text().prop_map(ArgTemplate::plain);
     if counts {
@@ -96,16 +106,16 @@ pub(super) fn command() -> impl Strategy<Value = ClientQuery> {
         let words = vec(counted(times.is_some()), 0..4);
         words.prop_map(move |mut command| {
             command.insert(0, ArgTemplate::plain("set".to_owned()));
-            let (times, counts) = (times.unwrap_or(1), times.is_some());
-            let (field, test) = (None, ReplyCheck::Answered);
+            let (times, has_explicit_count) = (times.unwrap_or(1), times.is_some());
+            let (field, check) = (None, ReplyCheck::NoError);
             ClientQuery {
                 negated: false,
                 times,
-                counts,
-                asked: asked.clone(),
+                has_explicit_count,
+                target: asked.clone(),
                 command,
                 field,
-                test,
+                check,
             }
         })
     })
@@ -116,7 +126,7 @@ pub(super) fn test(counts: bool, can_differ: bool) -> impl Strategy<Value = Repl
     let number = comparison()
         .prop_filter("`=` is parsed as a string comparison", |how| *how != Comparison::Equal);
     let compares = if can_differ {
-        vec![ReplyCheck::Same, ReplyCheck::Different]
+        vec![ReplyCheck::AllEqual, ReplyCheck::AllDistinct]
     } else {
         vec![ReplyCheck::Equal(ArgTemplate::plain("OK".to_owned()))]
     };
@@ -136,19 +146,19 @@ pub(super) fn inquiry() -> impl Strategy<Value = ClientQuery> {
     let of_info = (nodes(), text()).prop_map(|(nodes, field)| ClientQuery {
         negated: false,
         times: 1,
-        counts: false,
-        asked: QueryTarget::Nodes(nodes),
+        has_explicit_count: false,
+        target: QueryTarget::Nodes(nodes),
         command: ["info", "everything"].map(|word| ArgTemplate::plain(word.to_owned())).into(),
         field: Some(field),
-        test: ReplyCheck::Answered,
+        check: ReplyCheck::NoError,
     });
-    prop_oneof![command(), of_info].prop_flat_map(|inquiry| {
-        let several = match &inquiry.asked {
+    prop_oneof![command(), of_info].prop_flat_map(|query| {
+        let several = match &query.target {
             QueryTarget::Nodes(nodes) => nodes.len() > 1,
             QueryTarget::Running => true,
             QueryTarget::Cluster(_) | QueryTarget::AnyNode => false,
         };
-        (test(inquiry.counts, several), any::<bool>())
-            .prop_map(move |(test, negated)| ClientQuery { negated, test, ..inquiry.clone() })
+        (test(query.has_explicit_count, several), any::<bool>())
+            .prop_map(move |(check, negated)| ClientQuery { negated, check, ..query.clone() })
     })
 }

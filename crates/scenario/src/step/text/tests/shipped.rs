@@ -24,36 +24,36 @@ fn plan(name: &str, bytes: &[u8]) -> Plan {
 }
 
 /// Returns the plan's roster, including the addresses that nodes are moved to.
-fn roster_of(plan: &Plan) -> Roster {
-    let mut roster = plan.roster.clone();
+fn roster_of(plan: &Plan) -> NodeDirectory {
+    let mut directory = plan.roster.clone();
     for planned in &plan.steps {
-        if let Step::Disturb(faults) = &planned.step
+        if let Step::Faults(faults) = &planned.step
             && let [Fault::Move(_, to)] = faults.as_slice()
         {
-            roster.add_future_address(*to);
+            directory.add_future_address(*to);
         }
     }
-    roster
+    directory
 }
 
 /// Returns a step's fields without its source location.
 fn without_span(
     planned: &PlannedStep,
 ) -> (Vec<String>, Option<Time>, Option<Span>, Option<Span>, Step) {
-    (planned.lines(), planned.at, planned.after, planned.lasts, without_input(&planned.step))
+    (planned.lines(), planned.at, planned.after, planned.duration, without_input(&planned.step))
 }
 
 fn write_steps(stride: usize) {
     let mut count = 0;
     for (name, bytes) in shipped().into_iter().step_by(stride) {
         let plan = plan(&name, &bytes);
-        let roster = roster_of(&plan);
+        let directory = roster_of(&plan);
         // Skip steps with placeholders, which are only resolved at run time.
-        for planned in plan.steps.iter().filter(|planned| !planned.has_names) {
+        for planned in plan.steps.iter().filter(|planned| !planned.has_runtime_placeholders) {
             let step = planned.step.clone();
-            let PlannedStep { at, after, lasts, .. } = *planned;
-            let entry = Entry::Step { at, after, lasts, begin: 0, step };
-            let lines = entry.lines(&roster);
+            let PlannedStep { at, after, duration, .. } = *planned;
+            let entry = Entry::Step { at, after, duration, start_offset: 0, step };
+            let lines = entry.lines(&directory);
             assert!(lines.is_ok(), "{name}: {}: {lines:?}", planned.text);
             count += 1;
         }

@@ -7,11 +7,11 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use crate::files::FILES;
-use crate::roster::Roster;
+use crate::roster::NodeDirectory;
 use crate::shell::Filter;
+use crate::step::text::keyword_for;
 use crate::step::text::tests::any::{node, one_of, text};
-use crate::step::text::word_for;
-use crate::step::{CliRunMode, Command, RedisCli, ShownFile, TypedLine};
+use crate::step::{CatFile, CliRunMode, Command, InputLine, RedisCli};
 
 pub(super) fn filter() -> impl Strategy<Value = Filter> {
     let pattern = text().prop_filter("single line", |text| !text.contains(['\n', '\t', '-']));
@@ -25,14 +25,14 @@ pub(super) fn filter() -> impl Strategy<Value = Filter> {
 }
 
 pub(super) fn redis_cli() -> impl Strategy<Value = RedisCli> {
-    let manner = prop_oneof![
-        Just(CliRunMode::Whole),
+    let mode = prop_oneof![
+        Just(CliRunMode::Foreground),
         Just(CliRunMode::Background),
-        Just(CliRunMode::Beside(NodeNo(0)))
+        Just(CliRunMode::SameSideAsNode(NodeNo(0)))
     ];
-    let whole = (vec(text(), 0..4), manner).prop_map(|(behind, manner)| {
+    let whole = (vec(text(), 0..4), mode).prop_map(|(behind, mode)| {
         let words = ["-p", "7000", "get"].map(str::to_owned).into_iter().chain(behind);
-        RedisCli::new(words.collect(), manner)
+        RedisCli::new(words.collect(), mode)
     });
     let aborted = (1_u32..).prop_map(|requests| {
         let words = ["--cluster", "fix", "127.0.0.1:7000"].map(str::to_owned);
@@ -40,23 +40,23 @@ pub(super) fn redis_cli() -> impl Strategy<Value = RedisCli> {
     });
     let typed = vec("[ -~&&[^\"'\\\\]]{0,9}", 0..3);
     (prop_oneof![whole, aborted], typed).prop_map(|(cli, typed)| {
-        let line = |text| TypedLine::new(text, 0..0);
-        RedisCli { typed: typed.into_iter().map(line).collect(), ..cli }
+        let line = |text| InputLine::new(text, 0..0);
+        RedisCli { stdin: typed.into_iter().map(line).collect(), ..cli }
     })
 }
 
-pub(super) fn program(roster: &Roster) -> impl Strategy<Value = Command> + use<> {
-    let names = roster.names();
+pub(super) fn program(directory: &NodeDirectory) -> impl Strategy<Value = Command> + use<> {
+    let names = directory.names();
     let document =
         (node(), one_of(&FILES), vec(filter(), 0..3)).prop_map(move |(node, file, filters)| {
-            let path = format!("{}/{}", names[node.index()], word_for(&FILES, &file));
-            Command::Show(ShownFile { node, file, path, filters })
+            let path = format!("{}/{}", names[node.index()], keyword_for(&FILES, &file));
+            Command::Cat(CatFile { node, file, path, filters })
         });
     prop_oneof![
         redis_cli().prop_map(Command::RedisCli),
         Just(Command::Version),
         node().prop_map(Command::Server),
         document,
-        Just(Command::Nothing),
+        Just(Command::NoOp),
     ]
 }

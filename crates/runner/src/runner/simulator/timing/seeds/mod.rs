@@ -10,7 +10,7 @@ pub use comparison::Snapshot;
 use comparison::{Comparison, SeedRuns};
 use sim_scenario::plan::auto_wait::{self, WAIT};
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::visible::Visible;
+use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
 use waits::Finding;
 
@@ -66,7 +66,7 @@ impl SeedDifference {
                 );
                 for (seed, line) in lines {
                     if let Some(line) = line {
-                        text += &format!("seed {} prints: {}\n", seed.0, Visible(line));
+                        text += &format!("seed {} prints: {}\n", seed.0, Escaped(line));
                     }
                 }
                 let general = "Check what all outcomes share with `expect`, or leave out the rest \
@@ -120,7 +120,7 @@ impl SeedDifference {
     fn place(&self, index: usize) -> String {
         let step = &self.edited.steps[index];
         let line = self.edited.source.location(step.span.start).line;
-        format!("`{}` (line {line})", Visible(&step.text))
+        format!("`{}` (line {line})", Escaped(&step.text))
     }
 }
 
@@ -135,5 +135,5 @@ fn agrees_without_epochs(runs: SeedRuns<'_>) -> bool {
 }
 
 fn is_timed(step: &PlannedStep) -> bool {
-    step.after.is_some() || (step.lasts.is_some() && !step.step.is_assertion())
+    step.after.is_some() || (step.duration.is_some() && !step.step.is_assertion())
 }

@@ -86,14 +86,14 @@ fn places_for(plan: &Plan, step: usize) -> Vec<usize> {
     for place in (1..=step).rev() {
         let previous = &plan.steps[place - 1];
         let is_operation = matches!(previous.step.kind(), StepKind::Operation(_));
-        if (previous.waits() || is_operation) && !plan.steps[place].waits() {
+        if (previous.is_waiting_step() || is_operation) && !plan.steps[place].is_waiting_step() {
             places.push(place);
         }
     }
 
     let nearest = start_of_group(plan, step);
     places.retain(|&place| place != nearest);
-    let position = if plan.steps[step].waits() { places.len() } else { 0 };
+    let position = if plan.steps[step].is_waiting_step() { places.len() } else { 0 };
     places.insert(position, nearest);
 
     places.retain(|&place| !follows_settling(plan, place));
