@@ -18,7 +18,7 @@ use sim_engine::world::{Fault, FaultError, Observer, View, World};
 use sim_node::bus::Bus;
 use sim_runner::report::StableOutput;
 use sim_runner::runner::Halt;
-use sim_runner::runner::open_run::{NoReply, OpenRun, Redirections};
+use sim_runner::runner::open_run::{NoReply, OpenRun, RedirectPolicy};
 use sim_scenario::diagnostic::one_line;
 use sim_scenario::plan::continuation::TIME_MAX;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -191,7 +191,7 @@ impl Cluster {
         if end > TIME_MAX {
             return Err(ClusterError::invalid("time", time, "a run can last at most 366 days"));
         }
-        self.run.pass_until(end).map_err(|halt| self.interrupted(halt))
+        self.run.advance_to(end).map_err(|halt| self.interrupted(halt))
     }
 
     /// Runs until a function of the nodes' [views](View) returns true, and returns the elapsed
@@ -207,7 +207,7 @@ impl Cluster {
         let start = self.now();
         match self.run.advance_until(start + timeout, &|_| condition(&self.view.borrow())) {
             Ok(true) => Ok(self.now().since(start)),
-            Ok(false) | Err(Halt::TimeUp) => Err(ClusterError::TooLate(self.now().since(start))),
+            Ok(false) | Err(Halt::TimeLimit) => Err(ClusterError::TooLate(self.now().since(start))),
             Err(halt) => Err(self.interrupted(halt)),
         }
     }
@@ -269,9 +269,9 @@ impl Cluster {
         let mut converged_at = None;
         loop {
             let now = self.now();
-            if self.run.stage().is_quiescent_ignoring_workloads() {
+            if self.run.simulation().is_quiescent_ignoring_workloads() {
                 let since = *converged_at.get_or_insert(now);
-                if now.since(since) >= self.run.stage().settling_time() {
+                if now.since(since) >= self.run.simulation().settling_time() {
                     return Ok(since.since(start));
                 }
                 self.run_for(INTERVAL)?;
@@ -287,7 +287,7 @@ impl Cluster {
     /// Returns the virtual time since the nodes were started.
     #[must_use]
     pub fn now(&self) -> Time {
-        self.run.stage().now()
+        self.run.simulation().now()
     }
 
     /// Converts the failure of a scheduled step.
@@ -319,7 +319,7 @@ impl Cluster {
         port: u16,
         arguments: impl IntoIterator<Item = impl AsRef<[u8]>>,
     ) -> Result<Reply> {
-        self.request(port, Redirections::Follow, args(arguments))
+        self.request(port, RedirectPolicy::Follow, args(arguments))
     }
 
     /// Like [`command`](Cluster::command), but returns MOVED, ASK and TRYAGAIN as error replies.
@@ -331,21 +331,21 @@ impl Cluster {
         port: u16,
         arguments: impl IntoIterator<Item = impl AsRef<[u8]>>,
     ) -> Result<Reply> {
-        self.request(port, Redirections::Return, args(arguments))
+        self.request(port, RedirectPolicy::Return, args(arguments))
     }
 
-    fn request(&mut self, port: u16, redirections: Redirections, command: Args) -> Result<Reply> {
+    fn request(&mut self, port: u16, policy: RedirectPolicy, command: Args) -> Result<Reply> {
         let node = self.at(port)?;
         let Some(name) = command.first().map(|name| name.escape_ascii().to_string()) else {
             return Err(Error::new(ErrorKind::InvalidInput, "the command is empty"));
         };
 
         let deadline = self.now() + REPLY_LIMIT;
-        let (kind, problem) = match self.run.request(node, redirections, command, deadline) {
+        let (kind, problem) = match self.run.request(node, policy, command, deadline) {
             Ok(Ok(reply)) => return Ok(reply),
             Ok(Err(NoReply::Refused)) => (ErrorKind::ConnectionRefused, "a connection was refused"),
             Ok(Err(NoReply::Lost)) => (ErrorKind::ConnectionLost, "the connection was lost"),
-            Err(Halt::TimeUp) => (ErrorKind::TimedOut, "timed out"),
+            Err(Halt::TimeLimit) => (ErrorKind::TimedOut, "timed out"),
             Err(halt) => return Err(Error::from_halt(halt, &self.run.plan().source)),
         };
         Err(Error::new(kind, format!("no reply to `{name}` via port {port}: {problem}")))
@@ -509,7 +509,7 @@ impl Cluster {
     /// Returns an error if no workload has this name.
     pub fn workload(&self, name: &str) -> Result<WorkloadReport, ClusterError> {
         let planned = &self.run.plan().workloads;
-        for (planned, workload) in planned.iter().zip(self.run.stage().workloads.workloads()) {
+        for (planned, workload) in planned.iter().zip(self.run.simulation().workloads.workloads()) {
             if planned.settings.name == name {
                 return Ok(WorkloadReport(workload.summary(self.world())));
             }
@@ -548,7 +548,7 @@ impl Cluster {
 
     /// Returns the engine's state. Scheduled steps do not run while it is advanced directly.
     fn stage(&mut self) -> &mut Simulation {
-        self.run.stage_mut()
+        self.run.simulation_mut()
     }
 
     fn nodes_at(&self, ports: &[u16]) -> Result<Vec<NodeNo>, ClusterError> {
@@ -556,7 +556,7 @@ impl Cluster {
     }
 
     fn world(&self) -> &World {
-        &self.run.stage().world
+        &self.run.simulation().world
     }
 
     fn bus(&self, port: u16) -> Result<&Bus, ClusterError> {

@@ -67,7 +67,9 @@ impl Error {
     pub(super) fn from_halt(halt: Halt, source: &Source) -> Error {
         let (ending, failure) = match halt {
             Halt::Failed(ending, failure) => (ending, failure),
-            Halt::TimeUp => return Error::new(ErrorKind::TimedOut, "the time limit was reached"),
+            Halt::TimeLimit => {
+                return Error::new(ErrorKind::TimedOut, "the time limit was reached");
+            }
             Halt::Cancelled => return Error::new(ErrorKind::Impossible, "the run was cancelled"),
         };
         let kind = match ending {

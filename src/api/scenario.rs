@@ -41,7 +41,7 @@ pub(super) fn explained(plan: &Plan, halt: Halt) -> Error {
     let seed = plan.header.seed;
     let cause = match &halt {
         Halt::Failed(_, failure) => cause_of(plan, failure),
-        Halt::TimeUp | Halt::Cancelled => String::new(),
+        Halt::TimeLimit | Halt::Cancelled => String::new(),
     };
     Error::from_halt(halt, &plan.source).followed_by(&format!("{cause}seed: {}", seed.0))
 }
@@ -62,9 +62,9 @@ fn cause_of(_plan: &Plan, _failure: &Diagnostic) -> String {
 
 /// Fails if a plan denies warnings, and has some from loading or from its run.
 pub(super) fn check_warnings(plan: &Plan, of_run: Vec<Diagnostic>) -> Result {
-    let mut warnings = ScenarioWarnings::on_model(plan);
+    let mut warnings = ScenarioWarnings::for_model(plan);
     warnings.add_run(plan.header.seed, of_run);
-    let Some(message) = warnings.denial(plan, None) else { return Ok(()) };
+    let Some(message) = warnings.failure_message(plan, None) else { return Ok(()) };
 
     let mut error = Error::new(ErrorKind::ExpectationFailed, message);
     for warning in warnings.all(plan) {

@@ -4,31 +4,31 @@
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Counter;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::story::Story;
-use sim_runner::story::narration::{Names, count, the_slots};
+use sim_runner::story::Trace;
+use sim_runner::story::narration::{DisplayNames, count, slots_phrase};
 use sim_runner::story::playback::Playback;
 use sim_scenario::condition::{ClusterInfoState, Comparison, Condition};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 
-fn master_of(story: &Story<'_>, state: &Playback<'_>, node: NodeNo) -> Option<NodeNo> {
+fn master_of(trace: &Trace<'_>, state: &Playback<'_>, node: NodeNo) -> Option<NodeNo> {
     let NodeRole::Replica(master) = state.node(node).role() else { return None };
-    story.node(master?)
+    trace.node(master?)
 }
 
 /// Describes a node's role as the complement of "NODE is".
 pub(super) fn describe_node(
-    story: &Story<'_>,
-    names: &Names,
+    trace: &Trace<'_>,
+    names: &DisplayNames,
     state: &Playback<'_>,
     node: NodeNo,
 ) -> String {
-    let role = match (state.node(node).role(), master_of(story, state, node)) {
+    let role = match (state.node(node).role(), master_of(trace, state, node)) {
         (NodeRole::Unknown, _) => "a node without a role".to_owned(),
-        (NodeRole::Master, _) => format!("a master with {}", the_slots(&state.own_slots(node))),
+        (NodeRole::Master, _) => format!("a master with {}", slots_phrase(&state.own_slots(node))),
         (NodeRole::Replica(_), None) => "a replica".to_owned(),
-        (NodeRole::Replica(_), Some(master)) => format!("a replica of {}", names.of_node(master)),
+        (NodeRole::Replica(_), Some(master)) => format!("a replica of {}", names.name(master)),
     };
     match state.down_reason(node) {
         Some(reason) => format!("down ({reason}), and was {role}"),
@@ -37,20 +37,24 @@ pub(super) fn describe_node(
 }
 
 /// Contrasts the end of the run with the goal step that failed.
-pub(super) fn describe_failure(story: &Story<'_>, names: &Names, failure: &Diagnostic) -> String {
-    let mut end = Playback::of(story);
-    end.go_to(story.ended);
+pub(super) fn describe_failure(
+    trace: &Trace<'_>,
+    names: &DisplayNames,
+    failure: &Diagnostic,
+) -> String {
+    let mut end = Playback::of(trace);
+    end.seek(trace.ended_at);
 
-    let step = story.plan.steps.iter().find(|step| step.span.contains(&failure.span.start));
+    let step = trace.plan.steps.iter().find(|step| step.span.contains(&failure.span.start));
     let sentence = match step.map(|step| &step.step) {
-        Some(Step::ExpectWorkload(name, goal)) => describe_workload(story, name, goal),
+        Some(Step::ExpectWorkload(name, goal)) => describe_workload(trace, name, goal),
         Some(Step::ExpectReply(query)) => wanted_role(query).map(|(node, role)| {
-            let name = names.of_node(node);
-            let actual = describe_node(story, names, &end, node);
+            let name = names.name(node);
+            let actual = describe_node(trace, names, &end, node);
             format!("At the end, {name} is {actual}; the goal is that it runs as a {role}")
         }),
         Some(Step::Expect(Condition::Cluster(goal))) => {
-            describe_cluster_state(story, names, &end, *goal)
+            describe_cluster_state(trace, names, &end, *goal)
         }
         _ => None,
     };
@@ -59,13 +63,13 @@ pub(super) fn describe_failure(story: &Story<'_>, names: &Names, failure: &Diagn
 
 /// Names the responsive nodes whose cluster state differs from `goal`, if there are any.
 fn describe_cluster_state(
-    story: &Story<'_>,
-    names: &Names,
+    trace: &Trace<'_>,
+    names: &DisplayNames,
     end: &Playback<'_>,
     goal: ClusterInfoState,
 ) -> Option<String> {
     let wants_ok = goal == ClusterInfoState::Ok;
-    let differing: Vec<NodeNo> = story
+    let differing: Vec<NodeNo> = trace
         .plan
         .roster
         .members()
@@ -75,7 +79,7 @@ fn describe_cluster_state(
         return None;
     }
 
-    let nodes = names.all(&differing, "and");
+    let nodes = names.list_all(&differing, "and");
     let (actual_state, goal_verb) = if wants_ok { ("down", "accepts") } else { ("ok", "rejects") };
     Some(format!(
         "At the end, the cluster is {actual_state} according to {nodes}; the goal is that \
@@ -95,8 +99,8 @@ fn wanted_role(query: &ClientQuery) -> Option<(NodeNo, &'static str)> {
 }
 
 /// Contrasts a workload's counter with the value that the goal requires.
-fn describe_workload(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) -> Option<String> {
-    let workload = story.workloads.iter().rfind(|workload| workload.name == name)?;
+fn describe_workload(trace: &Trace<'_>, name: &str, goal: &WorkloadAssertion) -> Option<String> {
+    let workload = trace.workloads.iter().rfind(|workload| workload.name == name)?;
     let wanted = match goal.operand {
         WorkloadOperand::Number(number) => number,
         WorkloadOperand::Counter(counter) => workload.counter(counter),

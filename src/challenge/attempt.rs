@@ -9,7 +9,7 @@ use crate::challenge::input::{PlayerStep, PlayerStepKind, classify, scenario_wit
 use crate::challenge::{Challenge, outcome, steps};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks};
-use sim_runner::story::Story;
+use sim_runner::story::Trace;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
 use sim_scenario::step::Step;
@@ -117,7 +117,7 @@ impl<'a> Attempt<'a> {
     /// Judges the run of the `scheduled` steps, none of which has failed.
     fn conclude(
         mut self,
-        story: &Story<'_>,
+        trace: &Trace<'_>,
         scheduled: &[PlayerStep],
         delay: Span,
         source: Source,
@@ -126,7 +126,7 @@ impl<'a> Attempt<'a> {
         let mut moves = Vec::new();
         for (step, (_, kind)) in scheduled.iter().zip(&self.kept) {
             match kind {
-                PlayerStepKind::Move => moves.push((story.began + step.at, step.text.clone())),
+                PlayerStepKind::Move => moves.push((trace.started_at + step.at, step.text.clone())),
                 // The challenge does not allow this command. It would be excused as a typo if the
                 // node had rejected it.
                 PlayerStepKind::Doubtful => {
@@ -139,7 +139,7 @@ impl<'a> Attempt<'a> {
             return reject(source, self.errors);
         }
 
-        let (result, decided, settled) = outcome::verdict(challenge, story, &moves);
+        let (result, decided, settled) = outcome::verdict(challenge, trace, &moves);
         Ok(AttemptReview {
             result,
             decided,
@@ -183,11 +183,11 @@ pub(super) fn review(
         let text = scenario_with(challenge, &scheduled, &challenge.steps)?;
         let plan = load(&challenge.name, text.as_bytes(), &[])?;
         let mut replies = DelayedOutput::default();
-        let story = Story::of(&plan, &options, &mut replies);
+        let trace = Trace::of(&plan, &options, &mut replies);
 
-        let failures = failed_steps(challenge, &story, &replies);
+        let failures = failed_steps(challenge, &trace, &replies);
         if failures.is_empty() {
-            return attempt.conclude(&story, &scheduled, delay, source);
+            return attempt.conclude(&trace, &scheduled, delay, source);
         }
         attempt.ignore(failures);
     }
@@ -213,13 +213,14 @@ fn too_late(challenge: &Challenge, step: &PlayerStep) -> Option<Diagnostic> {
 /// Returns the index of each of the player's steps that failed, with the reason, in order.
 fn failed_steps(
     challenge: &Challenge,
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     replies: &DelayedOutput,
 ) -> Vec<(usize, String)> {
     // The player's steps are those delayed until `begins` or later. Earlier ones are the setup.
     let player_steps =
-        story.plan.steps.iter().filter(|step| step.after >= Some(challenge.begins)).enumerate();
-    let outputs = replies.jobs.iter().filter(|(time, _)| *time >= story.began + challenge.begins);
+        trace.plan.steps.iter().filter(|step| step.after >= Some(challenge.begins)).enumerate();
+    let outputs =
+        replies.jobs.iter().filter(|(time, _)| *time >= trace.started_at + challenge.begins);
 
     // An error reply does not end the run, so look at the output of each command.
     let mut failures = Vec::new();
@@ -232,7 +233,7 @@ fn failed_steps(
 
     // Otherwise, look for a step that ended the run.
     if failures.is_empty()
-        && let Some(failure) = &story.summary.failure
+        && let Some(failure) = &trace.summary.failure
     {
         for (index, step) in player_steps {
             if step.span.contains(&failure.span.start) {

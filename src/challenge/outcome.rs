@@ -7,7 +7,7 @@ use sim_engine::workload::Counter;
 use sim_node::effect::Notice;
 use sim_runner::runner::record::Ending;
 use sim_runner::story::phases::Outage;
-use sim_runner::story::{Act, Story, Timeline, account, moments};
+use sim_runner::story::{EventKind, Timeline, Trace, account, captions};
 use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 use sim_store::shared_sort::SharedSort;
@@ -24,39 +24,39 @@ const NOTICE_DELAY: Span = Span::millis(10);
 /// A loss is only decided at the time limit, because the player can act until then.
 pub(super) fn verdict(
     challenge: &Challenge,
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     moves: &[(Time, String)],
 ) -> (AttemptResult, Time, Time) {
-    let timeline = Timeline::of(story);
-    let begins = story.began + challenge.begins;
+    let timeline = Timeline::of(trace);
+    let begins = trace.started_at + challenge.begins;
     let first_move = moves.first().map_or(begins, |(time, _)| *time);
     let last_move = moves.last().map_or(begins, |(time, _)| *time);
-    let settled_at = last_change(story, &timeline).max(last_move);
+    let settled_at = last_change(trace, &timeline).max(last_move);
 
-    let violation = match check_goal(challenge, story, &timeline) {
+    let violation = match check_goal(challenge, trace, &timeline) {
         Ok(violation) => violation,
         Err(shortfall) => {
             let opening = if moves.is_empty() {
                 "You made no move.".to_owned()
             } else {
-                account::opening(story, &Outage::all(story), &timeline.names)
+                account::opening_sentences(trace, &Outage::all(trace), &timeline.names)
             };
             let result = AttemptResult::NotYet(format!("{opening} {shortfall}"));
-            return (result, story.ended, settled_at);
+            return (result, trace.ended_at, settled_at);
         }
     };
 
     // The goal is reached once all of its parts hold. Its steps are the last ones in the plan.
     let mut reached_at = last_move;
-    for goal in story.plan.steps.iter().rev().take(challenge.steps.len()) {
-        reached_at = reached_at.max(met_since(story, &goal.step, settled_at));
+    for goal in trace.plan.steps.iter().rev().take(challenge.steps.len()) {
+        reached_at = reached_at.max(met_since(trace, &goal.step, settled_at));
     }
     if let Some(violation) = violation {
         reached_at = reached_at.max(violation.at);
     }
 
-    let decided_at = (reached_at + NOTICE_DELAY).min(story.ended);
-    let moments = summary(story, &timeline, violation, first_move, decided_at);
+    let decided_at = (reached_at + NOTICE_DELAY).min(trace.ended_at);
+    let moments = summary(trace, &timeline, violation, first_move, decided_at);
     let solution = ChallengeSolution { steps: moves.len(), moments };
     (AttemptResult::Done(solution), decided_at, settled_at.min(decided_at))
 }
@@ -65,18 +65,18 @@ pub(super) fn verdict(
 /// the goal, fails with a sentence for the player.
 fn check_goal<'s>(
     challenge: &Challenge,
-    story: &'s Story<'_>,
+    trace: &'s Trace<'_>,
     timeline: &Timeline,
 ) -> Result<Option<&'s Violation>, String> {
-    if let Some(failure) = &story.summary.failure {
-        return Err(describe_failure(story, &timeline.names, failure));
+    if let Some(failure) = &trace.summary.failure {
+        return Err(describe_failure(trace, &timeline.names, failure));
     }
-    if story.summary.ending != Ending::Done {
+    if trace.summary.ending != Ending::Done {
         return Err("The run ended early".to_owned());
     }
 
     let Some(invariant) = challenge.target_invariant else { return Ok(None) };
-    let violations = story.breaches.iter().filter(|violation| violation.violates(invariant));
+    let violations = trace.violations.iter().filter(|violation| violation.violates(invariant));
     match violations.min_by_key(|violation| violation.at) {
         Some(first) => Ok(Some(first)),
         None => {
@@ -86,40 +86,40 @@ fn check_goal<'s>(
 }
 
 /// Returns the time of the last timeline event, or of the last change of a node's cluster state.
-fn last_change(story: &Story<'_>, timeline: &Timeline) -> Time {
-    let states = story
-        .turns
+fn last_change(trace: &Trace<'_>, timeline: &Timeline) -> Time {
+    let states = trace
+        .events
         .iter()
-        .filter(|event| matches!(event.act, Act::Notice(_, Notice::State { .. })));
-    let rows = timeline.lines.iter().map(|line| line.until);
-    rows.chain(states.map(|event| event.at)).fold(story.began, Time::max)
+        .filter(|event| matches!(event.kind, EventKind::Notice(_, Notice::State { .. })));
+    let rows = timeline.rows.iter().map(|line| line.until);
+    rows.chain(states.map(|event| event.at)).fold(trace.started_at, Time::max)
 }
 
 /// Returns the time by which a passing goal step was satisfied. Falls back to the end of the run
 /// for steps that cannot be evaluated from the recorded events.
-fn met_since(story: &Story<'_>, step: &Step, settled: Time) -> Time {
+fn met_since(trace: &Trace<'_>, step: &Step, settled: Time) -> Time {
     match step {
-        Step::StopWorkload(_) => story.began,
+        Step::StopWorkload(_) => trace.started_at,
         Step::Expect(
             Condition::Cluster(_) | Condition::Healthy | Condition::Served | Condition::State(..),
         ) => settled,
         Step::ExpectReply(query) if query.field.as_deref() == Some("role") => settled,
         Step::ExpectWorkload(name, goal) => {
-            enough_lost_at(story, name, goal).unwrap_or(story.ended)
+            enough_lost_at(trace, name, goal).unwrap_or(trace.ended_at)
         }
-        _ => story.ended,
+        _ => trace.ended_at,
     }
 }
 
 /// Returns the time at which a workload met a goal such as `lost >= 10`, or `None` for other goals.
-fn enough_lost_at(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) -> Option<Time> {
+fn enough_lost_at(trace: &Trace<'_>, name: &str, goal: &WorkloadAssertion) -> Option<Time> {
     let WorkloadOperand::Number(wanted) = goal.operand else { return None };
     let is_minimum = matches!(goal.comparison, Comparison::Greater | Comparison::AtLeast);
     if goal.counter != Counter::Lost || !is_minimum {
         return None;
     }
 
-    let workloads = story.workloads.iter().filter(|workload| workload.name == name);
+    let workloads = trace.workloads.iter().filter(|workload| workload.name == name);
     let mut losses: Vec<_> = workloads.flat_map(|workload| &workload.events).collect();
     losses.shared_sort_by_key(|event| event.at);
 
@@ -136,19 +136,19 @@ fn enough_lost_at(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) -> Op
 /// Lists the key events between `from` and `until`, and the violation of the target invariant.
 /// Times are relative to the timeline's zero.
 fn summary(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     timeline: &Timeline,
     violation: Option<&Violation>,
     from: Time,
     until: Time,
 ) -> Vec<(Span, String)> {
     let mut events = Vec::new();
-    for moment in moments(story) {
+    for moment in captions(trace) {
         if moment.name.is_some()
             && moment.at >= from
-            && let Some(text) = moment.text_by(until)
+            && let Some(text) = moment.text_at(until)
         {
-            events.push((moment.at.min(until).since(timeline.zero), text.to_owned()));
+            events.push((moment.at.min(until).since(timeline.time_origin), text.to_owned()));
         }
     }
 
@@ -162,13 +162,12 @@ fn summary(
             [] => violation.kind.message().to_string(),
             &[node, peer] if violation.invariant == Invariant::FailRequiresQuorum => {
                 let names = &timeline.names;
-                let decision =
-                    format!("{} marked {} as FAIL", names.of_node(node), names.of_node(peer));
+                let decision = format!("{} marked {} as FAIL", names.name(node), names.name(peer));
                 format!("{} ({decision})", violation.kind.message())
             }
             nodes => format!("{} ({})", violation.kind.message(), timeline.names.list(nodes)),
         };
-        let time = violation.at.since(timeline.zero);
+        let time = violation.at.since(timeline.time_origin);
         let index = events.partition_point(|(event_time, _)| *event_time <= time);
         events.insert(index, (time, text));
     }

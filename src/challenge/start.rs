@@ -4,8 +4,8 @@ use crate::challenge::Challenge;
 use crate::challenge::account::describe_node;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::Story;
-use sim_runner::story::narration::Names;
+use sim_runner::story::Trace;
+use sim_runner::story::narration::DisplayNames;
 use sim_runner::story::playback::{PeerHealth, Playback};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::load;
@@ -31,11 +31,11 @@ impl ChallengeStart {
     pub(crate) fn of(challenge: &Challenge) -> Result<ChallengeStart, Box<Rejected>> {
         let plan = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
         let options = Options { without_logs: true, ..Options::default() };
-        let story = Story::of(&plan, &options, &mut Silence);
-        let at = story.began + challenge.begins;
-        let mut state = Playback::of(&story);
-        state.go_to(at);
-        let states = describe_nodes(&story, &state);
+        let trace = Trace::of(&plan, &options, &mut Silence);
+        let at = trace.started_at + challenge.begins;
+        let mut state = Playback::of(&trace);
+        state.seek(at);
+        let states = describe_nodes(&trace, &state);
         let mut slots = Vec::new();
         for node in plan.roster.members() {
             let own = state.own_slots(node);
@@ -43,22 +43,22 @@ impl ChallengeStart {
         }
         slots.sort_unstable();
         slots.dedup();
-        Ok(ChallengeStart { at, end: story.ended, nodes: plan.roster.names(), states, slots })
+        Ok(ChallengeStart { at, end: trace.ended_at, nodes: plan.roster.names(), states, slots })
     }
 }
 
 /// Returns one sentence for each node, without a full stop.
-pub(crate) fn describe_nodes(story: &Story<'_>, state: &Playback<'_>) -> Vec<String> {
-    let directory = &story.plan.roster;
-    let names = Names::of(directory);
+pub(crate) fn describe_nodes(trace: &Trace<'_>, state: &Playback<'_>) -> Vec<String> {
+    let directory = &trace.plan.roster;
+    let names = DisplayNames::of(directory);
     let mut sentences = Vec::new();
     for node in directory.members() {
         let is_marked = directory
             .members()
             .any(|peer| state.unhealthy_peers(peer).get(&node) == Some(&PeerHealth::Failed));
         let mark = if is_marked { "; it is marked as FAIL" } else { "" };
-        let description = describe_node(story, &names, state, node);
-        sentences.push(format!("{} is {description}{mark}", names.of_node(node)));
+        let description = describe_node(trace, &names, state, node);
+        sentences.push(format!("{} is {description}{mark}", names.name(node)));
     }
     sentences
 }

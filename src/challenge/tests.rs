@@ -3,7 +3,7 @@ use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::width::Width;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::{Story, Timeline};
+use sim_runner::story::{Timeline, Trace};
 use sim_store::time::Time;
 
 /// Returns a built-in challenge with a shorter time limit, which keeps the tests fast.
@@ -43,8 +43,8 @@ fn no_node_changes_its_view_after_the_setup() {
         let plan = load(name, challenge.ground.as_bytes(), &[]).unwrap();
         let begins = Time::ZERO + challenge.begins;
         let options = Options { until: Some(begins + Span::secs(3)), ..Options::default() };
-        let story = Story::of(&plan, &options, &mut Silence);
-        let late = story.turns.iter().find(|event| event.matters() && event.at > begins);
+        let trace = Trace::of(&plan, &options, &mut Silence);
+        let late = trace.events.iter().find(|event| event.is_significant() && event.at > begins);
         assert!(late.is_none(), "{name}: {late:?}");
     }
 }
@@ -115,7 +115,7 @@ fn win_is_decided_when_the_goal_is_reached_and_a_loss_at_the_time_limit() {
         let text =
             plan.replace("\"wait 15s\"", &format!("'wait {}us', 'expect cluster fail'", at.0));
         let plan = load("check", text.as_bytes(), &[]).unwrap();
-        Story::of(&plan, &Options::default(), &mut Silence).summary.failure.is_none()
+        Trace::of(&plan, &Options::default(), &mut Silence).summary.failure.is_none()
     };
     assert!(is_down(won) && !is_down(Time(won.0 - 100_000)), "{won:?}");
     assert_eq!(review(&challenge, &["after 5s kill 7000"]).decided, Time(15_000_000));
@@ -155,11 +155,11 @@ fn failed_attempt_reports_the_outcome_of_the_timeline() {
         assert!(why.contains(expected), "{why}");
 
         let plan = load("attempt", attempt.scenario.as_bytes(), &[]).unwrap();
-        let story = Story::of(&plan, &Options::default(), &mut Silence);
-        let timeline = Timeline::of(&story);
+        let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+        let timeline = Timeline::of(&trace);
         let mut text = Vec::new();
-        TimelineReport { story: &story, timeline: &timeline, from: None, to: None }
-            .full_text_within(Width::default(), &mut text)
+        TimelineReport { trace: &trace, timeline: &timeline, from: None, to: None }
+            .write_full_wrapped(Width::default(), &mut text)
             .unwrap();
         let (opening, _) = why.split_once(" At the end").unwrap();
         let words = Vec::from_iter(str::from_utf8(&text).unwrap().split_whitespace());

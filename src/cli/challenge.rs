@@ -105,7 +105,7 @@ fn print_verdict(
         AttemptResult::Done(feat) => {
             sheet.heading(&feat.sentence(challenge.best()))?;
             for (at, text) in &feat.moments {
-                sheet.point(&format!("{} s: {text}", rounded_seconds(*at, 1)))?;
+                sheet.list_item(&format!("{} s: {text}", rounded_seconds(*at, 1)))?;
             }
             sheet.heading("Why")?;
             sheet.paragraph(&challenge.why)
@@ -140,12 +140,12 @@ fn describe(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult<Ch
         sheet.heading(&format!("Starting state, after {} of setup", duration(challenge.begins)))?;
     }
     for state in &start.states {
-        sheet.point(state)?;
+        sheet.list_item(state)?;
     }
 
     sheet.heading("Allowed steps")?;
     for tool in &challenge.tools {
-        sheet.point(&tool.to_string())?;
+        sheet.list_item(&tool.to_string())?;
     }
 
     let limit = duration(challenge.lasts);

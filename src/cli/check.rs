@@ -54,7 +54,7 @@ fn check_file(
     };
 
     let (early_stop, run_warnings) = trial::run(&plan, WORK_MAX);
-    let mut warnings = ScenarioWarnings::on_model(&plan);
+    let mut warnings = ScenarioWarnings::for_model(&plan);
     warnings.add_run(plan.header.seed, run_warnings);
     let status = args.warnings.report(&plan, &warnings, err);
     if let Some(stop) = early_stop {

@@ -26,7 +26,7 @@ use crate::cli::prompt::{Prompt, PromptExit, read_line};
 use crate::cli::terminal::width;
 use crate::cli::watch::interactive_height;
 use crate::shipped::{BuiltIn, GLOSSARY};
-use sim_runner::lesson::{GoalResult, TIME_TO_ACT, judge_with};
+use sim_runner::lesson::{FINAL_WAIT_STEP, GoalResult, check_goal_with};
 use sim_runner::report::lesson::LessonWriter;
 use sim_runner::report::shell;
 use sim_runner::report::width::Width;
@@ -75,7 +75,7 @@ fn list(out: &mut dyn io::Write) -> CliResult {
 fn glossary(sheet: &mut LessonWriter<'_>) -> CliResult {
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
     for (word, meaning) in &words {
-        sheet.point(&format!("{word}: {}", meaning.as_str().unwrap_or_default()))?;
+        sheet.list_item(&format!("{word}: {}", meaning.as_str().unwrap_or_default()))?;
     }
     Ok(ExitStatus::Success)
 }
@@ -231,7 +231,7 @@ fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult
         Some(Check::Goal(goal)) => LessonExercise::goal(found, goal),
         _ => LessonExercise::try_it(found),
     };
-    let scenario = exercise.scenario(&[], TIME_TO_ACT).map_err(CliError::Rejected)?;
+    let scenario = exercise.scenario(&[], FINAL_WAIT_STEP).map_err(CliError::Rejected)?;
     let scenario = format!("{}\n{scenario}", task(found, &exercise, file));
     if let Some(name) = write_new(file, &scenario, out)? {
         writeln!(out, "Created {}. Add your steps before its last `wait`.", Escaped(&name))?;
@@ -268,8 +268,8 @@ fn check(found: &OpenLesson, file: &Path, sheet: &mut LessonWriter<'_>) -> CliRe
         let message = format!("lesson {} has no goal to reach", Escaped(&found.argument));
         return Err(CliError::usage(message, "this lesson ends with a question instead"));
     };
-    let result =
-        judge_with(goal, &name(file), &text(file)?, &loader(file)).map_err(CliError::Rejected)?;
+    let result = check_goal_with(goal, &name(file), &text(file)?, &loader(file))
+        .map_err(CliError::Rejected)?;
     print_verdict(&result, sheet)?;
     Ok(if result == GoalResult::Reached { ExitStatus::Success } else { ExitStatus::Failure })
 }

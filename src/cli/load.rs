@@ -137,7 +137,7 @@ fn is_server_log(text: &[u8]) -> bool {
 /// Prints the notes and warnings of a scenario that runs on the model, on stderr.
 pub(super) fn print_diagnostics(plan: &Plan) {
     print_model_notes(plan);
-    print_warnings(plan, &ScenarioWarnings::on_model(plan));
+    print_warnings(plan, &ScenarioWarnings::for_model(plan));
 }
 
 /// Prints the notes of a scenario that runs on the model, on stderr.

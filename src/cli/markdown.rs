@@ -105,8 +105,8 @@ impl PageBlock {
         writeln!(out)?;
         match self {
             PageBlock::Heading(_, text) => bold(width, "", text, out),
-            PageBlock::Paragraph(text) => write!(out, "{}", width.paragraph(text)),
-            PageBlock::Item { marker, text } => write!(out, "{}", width.hanging(marker, text)),
+            PageBlock::Paragraph(text) => write!(out, "{}", width.wrap_paragraph(text)),
+            PageBlock::Item { marker, text } => write!(out, "{}", width.wrap_hanging(marker, text)),
             PageBlock::Code(text) => text.lines().try_for_each(|line| writeln!(out, "  {line}")),
             PageBlock::Table(header, rows) => {
                 if !is_list_of_definitions(header) {
@@ -115,7 +115,7 @@ impl PageBlock {
                         .map(String::as_str)
                         .filter(|title| !title.is_empty())
                         .collect();
-                    write!(out, "{}", width.hanging("  Columns: ", &titles.join(" | ")))?;
+                    write!(out, "{}", width.wrap_hanging("  Columns: ", &titles.join(" | ")))?;
                 }
                 rows.iter().try_for_each(|cells| print_row(header, cells, width, out))
             }
@@ -157,7 +157,7 @@ fn print_row(
     if header.len() > 3 {
         bold(width, "  ", &term, out)?;
         for (title, cell) in columns.filter(|(_, cell)| !cell.is_empty()) {
-            write!(out, "{}", width.hanging("      ", &format!("{title}: {cell}")))?;
+            write!(out, "{}", width.wrap_hanging("      ", &format!("{title}: {cell}")))?;
         }
         return Ok(());
     }
@@ -174,7 +174,7 @@ fn print_row(
     for line in term.lines() {
         bold(width, "  ", line, out)?;
     }
-    write!(out, "{}", width.hanging("      ", description))
+    write!(out, "{}", width.wrap_hanging("      ", description))
 }
 
 /// Returns the first cell of a row without backticks.
@@ -189,7 +189,7 @@ fn row_term(column_title: &str, cell: &str) -> String {
 }
 
 fn bold(width: Width, indent: &str, text: &str, out: &mut dyn Write) -> io::Result<()> {
-    let lines = width.minus(indent.len()).lines(text);
+    let lines = width.minus(indent.len()).wrap_lines(text);
     lines.iter().try_for_each(|line| writeln!(out, "{indent}{BOLD}{line}{BOLD:#}"))
 }
 

@@ -44,7 +44,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     out.flush()?;
     print_run_notes(&notes);
 
-    let mut warnings = ScenarioWarnings::on_model(&plan);
+    let mut warnings = ScenarioWarnings::for_model(&plan);
     warnings.add_run(plan.header.seed, run_warnings);
     let warning_status = args.warnings.report(&plan, &warnings, err);
 
@@ -108,7 +108,7 @@ fn run_real(
     out.flush()?;
     print_run_notes(&notes);
 
-    let mut warnings = ScenarioWarnings::on_servers(&plan);
+    let mut warnings = ScenarioWarnings::for_real_servers(&plan);
     warnings.add_run(plan.header.seed, run_warnings);
     let warning_status = args.warnings.report(&plan, &warnings, err);
 
@@ -235,7 +235,7 @@ fn execute<T>(
     let (result, found) = match args.format {
         RunFormat::Text => {
             let mut progress_sink =
-                ProgressSink { sink: Transcript::new(out).within(width()), progress };
+                ProgressSink { sink: Transcript::new(out).with_width(width()), progress };
             let finished = warnings::collect(&mut progress_sink, wanted, run);
             progress_sink.sink.finish()?;
             finished

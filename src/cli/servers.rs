@@ -113,7 +113,7 @@ impl RealServers {
         let plan = self.load_unchecked(path, text, overrides)?;
         virtual_time::preflight(&plan, &self.servers)
             .map_err(|refusals| run_error(&plan, RunError::Refused(refusals)))?;
-        print_warnings(&plan, &ScenarioWarnings::on_servers(&plan));
+        print_warnings(&plan, &ScenarioWarnings::for_real_servers(&plan));
         print_notes(&self.servers.substitutions(&plan));
         for label in self.servers.unused_labels(&plan) {
             note(&format!(

@@ -15,8 +15,8 @@ use crate::cli::signal::Signals;
 use crate::cli::vary::{varied, without_each};
 use crate::cli::versions::keep_only_invariant_checks;
 use crate::cli::warnings::print_run_notes;
-use sim_runner::report::sweep::{SweepReport, VariedCase, VariedReport};
-use sim_runner::runner::failed_step::FailureTally;
+use sim_runner::report::sweep::{SettingSweep, SweepComparisonReport, SweepReport};
+use sim_runner::runner::failed_step::FailedStepStats;
 use sim_runner::runner::record::Ending;
 use sim_runner::story::narration::count;
 use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
@@ -52,14 +52,14 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     for (LoadedSweep { plan, measures, replay }, (value, _)) in sweeps.iter().zip(&comparison.cases)
     {
         let sweep = Sweep { plan, measures, seeds: args.seeds };
-        let tally = FailureTally::default();
-        results.push(run_sweep(&sweep, jobs::count(&args.jobs), &signals, replay, &tally)?);
+        let stats = FailedStepStats::default();
+        results.push(run_sweep(&sweep, jobs::count(&args.jobs), &signals, replay, &stats)?);
         let case = if value.is_empty() {
             String::new()
         } else {
             format!("with {} {value}: ", comparison.key)
         };
-        notes.extend(tally.notes(plan).into_iter().map(|note| (case.clone(), note)));
+        notes.extend(stats.notes(plan).into_iter().map(|note| (case.clone(), note)));
     }
     let finished_runs: usize = results.iter().map(|sweep| sweep.runs.len()).sum();
     let total_runs = args.seeds.count() * sweeps.len();
@@ -213,11 +213,11 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
         && plan.steps.iter().any(|planned| matches!(planned.step, Step::ExpectInvariants(_)));
     let mut defaults = Measure::all_of(plan);
     if !compares_violations {
-        defaults.extend(Measure::of_other_fault(plan));
+        defaults.extend(Measure::for_other_fault(plan));
     }
     // This measure comes last, because the values in JSON and CSV are identified by position.
     if !compares_violations && !args.servers.is_given() {
-        defaults.extend(Measure::of_next_ping(plan));
+        defaults.extend(Measure::for_next_ping(plan));
     }
 
     let mut measures = Vec::new();
@@ -286,7 +286,7 @@ fn run_sweep(
     threads: NonZeroUsize,
     signals: &Signals,
     replay: &ReplayOptions<'_>,
-    tally: &FailureTally,
+    stats: &FailedStepStats,
 ) -> CliResult<Results> {
     let total = sweep.seeds.count();
     note_slow_build_for(total);
@@ -297,12 +297,12 @@ fn run_sweep(
     let Some(real) = replay.real else {
         let should_continue = || !token.is_cancelled();
         return sweep
-            .run_tallied(threads, &should_continue, &after_run, Some(tally))
+            .run_counting_failures(threads, &should_continue, &after_run, Some(stats))
             .map_err(jobs::no_threads);
     };
 
     let results =
-        virtual_time::tallied_sweep(sweep, real.servers(), threads, &token, &after_run, tally);
+        virtual_time::tallied_sweep(sweep, real.servers(), threads, &token, &after_run, stats);
     results.map_err(|error| match error {
         SweepError::Threads(error) => jobs::no_threads(error),
         SweepError::Run { error: error @ RunError::Refused(_), .. } => run_error(sweep.plan, error),
@@ -341,8 +341,8 @@ fn print(
     let is_varied = !key.is_empty();
     if is_varied {
         let values = cases.iter().map(|(value, _)| value.clone());
-        let cases: Vec<VariedCase> = values.zip(results.iter().cloned()).collect();
-        let report = VariedReport { title, seeds, key, cases: &cases };
+        let cases: Vec<SettingSweep> = values.zip(results.iter().cloned()).collect();
+        let report = SweepComparisonReport { title, seeds, key, cases: &cases };
         return match args.format() {
             SweepFormat::Table => report.table(out),
             SweepFormat::Csv => report.csv(out),

@@ -13,8 +13,8 @@ use sim_advice::traffic::audited_story;
 use sim_runner::report::timeline::{SVG_NODES_MAX, TimelineReport};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Silence, Sink};
-use sim_runner::story::observed::{ObservedStory, ScriptLog};
-use sim_runner::story::{RecordingOptions, Story, Timeline};
+use sim_runner::story::observed::{ObservedTrace, ScriptLog};
+use sim_runner::story::{RecordingOptions, Timeline, Trace};
 use sim_scenario::durations::offset;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::RealFinished;
@@ -51,7 +51,7 @@ pub(super) fn run(
     let output = args.output.as_ref().map(|path| OutputFile::at(path, TIMELINES)).transpose()?;
 
     let options = Options { without_logs: true, ..Options::default() };
-    let story = if let Some(real) = &real {
+    let trace = if let Some(real) = &real {
         let progress = &Progress::of_run(&plan, None);
         record_real(real, &plan, &options, &mut ProgressSink { sink: Silence, progress })?
     } else if args.format() == TimelineFormat::Svg {
@@ -62,43 +62,47 @@ pub(super) fn run(
 
     if let Some(output) = output {
         let mut plain = anstream::StripStream::new(Vec::new());
-        print_timeline(args, &story, &mut plain)?;
+        print_timeline(args, &trace, &mut plain)?;
         output.write(|file| file.write_all(&plain.into_inner()))?;
     } else {
-        print_timeline(args, &story, out)?;
+        print_timeline(args, &trace, out)?;
     }
-    if let Some(failure) = &story.summary.failure {
+    if let Some(failure) = &trace.summary.failure {
         out.flush()?;
         print_failure(err, &plan, failure);
     }
-    Ok(story.summary.ending.into())
+    Ok(trace.summary.ending.into())
 }
 
 fn print_timeline(
     args: &TimelineArgs,
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     out: &mut dyn io::Write,
 ) -> CliResult<()> {
-    let mut timeline = Timeline::of(story);
+    let mut timeline = Timeline::of(trace);
     let shows_every_row = args.full
         || args.since.is_some()
         || args.until.is_some()
         || args.format() != TimelineFormat::Text;
     let is_summarised = if shows_every_row { false } else { timeline.summarise() };
     let report = TimelineReport {
-        from: timeline_time("--since", args.since.as_ref(), story, timeline.zero)?,
-        to: timeline_time("--until", args.until.as_ref(), story, timeline.zero)?,
-        story,
+        from: timeline_time("--since", args.since.as_ref(), trace, timeline.time_origin)?,
+        to: timeline_time("--until", args.until.as_ref(), trace, timeline.time_origin)?,
+        trace,
         timeline: &timeline,
     };
     match args.format() {
-        TimelineFormat::Text if args.full => report.full_text_within(width(), out)?,
-        TimelineFormat::Text => report.text_within(width(), out)?,
+        TimelineFormat::Text if args.full => report.write_full_wrapped(width(), out)?,
+        TimelineFormat::Text => report.write_wrapped(width(), out)?,
         TimelineFormat::Json => report.json(out)?,
         TimelineFormat::Svg => report.svg(out)?,
     }
     if is_summarised {
-        write!(out, "{}", width().paragraph("Like rows are merged; `--full` shows each of them."))?;
+        write!(
+            out,
+            "{}",
+            width().wrap_paragraph("Like rows are merged; `--full` shows each of them.")
+        )?;
     }
     Ok(())
 }
@@ -108,7 +112,7 @@ pub(super) fn record<'a>(
     plan: &'a Plan,
     options: &Options,
     recording: &RecordingOptions,
-) -> Story<'a> {
+) -> Trace<'a> {
     let progress = &Progress::of_run(plan, options.until);
     audited_story(plan, options, recording, &mut ProgressSink { sink: Silence, progress })
 }
@@ -119,12 +123,12 @@ pub(super) fn record_real<'a>(
     plan: &'a Plan,
     options: &Options,
     sink: &mut dyn Sink,
-) -> CliResult<Story<'a>> {
+) -> CliResult<Trace<'a>> {
     let mut script = ScriptLog::new(sink);
     let RealFinished { summary, began, ended, trace, .. } = real.run(plan, options, &mut script)?;
     let failed_steps = std::mem::take(&mut script.failed_steps);
 
-    let mut observed = ObservedStory::with_script(plan, script.into_script());
+    let mut observed = ObservedTrace::with_script(plan, script.into_script());
     trace.add_to(plan, &mut observed);
     let mut story = observed.finish(real.servers().builds(plan), summary, began, ended);
     story.failed_steps = failed_steps;
@@ -132,27 +136,27 @@ pub(super) fn record_real<'a>(
 }
 
 /// Runs a plan and also records whether each message was delivered, which diagrams need.
-pub(super) fn with_deliveries(plan: &Plan) -> Story<'_> {
+pub(super) fn with_deliveries(plan: &Plan) -> Trace<'_> {
     let progress = &Progress::of_run(plan, None);
     let options = Options { without_logs: true, ..Options::default() };
-    Story::with_deliveries(plan, &options, &mut ProgressSink { sink: Silence, progress })
+    Trace::with_deliveries(plan, &options, &mut ProgressSink { sink: Silence, progress })
 }
 
 /// Parses a time option. An offset is relative to `zero`, the origin of the printed timeline.
 pub(super) fn timeline_time(
     option: &str,
     text: Option<&String>,
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     zero: Time,
 ) -> CliResult<Option<Time>> {
-    let Some(at) = time(option, text, story.plan)? else { return Ok(None) };
+    let Some(at) = time(option, text, trace.plan)? else { return Ok(None) };
     let is_offset = text.is_some_and(|text| text.trim_start().starts_with('+'));
     let at = if is_offset { zero + Span(at.0) } else { at };
-    if at <= story.ended {
+    if at <= trace.ended_at {
         return Ok(Some(at));
     }
     let text = text.map_or("", String::as_str);
-    let end = offset(story.ended, zero);
+    let end = offset(trace.ended_at, zero);
     let message = format!("`{option} {text}` is after the end of the run");
     Err(CliError::Usage { message, hint: format!("the run ends at +{end}s") })
 }

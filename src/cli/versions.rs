@@ -92,7 +92,7 @@ fn write_rules(out: &mut dyn io::Write, is_wanted: impl Fn(Rule) -> bool) -> io:
     }
     for rule in wanted {
         writeln!(out, "  {} ({})", rule.display_name(), rule.versions_text())?;
-        write!(out, "{}", width().hanging("      ", rule.description()))?;
+        write!(out, "{}", width().wrap_hanging("      ", rule.description()))?;
         if rule.name() != rule.display_name() {
             writeln!(out, "      alias: {}", rule.name())?;
         }

@@ -19,7 +19,7 @@ pub(super) struct WarningArgs {
 impl WarningArgs {
     /// Returns the message with which a scenario fails, if it has warnings and they are denied.
     pub(super) fn denial(self, plan: &Plan, warnings: &ScenarioWarnings) -> Option<String> {
-        warnings.denial(plan, self.deny_warnings.then_some("--deny-warnings"))
+        warnings.failure_message(plan, self.deny_warnings.then_some("--deny-warnings"))
     }
 
     /// Prints the warnings, followed by an error if they are denied.
@@ -43,7 +43,7 @@ pub(super) fn print_run_notes(notes: &[String]) {
         let mut text = String::new();
         for line in note.lines() {
             let prefix = if text.is_empty() { "note: " } else { "      " };
-            text += &width().hanging(prefix, &Escaped(line).to_string());
+            text += &width().wrap_hanging(prefix, &Escaped(line).to_string());
         }
         print_once(text.trim_end());
     }

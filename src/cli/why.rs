@@ -8,19 +8,21 @@ use crate::cli::load::load_to_run;
 use crate::cli::terminal::width;
 use crate::cli::timeline::{record, timeline_time};
 use sim_runner::report::phases;
-use sim_runner::report::why::{PromptsReport, WhyReport};
+use sim_runner::report::why::{SuggestionsReport, WhyReport};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Ending;
-use sim_runner::story::narration::Names;
-use sim_runner::story::why::{self, Answer, NoAnswer, Question, prompts, zero};
-use sim_runner::story::{RecordingOptions, Story, account};
+use sim_runner::story::narration::DisplayNames;
+use sim_runner::story::why::{
+    self, Answer, Question, UnanswerableQuestion, suggested_questions, time_origin,
+};
+use sim_runner::story::{RecordingOptions, Trace, account};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
 struct Explained<'p> {
-    story: Story<'p>,
+    story: Trace<'p>,
     question: Question,
-    answer: Result<Answer, NoAnswer>,
+    answer: Result<Answer, UnanswerableQuestion>,
 }
 
 pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
@@ -37,18 +39,19 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     {
         explained = find(args, &plan, &fallback)?;
     }
-    let Explained { story, question, answer } = explained;
-    let status = report_failure(&story, &plan, err);
+    let Explained { story: trace, question, answer } = explained;
+    let status = report_failure(&trace, &plan, err);
     if args.format == WhyFormat::Text {
-        write_failed_steps(&story, out)?;
+        write_failed_steps(&trace, out)?;
     }
-    let answer = answer.map_err(|NoAnswer { message, hint }| CliError::Usage { message, hint })?;
+    let answer = answer
+        .map_err(|UnanswerableQuestion { message, hint }| CliError::Usage { message, hint })?;
 
     let report = WhyReport { question: text, answer: &answer };
     match args.format {
         WhyFormat::Text => {
-            phases::write_for_answer(&story, &question, &answer, width(), out)?;
-            report.text_within(width(), out)?;
+            phases::write_for_answer(&trace, &question, &answer, width(), out)?;
+            report.write_wrapped(width(), out)?;
         }
         WhyFormat::Json => report.json(out)?,
         WhyFormat::Dot => report.dot(out)?,
@@ -57,45 +60,45 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
 }
 
 /// Opens the output with the steps that have failed, which the question may take for granted.
-fn write_failed_steps(story: &Story<'_>, out: &mut dyn io::Write) -> io::Result<()> {
-    if story.failed_steps.is_empty() {
+fn write_failed_steps(trace: &Trace<'_>, out: &mut dyn io::Write) -> io::Result<()> {
+    if trace.failed_steps.is_empty() {
         return Ok(());
     }
-    let sentences = account::failed_steps(story, &Names::in_full(&story.plan.roster));
-    writeln!(out, "{}", width().paragraph(&sentences))
+    let sentences = account::failed_steps(trace, &DisplayNames::with_prefix(&trace.plan.roster));
+    writeln!(out, "{}", width().wrap_paragraph(&sentences))
 }
 
 /// Prints the error that has ended a run, because an answer only covers the time until then.
 /// A failed assertion is a usual reason to ask, so only an aborted run fails the command.
-fn report_failure(story: &Story<'_>, plan: &Plan, err: &mut dyn io::Write) -> ExitStatus {
-    let Some(failure) = &story.summary.failure else { return ExitStatus::Success };
+fn report_failure(trace: &Trace<'_>, plan: &Plan, err: &mut dyn io::Write) -> ExitStatus {
+    let Some(failure) = &trace.summary.failure else { return ExitStatus::Success };
     print_failure(err, plan, failure);
 
     let is_assertion = plan
         .steps
         .iter()
         .any(|planned| planned.span == failure.span && planned.step.is_assertion());
-    if is_assertion && story.summary.ending != Ending::Impossible {
+    if is_assertion && trace.summary.ending != Ending::Impossible {
         return ExitStatus::Success;
     }
-    story.summary.ending.into()
+    trace.summary.ending.into()
 }
 
 /// Runs the scenario and answers the question from its recorded events.
 fn find<'p>(args: &WhyArgs, plan: &'p Plan, question: &Question) -> CliResult<Explained<'p>> {
     let options =
         Options { without_logs: true, judged: question.needs_checker(), ..Options::default() };
-    let story = record(plan, &options, &question.recording_options());
-    let at = timeline_time("--at", args.at.as_ref(), &story, zero(&story))?;
-    let answer = why::answer(&story, question, at);
-    Ok(Explained { story, question: question.clone(), answer })
+    let trace = record(plan, &options, &question.recording_options());
+    let at = timeline_time("--at", args.at.as_ref(), &trace, time_origin(&trace))?;
+    let answer = why::answer(&trace, question, at);
+    Ok(Explained { story: trace, question: question.clone(), answer })
 }
 
 /// Adds this run's questions to the error for a question that cannot be parsed.
 fn with_suggestions(mut error: Box<Rejected>, plan: &Plan) -> CliError {
     const SUGGESTIONS_MAX: usize = 8;
 
-    let prompts = prompts(&record_for_prompts(plan));
+    let prompts = suggested_questions(&record_for_prompts(plan));
     if !prompts.is_empty()
         && let Some(last) = error.diagnostics.last_mut()
     {
@@ -109,9 +112,9 @@ fn with_suggestions(mut error: Box<Rejected>, plan: &Plan) -> CliError {
     CliError::Rejected(error)
 }
 
-fn record_for_prompts(plan: &Plan) -> Story<'_> {
+fn record_for_prompts(plan: &Plan) -> Trace<'_> {
     let options = Options { without_logs: true, judged: true, ..Options::default() };
-    let recording = RecordingOptions { refusals: true, ..RecordingOptions::default() };
+    let recording = RecordingOptions { records_rejections: true, ..RecordingOptions::default() };
     record(plan, &options, &recording)
 }
 
@@ -130,16 +133,20 @@ fn suggest_questions(
         return Err(CliError::usage("`--format dot` needs a question", HINT));
     }
 
-    let story = record_for_prompts(plan);
+    let trace = record_for_prompts(plan);
     let scenario = args.scenario.file.display().to_string();
-    let prompts = prompts(&story);
-    let report = PromptsReport { scenario: &scenario, zero: zero(&story), prompts: &prompts };
+    let prompts = suggested_questions(&trace);
+    let report = SuggestionsReport {
+        scenario: &scenario,
+        time_origin: time_origin(&trace),
+        suggestions: &prompts,
+    };
     match args.format {
         WhyFormat::Json => report.json(out)?,
         _ => {
-            write_failed_steps(&story, out)?;
+            write_failed_steps(&trace, out)?;
             report.text_with_options(&args.scenario.options(), out)?;
         }
     }
-    Ok(report_failure(&story, plan, err))
+    Ok(report_failure(&trace, plan, err))
 }

@@ -8,7 +8,7 @@ use anstream::adapter::strip_str;
 use sim_advice::traffic::audited_story;
 use sim_runner::report::phases;
 use sim_runner::report::timeline::TimelineReport;
-use sim_runner::report::why::{PromptsReport, WhyReport};
+use sim_runner::report::why::{SuggestionsReport, WhyReport};
 use sim_runner::report::width::Width;
 use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, Options};
@@ -37,13 +37,13 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
     let question = Question::parse(query, plan).map_err(|rejected| reason(&rejected))?;
     let judged = question.needs_checker();
     let options = Options { without_logs: true, judged, ..Options::default() };
-    let story = audited_story(plan, &options, &question.recording_options(), &mut Silence);
-    let answer = why::answer(&story, &question, None)
+    let trace = audited_story(plan, &options, &question.recording_options(), &mut Silence);
+    let answer = why::answer(&trace, &question, None)
         .map_err(|error| format!("{}; {}", error.message, error.hint))?;
 
     let report = WhyReport { question: query, answer: &answer };
     let mut out = Vec::new();
-    phases::write_for_answer(&story, &question, &answer, Width::default(), &mut out)
+    phases::write_for_answer(&trace, &question, &answer, Width::default(), &mut out)
         .map_err(|error| error.to_string())?;
     report.text(&mut out).map_err(|error| error.to_string())?;
     Ok(text(out))
@@ -51,12 +51,15 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
 
 fn suggest_questions(plan: &Plan) -> Result<String, String> {
     let options = Options { without_logs: true, judged: true, ..Options::default() };
-    let recording = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-    let story = audited_story(plan, &options, &recording, &mut Silence);
+    let recording = RecordingOptions { records_rejections: true, ..RecordingOptions::default() };
+    let trace = audited_story(plan, &options, &recording, &mut Silence);
 
-    let prompts = why::prompts(&story);
-    let report =
-        PromptsReport { scenario: "session.toml", zero: why::zero(&story), prompts: &prompts };
+    let prompts = why::suggested_questions(&trace);
+    let report = SuggestionsReport {
+        scenario: "session.toml",
+        time_origin: why::time_origin(&trace),
+        suggestions: &prompts,
+    };
     let mut out = Vec::new();
     report.text(&mut out).map_err(|error| error.to_string())?;
     Ok(text(out))
@@ -65,9 +68,9 @@ fn suggest_questions(plan: &Plan) -> Result<String, String> {
 /// Answers `SIM TIMELINE`.
 pub(super) fn timeline(plan: &Plan) -> Result<String, String> {
     let options = Options { without_logs: true, ..Options::default() };
-    let story = audited_story(plan, &options, &RecordingOptions::default(), &mut Silence);
-    let timeline = Timeline::of(&story);
-    let report = TimelineReport { story: &story, timeline: &timeline, from: None, to: None };
+    let trace = audited_story(plan, &options, &RecordingOptions::default(), &mut Silence);
+    let timeline = Timeline::of(&trace);
+    let report = TimelineReport { trace: &trace, timeline: &timeline, from: None, to: None };
     let mut out = Vec::new();
     report.text(&mut out).map_err(|error| error.to_string())?;
     Ok(text(out))

@@ -294,7 +294,7 @@ impl RealPeers {
                 return;
             }
             connection.state = PeerState::Open(link);
-            session.act_as_server(link, RemoteAction::Accept);
+            session.apply_server_action(link, RemoteAction::Accept);
         }
 
         let mut messages = Vec::new();
@@ -308,7 +308,7 @@ impl RealPeers {
                 self.outbound.learn(&message);
             }
             match self.link_of(token, &message, session) {
-                Some(link) => session.act_as_server(link, RemoteAction::Send(message)),
+                Some(link) => session.apply_server_action(link, RemoteAction::Send(message)),
                 // The sender is not one of the cluster's real servers.
                 None => is_open = false,
             }
@@ -379,7 +379,7 @@ impl RealPeers {
                             register(connection, next_token, registry, &mut self.connections)?;
                         self.tokens.insert(link, token);
                     }
-                    Err(_) => session.act_as_server(link, RemoteAction::Close),
+                    Err(_) => session.apply_server_action(link, RemoteAction::Close),
                 },
                 RemoteEvent::Received(bytes) => {
                     let Some(&token) = self.tokens.get(&link) else { continue };
@@ -411,7 +411,7 @@ impl RealPeers {
     fn end(&mut self, token: Token, session: &mut LiveSession<'_>, registry: &Registry) {
         if let Some(link) = self.connections.get(&token).and_then(PeerConnection::link) {
             self.tokens.remove(&link);
-            session.act_as_server(link, RemoteAction::Close);
+            session.apply_server_action(link, RemoteAction::Close);
         }
         self.forget(token, registry);
     }

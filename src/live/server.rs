@@ -175,7 +175,7 @@ impl<'a> LiveCluster<'a> {
             has_checked_silence: false,
             is_over: false,
         };
-        server.session.listen();
+        server.session.queue_client_events();
         server.set_ports()?;
         Ok(server)
     }
@@ -203,7 +203,7 @@ impl<'a> LiveCluster<'a> {
     #[must_use]
     pub(crate) fn unmodelled(&self) -> UnmodelledRequests {
         let mut all = self.earlier_unmodelled.clone();
-        all.merge(self.session.unmodelled());
+        all.merge(self.session.unmodelled_features());
         all
     }
 

@@ -88,7 +88,11 @@ impl ClientActivity {
         self.script.apply(at, step, progress);
 
         let has_run = progress
-            == if step.after.is_some() { StepProgress::TimerEnds } else { StepProgress::Ends };
+            == if step.after.is_some() {
+                StepProgress::TimerFinished
+            } else {
+                StepProgress::Finished
+            };
         if has_run && let Step::StartWorkload(name) = &step.step {
             self.switch(name, at, true);
         }

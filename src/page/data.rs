@@ -13,7 +13,7 @@ use crate::page::write_outages;
 use crate::page::{Logged, PageRun, stalls};
 use sim_engine::network::NodeNo;
 use sim_engine::workload;
-use sim_runner::report::json::clock;
+use sim_runner::report::json::format_timestamp;
 use sim_runner::report::stats::fingerprint;
 use sim_runner::story::phases::Outage;
 use sim_scenario::roster::GroupKind;
@@ -73,7 +73,7 @@ impl<'a> PageNode<'a> {
         let directory = &run.story.plan.roster;
         let mut zones = directory.group_names(GroupKind::Zone);
         PageNode {
-            name: run.timeline.names.of_node(node),
+            name: run.timeline.names.name(node),
             address: directory.address(node).to_string(),
             id: run.story.id(node).map(|id| id.to_string()).unwrap_or_default(),
             zone: zones.find(|zone| directory.group(GroupKind::Zone, zone).contains(&node)),
@@ -118,20 +118,20 @@ fn lost(summary: &workload::WorkloadSummary) -> Vec<(u64, u64, u64)> {
 impl<'a> Data<'a> {
     /// Collects everything that the HTML page shows about one run.
     pub(super) fn of(run: &PageRun<'a>, clients: &ClientActivity) -> Data<'a> {
-        let PageRun { name, story, timeline, logs, only } = *run;
-        let plan = story.plan;
-        let selected = ShownNodes::of(story, timeline, only);
+        let PageRun { name, story: trace, timeline, logs, only } = *run;
+        let plan = trace.plan;
+        let selected = ShownNodes::of(trace, timeline, only);
 
-        let opening = opening(story, timeline.zero, &selected);
-        let mut events = events(story, timeline, &selected);
+        let opening = opening(trace, timeline.time_origin, &selected);
+        let mut events = events(trace, timeline, &selected);
         stalls::add(run, &mut events);
-        let service = service::add(story, timeline, &opening.columns(&selected), &mut events);
-        let write_outages = write_outages::add(story, timeline.zero, &mut events);
+        let service = service::add(trace, timeline, &opening.columns(&selected), &mut events);
+        let write_outages = write_outages::add(trace, timeline.time_origin, &mut events);
         events.shared_sort_by_key(|event| (event.at, event.what.rank()));
 
-        let outages = Outage::all(story);
+        let outages = Outage::all(trace);
         let narration = PageNarration::of(&Source {
-            story,
+            story: trace,
             timeline,
             selected: &selected,
             opening: &opening,
@@ -142,7 +142,7 @@ impl<'a> Data<'a> {
         });
         let log = logs
             .iter()
-            .filter(|logged| logged.at >= timeline.zero && selected.has(logged.line.node))
+            .filter(|logged| logged.at >= timeline.time_origin && selected.has(logged.line.node))
             .map(|Logged { at, line }| (at.0, line.node.0, line.level.symbol(), line.text.as_str()))
             .collect();
 
@@ -150,19 +150,19 @@ impl<'a> Data<'a> {
             title: &plan.header.title,
             scenario: name,
             seed: plan.header.seed.0.to_string(),
-            servers: story.servers(),
-            real: story.is_real(),
-            fingerprint: fingerprint(story.summary.fingerprint),
-            start: clock(plan.header.start + Span::ZERO),
-            zero: timeline.zero.0,
-            ended: story.ended.0,
+            servers: trace.servers(),
+            real: trace.is_real(),
+            fingerprint: fingerprint(trace.summary.fingerprint),
+            start: format_timestamp(plan.header.start + Span::ZERO),
+            zero: timeline.time_origin.0,
+            ended: trace.ended_at.0,
             nodes: plan.roster.all().map(|node| PageNode::new(run, node, &selected)).collect(),
-            outcome: PageOutcome::of(story, &outages, &timeline.names),
+            outcome: PageOutcome::of(trace, &outages, &timeline.names),
             opening,
             service,
             history: PageHistory::Plain { events, log },
             narration,
-            workloads: story.workloads.iter().map(PageWorkload::of).collect(),
+            workloads: trace.workloads.iter().map(PageWorkload::of).collect(),
             writers: clients.writers(plan),
             requests: clients.requests(plan),
         }

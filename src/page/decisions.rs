@@ -10,7 +10,7 @@ use sim_engine::world::View;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, SwitchCause};
 use sim_runner::story::quorum::Quorum;
-use sim_runner::story::{Act, Story, StoryEvent};
+use sim_runner::story::{EventKind, Trace, TraceEvent};
 use sim_store::id::NodeIx;
 use sim_store::time::EventId;
 
@@ -23,16 +23,16 @@ pub(super) struct PageQuorum {
 }
 
 impl PageQuorum {
-    pub(super) fn of(story: &Story<'_>, view: &View, node: NodeNo) -> PageQuorum {
-        let defects = story.plan.nodes[node.index()].config.defects;
-        let Quorum { masters, needed, counts_itself } = Quorum::of(view.node(node), defects);
-        PageQuorum { masters, needed, counts_itself }
+    pub(super) fn of(trace: &Trace<'_>, view: &View, node: NodeNo) -> PageQuorum {
+        let defects = trace.plan.nodes[node.index()].config.defects;
+        let Quorum { masters, needed, counts_own_flag } = Quorum::of(view.node(node), defects);
+        PageQuorum { masters, needed, counts_itself: counts_own_flag }
     }
 }
 
 impl From<PageQuorum> for Quorum {
-    fn from(PageQuorum { masters, needed, counts_itself }: PageQuorum) -> Quorum {
-        Quorum { masters, needed, counts_itself }
+    fn from(PageQuorum { masters, needed, counts_itself: counts_own_flag }: PageQuorum) -> Quorum {
+        Quorum { masters, needed, counts_own_flag }
     }
 }
 
@@ -52,13 +52,13 @@ pub(super) struct Decisions {
 impl Decisions {
     /// Tracks the state that explains a node's later events: manual failovers in progress, the
     /// reasons for changes of master, and quorums that must be recomputed.
-    pub(super) fn apply(&mut self, story: &Story<'_>, event: &StoryEvent) {
+    pub(super) fn apply(&mut self, trace: &Trace<'_>, event: &TraceEvent) {
         // A new process has none of the state of the previous one.
-        if let Act::Started(node, _) = event.act {
+        if let EventKind::Started(node, _) = event.kind {
             self.manual_failovers.remove(&node);
             self.pending_switches.remove(&node);
         }
-        let Act::Notice(node, notice) = event.act else { return };
+        let EventKind::Notice(node, notice) = event.kind else { return };
         if matches!(notice, Notice::Slots { .. } | Notice::Role { .. } | Notice::Settings(_)) {
             self.stale_quorums.insert(node);
         }
@@ -77,7 +77,7 @@ impl Decisions {
                 self.pending_switches.insert(node, cause);
             }
             // The node has published its own new role, which completes the switch.
-            Notice::Role { node: of, .. } if story.node(of) == Some(node) => {
+            Notice::Role { node: of, .. } if trace.node(of) == Some(node) => {
                 self.pending_switches.remove(&node);
             }
             Notice::AddressLost { peer, .. } => self.lost_address = Some((event.event, peer)),
@@ -86,10 +86,10 @@ impl Decisions {
     }
 
     /// Returns an event for each quorum that has changed since the last call.
-    pub(super) fn quorum_changes(&mut self, story: &Story<'_>, view: &View) -> Vec<PageEventKind> {
+    pub(super) fn quorum_changes(&mut self, trace: &Trace<'_>, view: &View) -> Vec<PageEventKind> {
         let mut events = Vec::new();
         for node in std::mem::take(&mut self.stale_quorums) {
-            let quorum = PageQuorum::of(story, view, node);
+            let quorum = PageQuorum::of(trace, view, node);
             let before = self.quorums.insert(node, quorum);
             if before != Some(quorum) {
                 events.push(PageEventKind::Quorum { node: node.0, quorum });
@@ -99,8 +99,8 @@ impl Decisions {
     }
 
     /// Returns whether a replica's failover is manual. Runs on real servers do not record this.
-    pub(super) fn is_manual(&self, story: &Story<'_>, replica: NodeNo) -> Option<bool> {
-        (!story.is_real()).then(|| self.manual_failovers.contains(&replica))
+    pub(super) fn is_manual(&self, trace: &Trace<'_>, replica: NodeNo) -> Option<bool> {
+        (!trace.is_real()).then(|| self.manual_failovers.contains(&replica))
     }
 
     /// Returns the reason why a node has just switched to another master.
@@ -112,7 +112,7 @@ impl Decisions {
         })
     }
 
-    pub(super) fn has_lost_address(&self, event: &StoryEvent, peer: NodeIx) -> bool {
+    pub(super) fn has_lost_address(&self, event: &TraceEvent, peer: NodeIx) -> bool {
         self.lost_address == Some((event.event, peer))
     }
 }

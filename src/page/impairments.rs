@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::network::graph::Delay;
 use sim_engine::world::Fault;
-use sim_runner::story::{Act, StoryEvent};
+use sim_runner::story::{EventKind, TraceEvent};
 
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -16,12 +16,12 @@ pub(super) enum ImpairmentKind {
 
 /// Returns the change that the picture shows for a `delay` or `drop` fault. The fault's caption is
 /// a separate event, because one caption covers all the paths of a step.
-pub(super) fn convert(event: &StoryEvent) -> Option<PageEvent> {
-    let (from, to, kind, amount) = match event.act {
-        Act::Fault(Fault::Delay(from, to, delay)) => {
+pub(super) fn convert(event: &TraceEvent) -> Option<PageEvent> {
+    let (from, to, kind, amount) = match event.kind {
+        EventKind::Fault(Fault::Delay(from, to, delay)) => {
             (from, to, ImpairmentKind::Delay, (delay != Delay::NONE).then(|| delay.to_string()))
         }
-        Act::Fault(Fault::Loss(from, to, per_mille)) => {
+        EventKind::Fault(Fault::Loss(from, to, per_mille)) => {
             let percent = f64::from(per_mille) / 10.0;
             (from, to, ImpairmentKind::Loss, (per_mille > 0).then(|| format!("{percent}%")))
         }

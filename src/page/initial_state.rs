@@ -16,7 +16,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::story::{Story, StoryEvent};
+use sim_runner::story::{Trace, TraceEvent};
 use sim_store::id::NodeIx;
 use sim_store::slot::owners::{OwnedRun, Owners};
 use sim_store::time::Time;
@@ -55,20 +55,20 @@ impl InitialPageState {
 
 /// Returns the index of the first event to display. Events at exactly `zero` are skipped if they
 /// precede the fault or command.
-pub(super) fn begin(story: &Story<'_>, zero: Time) -> usize {
-    let is_action = |event: &StoryEvent| event.is_external() || event.act.ends_or_begins();
-    let is_first = |event: &StoryEvent| event.at > zero || event.at == zero && is_action(event);
-    story.turns.iter().position(is_first).unwrap_or(story.turns.len())
+pub(super) fn begin(trace: &Trace<'_>, zero: Time) -> usize {
+    let is_action = |event: &TraceEvent| event.is_external() || event.kind.is_start_or_exit();
+    let is_first = |event: &TraceEvent| event.at > zero || event.at == zero && is_action(event);
+    trace.events.iter().position(is_first).unwrap_or(trace.events.len())
 }
 
 /// Returns the state of the cluster at time `zero`.
-pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> InitialPageState {
-    let mut view = story.initial_view().clone();
-    let first_shown = begin(story, zero);
-    for event in &story.turns[..first_shown] {
-        event.act.apply_to(&mut view);
+pub(super) fn opening(trace: &Trace<'_>, zero: Time, selected: &ShownNodes) -> InitialPageState {
+    let mut view = trace.initial_view().clone();
+    let first_shown = begin(trace, zero);
+    for event in &trace.events[..first_shown] {
+        event.kind.apply_to(&mut view);
     }
-    let nodes: Vec<NodeNo> = story.plan.roster.all().collect();
+    let nodes: Vec<NodeNo> = trace.plan.roster.all().collect();
     let claimed_slots = agreed(&view, &nodes);
 
     // Record where a node's view differs from its peers' views of themselves.
@@ -76,19 +76,19 @@ pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> I
     let shown = nodes.iter().copied().filter(|&node| selected.has(node));
     for node in shown.clone().filter(|&node| view.node(node).is_running()) {
         for peer in shown.clone().filter(|&peer| peer != node) {
-            differences.extend(view_differences(story, &view, node, peer));
+            differences.extend(view_differences(trace, &view, node, peer));
         }
-        differences.extend(other_owners(story, &claimed_slots, &view, node));
+        differences.extend(other_owners(trace, &claimed_slots, &view, node));
     }
-    differences.extend(keys::opening(story, zero, selected));
+    differences.extend(keys::opening(trace, zero, selected));
 
     // A delay or loss may have been set while the cluster was forming.
-    let impairments = story.turns[..first_shown].iter().filter_map(impairments::convert);
+    let impairments = trace.events[..first_shown].iter().filter_map(impairments::convert);
     differences
         .extend(impairments.map(|event| event.what).filter(|what| what.is_visible(selected)));
 
     InitialPageState {
-        nodes: nodes.iter().map(|&node| node_state(story, &view, node)).collect(),
+        nodes: nodes.iter().map(|&node| node_state(trace, &view, node)).collect(),
         otherwise: differences,
     }
 }
@@ -106,23 +106,23 @@ fn own_slots(view: &NodeView) -> impl Iterator<Item = &OwnedRun<NodeIx>> {
     view.slots().runs().iter().filter(|run| Some(run.owner) == view.id())
 }
 
-fn node_state(story: &Story<'_>, view: &View, node: NodeNo) -> InitialNodeState {
+fn node_state(trace: &Trace<'_>, view: &View, node: NodeNo) -> InitialNodeState {
     let node_view = view.node(node);
     InitialNodeState {
         up: node_view.is_responsive(),
         has_run: node_view.id().is_some(),
         ok: node_view.state_ok(),
-        quorum: PageQuorum::of(story, view, node),
-        master: master(story, node_view.role()),
+        quorum: PageQuorum::of(trace, view, node),
+        master: master(trace, node_view.role()),
         epoch: node_view.config_epoch().0,
         slots: own_slots(node_view).map(|run| (run.first.number(), run.last.number())).collect(),
     }
 }
 
 /// Returns the node's master if the role is replica.
-pub(super) fn master(story: &Story<'_>, role: NodeRole) -> Option<u32> {
+pub(super) fn master(trace: &Trace<'_>, role: NodeRole) -> Option<u32> {
     match role {
-        NodeRole::Replica(Some(master)) => story.node(master).map(|master| master.0),
+        NodeRole::Replica(Some(master)) => trace.node(master).map(|master| master.0),
         _ => None,
     }
 }
@@ -130,7 +130,7 @@ pub(super) fn master(story: &Story<'_>, role: NodeRole) -> Option<u32> {
 /// Returns events that describe how `observer` sees `peer`: its failure flags, its failure reports,
 /// and anything that differs from the peer's own view.
 fn view_differences(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     view: &View,
     observer: NodeNo,
     peer: NodeNo,
@@ -146,7 +146,7 @@ fn view_differences(
     let mut events = Vec::new();
     let role = observer_view.role_of(peer_id);
     if role != peer_view.role() {
-        events.push(PageEventKind::Role { node, about, master: master(story, role), cause: None });
+        events.push(PageEventKind::Role { node, about, master: master(trace, role), cause: None });
     }
     let epoch = observer_view.config_epoch_of(peer_id);
     if epoch != peer_view.config_epoch() {
@@ -168,7 +168,7 @@ fn view_differences(
             missed: Vec::new(),
         });
     }
-    for reporter in observer_view.reporters(peer_id).filter_map(|id| story.node(id)) {
+    for reporter in observer_view.reporters(peer_id).filter_map(|id| trace.node(id)) {
         events.push(PageEventKind::Reported { node, about, by: reporter.0 });
     }
     events
@@ -176,7 +176,7 @@ fn view_differences(
 
 /// Returns the slots for which this node disagrees with `agreed` about the owner.
 fn other_owners(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     agreed: &Owners<NodeIx>,
     view: &View,
     node: NodeNo,
@@ -187,7 +187,7 @@ fn other_owners(
         runs.entry(owner).or_default().push((run.first.number(), run.last.number()));
     }
     runs.into_iter().map(move |(owner, runs)| {
-        let to = owner.and_then(|owner| story.node(owner)).map(|owner| owner.0);
+        let to = owner.and_then(|owner| trace.node(owner)).map(|owner| owner.0);
         PageEventKind::Slots { node: node.0, runs, from: None, to }
     })
 }

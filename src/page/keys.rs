@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
-use sim_runner::story::Story;
+use sim_runner::story::Trace;
 use sim_runner::story::contents::KeySample;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
@@ -15,10 +15,10 @@ fn kind(content: &KeySample) -> PageEventKind {
 }
 
 /// Returns the keys that exist at time zero.
-pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> Vec<PageEventKind> {
+pub(super) fn opening(trace: &Trace<'_>, zero: Time, selected: &ShownNodes) -> Vec<PageEventKind> {
     let mut last = BTreeMap::new();
     for content in
-        story.contents.iter().filter(|entry| entry.at <= zero && selected.has(entry.node))
+        trace.key_samples.iter().filter(|entry| entry.at <= zero && selected.has(entry.node))
     {
         last.insert((content.node, &content.key), content);
     }
@@ -27,12 +27,13 @@ pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> V
 
 /// Adds an event for every change to a key after time zero.
 pub(super) fn add(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     zero: Time,
     selected: &ShownNodes,
     events: &mut Vec<PageEvent>,
 ) {
-    let later = story.contents.iter().filter(|entry| entry.at > zero && selected.has(entry.node));
+    let later =
+        trace.key_samples.iter().filter(|entry| entry.at > zero && selected.has(entry.node));
     events.extend(later.map(|entry| PageEvent::new(entry.at.0, kind(entry))));
     events.shared_sort_by_key(|event| event.at);
 }

@@ -6,7 +6,7 @@ use crate::page::event::{PageEvent, PageEventKind, PageLoss};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_node::effect::Notice;
-use sim_runner::story::{Act, Story};
+use sim_runner::story::{EventKind, Trace};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
@@ -18,17 +18,17 @@ const SETTLED: u64 = 50_000;
 ///
 /// The audit dates a loss from the failover. A replaced master that keeps running can still have
 /// the writes, so the page reports them as missing until that master drops its data.
-pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
-    for LossGroup { at, cause, writes } in group_losses(story) {
+pub(super) fn add(trace: &Trace<'_>, zero: Time, events: &mut Vec<PageEvent>) {
+    for LossGroup { at, cause, writes } in group_losses(trace) {
         let loss = page_loss(cause, writes);
         let shown_at = settled(events, at.max(zero).0, loss.node);
-        let Some(master) = replaced_master(cause).filter(|&node| is_alive(story, node, at)) else {
+        let Some(master) = replaced_master(cause).filter(|&node| is_alive(trace, node, at)) else {
             events.push(PageEvent::new(shown_at, PageEventKind::Lost { loss, dropped_by: None }));
             continue;
         };
 
         events.push(PageEvent::new(shown_at, PageEventKind::Missing(loss.clone())));
-        if let Some(dropped_at) = next_data_drop(story, master, at) {
+        if let Some(dropped_at) = next_data_drop(trace, master, at) {
             let lost = PageEventKind::Lost { loss, dropped_by: Some(master.0) };
             events.push(PageEvent::new(dropped_at.0.max(shown_at), lost));
         }
@@ -44,9 +44,9 @@ struct LossGroup {
     writes: BTreeMap<String, u64>,
 }
 
-fn group_losses(story: &Story<'_>) -> Vec<LossGroup> {
+fn group_losses(trace: &Trace<'_>) -> Vec<LossGroup> {
     let mut groups: Vec<LossGroup> = Vec::new();
-    for workload in &story.workloads {
+    for workload in &trace.workloads {
         for event in workload.events.iter().filter(|event| event.lost > 0) {
             let name = workload.name.clone();
             match groups.iter_mut().find(|group| group.at == event.at && group.cause == event.cause)
@@ -74,28 +74,29 @@ fn replaced_master(cause: WriteLossCause) -> Option<NodeNo> {
     }
 }
 
-fn ends_process(act: &Act, node: NodeNo) -> bool {
-    matches!(*act, Act::Crashed(ended) | Act::Ended(ended, _) if ended == node)
+fn ends_process(kind: &EventKind, node: NodeNo) -> bool {
+    matches!(*kind, EventKind::Crashed(ended) | EventKind::Exited(ended, _) if ended == node)
 }
 
 /// Returns true if the node's process is running or paused.
-fn is_alive(story: &Story<'_>, node: NodeNo, at: Time) -> bool {
-    let earlier = story.turns.iter().rev().filter(|event| event.at <= at);
-    let mut since_start = earlier
-        .take_while(|event| !matches!(event.act, Act::Started(started, _) if started == node));
-    !since_start.any(|event| ends_process(&event.act, node))
+fn is_alive(trace: &Trace<'_>, node: NodeNo, at: Time) -> bool {
+    let earlier = trace.events.iter().rev().filter(|event| event.at <= at);
+    let mut since_start = earlier.take_while(
+        |event| !matches!(event.kind, EventKind::Started(started, _) if started == node),
+    );
+    !since_start.any(|event| ends_process(&event.kind, node))
 }
 
 /// Returns the time of the node's next full resync, flush or exit.
-fn next_data_drop(story: &Story<'_>, node: NodeNo, from: Time) -> Option<Time> {
-    let drops_data = |act: &Act| match *act {
-        Act::Notice(reporter, Notice::Loaded | Notice::Flushed) => reporter == node,
-        _ => ends_process(act, node),
+fn next_data_drop(trace: &Trace<'_>, node: NodeNo, from: Time) -> Option<Time> {
+    let drops_data = |kind: &EventKind| match *kind {
+        EventKind::Notice(reporter, Notice::Loaded | Notice::Flushed) => reporter == node,
+        _ => ends_process(kind, node),
     };
-    story
-        .turns
+    trace
+        .events
         .iter()
-        .find(|event| event.at >= from && drops_data(&event.act))
+        .find(|event| event.at >= from && drops_data(&event.kind))
         .map(|event| event.at)
 }
 

@@ -39,7 +39,7 @@ use crate::page::clients::ClientActivity;
 use sim_engine::network::NodeNo;
 use sim_runner::report::write_json;
 use sim_runner::runner::record::LogLine;
-use sim_runner::story::{Story, Timeline};
+use sim_runner::story::{Timeline, Trace};
 use sim_store::time::Time;
 
 /// The maximum number of nodes on a page. Every node has a view of every other node, so the data
@@ -62,7 +62,7 @@ pub struct Logged {
 pub struct PageRun<'a> {
     /// The display name, usually the scenario's file name.
     pub name: &'a str,
-    pub story: &'a Story<'a>,
+    pub story: &'a Trace<'a>,
     /// The timeline of the run, which defines time zero for the page.
     pub timeline: &'a Timeline,
     pub logs: &'a [Logged],

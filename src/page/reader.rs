@@ -16,33 +16,33 @@ use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, PfailReason, PromotionBasis};
 use sim_node::wire::packet::MessageType;
-use sim_runner::story::narrator::Narrator;
-use sim_runner::story::playback::how_ended;
-use sim_runner::story::timeline::{RowContent, was_never_linked};
-use sim_runner::story::{Act, Story, StoryEvent, Timeline};
+use sim_runner::story::narrator::EventFormatter;
+use sim_runner::story::playback::describe_exit;
+use sim_runner::story::timeline::{RowContent, has_never_connected};
+use sim_runner::story::{EventKind, Timeline, Trace, TraceEvent};
 use sim_store::id::{GroupIx, NodeIx};
 
 /// Returns all events from time zero onwards that concern the displayed nodes.
 pub(super) fn events(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     timeline: &Timeline,
     selected: &ShownNodes,
 ) -> Vec<PageEvent> {
     let reader = StoryReader {
-        story,
+        story: trace,
         timeline,
-        deliveries: DeliveryTracker::of(story),
+        deliveries: DeliveryTracker::of(trace),
         decisions: Decisions::default(),
     };
     let mut events = reader.convert_all(selected);
-    losses::add(story, timeline.zero, &mut events);
-    unanswered_pings::add(story, timeline.zero, selected, &mut events);
-    keys::add(story, timeline.zero, selected, &mut events);
+    losses::add(trace, timeline.time_origin, &mut events);
+    unanswered_pings::add(trace, timeline.time_origin, selected, &mut events);
+    keys::add(trace, timeline.time_origin, selected, &mut events);
     events
 }
 
 struct StoryReader<'a> {
-    story: &'a Story<'a>,
+    story: &'a Trace<'a>,
     timeline: &'a Timeline,
     deliveries: DeliveryTracker<'a>,
     decisions: Decisions,
@@ -51,11 +51,11 @@ struct StoryReader<'a> {
 impl StoryReader<'_> {
     /// Replays the run, and converts the events from time zero onwards that concern `selected`.
     fn convert_all(mut self, selected: &ShownNodes) -> Vec<PageEvent> {
-        let story = self.story;
+        let trace = self.story;
 
         // Earlier events only update the tracked state.
-        let first_shown = begin(story, self.timeline.zero);
-        for event in &story.turns[..first_shown] {
+        let first_shown = begin(trace, self.timeline.time_origin);
+        for event in &trace.events[..first_shown] {
             // Discard the reports from before time zero.
             self.deliveries.undelivered_reports(event.at);
             self.apply(event);
@@ -63,7 +63,7 @@ impl StoryReader<'_> {
 
         let mut redundant_reports = RedundantReports::default();
         let mut output = PageEvents::default();
-        for (index, event) in story.turns.iter().enumerate().skip(first_shown) {
+        for (index, event) in trace.events.iter().enumerate().skip(first_shown) {
             // An event is converted against the state before it, and only then applied.
             let mut converted = self.deliveries.undelivered_reports(event.at);
             converted.extend(self.event(index, event));
@@ -74,7 +74,7 @@ impl StoryReader<'_> {
             for page_event in converted {
                 // A node's slot changes are not merged across its other events.
                 let is_slot_change = matches!(page_event.what, PageEventKind::Slots { .. });
-                if !is_slot_change && let Some(node) = event.act.node() {
+                if !is_slot_change && let Some(node) = event.kind.node() {
                     output.flush_node(node);
                 }
                 for kept in redundant_reports.filter(page_event) {
@@ -83,9 +83,9 @@ impl StoryReader<'_> {
             }
 
             // A view may be inconsistent between the notices of one instant.
-            let ends_instant = story.turns.get(index + 1).is_none_or(|next| next.at > event.at);
+            let ends_instant = trace.events.get(index + 1).is_none_or(|next| next.at > event.at);
             if ends_instant {
-                for change in self.decisions.quorum_changes(story, self.deliveries.view()) {
+                for change in self.decisions.quorum_changes(trace, self.deliveries.view()) {
                     output.add(PageEvent::without_caption(event.at.0, change));
                 }
             }
@@ -93,42 +93,48 @@ impl StoryReader<'_> {
         output.events()
     }
 
-    fn apply(&mut self, event: &StoryEvent) {
+    fn apply(&mut self, event: &TraceEvent) {
         self.deliveries.apply(event);
         self.decisions.apply(self.story, event);
     }
 
-    fn event(&self, number: usize, event: &StoryEvent) -> Option<PageEvent> {
+    fn event(&self, number: usize, event: &TraceEvent) -> Option<PageEvent> {
         let what = self.read(number, event)?;
         let sent = self.deliveries.sent_late(event, &what);
-        Some(PageEvent { at: event.at.0, found: event.is_found, sent, source: Some(number), what })
+        Some(PageEvent {
+            at: event.at.0,
+            found: event.is_loaded_state,
+            sent,
+            source: Some(number),
+            what,
+        })
     }
 
     /// Converts the event with this index in the run. Returns `None` if the page does not show it.
-    fn read(&self, index: usize, event: &StoryEvent) -> Option<PageEventKind> {
-        match event.act {
-            Act::Typed(ref input) => {
+    fn read(&self, index: usize, event: &TraceEvent) -> Option<PageEventKind> {
+        match event.kind {
+            EventKind::Input(ref input) => {
                 let text = &input.text;
                 // Only the commands that have a row in the timeline are shown.
-                self.line(index, |row| matches!(row, RowContent::Typed(_)))?;
+                self.line(index, |row| matches!(row, RowContent::Input(_)))?;
                 Some(PageEventKind::Typed { text: text.clone() })
             }
-            Act::Fault(ref fault) => self.fault(index, fault),
-            Act::Started(node, _) => Some(PageEventKind::Up { node: node.0, how: "started" }),
-            Act::Crashed(node) => Some(PageEventKind::Down { node: node.0, how: "crashed" }),
-            Act::Ended(node, exit) => {
-                Some(PageEventKind::Down { node: node.0, how: how_ended(exit) })
+            EventKind::Fault(ref fault) => self.fault(index, fault),
+            EventKind::Started(node, _) => Some(PageEventKind::Up { node: node.0, how: "started" }),
+            EventKind::Crashed(node) => Some(PageEventKind::Down { node: node.0, how: "crashed" }),
+            EventKind::Exited(node, exit) => {
+                Some(PageEventKind::Down { node: node.0, how: describe_exit(exit) })
             }
-            Act::Refused(..) => None,
+            EventKind::CommandRejected(..) => None,
             // A node has stale addresses for some peers. Reuse the timeline's description.
-            Act::Astray { .. } => {
+            EventKind::StaleAddresses { .. } => {
                 Some(PageEventKind::Fault { text: self.line(index, |_| true)?.to_owned() })
             }
-            Act::Notice(node, notice) => self.notice(event, node.0, notice),
-            Act::Observed(node, ref observation) => Some(PageEventKind::Observed {
+            EventKind::Notice(node, notice) => self.notice(event, node.0, notice),
+            EventKind::Observed(node, ref observation) => Some(PageEventKind::Observed {
                 node: node.0,
                 kind: observation.kind(),
-                text: observation.sentence(self.timeline.names.of_node(node)),
+                text: observation.sentence(self.timeline.names.name(node)),
                 log: observation.log().to_vec(),
             }),
         }
@@ -136,8 +142,9 @@ impl StoryReader<'_> {
 
     /// Returns the text of the first timeline row that covers this event and matches the predicate.
     fn line(&self, number: usize, predicate: impl Fn(&RowContent) -> bool) -> Option<&str> {
-        let mut lines = self.timeline.lines.iter();
-        let line = lines.find(|line| line.told.contains(&number) && predicate(&line.plot))?;
+        let mut lines = self.timeline.rows.iter();
+        let line = lines
+            .find(|line| line.described_events.contains(&number) && predicate(&line.content))?;
         Some(&line.text)
     }
 
@@ -161,14 +168,14 @@ impl StoryReader<'_> {
         })
     }
 
-    fn fail_basis(&self, event: &StoryEvent, about: NodeIx, evidence: FailEvidence) -> FailBasis {
+    fn fail_basis(&self, event: &TraceEvent, about: NodeIx, evidence: FailEvidence) -> FailBasis {
         let is_real = self.story.is_real();
         match evidence {
             FailEvidence::Message(_) => FailBasis::Message,
             _ if self.decisions.has_lost_address(event, about) => FailBasis::OtherId,
             // A real server logs that it has a quorum, but not the reporters.
             FailEvidence::Majority { reporters, needed }
-                if is_real || self.story.named(reporters).len() >= needed as usize =>
+                if is_real || self.story.node_list(reporters).len() >= needed as usize =>
             {
                 FailBasis::Quorum
             }
@@ -177,7 +184,7 @@ impl StoryReader<'_> {
         }
     }
 
-    fn notice(&self, event: &StoryEvent, node: u32, notice: Notice) -> Option<PageEventKind> {
+    fn notice(&self, event: &TraceEvent, node: u32, notice: Notice) -> Option<PageEventKind> {
         self.detection_notice(event, node, notice)
             .or_else(|| self.election_notice(event, node, notice))
             .or_else(|| self.topology_notice(node, notice))
@@ -188,13 +195,13 @@ impl StoryReader<'_> {
     }
 
     fn indices_of(&self, group: GroupIx) -> Vec<u32> {
-        self.story.named(group).iter().filter_map(|&id| self.index_of(id)).collect()
+        self.story.node_list(group).iter().filter_map(|&id| self.index_of(id)).collect()
     }
 
     /// Converts a notice about failure detection or the cluster state.
     fn detection_notice(
         &self,
-        event: &StoryEvent,
+        event: &TraceEvent,
         node: u32,
         notice: Notice,
     ) -> Option<PageEventKind> {
@@ -275,7 +282,7 @@ impl StoryReader<'_> {
     /// Converts a notice from a candidate or a voter.
     fn election_notice(
         &self,
-        event: &StoryEvent,
+        event: &TraceEvent,
         node: u32,
         notice: Notice,
     ) -> Option<PageEventKind> {
@@ -288,7 +295,7 @@ impl StoryReader<'_> {
                 // Match the timeline, which measures the age from the replica's last contact with
                 // its master.
                 let node_timeout = self.deliveries.view().node(NodeNo(node)).node_timeout();
-                let age = (!was_never_linked(age)).then_some((age + node_timeout).0);
+                let age = (!has_never_connected(age)).then_some((age + node_timeout).0);
                 PageEventKind::TooOld { node, age, allowed: (max_age + node_timeout).0 }
             }
             Notice::Election { epoch, .. } => {
@@ -312,7 +319,8 @@ impl StoryReader<'_> {
                 node,
                 to: self.index_of(to)?,
                 epoch: epoch.0,
-                why: Narrator::new(&self.timeline.names, self.story).denial(reason, None, 1),
+                why: EventFormatter::new(&self.timeline.names, self.story)
+                    .describe_vote_denial(reason, None, 1),
             },
             Notice::VoteReceived { from, votes, needed, .. } => {
                 PageEventKind::Voted { node, by: self.index_of(from)?, votes, needed }

@@ -8,14 +8,14 @@ use crate::page::{Data, Logged, PageRun, ScriptRow, ToolRun};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress};
 use sim_runner::runner::{LiveLogs, Options};
-use sim_runner::story::{Story, Timeline};
+use sim_runner::story::{Timeline, Trace};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::time::Time;
 
 /// A completed run, ready to be rendered.
 #[derive(Debug)]
 pub(crate) struct RecordedRun<'a> {
-    pub story: Story<'a>,
+    pub story: Trace<'a>,
     timeline: Timeline,
     logs: Vec<Logged>,
     clients: ClientActivity,
@@ -63,7 +63,7 @@ impl<'a> RecordedRun<'a> {
     /// Runs a plan. `sink` receives every record except log lines.
     pub(crate) fn of(plan: &'a Plan, sink: &mut dyn Sink) -> RecordedRun<'a> {
         let model = |options: &Options, sink: &mut dyn Sink| {
-            Ok::<_, Infallible>(Story::with_deliveries(plan, options, sink))
+            Ok::<_, Infallible>(Trace::with_deliveries(plan, options, sink))
         };
         let Ok(run) = RecordedRun::record(sink, model);
         run
@@ -72,13 +72,13 @@ impl<'a> RecordedRun<'a> {
     /// Like [`RecordedRun::of`], but calls `run` to execute the plan.
     pub(crate) fn record<E>(
         sink: &mut dyn Sink,
-        run: impl FnOnce(&Options, &mut dyn Sink) -> Result<Story<'a>, E>,
+        run: impl FnOnce(&Options, &mut dyn Sink) -> Result<Trace<'a>, E>,
     ) -> Result<RecordedRun<'a>, E> {
         let options = Options { live_logs: LiveLogs::All, ..Options::default() };
         let mut logs = Logs { kept: Vec::new(), clients: ClientActivity::default(), sink };
-        let story = run(&options, &mut logs)?;
-        let timeline = Timeline::of(&story);
-        Ok(RecordedRun { story, timeline, logs: logs.kept, clients: logs.clients })
+        let trace = run(&options, &mut logs)?;
+        let timeline = Timeline::of(&trace);
+        Ok(RecordedRun { story: trace, timeline, logs: logs.kept, clients: logs.clients })
     }
 
     /// Returns the inputs for rendering this run under `name`. If `only` is not empty, the page is

@@ -74,7 +74,7 @@ struct ActiveStep {
 impl ScriptTimes {
     pub(super) fn apply(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         match progress {
-            StepProgress::Begins(row) => {
+            StepProgress::Started(row) => {
                 self.rows.push(ScriptRow::new(step));
                 if step.after.is_some() {
                     self.scheduled.push((row, step.span.start));
@@ -82,15 +82,15 @@ impl ScriptTimes {
                     self.begin(row, at, step);
                 }
             }
-            StepProgress::TimerBegins => {
+            StepProgress::TimerStarted => {
                 let position =
                     self.scheduled.iter().position(|&(_, offset)| offset == step.span.start);
                 let (row, _) =
                     self.scheduled.remove(position.expect("a delayed step was scheduled"));
                 self.begin(row, at, step);
             }
-            StepProgress::Ends if step.after.is_some() => {}
-            StepProgress::Ends | StepProgress::TimerEnds => {
+            StepProgress::Finished if step.after.is_some() => {}
+            StepProgress::Finished | StepProgress::TimerFinished => {
                 let ended = self.active.pop().expect("a step begins before it ends");
                 self.rows[ended.row].until = Some(at.0);
             }

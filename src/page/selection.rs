@@ -8,7 +8,7 @@ use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::FailEvidence;
 use sim_runner::story::timeline::Shard;
-use sim_runner::story::{Act, Story, StoryEvent, Timeline};
+use sim_runner::story::{EventKind, Timeline, Trace, TraceEvent};
 
 #[derive(Debug, Default)]
 pub(super) struct ShownNodes(BTreeSet<NodeNo>);
@@ -16,14 +16,14 @@ pub(super) struct ShownNodes(BTreeSet<NodeNo>);
 impl ShownNodes {
     /// Selects whole shards, up to `NODES_MAX` nodes. If `chosen` is not empty, only the shards of
     /// those nodes are selected.
-    pub(super) fn of(story: &Story<'_>, timeline: &Timeline, chosen: &[NodeNo]) -> ShownNodes {
-        let directory = &story.plan.roster;
+    pub(super) fn of(trace: &Trace<'_>, timeline: &Timeline, chosen: &[NodeNo]) -> ShownNodes {
+        let directory = &trace.plan.roster;
         if chosen.is_empty() && directory.members().count() <= NODES_MAX {
             return ShownNodes(directory.members().collect());
         }
 
         let mut wanted =
-            if chosen.is_empty() { active_nodes(story, timeline) } else { chosen.to_vec() };
+            if chosen.is_empty() { active_nodes(trace, timeline) } else { chosen.to_vec() };
         // Remove duplicates but keep the order, which decides the shards that still fit.
         let mut seen = BTreeSet::new();
         wanted.retain(|&node| seen.insert(node));
@@ -63,16 +63,23 @@ impl ShownNodes {
 
 /// Returns the nodes involved in the run, most relevant first. Nodes that fail, start or take over
 /// come before those that only detect a failure.
-fn active_nodes(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
+fn active_nodes(trace: &Trace<'_>, timeline: &Timeline) -> Vec<NodeNo> {
     let mut affected = Vec::new();
     let mut detectors = Vec::new();
-    for event in story.turns.iter().filter(|event| event.at >= timeline.zero && !event.is_found) {
-        affected.extend(acting_node(story, event));
-        match &event.act {
-            Act::Fault(Fault::Partition(groups)) => affected.extend(interleave(groups)),
-            Act::Fault(fault) => affected.extend(fault.nodes()),
-            Act::Notice(node, Notice::Fail { peer, evidence: FailEvidence::Majority { .. } }) => {
-                affected.extend(story.node(*peer));
+    for event in trace
+        .events
+        .iter()
+        .filter(|event| event.at >= timeline.time_origin && !event.is_loaded_state)
+    {
+        affected.extend(acting_node(trace, event));
+        match &event.kind {
+            EventKind::Fault(Fault::Partition(groups)) => affected.extend(interleave(groups)),
+            EventKind::Fault(fault) => affected.extend(fault.nodes()),
+            EventKind::Notice(
+                node,
+                Notice::Fail { peer, evidence: FailEvidence::Majority { .. } },
+            ) => {
+                affected.extend(trace.node(*peer));
                 detectors.push(*node);
             }
             _ => {}
@@ -82,16 +89,18 @@ fn active_nodes(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
 }
 
 /// Returns the node that starts, stops, changes role or gains slots in this event.
-fn acting_node(story: &Story<'_>, event: &StoryEvent) -> Option<NodeNo> {
-    match event.act {
-        Act::Started(node, _) | Act::Crashed(node) | Act::Ended(node, _) => Some(node),
-        Act::Notice(node, notice) => match notice {
+fn acting_node(trace: &Trace<'_>, event: &TraceEvent) -> Option<NodeNo> {
+    match event.kind {
+        EventKind::Started(node, _) | EventKind::Crashed(node) | EventKind::Exited(node, _) => {
+            Some(node)
+        }
+        EventKind::Notice(node, notice) => match notice {
             Notice::ElectionScheduled { .. }
             | Notice::Promoted { .. }
             | Notice::WritesPaused(_)
             | Notice::SlotMigration { .. }
             | Notice::ReplicaMigrated { .. } => Some(node),
-            Notice::Slots { to: Some(to), .. } => story.node(to).filter(|&to| to == node),
+            Notice::Slots { to: Some(to), .. } => trace.node(to).filter(|&to| to == node),
             _ => None,
         },
         _ => None,

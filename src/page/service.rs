@@ -11,10 +11,10 @@ use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_runner::report::phases::PhaseRecord;
 use sim_runner::story::account;
-use sim_runner::story::narration::Names;
+use sim_runner::story::narration::DisplayNames;
 use sim_runner::story::phases::Outage;
-use sim_runner::story::service_moment::ServiceMoment;
-use sim_runner::story::{Story, Timeline, service_text};
+use sim_runner::story::service_moment::ServiceSnapshot;
+use sim_runner::story::{Timeline, Trace, service_text};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
@@ -29,14 +29,14 @@ pub(super) struct PageOutcome {
 }
 
 impl PageOutcome {
-    pub(super) fn of(story: &Story<'_>, outages: &[Outage], names: &Names) -> PageOutcome {
+    pub(super) fn of(trace: &Trace<'_>, outages: &[Outage], names: &DisplayNames) -> PageOutcome {
         let phases = outages.iter().flat_map(|outage| &outage.phases);
         PageOutcome {
-            downtime_us: story.service.clients.downtime().total().as_micros(),
-            summary: account::opening(story, outages, names),
-            details: service_text::details(&story.service, names),
+            downtime_us: trace.service.clients.downtime().total().as_micros(),
+            summary: account::opening_sentences(trace, outages, names),
+            details: service_text::details(&trace.service, names),
             phases: phases.map(|phase| PhaseRecord::of(phase, names)).collect(),
-            lanes: ServiceLanes::of(story, outages),
+            lanes: ServiceLanes::of(trace, outages),
         }
     }
 }
@@ -101,32 +101,32 @@ impl PageService {
 /// Adds an event for each change in the availability of slots to clients, and returns the
 /// availability before the first event.
 pub(super) fn add(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     timeline: &Timeline,
     columns: &BTreeMap<NodeNo, u32>,
     events: &mut Vec<PageEvent>,
 ) -> PageService {
-    let zero = timeline.zero;
-    let mut moment = ServiceMoment::new(&story.service);
+    let zero = timeline.time_origin;
+    let mut snapshot = ServiceSnapshot::new(&trace.service);
 
     // Resharding changes the record for every slot. The page merges those moves, and the shards
     // follow the merged events.
     let moves = events.iter().filter(|event| matches!(event.what, PageEventKind::Slots { .. }));
     let move_times: BTreeSet<Time> = moves.map(|event| Time(event.at)).collect();
     let mut times = move_times.clone();
-    times.extend(moment.change_times());
+    times.extend(snapshot.change_times());
     times.insert(zero);
 
     let mut service_at = |at: Time| {
-        moment.seek(at);
-        describe(&moment, &timeline.names, columns)
+        snapshot.seek(at);
+        describe(&snapshot, &timeline.names, columns)
     };
     // The opening state must not include the effects of an event at time zero.
     let has_event_at_zero =
-        story.turns.get(begin(story, zero)).is_some_and(|event| event.at == zero);
+        trace.events.get(begin(trace, zero)).is_some_and(|event| event.at == zero);
     let opening = if !has_event_at_zero {
         service_at(zero)
-    } else if zero > story.service.clients.start() {
+    } else if zero > trace.service.clients.start() {
         service_at(Time(zero.0 - 1))
     } else {
         // The record has one state per instant, and its first one already includes the fault.
@@ -154,17 +154,17 @@ pub(super) fn add(
 
 /// Describes the service at one moment. `columns` maps each node to the shard that it is drawn in.
 fn describe(
-    moment: &ServiceMoment<'_>,
-    names: &Names,
+    snapshot: &ServiceSnapshot<'_>,
+    names: &DisplayNames,
     columns: &BTreeMap<NodeNo, u32>,
 ) -> PageService {
     let mut shards = BTreeMap::new();
-    for (master, state) in moment.shards(|node| columns.get(&node).copied()) {
+    for (master, state) in snapshot.shards(|node| columns.get(&node).copied()) {
         // If only keys that are redirected with ASK are affected, use the source of the migration.
         let outage_node = state.service.ask_source.or(state.service.node);
         let shard = PageShard {
             node: if state.service.is_served() { None } else { outage_node.map(|node| node.0) },
-            is: if state.is_doomed { "doomed" } else { state.service.access.name() },
+            is: if state.has_doomed_writes { "doomed" } else { state.service.access.name() },
             label: state.label(names),
             runs: state.slots.runs().map(|(first, last)| (first.number(), last.number())).collect(),
         };
@@ -172,10 +172,10 @@ fn describe(
     }
 
     let texts = ServiceTexts {
-        has_outage: moment.has_outage(),
-        headline: moment.headline(names),
-        causes: moment.causes(names),
-        divisions: moment.divisions(names),
+        has_outage: snapshot.has_outage(),
+        headline: snapshot.headline(names),
+        causes: snapshot.causes(names),
+        divisions: snapshot.describe_partitions(names),
     };
     PageService { texts, shards }
 }

@@ -5,7 +5,7 @@ use serde::Serialize;
 use sim_engine::service::ServiceHistory;
 use sim_engine::world::observe::LONG_STALL;
 use sim_runner::story::phases::Outage;
-use sim_runner::story::{Story, account};
+use sim_runner::story::{Trace, account};
 use sim_store::time::{Span, Time};
 
 /// Brief gaps that are at most this far apart form one segment. Resharding has one for each slot.
@@ -41,8 +41,8 @@ enum SegmentKind {
 }
 
 impl ServiceLanes {
-    pub(super) fn of(story: &Story<'_>, outages: &[Outage]) -> ServiceLanes {
-        let record = &story.service;
+    pub(super) fn of(trace: &Trace<'_>, outages: &[Outage]) -> ServiceLanes {
+        let record = &trace.service;
         ServiceLanes {
             majority: lane(record.majority_history(), outages),
             stayed: record.majority.is_some().then(|| lane(&record.clients, &[])),
@@ -79,7 +79,7 @@ fn lane(history: &ServiceHistory, explained: &[Outage]) -> Vec<Segment> {
             segments.extend(phases(&explained[found]));
         } else if to.since(from) >= LONG_STALL || is_ongoing {
             // A partial history only gives a lower bound.
-            let length = (!history.is_partial()).then(|| account::length(to.since(from)));
+            let length = (!history.is_partial()).then(|| account::format_duration(to.since(from)));
             segments.push(Segment { length, ..Segment::new(from, SegmentKind::Down, "outage") });
         } else if let [.., previous, served] = &segments[..]
             && previous.is == SegmentKind::Gaps
@@ -100,12 +100,12 @@ fn lane(history: &ServiceHistory, explained: &[Outage]) -> Vec<Segment> {
 /// Returns a segment for each series of phases with the same name. Its length is the sum of the
 /// rows that `sim timeline` prints for the series.
 fn phases(outage: &Outage) -> Vec<Segment> {
-    let steps = outage.steps();
+    let steps = outage.rounded_phases();
     let mut segments = Vec::new();
-    for series in steps.chunk_by(|step, next| step.wait.name() == next.wait.name()) {
+    for series in steps.chunk_by(|step, next| step.kind.name() == next.kind.name()) {
         let first = series[0];
-        let length = account::length(series[series.len() - 1].to.since(first.from));
-        let segment = Segment::new(first.from, SegmentKind::Down, first.wait.name());
+        let length = account::format_duration(series[series.len() - 1].to.since(first.from));
+        let segment = Segment::new(first.from, SegmentKind::Down, first.kind.name());
         segments.push(Segment { length: Some(length), ..segment });
     }
     segments

@@ -5,7 +5,7 @@ use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_engine::world::interception::{Interception, MessageMatch};
-use sim_runner::story::Act;
+use sim_runner::story::EventKind;
 use sim_store::shared_sort::SharedSort;
 
 /// A hold ends with its connection, and only the replica's log records a lost connection.
@@ -13,14 +13,17 @@ const DISCONNECTED: [&str; 2] = ["Connection with master lost", "Connection with
 
 /// Adds an event for the start of each stall, and one for its end.
 pub(super) fn add(run: &PageRun<'_>, events: &mut Vec<PageEvent>) {
-    for (index, hold) in run.story.turns.iter().enumerate() {
-        let Act::Fault(Fault::Trap((from, to, MessageMatch::Replication), Interception::Hold)) =
-            hold.act
+    for (index, hold) in run.story.events.iter().enumerate() {
+        let EventKind::Fault(Fault::Trap(
+            (from, to, MessageMatch::Replication),
+            Interception::Hold,
+        )) = hold.kind
         else {
             continue;
         };
 
-        let ending = run.story.turns[index..].iter().find(|later| ends_stall(&later.act, from, to));
+        let ending =
+            run.story.events[index..].iter().find(|later| ends_stall(&later.kind, from, to));
         let disconnection = run.logs.iter().find(|logged| {
             logged.at > hold.at
                 && logged.line.node == to
@@ -37,12 +40,12 @@ pub(super) fn add(run: &PageRun<'_>, events: &mut Vec<PageEvent>) {
     events.shared_sort_by_key(|event| event.at);
 }
 
-fn ends_stall(act: &Act, from: NodeNo, to: NodeNo) -> bool {
-    match *act {
-        Act::Fault(Fault::Release(sender, receiver)) => sender == from && receiver == to,
-        Act::Crashed(node) | Act::Ended(node, _) | Act::Fault(Fault::PowerOff(node)) => {
-            node == from || node == to
-        }
+fn ends_stall(kind: &EventKind, from: NodeNo, to: NodeNo) -> bool {
+    match *kind {
+        EventKind::Fault(Fault::Release(sender, receiver)) => sender == from && receiver == to,
+        EventKind::Crashed(node)
+        | EventKind::Exited(node, _)
+        | EventKind::Fault(Fault::PowerOff(node)) => node == from || node == to,
         _ => false,
     }
 }

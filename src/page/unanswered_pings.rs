@@ -2,20 +2,20 @@
 
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
-use sim_runner::story::Story;
+use sim_runner::story::Trace;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
 /// Adds a start event and an end event for each unanswered ping.
 pub(super) fn add(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     zero: Time,
     selected: &ShownNodes,
     events: &mut Vec<PageEvent>,
 ) {
-    for silence in story.deliveries.silences() {
+    for silence in trace.deliveries.unanswered_periods() {
         let node = silence.node.0;
-        let about = silence.about.0;
+        let about = silence.peer.0;
         let start = PageEventKind::Silent { node, about };
         if silence.to.is_some_and(|end| end <= zero) || !start.is_visible(selected) {
             continue;

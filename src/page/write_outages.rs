@@ -2,7 +2,7 @@
 
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::workload::WorkloadSummary;
-use sim_runner::story::Story;
+use sim_runner::story::Trace;
 use sim_store::time::Time;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,8 +39,8 @@ pub(super) fn merged(workloads: &[WorkloadSummary]) -> Vec<WriteOutage> {
 }
 
 /// Adds an event for each recovery after `zero`, and returns the outages of all workloads.
-pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) -> Vec<WriteOutage> {
-    let mut outages = merged(&story.workloads);
+pub(super) fn add(trace: &Trace<'_>, zero: Time, events: &mut Vec<PageEvent>) -> Vec<WriteOutage> {
+    let mut outages = merged(&trace.workloads);
     outages.retain(|outage| outage.to > zero.0);
     for outage in outages.iter().filter(|outage| outage.is_over) {
         events.push(PageEvent::new(outage.to, PageEventKind::Writable { since: outage.from }));

@@ -28,7 +28,7 @@ use crate::playground::tradeoff::Disturbances;
 use crate::shipped::{BuiltIn, GLOSSARY, LessonStatistics};
 use crate::tradeoff::{RUNS_MAX, TradeoffSample};
 use sim_engine::network::NodeNo;
-use sim_runner::lesson::{self, GoalResult, prepare_figure};
+use sim_runner::lesson::{self, GoalResult, prepare_statistic};
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::load;
 use sim_scenario::plan::Plan;
@@ -219,7 +219,7 @@ fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
     };
 
     let initial = lesson::starting_scenario(name, text).map_err(|rejected| error::of(&rejected))?;
-    let shown = lesson::demonstration(name, text).map_err(|rejected| error::of(&rejected))?;
+    let shown = lesson::demo_scenario(name, text).map_err(|rejected| error::of(&rejected))?;
     let check = lesson.check.as_ref().map(|check| match check {
         Check::Question(question) => {
             json!({ "text": question.text, "choices": question.choices, "typed": true })
@@ -251,11 +251,11 @@ fn judge(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
     let Some(Check::Goal(goal)) = &lesson.check else {
         return Err(vec![PageError::plain("this lesson has no goal")]);
     };
-    let verdict = lesson::judge(goal, "scenario", text.as_bytes());
+    let verdict = lesson::check_goal(goal, "scenario", text.as_bytes());
     Ok(match verdict.map_err(|rejected| error::of(&rejected))? {
         GoalResult::Reached => json!({ "reached": true }),
-        GoalResult::NotYet(why) => json!({ "reached": false, "why": why }),
-        GoalResult::NotThisWay(step) => {
+        GoalResult::NotReached(why) => json!({ "reached": false, "why": why }),
+        GoalResult::ForbiddenStep(step) => {
             json!({ "reached": false, "why": format!("`{step}` is not allowed in this lesson") })
         }
     })
@@ -276,7 +276,7 @@ fn figure(
     let figure = usize::try_from(number).ok().and_then(|number| lesson.statistics.get(number));
     let figure = figure
         .ok_or_else(|| vec![PageError::plain(format!("this lesson has no figure {number}"))])?;
-    let prepared = prepare_figure(figure, name, text)
+    let prepared = prepare_statistic(figure, name, text)
         .map_err(|error| vec![PageError::plain(error.to_string())])?;
 
     // `values` has one entry for each seed so far, starting at seed 0.

@@ -55,13 +55,13 @@ impl SliderValues {
 pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
     let plan = load_to_run(name, text)?;
     let played = RecordedRun::of(&plan, &mut Silence);
-    let story = &played.story;
+    let trace = &played.story;
     Ok(to_json(&RunReply {
         page: played.data(name, &[]),
-        began: story.began.0,
-        ended: story.ended.0,
-        ending: story.summary.ending.word(),
-        failure: story.summary.failure.as_ref().map(|failure| PageError::at(&plan.source, failure)),
+        began: trace.started_at.0,
+        ended: trace.ended_at.0,
+        ending: trace.summary.ending.word(),
+        failure: trace.summary.failure.as_ref().map(|failure| PageError::at(&plan.source, failure)),
         commands: played.commands(),
         script: played.script(),
         settings: SliderValues::of(&plan),

@@ -40,7 +40,7 @@ pub(crate) fn try_run(plan: &Plan) -> (String, Summary) {
 
 /// Like [`try_run`], but wraps comments to `width` as `sim run` does.
 pub(crate) fn run_within(width: Width, plan: &Plan) -> (String, Summary) {
-    try_run_with(plan, |transcript| transcript.within(width))
+    try_run_with(plan, |transcript| transcript.with_width(width))
 }
 
 fn try_run_with(

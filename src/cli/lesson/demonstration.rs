@@ -10,7 +10,7 @@ use crate::cli::watch::{PlayerExit, StillPrinter, WatchedRun, interactive_height
 use sim_runner::report::lesson::LessonWriter;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Summary;
-use sim_runner::story::Story;
+use sim_runner::story::Trace;
 use sim_scenario::plan::Plan;
 
 /// The exit code of a process that is ended by Ctrl-C.
@@ -23,24 +23,24 @@ pub(super) fn demonstrate(
     sheet: &mut LessonWriter<'_>,
 ) -> CliResult<Summary> {
     let mut log = LessonLog::new(plan);
-    let story = Story::with_deliveries(plan, &Options::default(), &mut log);
-    let run = WatchedRun::of(&story);
+    let trace = Trace::with_deliveries(plan, &Options::default(), &mut log);
+    let run = WatchedRun::of(&trace);
     if interactive_height().is_none() {
         print_stills(&run, &log, sheet)?;
-        return Ok(story.summary.clone());
+        return Ok(trace.summary.clone());
     }
 
     sheet.out.flush()?;
-    let animation = WatchedRun::with_moments(&story, log.replies());
+    let animation = WatchedRun::with_moments(&trace, log.replies());
     let exit = play_in_lesson(&animation, log.asked_at(), color)?;
     if exit == PlayerExit::Cancelled {
         return Err(CliError::ChildExited(INTERRUPTED));
     }
 
     sheet.heading("What happens")?;
-    let transcript = log.passages(&run, &[story.ended], sheet.width)?.concat();
+    let transcript = log.passages(&run, &[trace.ended_at], sheet.width)?.concat();
     write!(sheet.out, "{transcript}")?;
-    Ok(story.summary.clone())
+    Ok(trace.summary.clone())
 }
 
 /// Prints the key frames of a run, each after the part of the transcript that leads to it.

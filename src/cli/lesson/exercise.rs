@@ -8,8 +8,8 @@ use crate::cli::lesson::{OpenLesson, loader};
 use crate::cli::load::name;
 use crate::cli::prompt::{Exercise, PRESENT_MARKER, StepRefusal, current_attempt};
 use sim_runner::lesson::{
-    GoalResult, TIME_TO_ACT, demonstration, forbidden_step, judge_with, line, starting_scenario,
-    to_toml,
+    FINAL_WAIT_STEP, GoalResult, check_goal_with, demo_scenario, forbidden_step, line,
+    starting_scenario, to_toml,
 };
 use sim_runner::report::lesson::LessonWriter;
 use sim_scenario::diagnostic::Rejected;
@@ -92,7 +92,7 @@ impl<'l> LessonExercise<'l> {
 
         let mut file;
         if let ExerciseStart::EndOfScript = start {
-            file = parse(&name, demonstration(&name, &self.open.bytes)?.as_bytes(), &[])?;
+            file = parse(&name, demo_scenario(&name, &self.open.bytes)?.as_bytes(), &[])?;
         } else {
             file = parse(&name, starting_scenario(&name, &self.open.bytes)?.as_bytes(), &[])?;
             // `last_step` replaces the final wait.
@@ -125,9 +125,9 @@ impl Exercise for LessonExercise<'_> {
 
     fn check(&self, lines: &[String], sheet: &mut LessonWriter<'_>) -> CliResult<bool> {
         let Some(goal) = self.goal else { return Ok(false) };
-        let scenario = self.scenario(lines, TIME_TO_ACT).map_err(CliError::Rejected)?;
+        let scenario = self.scenario(lines, FINAL_WAIT_STEP).map_err(CliError::Rejected)?;
         let path = &self.open.path;
-        let result = judge_with(goal, &name(path), scenario.as_bytes(), &loader(path))
+        let result = check_goal_with(goal, &name(path), scenario.as_bytes(), &loader(path))
             .map_err(CliError::Rejected)?;
         print_verdict(&result, sheet)?;
         Ok(result == GoalResult::Reached)
@@ -137,7 +137,7 @@ impl Exercise for LessonExercise<'_> {
 pub(super) fn print_verdict(result: &GoalResult, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
     sheet.paragraph(&match result {
         GoalResult::Reached => "Goal reached.".to_owned(),
-        GoalResult::NotYet(why) => format!("Not yet: {why}"),
-        GoalResult::NotThisWay(step) => format!("This step is not allowed here: {step}"),
+        GoalResult::NotReached(why) => format!("Not yet: {why}"),
+        GoalResult::ForbiddenStep(step) => format!("This step is not allowed here: {step}"),
     })
 }

@@ -8,7 +8,7 @@ use crate::cli::lesson::{OpenLesson, loader};
 use crate::cli::load::name;
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::shipped::LessonStatistics;
-use sim_runner::lesson::{FigureError, prepare_figure_with};
+use sim_runner::lesson::{StatisticError, prepare_statistic_with};
 use sim_runner::report::lesson::LessonWriter;
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_store::rng::Seed;
@@ -32,7 +32,7 @@ pub(super) fn print_statistics(
         return measure(open, runs, sheet);
     };
     for sentence in &stored.sentences {
-        sheet.point(sentence)?;
+        sheet.list_item(sentence)?;
     }
     Ok(())
 }
@@ -44,10 +44,10 @@ fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliRes
     let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
 
     for figure in &lesson.statistics {
-        let prepared = prepare_figure_with(figure, &name(path), bytes, &loader(path));
+        let prepared = prepare_statistic_with(figure, &name(path), bytes, &loader(path));
         let prepared = prepared.map_err(|error| match error {
-            FigureError::Rejected(rejected) => CliError::Rejected(rejected),
-            FigureError::Measure(error) => {
+            StatisticError::InvalidScenario(rejected) => CliError::Rejected(rejected),
+            StatisticError::InvalidMeasure(error) => {
                 CliError::Usage { message: error.message, hint: error.hint }
             }
         })?;
@@ -62,7 +62,7 @@ fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliRes
         drop(progress);
 
         let values: Vec<_> = results.runs.iter().map(|run| prepared.value(run)).collect();
-        sheet.point(&prepared.sentence(&values))?;
+        sheet.list_item(&prepared.sentence(&values))?;
         sheet.out.flush()?;
     }
     Ok(())

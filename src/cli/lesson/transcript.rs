@@ -5,11 +5,13 @@ use std::io;
 use std::ops::ControlFlow;
 
 use crate::cli::watch::WatchedRun;
-use sim_runner::report::lesson::LearnerView;
+use sim_runner::report::lesson::LearnerFilter;
 use sim_runner::report::transcript::Transcript;
 use sim_runner::report::width::Width;
-use sim_runner::runner::record::{CliStart, Job, Outcome, Record, RecordEvent, Sink, SinkHooks};
-use sim_runner::story::Moment;
+use sim_runner::runner::record::{
+    CliStart, Job, Record, RecordEvent, Sink, SinkHooks, WorkloadOutcome,
+};
+use sim_runner::story::PlaybackCaption;
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
 
@@ -19,7 +21,7 @@ const SHORT_ID_DIGITS: usize = 6;
 
 /// A sink that keeps the records of a lesson's run.
 pub(super) struct LessonLog<'p> {
-    view: LearnerView<'p, RecordList>,
+    view: LearnerFilter<'p, RecordList>,
     asked_at: Option<Time>,
     /// The commands of steps such as `after 1s redis-cli ping`, in the order of their start.
     timed_commands: Vec<String>,
@@ -59,7 +61,7 @@ impl SinkHooks for LessonLog<'_> {
 impl<'p> LessonLog<'p> {
     pub(super) fn new(plan: &'p Plan) -> LessonLog<'p> {
         LessonLog {
-            view: LearnerView { sink: RecordList(Vec::new()), plan },
+            view: LearnerFilter { sink: RecordList(Vec::new()), plan },
             asked_at: None,
             timed_commands: Vec::new(),
         }
@@ -75,12 +77,12 @@ impl<'p> LessonLog<'p> {
     }
 
     /// Returns a caption for each command that has a one-line reply.
-    pub(super) fn replies(&self) -> Vec<Moment> {
+    pub(super) fn replies(&self) -> Vec<PlaybackCaption> {
         (1..self.records().len()).filter_map(|index| self.reply_caption(index)).collect()
     }
 
     /// Returns a caption if the record at `index`, which must not be 0, is a one-line reply.
-    fn reply_caption(&self, index: usize) -> Option<Moment> {
+    fn reply_caption(&self, index: usize) -> Option<PlaybackCaption> {
         let records = self.records();
         let record = &records[index];
         let RecordEvent::Output(job, _, output) = &record.what else { return None };
@@ -104,7 +106,13 @@ impl<'p> LessonLog<'p> {
         }
 
         let text = shorten_ids(&format!("{command}  →  {reply}"));
-        Some(Moment { at: record.at, text, because: None, name: None, before: Vec::new() })
+        Some(PlaybackCaption {
+            at: record.at,
+            text,
+            cause: None,
+            name: None,
+            earlier_texts: Vec::new(),
+        })
     }
 
     /// Returns the transcript in one passage for each of `times`, which must end with the end of
@@ -131,7 +139,7 @@ impl<'p> LessonLog<'p> {
 
     fn render(&self, records: &[Record], run: &WatchedRun<'_>, width: Width) -> io::Result<String> {
         let mut bytes = Vec::new();
-        let mut transcript = Transcript::new(&mut bytes).within(width);
+        let mut transcript = Transcript::new(&mut bytes).with_width(width);
         for record in records {
             for event in self.reword(record, run) {
                 // A write error is reported by `finish`.
@@ -188,7 +196,7 @@ fn timed_note(run: &WatchedRun<'_>, time: Time, text: &str) -> RecordEvent {
 }
 
 /// Converts the times in a workload's results to the clock of the frames.
-fn relative_to(outcome: &Outcome, zero: Time) -> Box<Outcome> {
+fn relative_to(outcome: &WorkloadOutcome, zero: Time) -> Box<WorkloadOutcome> {
     let mut outcome = Box::new(outcome.clone());
     for outage in &mut outcome.summary.outages {
         // The first failed write may have been sent just before the fault.

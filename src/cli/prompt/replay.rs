@@ -11,8 +11,8 @@ use sim_runner::report::lesson::LessonWriter;
 use sim_runner::report::transcript::Transcript;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
-use sim_runner::story::Story;
-use sim_runner::story::narration::Names;
+use sim_runner::story::Trace;
+use sim_runner::story::narration::DisplayNames;
 use sim_runner::story::playback::Playback;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::durations::{human_readable, seconds};
@@ -130,29 +130,29 @@ impl Replay {
     pub(super) fn of(plan: &Plan, deadline: Option<Time>) -> Result<Replay, StepRefusal> {
         let mut output = StepOutput::default();
         let options = Options { until: deadline, ..Options::default() };
-        let story = Story::with_deliveries(plan, &options, &mut output);
+        let trace = Trace::with_deliveries(plan, &options, &mut output);
         let Some(now) = output.marker_at else {
-            return Err(match (story.summary.ending, &story.summary.failure) {
+            return Err(match (trace.summary.ending, &trace.summary.failure) {
                 (Ending::Stopped, _) => StepRefusal::Unfinished,
                 (_, Some(failure)) => StepRefusal::of_run(plan, failure),
                 (_, None) => StepRefusal::TimeLimit,
             });
         };
 
-        let mut moments = visible_moments(&story);
+        let mut moments = visible_moments(&trace);
         // Omit the events that only repeat the text of a step.
         moments.retain(|moment| !output.steps.contains(&moment.text));
         moments.shared_sort_by_key(|moment| moment.at);
 
-        let mut playback = Playback::of(&story);
-        playback.go_to(now);
+        let mut playback = Playback::of(&trace);
+        playback.seek(now);
         Ok(Replay {
-            began: story.began,
+            began: trace.started_at,
             now,
             output: output.records,
             events: moments.into_iter().map(|moment| (moment.at, moment.text)).collect(),
-            headline: playback.service_moment().headline(&Names::of(&plan.roster)),
-            nodes: describe_nodes(&story, &playback),
+            headline: playback.service_snapshot().headline(&DisplayNames::of(&plan.roster)),
+            nodes: describe_nodes(&trace, &playback),
         })
     }
 
@@ -165,7 +165,7 @@ impl Replay {
     }
 
     pub(super) fn print_status(&self, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
-        self.nodes.iter().try_for_each(|node| sheet.point(node))?;
+        self.nodes.iter().try_for_each(|node| sheet.list_item(node))?;
         sheet.paragraph(&self.headline)
     }
 
@@ -176,7 +176,7 @@ impl Replay {
         sheet: &mut LessonWriter<'_>,
     ) -> io::Result<()> {
         let mut output = Vec::new();
-        let mut transcript = Transcript::new(&mut output).within(sheet.width);
+        let mut transcript = Transcript::new(&mut output).with_width(sheet.width);
         for record in self.output.iter().skip(previous.output.len()) {
             // A write error is reported by `finish`.
             let _ = transcript.record(record);
@@ -204,7 +204,7 @@ impl Replay {
         }
         for (at, text) in &events[omitted..] {
             let time = format!("{:>9}  ", self.time(*at));
-            write!(sheet.out, "{}", sheet.width.hanging(&time, &Escaped(text).to_string()))?;
+            write!(sheet.out, "{}", sheet.width.wrap_hanging(&time, &Escaped(text).to_string()))?;
         }
         Ok(())
     }

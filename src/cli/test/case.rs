@@ -19,7 +19,7 @@ use crate::cli::test::snap_file::{self, StoredSnapshot};
 use crate::cli::test::update::UpdateMode;
 use crate::cli::warnings::WarningArgs;
 use sim_runner::report::snapshot::{self, SnapshotRun};
-use sim_runner::runner::failed_step::FailureTally;
+use sim_runner::runner::failed_step::FailedStepStats;
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_runner::runner::warnings::{CollectOptions, ScenarioWarnings};
 use sim_runner::runner::{self, Options, warnings};
@@ -71,7 +71,7 @@ struct ReadyCase {
     warnings: Mutex<ScenarioWarnings>,
     /// The notes about the output that is to be stored.
     notes: OnceLock<Vec<String>>,
-    failures: FailureTally,
+    failures: FailedStepStats,
 }
 
 impl<'a> TestCase<'a> {
@@ -303,8 +303,8 @@ impl ReadyCase {
         mode: TestMode<'_>,
     ) -> Result<ReadyCase, CaseOutcome> {
         let warnings = Mutex::new(match mode.real {
-            Some(_) => ScenarioWarnings::on_servers(&plan),
-            None => ScenarioWarnings::on_model(&plan),
+            Some(_) => ScenarioWarnings::for_real_servers(&plan),
+            None => ScenarioWarnings::for_model(&plan),
         });
         let mut ready = ReadyCase {
             plan,
@@ -313,7 +313,7 @@ impl ReadyCase {
             output: None,
             warnings,
             notes: OnceLock::new(),
-            failures: FailureTally::default(),
+            failures: FailedStepStats::default(),
         };
         if !mode.uses_snapshot(&ready.plan) {
             return Ok(ready);

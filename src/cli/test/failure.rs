@@ -53,7 +53,7 @@ pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFai
                 details += &list_seeds(failed, seeds.count());
             }
             for line in failed.explanation.iter().flat_map(|text| text.lines()) {
-                details += &width().paragraph(line);
+                details += &width().wrap_paragraph(line);
             }
             let servers = mode.real.map_or("", RealServers::options);
             let replay =

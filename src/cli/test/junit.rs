@@ -9,7 +9,7 @@ use crate::cli::test::case::TestMode;
 use crate::cli::test::failure::failure;
 use crate::cli::test::outcome::{CaseOutcome, CaseResult};
 use crate::cli::test::print::EXIT_CODE_ONLY;
-use sim_runner::report::xml::Escaped;
+use sim_runner::report::xml::XmlEscaped;
 
 pub(super) const REPORTS: OutputKind =
     OutputKind { name: "a JUnit report", matches: |text| text.contains("<testsuite") };
@@ -64,14 +64,24 @@ impl JunitOutcome {
         match self {
             JunitOutcome::Passed(None) => String::new(),
             JunitOutcome::Passed(Some(text)) => {
-                format!("<system-out>{}</system-out>", Escaped(text))
+                format!("<system-out>{}</system-out>", XmlEscaped(text))
             }
-            JunitOutcome::Skipped(reason) => format!(r#"<skipped message="{}"/>"#, Escaped(reason)),
+            JunitOutcome::Skipped(reason) => {
+                format!(r#"<skipped message="{}"/>"#, XmlEscaped(reason))
+            }
             JunitOutcome::Failure { summary, details } => {
-                format!(r#"<failure message="{}">{}</failure>"#, Escaped(summary), Escaped(details))
+                format!(
+                    r#"<failure message="{}">{}</failure>"#,
+                    XmlEscaped(summary),
+                    XmlEscaped(details)
+                )
             }
             JunitOutcome::Error { summary, details } => {
-                format!(r#"<error message="{}">{}</error>"#, Escaped(summary), Escaped(details))
+                format!(
+                    r#"<error message="{}">{}</error>"#,
+                    XmlEscaped(summary),
+                    XmlEscaped(details)
+                )
             }
         }
     }
@@ -129,13 +139,13 @@ pub(in crate::cli) fn write_suite(
         writeln!(out, "    <properties>{property}</properties>")?;
     }
     for case in cases {
-        let name = Escaped(&case.name);
+        let name = XmlEscaped(&case.name);
         let time = case.elapsed.as_secs_f64();
         write!(out, r#"    <testcase name="{name}" classname="{suite}" time="{time:.3}">"#)?;
         write!(out, "{}", case.outcome.to_xml())?;
         if !case.warnings.is_empty() {
             let text = anstream::adapter::strip_str(&case.warnings.join("\n")).to_string();
-            write!(out, "<system-err>{}</system-err>", Escaped(&text))?;
+            write!(out, "<system-err>{}</system-err>", XmlEscaped(&text))?;
         }
         writeln!(out, "</testcase>")?;
     }

@@ -13,7 +13,7 @@ use crate::cli::{jobs, versions};
 use crate::tradeoff::{
     DEFAULT_TIMEOUTS, TradeoffCase, TradeoffError, TradeoffPoint, TradeoffSample,
 };
-use sim_runner::sweep::{NoThreads, in_parallel};
+use sim_runner::sweep::{NoThreads, run_in_parallel};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_store::time::Span;
@@ -73,7 +73,7 @@ fn measure(args: &TradeoffArgs, cases: &[TradeoffCase]) -> CliResult<Vec<Tradeof
     note_slow_build_for(total);
     let progress = Progress::start(move |done| format!("{done} of {total} runs"));
 
-    in_parallel(total, jobs::count(&args.jobs), &|index: usize| {
+    run_in_parallel(total, jobs::count(&args.jobs), &|index: usize| {
         let case = &cases[index / runs];
         let seed = Seed(u64::from(args.seed) + (index % runs) as u64);
         let sample = case.sample(seed)?;

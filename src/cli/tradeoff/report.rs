@@ -112,7 +112,7 @@ fn detection_time(micros: Option<u64>) -> String {
 
 impl TradeoffReport<'_> {
     pub(super) fn text(&self, out: &mut dyn Write) -> io::Result<()> {
-        writeln!(out, "{}", width().paragraph(&self.method()))?;
+        writeln!(out, "{}", width().wrap_paragraph(&self.method()))?;
         writeln!(out, "{TABLE_HEAD}")?;
         for point in self.points {
             writeln!(out, "{}", padded_row(&TABLE_COLUMNS, &table_cells(point)))?;
@@ -122,7 +122,7 @@ impl TradeoffReport<'_> {
             let text = "Some dead masters were not replaced within a minute (○ in the plot). Such a \
                         cluster may have few false failovers only because it cannot fail over at \
                         all. A timeout whose median is `never` is not plotted.";
-            write!(out, "\n{}", width().paragraph(text))?;
+            write!(out, "\n{}", width().wrap_paragraph(text))?;
         }
 
         for line in plot(self.points) {

@@ -6,7 +6,7 @@ use sim_runner::report::phases;
 use sim_runner::report::width::Width;
 use sim_runner::story::account;
 use sim_runner::story::narration::duration;
-use sim_runner::story::narrator::{self, Narrator, Status};
+use sim_runner::story::narrator::{self, EventFormatter, StatusMessage};
 use sim_runner::story::phases::Outage;
 use sim_runner::story::playback::Playback;
 use sim_scenario::visible::Escaped;
@@ -78,7 +78,7 @@ impl WatchedRun<'_> {
         playback: &Playback<'_>,
         size: FrameSize,
     ) -> Vec<StyledLine> {
-        let headline = playback.service_moment().headline(&self.timeline.names);
+        let headline = playback.service_snapshot().headline(&self.timeline.names);
         let headline = truncate(&Escaped(&headline).to_string(), size.columns);
 
         let mut lines =
@@ -106,8 +106,8 @@ impl WatchedRun<'_> {
         narrator::sentence(clause, &self.timeline.names)
     }
 
-    fn status(&self, status: Status<'_>) -> String {
-        Narrator::new(&self.timeline.names, self.story).status(status)
+    fn status(&self, status: StatusMessage<'_>) -> String {
+        EventFormatter::new(&self.timeline.names, self.story).describe_status(status)
     }
 
     fn title(&self) -> String {
@@ -119,25 +119,25 @@ impl WatchedRun<'_> {
 
     /// Renders the causes and the phase of an outage, doomed writes and the sides of a partition.
     pub(super) fn service_notes(&self, playback: &Playback<'_>, columns: usize) -> Vec<StyledLine> {
-        let service = playback.service_moment();
+        let service = playback.service_snapshot();
         let mut sentences = service.causes(&self.timeline.names);
-        if let Some(wait) = Outage::wait_at(&self.outages, playback.now()) {
-            sentences.push(self.status(Status::Phase(wait)));
+        if let Some(wait) = Outage::phase_kind_at(&self.outages, playback.now()) {
+            sentences.push(self.status(StatusMessage::Phase(wait)));
         }
-        sentences.extend(service.divisions(&self.timeline.names));
+        sentences.extend(service.describe_partitions(&self.timeline.names));
         bullets(&sentences, columns)
     }
 
     /// Renders the outcome of the whole run, in the words of the timeline's heading.
     pub(super) fn outcome(&self, columns: usize) -> Vec<StyledLine> {
-        let summary = account::opening(self.story, &self.outages, &self.timeline.names);
+        let summary = account::opening_sentences(self.story, &self.outages, &self.timeline.names);
         let summary = wrap(&Escaped(&summary).to_string(), Width::of_terminal(columns));
 
         let mut lines: Vec<_> = summary.iter().map(|line| StyledLine::of(line, STRONG)).collect();
 
         let mut account = Vec::new();
         let width = Width::of_terminal(columns);
-        phases::write_account(
+        phases::write_summary(
             self.story,
             &self.outages,
             |_| true,
@@ -172,7 +172,7 @@ impl WatchedRun<'_> {
     /// Returns the latest stage of a moment that is not complete at `now`.
     fn begun_event(&self, index: usize, now: Time) -> Option<LatestEvent<'_>> {
         let moment = self.moments.get(index).filter(|moment| moment.at > now)?;
-        let (at, text) = moment.before.iter().rfind(|(at, _)| *at <= now)?;
+        let (at, text) = moment.earlier_texts.iter().rfind(|(at, _)| *at <= now)?;
         Some(LatestEvent { index, at: *at, text })
     }
 
@@ -193,14 +193,19 @@ impl WatchedRun<'_> {
 
     fn caption_without_event(&self, now: Time) -> Caption {
         // A command or a setting can cause an outage without any event in the protocol.
-        match self.timeline.lines.iter().rfind(|line| line.at <= now && line.told.is_empty()) {
+        match self
+            .timeline
+            .rows
+            .iter()
+            .rfind(|line| line.at <= now && line.described_events.is_empty())
+        {
             Some(line) => Caption::new(now.since(line.at), self.sentence(&line.text)),
-            None => Caption::new(Span::ZERO, self.status(Status::NothingYet)),
+            None => Caption::new(Span::ZERO, self.status(StatusMessage::NoEventsYet)),
         }
     }
 
     fn cause_caption(&self, event: &LatestEvent<'_>, now: Time) -> Option<Caption> {
-        let (cause_time, cause) = self.moments[event.index].because.as_ref()?;
+        let (cause_time, cause) = self.moments[event.index].cause.as_ref()?;
         if *cause_time > now {
             return None;
         }
@@ -213,15 +218,19 @@ impl WatchedRun<'_> {
     }
 
     fn unanswered_ping_caption(&self, playback: &Playback<'_>) -> Option<Caption> {
-        let (node, peer, since) = playback.longest_wait()?;
+        let (node, peer, since) = playback.oldest_unanswered_ping()?;
         let waited = playback.now().since(since);
         if waited < WAIT_MIN {
             return None;
         }
 
         let timeout = playback.node(node).node_timeout().span();
-        let text =
-            self.status(Status::UnansweredPing { node, peer, waited: &duration(waited), timeout });
+        let text = self.status(StatusMessage::UnansweredPing {
+            node,
+            peer,
+            waited: &duration(waited),
+            timeout,
+        });
         Some(Caption::new(Span::ZERO, text))
     }
 
@@ -268,5 +277,5 @@ fn wrap(text: &str, width: Width) -> Vec<String> {
         }
         glued += word;
     }
-    width.lines(&glued).iter().map(|line| line.replace(GLUE, " ")).collect()
+    width.wrap_lines(&glued).iter().map(|line| line.replace(GLUE, " ")).collect()
 }

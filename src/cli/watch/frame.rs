@@ -14,9 +14,9 @@ use sim_engine::network::NodeNo;
 use sim_engine::service::ServiceRecord;
 use sim_runner::story::phases::Outage;
 use sim_runner::story::playback::Playback;
-use sim_runner::story::service_moment::ServiceMoment;
+use sim_runner::story::service_moment::ServiceSnapshot;
 use sim_runner::story::timeline::{Shard, Timeline};
-use sim_runner::story::{Moment, Story};
+use sim_runner::story::{PlaybackCaption, Trace};
 use sim_scenario::durations::offset;
 use sim_scenario::visible::Escaped;
 use sim_store::shared_sort::SharedSort;
@@ -35,9 +35,9 @@ const SERVICE_LEGEND: &str =
 
 /// A finished run, prepared for playback.
 pub(in crate::cli) struct WatchedRun<'s> {
-    pub(super) story: &'s Story<'s>,
+    pub(super) story: &'s Trace<'s>,
     pub(super) timeline: Timeline,
-    pub(super) moments: Vec<Moment>,
+    pub(super) moments: Vec<PlaybackCaption>,
     pub(super) outages: Vec<Outage>,
     /// The service on the majority side, if the scenario's clients get another.
     majority: Option<ServiceRecord>,
@@ -71,23 +71,26 @@ pub(super) struct FrameSize {
 }
 
 impl<'s> WatchedRun<'s> {
-    pub(in crate::cli) fn of(story: &'s Story<'s>) -> WatchedRun<'s> {
-        WatchedRun::with_moments(story, Vec::new())
+    pub(in crate::cli) fn of(trace: &'s Trace<'s>) -> WatchedRun<'s> {
+        WatchedRun::with_moments(trace, Vec::new())
     }
 
     /// Prepares a run with additional captions, such as the replies to commands.
-    pub(in crate::cli) fn with_moments(story: &'s Story<'s>, extra: Vec<Moment>) -> WatchedRun<'s> {
-        let timeline = Timeline::of(story);
-        let mut moments = visible_moments(story);
-        moments.extend(extra.into_iter().filter(|moment| moment.at >= timeline.zero));
-        moments.shared_sort_by_key(|moment| moment.at);
-        let pace = PlaybackPace::of(&moments, timeline.zero, story.ended);
+    pub(in crate::cli) fn with_moments(
+        trace: &'s Trace<'s>,
+        extra: Vec<PlaybackCaption>,
+    ) -> WatchedRun<'s> {
+        let timeline = Timeline::of(trace);
+        let mut captions = visible_moments(trace);
+        captions.extend(extra.into_iter().filter(|caption| caption.at >= timeline.time_origin));
+        captions.shared_sort_by_key(|caption| caption.at);
+        let pace = PlaybackPace::of(&captions, timeline.time_origin, trace.ended_at);
 
         // Shards that appear in the timeline are listed first.
         let mut busy_shards = Vec::new();
         let mut idle_shards = Vec::new();
         for (index, shard) in timeline.shards.iter().enumerate() {
-            if timeline.lines.iter().any(|line| line.involves(shard)) {
+            if timeline.rows.iter().any(|line| line.involves(shard)) {
                 busy_shards.push(index);
             } else {
                 idle_shards.push(index);
@@ -96,23 +99,32 @@ impl<'s> WatchedRun<'s> {
 
         let busy = busy_shards.len();
         let order = [busy_shards, idle_shards].concat();
-        let outages = Outage::all(story);
-        let majority = majority_record(&story.service);
-        WatchedRun { story, timeline, moments, outages, majority, pace, order, busy }
+        let outages = Outage::all(trace);
+        let majority = majority_record(&trace.service);
+        WatchedRun {
+            story: trace,
+            timeline,
+            moments: captions,
+            outages,
+            majority,
+            pace,
+            order,
+            busy,
+        }
     }
 
     /// Returns a cursor over the service on the majority side, or `None` if the scenario's clients
     /// get the same.
-    pub(super) fn majority_at(&self, at: Time) -> Option<ServiceMoment<'_>> {
-        let mut moment = ServiceMoment::new(self.majority.as_ref()?);
-        moment.seek(at);
-        Some(moment)
+    pub(super) fn majority_at(&self, at: Time) -> Option<ServiceSnapshot<'_>> {
+        let mut snapshot = ServiceSnapshot::new(self.majority.as_ref()?);
+        snapshot.seek(at);
+        Some(snapshot)
     }
 
     /// Returns the time axis for a frame of the given width.
     pub(super) fn axis(&self, shown: Viewport, columns: usize) -> LaneAxis {
         let lane_columns = columns.saturating_sub(self.lane_column(columns));
-        LaneAxis::covering(self.zero(), self.time(shown), self.story.ended, lane_columns)
+        LaneAxis::covering(self.zero(), self.time(shown), self.story.ended_at, lane_columns)
     }
 
     pub(super) fn shards(&self) -> impl Iterator<Item = &Shard> {
@@ -120,7 +132,7 @@ impl<'s> WatchedRun<'s> {
     }
 
     pub(super) fn name(&self, node: NodeNo) -> String {
-        Escaped(self.timeline.names.of_node(node)).to_string()
+        Escaped(self.timeline.names.name(node)).to_string()
     }
 
     /// Renders a frame, after moving `playback` to the time shown.
@@ -131,7 +143,7 @@ impl<'s> WatchedRun<'s> {
         lanes: &mut Lanes,
         size: FrameSize,
     ) -> Vec<StyledLine> {
-        playback.go_to(self.time(viewport));
+        playback.seek(self.time(viewport));
         let axis = self.axis(viewport, size.columns);
         lanes.rescale(self, axis);
 
@@ -140,7 +152,7 @@ impl<'s> WatchedRun<'s> {
         header.push(self.milestone_labels(viewport, axis, size.columns));
         header.push(axis.ruler(self.lane_column(size.columns)));
         let mut footer = self.clients(playback);
-        let notes = if playback.now() >= self.story.ended && !size.is_excerpt {
+        let notes = if playback.now() >= self.story.ended_at && !size.is_excerpt {
             self.outcome(size.columns)
         } else {
             self.service_notes(playback, size.columns)
@@ -188,12 +200,12 @@ impl<'s> WatchedRun<'s> {
 
     /// Returns the time at which the clock shows zero.
     pub(in crate::cli) fn zero(&self) -> Time {
-        self.timeline.zero
+        self.timeline.time_origin
     }
 
     /// Formats the time relative to the start of the timeline.
     pub(in crate::cli) fn clock(&self, now: Time) -> String {
-        let zero = self.timeline.zero;
+        let zero = self.timeline.time_origin;
         let plus = if now < zero { "" } else { "+" };
         format!("{plus}{} s", offset(now, zero))
     }
@@ -208,11 +220,11 @@ impl<'s> WatchedRun<'s> {
         // Place each milestone that has been reached, without crossing the right edge.
         let lane_start = self.lane_column(columns);
         let mut labels = Vec::new();
-        for (index, moment) in self.moments.iter().enumerate() {
-            if let Some(name) = moment.name
+        for (index, caption) in self.moments.iter().enumerate() {
+            if let Some(name) = caption.name
                 && self.pace.position_of(index) <= viewport.position
             {
-                let column = lane_start + axis.column(moment.at);
+                let column = lane_start + axis.column(caption.at);
                 labels.push((column.min(columns.saturating_sub(name.len())), name));
             }
         }

@@ -28,7 +28,7 @@ impl LaneState {
         if playback.down_reason(node).is_some() {
             return LaneState::Down;
         }
-        if playback.candidacy(node).is_some() {
+        if playback.election_progress(node).is_some() {
             return LaneState::Candidate;
         }
         playback
@@ -41,7 +41,7 @@ impl LaneState {
     fn symbol(self) -> (char, Style) {
         match self {
             LaneState::Healthy => ('─', PLAIN),
-            LaneState::Suspects(PeerHealth::Silent) => ('·', PLAIN),
+            LaneState::Suspects(PeerHealth::PingUnanswered) => ('·', PLAIN),
             LaneState::Suspects(PeerHealth::Suspected) => ('?', SUSPICION),
             LaneState::Suspects(PeerHealth::Failed) => ('✕', FAILURE),
             LaneState::Candidate => ('▲', ELECTION),
@@ -53,9 +53,9 @@ impl LaneState {
 fn service_symbol(service: ShardService) -> (char, Style) {
     match service {
         ShardService::Served => ('━', PLAIN),
-        ShardService::Held => ('╍', OUTAGE),
+        ShardService::WritesPaused => ('╍', OUTAGE),
         ShardService::Refused => ('▒', OUTAGE),
-        ShardService::NoAnswer => ('░', OUTAGE),
+        ShardService::NoReply => ('░', OUTAGE),
         ShardService::NoSlots => (' ', PLAIN),
     }
 }
@@ -84,15 +84,16 @@ impl Lanes {
         let mut playback = Playback::of(run.story);
         let mut majority = run.majority_at(Time::ZERO);
         for time in sample_times(run, axis) {
-            playback.go_to(time.min(run.story.ended));
+            playback.seek(time.min(run.story.ended_at));
             if let Some(majority) = &mut majority {
                 majority.seek(playback.now());
             }
 
             let column = axis.column(time);
             for shard in run.shards() {
-                let stayed = shard_service(playback.service_moment(), shard);
-                let moved = majority.as_ref().map_or(stayed, |moment| shard_service(moment, shard));
+                let stayed = shard_service(playback.service_snapshot(), shard);
+                let moved =
+                    majority.as_ref().map_or(stayed, |snapshot| shard_service(snapshot, shard));
                 add_sample(self.shards.entry(shard.master).or_default(), column, moved);
                 add_sample(self.stayed.entry(shard.master).or_default(), column, stayed);
                 if moved != stayed {

@@ -73,19 +73,19 @@ pub(super) fn run(
         time("--at", Some(at), &plan)?;
     }
 
-    let story = with_deliveries(&plan);
-    let run = WatchedRun::of(&story);
+    let trace = with_deliveries(&plan);
+    let run = WatchedRun::of(&trace);
     if times.is_empty() {
         play(&run, Player::new(), color)?;
     } else {
         print(&run, &times, out)?;
     }
 
-    if let Some(failure) = &story.summary.failure {
+    if let Some(failure) = &trace.summary.failure {
         out.flush()?;
         print_failure(err, &plan, failure);
     }
-    Ok(story.summary.ending.into())
+    Ok(trace.summary.ending.into())
 }
 
 /// Returns true if stdout is a terminal that supports cursor movement.
@@ -113,9 +113,9 @@ fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> Cli
     let mut printer = StillPrinter::of(run);
     for (number, at) in times.iter().enumerate() {
         let at = if at == END {
-            Some(run.story.ended)
+            Some(run.story.ended_at)
         } else {
-            timeline_time("--at", Some(at), run.story, run.timeline.zero)?
+            timeline_time("--at", Some(at), run.story, run.timeline.time_origin)?
         };
         if number > 0 {
             writeln!(out)?;

@@ -1,7 +1,7 @@
 //! Maps virtual time to playback time. Idle periods are compressed, and each event stays on screen
 //! long enough to read.
 
-use sim_runner::story::Moment;
+use sim_runner::story::PlaybackCaption;
 use sim_store::time::{Span, Time};
 
 /// The base reading time of a caption, in milliseconds. `CHARACTER` is added for each character.
@@ -21,10 +21,10 @@ pub(super) struct PlaybackPace {
 }
 
 impl PlaybackPace {
-    pub(super) fn of(moments: &[Moment], zero: Time, ended: Time) -> PlaybackPace {
+    pub(super) fn of(captions: &[PlaybackCaption], zero: Time, ended: Time) -> PlaybackPace {
         let mut stops = vec![(0, Time(zero.0.saturating_sub(1)))];
         let mut reading = SENTENCE;
-        let ends = moments.iter().map(|moment| (moment.at, moment.text.chars().count() as u64));
+        let ends = captions.iter().map(|caption| (caption.at, caption.text.chars().count() as u64));
         for (at, length) in ends.chain([(ended, 0)]) {
             let (position, before) = stops[stops.len() - 1];
             // Simultaneous events are shown one after another, so that each can be read.
@@ -105,15 +105,15 @@ mod tests {
     use super::*;
 
     fn pace(times: &[u64]) -> PlaybackPace {
-        let moment = |&at: &u64| Moment {
+        let caption = |&at: &u64| PlaybackCaption {
             at: Time(at),
             text: String::new(),
-            because: None,
+            cause: None,
             name: None,
-            before: vec![],
+            earlier_texts: vec![],
         };
-        let moments: Vec<Moment> = times.iter().map(moment).collect();
-        PlaybackPace::of(&moments, Time(1_000_000), Time(60_000_000))
+        let captions: Vec<PlaybackCaption> = times.iter().map(caption).collect();
+        PlaybackPace::of(&captions, Time(1_000_000), Time(60_000_000))
     }
 
     #[test]

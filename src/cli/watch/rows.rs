@@ -12,9 +12,9 @@ use crate::cli::watch::timing::loss_times;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WorkloadSummary;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::story::narration::{duration, the_slots};
+use sim_runner::story::narration::{duration, slots_phrase};
 use sim_runner::story::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
-use sim_runner::story::service_moment::ServiceMoment;
+use sim_runner::story::service_moment::ServiceSnapshot;
 use sim_runner::story::timeline::Shard;
 use sim_scenario::units::plural;
 use sim_scenario::visible::Escaped;
@@ -30,16 +30,16 @@ const STAYED_TITLE: &str = "clients that stay behind:";
 const NAMED_PEERS_MAX: usize = 3;
 /// The labels for the counts in the summary rows of shards and nodes.
 const SERVICES: [(ShardService, &str, Style); 4] = [
-    (ShardService::NoAnswer, "no answer", OUTAGE),
+    (ShardService::NoReply, "no answer", OUTAGE),
     (ShardService::Refused, "refused", OUTAGE),
-    (ShardService::Held, "held", OUTAGE),
+    (ShardService::WritesPaused, "held", OUTAGE),
     (ShardService::Served, "served", PLAIN),
 ];
 const NODE_STATES: [(LaneState, &str, Style); 4] = [
     (LaneState::Down, "gone", OUTAGE),
     (LaneState::Suspects(PeerHealth::Failed), "✕", FAILURE),
     (LaneState::Suspects(PeerHealth::Suspected), "?", SUSPICION),
-    (LaneState::Suspects(PeerHealth::Silent), "·", PLAIN),
+    (LaneState::Suspects(PeerHealth::PingUnanswered), "·", PLAIN),
 ];
 
 /// A row of the picture: the present state as text, and its history as a lane.
@@ -51,7 +51,7 @@ struct LaneRow {
 impl LaneRow {
     fn shard_summary(
         shards: &[&Shard],
-        service: &ServiceMoment<'_>,
+        service: &ServiceSnapshot<'_>,
         lanes: &Lanes,
         now_column: usize,
     ) -> LaneRow {
@@ -121,7 +121,7 @@ impl WatchedRun<'_> {
         let lane_start = self.lane_column(size.columns);
         let label_width = lane_start - 1;
         let now_column = self.axis(viewport, size.columns).column(self.time(viewport));
-        let stayed = playback.service_moment();
+        let stayed = playback.service_snapshot();
         let majority = self.majority_at(playback.now());
         let service = majority.as_ref().unwrap_or(stayed);
 
@@ -167,35 +167,35 @@ impl WatchedRun<'_> {
     fn shard(
         &self,
         playback: &Playback<'_>,
-        service: &ServiceMoment<'_>,
+        service: &ServiceSnapshot<'_>,
         shard: &Shard,
         width: usize,
     ) -> StyledLine {
         let Some(state) = shard_state(service, shard) else {
             // A running master can claim slots for which clients use another shard.
-            let holder = playback.holder(shard).filter(|&node| playback.is_responsive(node));
+            let holder = playback.slot_owner(shard).filter(|&node| playback.is_responsive(node));
             let claimed = holder.map(|node| playback.own_slots(node)).unwrap_or_default();
-            return StyledLine::of(&the_slots(&claimed), PLAIN);
+            return StyledLine::of(&slots_phrase(&claimed), PLAIN);
         };
 
         let label = Escaped(&state.label(&self.timeline.names)).to_string();
-        let served_twice = playback.served_twice(&state.slots);
+        let served_twice = playback.dual_master_slots(&state.slots);
         // Show the worst condition: an outage, or else the slots that two masters serve.
         let (slots, label, style) = if !state.service.is_served() {
             (&state.slots, label.as_str(), OUTAGE)
         } else if !served_twice.is_empty() {
             (&served_twice, "served twice", FAILURE)
         } else {
-            (&state.slots, label.as_str(), if state.is_doomed { FAILURE } else { PLAIN })
+            (&state.slots, label.as_str(), if state.has_doomed_writes { FAILURE } else { PLAIN })
         };
-        let slots = truncate(&the_slots(slots), width.saturating_sub(label.len() + 1));
+        let slots = truncate(&slots_phrase(slots), width.saturating_sub(label.len() + 1));
         StyledLine::of(&format!("{slots} "), PLAIN).with(label, style)
     }
 
     /// Renders a shard's availability to the clients that stay behind.
     fn stayed_clients(
         &self,
-        service: &ServiceMoment<'_>,
+        service: &ServiceSnapshot<'_>,
         shard: &Shard,
         width: usize,
     ) -> StyledLine {
@@ -205,7 +205,7 @@ impl WatchedRun<'_> {
 
         let style = if !state.service.is_served() {
             OUTAGE
-        } else if state.is_doomed {
+        } else if state.has_doomed_writes {
             FAILURE
         } else {
             PLAIN
@@ -250,12 +250,12 @@ impl WatchedRun<'_> {
         }
 
         let mut labels = Vec::new();
-        match playback.candidacy(node) {
-            Some(&ElectionProgress::Waits(until)) => {
+        match playback.election_progress(node) {
+            Some(&ElectionProgress::Scheduled(until)) => {
                 let left = duration(Span::millis(until.since(playback.now()).as_millis()));
                 labels.push((format!("election in {left}"), ELECTION));
             }
-            Some(ElectionProgress::Asks { votes, needed }) => {
+            Some(ElectionProgress::RequestedVotes { votes, needed }) => {
                 labels.push((format!("votes {votes}/{needed}"), ELECTION));
             }
             None => {}

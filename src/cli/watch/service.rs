@@ -2,7 +2,7 @@
 
 use sim_engine::service::{Access, ServiceRecord};
 use sim_runner::story::playback::ShardService;
-use sim_runner::story::service_moment::{ServiceMoment, ShardState};
+use sim_runner::story::service_moment::{ServiceSnapshot, ShardState};
 use sim_runner::story::timeline::Shard;
 
 /// Returns a record whose clients move to the majority side, or `None` if that makes no difference.
@@ -14,18 +14,18 @@ pub(super) fn majority_record(record: &ServiceRecord) -> Option<ServiceRecord> {
 }
 
 /// Returns the worst state of a shard's slots, or `None` if clients do not use the shard.
-pub(super) fn shard_state(moment: &ServiceMoment<'_>, shard: &Shard) -> Option<ShardState> {
+pub(super) fn shard_state(snapshot: &ServiceSnapshot<'_>, shard: &Shard) -> Option<ShardState> {
     let is_member = |node| node == shard.master || shard.replicas.contains(&node);
-    moment.shards(|node| is_member(node).then_some(())).remove(&())
+    snapshot.shards(|node| is_member(node).then_some(())).remove(&())
 }
 
 /// Returns the state that a shard's lane shows.
-pub(super) fn shard_service(moment: &ServiceMoment<'_>, shard: &Shard) -> ShardService {
-    let Some(state) = shard_state(moment, shard) else { return ShardService::NoSlots };
+pub(super) fn shard_service(snapshot: &ServiceSnapshot<'_>, shard: &Shard) -> ShardService {
+    let Some(state) = shard_state(snapshot, shard) else { return ShardService::NoSlots };
     match state.service.access {
         Access::Served => ShardService::Served,
-        Access::WritesPostponed(_) => ShardService::Held,
+        Access::WritesPostponed(_) => ShardService::WritesPaused,
         access if access.is_responsive() => ShardService::Refused,
-        _ => ShardService::NoAnswer,
+        _ => ShardService::NoReply,
     }
 }

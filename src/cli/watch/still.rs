@@ -69,7 +69,7 @@ impl WatchedRun<'_> {
     /// The end of the run is always included. The state just before a further fault or command
     /// comes next, because it shows what the previous one led to. Milestones fill the rest.
     pub(in crate::cli) fn key_times(&self, from: Time) -> Vec<Time> {
-        let mut times = vec![self.story.ended];
+        let mut times = vec![self.story.ended_at];
 
         let actions = self.action_times(from);
         for (&previous, &next) in actions.iter().zip(actions.iter().skip(1)) {
@@ -98,10 +98,11 @@ impl WatchedRun<'_> {
 
     /// Returns the times of the faults and commands, starting at `from`.
     fn action_times(&self, from: Time) -> Vec<Time> {
-        use RowContent::{Back, Disturbed, Gone, Typed};
-        let rows = self.timeline.lines.iter().filter(|row| row.at >= from);
-        let actions =
-            rows.filter(|row| matches!(row.plot, Typed(_) | Disturbed(_) | Gone(..) | Back(..)));
+        use RowContent::{Fault, Input, ProcessDown, ProcessUp};
+        let rows = self.timeline.rows.iter().filter(|row| row.at >= from);
+        let actions = rows.filter(|row| {
+            matches!(row.content, Input(_) | Fault(_) | ProcessDown(..) | ProcessUp(..))
+        });
         actions.map(|row| row.at).collect()
     }
 }

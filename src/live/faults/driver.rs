@@ -286,7 +286,7 @@ impl FaultDriver {
     fn fast_forward_to_recovery(&mut self, session: &mut LiveSession<'_>) {
         while self.stage() == FaultStage::DuringFault {
             let Ok(()) = self.act(session) else { return };
-            session.pass(session.now() + MIGRATE_INTERVAL);
+            session.advance_to(session.now() + MIGRATE_INTERVAL);
         }
     }
 }
@@ -370,11 +370,11 @@ fn password(session: &LiveSession<'_>, node: NodeNo) -> Option<String> {
 /// Sends commands on a new connection. The replies are ignored, because a goal checks the effect.
 fn send(session: &mut LiveSession<'_>, node: NodeNo, commands: Vec<Args>) {
     let client = session.new_client();
-    session.act(client, ClientAction::Connect(session.world().address(node), None));
+    session.apply_client_action(client, ClientAction::Connect(session.world().address(node), None));
     let login = password(session, node).map(|password| args(["AUTH", &password]));
     let opening = login.into_iter().chain([args(["CLIENT", "SETNAME", OPERATOR_NAME])]);
     for command in opening.chain(commands).chain([args(["QUIT"])]) {
-        session.act(client, ClientAction::Send(Arc::new(command)));
+        session.apply_client_action(client, ClientAction::Send(Arc::new(command)));
     }
 }
 

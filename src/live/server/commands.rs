@@ -139,7 +139,7 @@ impl LiveCluster<'_> {
         let unmodelled = self.unmodelled();
         self.session = (self.begin)().map_err(|rejected| rejected.render())?;
         self.earlier_unmodelled = unmodelled;
-        self.session.listen();
+        self.session.queue_client_events();
         self.peers.reset();
         self.listeners.reset();
         self.interrupt_watches();
@@ -193,7 +193,7 @@ fn hello(protocol: i64) -> Frame {
 /// Converts the outcome of a step into its reply.
 pub(super) fn step_reply(outcome: Result<StepResult, StepError>) -> Reply {
     match outcome {
-        Ok(StepResult { output, took: time }) if output.is_empty() => took(time),
+        Ok(StepResult { output, elapsed: time }) if output.is_empty() => took(time),
         Ok(StepResult { output, .. }) => Reply::bulk(output),
         Err(StepError { message, kind }) => match kind {
             StepErrorKind::Invalid => Reply::err(message),

@@ -35,7 +35,7 @@ impl LiveCluster<'_> {
         let mut forgotten = Vec::new();
         for (&token, (kind, connection)) in self.connections.iter_mut() {
             let ConnectionKind::Client(client) = *kind else { continue };
-            match self.session.reach(client) {
+            match self.session.tcp_reach(client) {
                 None | Some(TcpReachability::Acknowledged) => connection.set_silent(false),
                 // A silent socket also drops the data. When only replies are cut, the node must
                 // still execute the first commands.

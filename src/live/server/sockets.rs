@@ -122,7 +122,7 @@ impl LiveCluster<'_> {
 
         let client = self.session.new_client();
         self.clients.insert(client, token);
-        self.session.act(client, ClientAction::Connect(address, Some(client_port)));
+        self.session.apply_client_action(client, ClientAction::Connect(address, Some(client_port)));
         self.connections.insert(token, (ConnectionKind::Client(client), connection));
         Ok(())
     }
@@ -232,7 +232,7 @@ impl LiveCluster<'_> {
                     self.run_ahead_for_replies();
                     self.reply(token, Reply::err(why));
                 }
-                None => self.session.act(client, ClientAction::Send(command)),
+                None => self.session.apply_client_action(client, ClientAction::Send(command)),
             }
         }
     }
@@ -301,7 +301,7 @@ impl LiveCluster<'_> {
         if let ConnectionKind::Client(client) = kind {
             let was_connected = self.clients.remove(&client).is_some();
             if was_connected {
-                self.session.act(client, ClientAction::Close);
+                self.session.apply_client_action(client, ClientAction::Close);
             }
         }
         Ok(())

@@ -9,7 +9,7 @@ use crate::live::clock::{Speed, VirtualClock};
 use crate::live::control::ControlCommand;
 use crate::live::server::commands::{FAST_FORWARDS, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
-use sim_runner::runner::session::{ParsedStep, StepError, StepResult};
+use sim_runner::runner::session::{ResolvedStep, StepError, StepResult};
 use sim_scenario::step::{Command, Step};
 use sim_scenario::visible::Escaped;
 use sim_store::resp::Reply;
@@ -78,7 +78,7 @@ impl LiveCluster<'_> {
         events: &mut Events,
         control: &mut dyn FnMut() -> ServeControl,
     ) -> Result<Reply, ServerError> {
-        let lines = match self.session.steps_in(&request.line) {
+        let lines = match self.session.split_steps(&request.line) {
             Ok(lines) => lines,
             Err(error) => return Ok(step_reply(Err(error))),
         };
@@ -91,7 +91,7 @@ impl LiveCluster<'_> {
             ));
         }
 
-        let mut total = StepResult { output: String::new(), took: Span::ZERO };
+        let mut total = StepResult { output: String::new(), elapsed: Span::ZERO };
         for line in lines {
             let step = match self.session.parse_step(&line) {
                 Ok(step) => step,
@@ -115,7 +115,7 @@ impl LiveCluster<'_> {
     /// server, and the inner one a failure of the step.
     fn run_step(
         &mut self,
-        step: ParsedStep,
+        step: ResolvedStep,
         request: &RequestedStep,
         events: &mut Events,
         control: &mut dyn FnMut() -> ServeControl,
@@ -147,9 +147,9 @@ impl LiveCluster<'_> {
 
             // The running step holds the simulation, so lend it to the session for the poll.
             last_poll_virtual = simulation.now();
-            self.session.swap_stage(simulation);
+            self.session.swap_simulation(simulation);
             poll_result = self.serve_during_step(events, wall_clock.as_ref());
-            self.session.swap_stage(simulation);
+            self.session.swap_simulation(simulation);
             next_poll_wall = self.launched.elapsed() + SLICE;
 
             let instruction = control();

@@ -29,7 +29,7 @@ impl LiveCluster<'_> {
             due = due.min(now + PEERS);
         }
         if due > now && !self.session.is_in_step() {
-            self.session.pass(due);
+            self.session.advance_to(due);
         }
     }
 
@@ -57,7 +57,7 @@ impl LiveCluster<'_> {
     /// Returns how far virtual time may currently run ahead of the wall clock. A lead would shorten
     /// a delay between the clients and a node.
     pub(super) fn lead(&self) -> Span {
-        if self.awaited == 0 || self.session.delays_clients() { Span::ZERO } else { LEAD }
+        if self.awaited == 0 || self.session.has_client_delay() { Span::ZERO } else { LEAD }
     }
 
     /// Runs slightly ahead of the wall clock, so that waiting clients get their replies

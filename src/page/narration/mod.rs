@@ -1,7 +1,7 @@
 //! Chooses the caption for every moment of a page. The viewer only looks it up.
 //!
 //! At the instant of a step, the caption describes that step. At any other time, it describes the
-//! situation. This module selects the facts, and [`Narrator`] supplies the words.
+//! situation. This module selects the facts, and [`EventFormatter`] supplies the words.
 
 mod captions;
 mod flags;
@@ -27,17 +27,17 @@ use crate::page::service::PageService;
 use crate::page::write_outages::WriteOutage;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_runner::story::narrator::{self, Narrator};
+use sim_runner::story::narrator::{self, EventFormatter};
 use sim_runner::story::phases::Outage;
-use sim_runner::story::timeline::{Line, RowContent};
-use sim_runner::story::{Act, Story, Timeline};
+use sim_runner::story::timeline::{RowContent, TimelineRow};
+use sim_runner::story::{EventKind, Timeline, Trace};
 use sim_store::time::Millis;
 
 /// Above this many nodes, votes, reports and other similar events are merged into one step.
 const UNGROUPED_MAX: usize = 15;
 
 pub(super) struct Source<'a> {
-    pub(super) story: &'a Story<'a>,
+    pub(super) story: &'a Trace<'a>,
     pub(super) timeline: &'a Timeline,
     pub(super) selected: &'a ShownNodes,
     pub(super) opening: &'a InitialPageState,
@@ -79,14 +79,14 @@ impl PageNarration {
 struct Run<'a> {
     source: &'a Source<'a>,
     events: &'a [PageEvent],
-    narrator: Narrator<'a>,
+    narrator: EventFormatter<'a>,
     /// The displayed nodes.
     members: Vec<NodeNo>,
     hides_nodes: bool,
     is_large: bool,
     handovers: Vec<Handovers>,
     /// The timeline's row for each command and fault, by the index of its event in the story.
-    rows: BTreeMap<usize, &'a Line>,
+    rows: BTreeMap<usize, &'a TimelineRow>,
     /// The changes of the node timeout, by node and time.
     timeouts: BTreeMap<(NodeNo, u64), Millis>,
 }
@@ -94,15 +94,15 @@ struct Run<'a> {
 impl<'a> Run<'a> {
     fn new(source: &'a Source<'a>) -> Run<'a> {
         let mut rows = BTreeMap::new();
-        for line in &source.timeline.lines {
-            if matches!(line.plot, RowContent::Typed(_) | RowContent::Disturbed(_)) {
-                rows.extend(line.told.iter().map(|&event| (event, line)));
+        for row in &source.timeline.rows {
+            if matches!(row.content, RowContent::Input(_) | RowContent::Fault(_)) {
+                rows.extend(row.described_events.iter().map(|&event| (event, row)));
             }
         }
 
         let mut timeouts = BTreeMap::new();
-        for event in &source.story.turns {
-            if let Act::Notice(node, Notice::Settings(settings)) = event.act {
+        for event in &source.story.events {
+            if let EventKind::Notice(node, Notice::Settings(settings)) = event.kind {
                 timeouts.insert((node, event.at.0), settings.node_timeout);
             }
         }
@@ -111,7 +111,7 @@ impl<'a> Run<'a> {
         Run {
             source,
             events: source.events,
-            narrator: Narrator::new(&source.timeline.names, source.story),
+            narrator: EventFormatter::new(&source.timeline.names, source.story),
             members: directory.members().filter(|&node| source.selected.has(node)).collect(),
             hides_nodes: directory.members().any(|node| !source.selected.has(node)),
             is_large: directory.members().count() > UNGROUPED_MAX,
@@ -121,12 +121,12 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn row(&self, event: &PageEvent) -> Option<&'a Line> {
+    fn row(&self, event: &PageEvent) -> Option<&'a TimelineRow> {
         self.rows.get(&event.source?).copied()
     }
 
-    fn act(&self, event: &PageEvent) -> Option<&'a Act> {
-        Some(&self.source.story.turns[event.source?].act)
+    fn act(&self, event: &PageEvent) -> Option<&'a EventKind> {
+        Some(&self.source.story.events[event.source?].kind)
     }
 
     /// Returns the event that gives a step its kind.

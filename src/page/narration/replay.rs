@@ -9,7 +9,7 @@ use crate::page::service::ServiceTexts;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_runner::story::quorum::Quorum;
-use sim_runner::story::{Act, Observation};
+use sim_runner::story::{EventKind, Observation};
 use sim_store::slot::owners::Owners;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Millis;
@@ -99,7 +99,7 @@ impl<'a> Replay<'a> {
             votes: BTreeMap::new(),
         };
         for difference in &opening.otherwise {
-            replay.update_view(run.source.timeline.zero.0, difference);
+            replay.update_view(run.source.timeline.time_origin.0, difference);
         }
         replay
     }
@@ -117,21 +117,21 @@ impl<'a> Replay<'a> {
     }
 
     fn apply(&mut self, event: &'a PageEvent) {
-        let act = self.run.act(event);
+        let kind = self.run.act(event);
         match event.what {
             PageEventKind::Service(ref service) => self.service = &service.texts,
             PageEventKind::Vote { node, to, epoch, .. } => {
                 self.votes.entry((to, epoch)).or_default().insert(NodeNo(node));
             }
             PageEventKind::Down { node, .. } => {
-                self.stop(NodeNo(node), matches!(act, Some(Act::Fault(Fault::Pause(_)))));
+                self.stop(NodeNo(node), matches!(kind, Some(EventKind::Fault(Fault::Pause(_)))));
             }
-            PageEventKind::Up { node, .. } if matches!(act, Some(Act::Started(..))) => {
+            PageEventKind::Up { node, .. } if matches!(kind, Some(EventKind::Started(..))) => {
                 self.start(NodeNo(node))
             }
             PageEventKind::Up { node, .. } => self.resume(NodeNo(node)),
             PageEventKind::Observed { .. } => {
-                if let Some(Act::Observed(node, Observation::ElectionExpired)) = act {
+                if let Some(EventKind::Observed(node, Observation::ElectionExpired)) = kind {
                     self.nodes[node.index()].election = None;
                 }
             }
@@ -216,7 +216,7 @@ impl NodeState {
     }
 
     pub(super) fn counts_own_flag(&self, peer: NodeNo) -> bool {
-        self.quorum.counts_itself && self.health(peer).is_flagged()
+        self.quorum.counts_own_flag && self.health(peer).is_flagged()
     }
 
     /// Returns the number of masters that count towards marking `peer` as FAIL.

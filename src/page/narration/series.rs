@@ -7,19 +7,19 @@ use crate::page::event::{PageEvent, PageEventKind as Kind};
 use crate::page::narration::Run;
 use crate::page::narration::steps::{Caption, Step};
 use sim_engine::network::NodeNo;
-use sim_runner::story::narrator::{Action, Explanation, Participants};
+use sim_runner::story::narrator::{Explanation, Participants, SummaryAction};
 use sim_store::time::Span;
 
 const SERIES_MIN: usize = 4;
 /// A pause of more than this many microseconds ends a series.
 const PAUSE_MAX: u64 = 2_000_000;
 /// A small cluster keeps every step that leads from the quorum to a new master.
-const SMALL_CLUSTER_ACTIONS: [Action; 5] = [
-    Action::FlagPfail,
-    Action::GetReports,
-    Action::ClearPfail,
-    Action::ClearFail,
-    Action::StartServing,
+const SMALL_CLUSTER_ACTIONS: [SummaryAction; 5] = [
+    SummaryAction::FlagPfail,
+    SummaryAction::ReceiveReports,
+    SummaryAction::ClearPfail,
+    SummaryAction::ClearFail,
+    SummaryAction::StartServing,
 ];
 
 /// Returns the steps without the middle of each long series.
@@ -52,7 +52,7 @@ pub(super) fn summarise(run: &Run<'_>, mut steps: Vec<Step>) -> Vec<Step> {
 fn find_series(run: &Run<'_>, steps: &[Step]) -> Vec<Vec<usize>> {
     let mut all = Vec::new();
     // Changes of the service have no action.
-    let mut open: BTreeMap<Option<Action>, Vec<usize>> = BTreeMap::new();
+    let mut open: BTreeMap<Option<SummaryAction>, Vec<usize>> = BTreeMap::new();
     let mut has_refusal = false;
     for (index, step) in steps.iter().enumerate() {
         // The effects of a fault or command are not mixed with earlier ones.
@@ -66,8 +66,8 @@ fn find_series(run: &Run<'_>, steps: &[Step]) -> Vec<Vec<usize>> {
 
         // The summary of the flags must precede the first refusal that they cause.
         let action = action_of(&event.what);
-        if action == Some(Action::RefuseClients) && !has_refusal && !run.is_large {
-            all.extend(open.remove(&Some(Action::FlagPfail)));
+        if action == Some(SummaryAction::RefuseClients) && !has_refusal && !run.is_large {
+            all.extend(open.remove(&Some(SummaryAction::FlagPfail)));
             has_refusal = true;
         }
 
@@ -96,13 +96,13 @@ fn find_series(run: &Run<'_>, steps: &[Step]) -> Vec<Vec<usize>> {
     all
 }
 
-fn summary(run: &Run<'_>, action: Action, first: &Step, last: &Step) -> Caption {
+fn summary(run: &Run<'_>, action: SummaryAction, first: &Step, last: &Step) -> Caption {
     let since = run.events[*first.events.iter().min().expect("a step has an event")].at;
     let begin = run.events.partition_point(|event| event.at < since);
     let events = run.events[begin..last.end]
         .iter()
         .filter(|event| !event.found && action_of(&event.what) == Some(action));
-    let clause = action.describe_over(
+    let clause = action.describe_over_period(
         Span(last.at - since),
         &participants(events),
         &run.source.timeline.names,
@@ -134,24 +134,26 @@ fn slots_of_promotions(run: &Run<'_>, steps: &[Step]) -> BTreeSet<usize> {
     found
 }
 
-pub(super) fn action_of(event: &Kind) -> Option<Action> {
+pub(super) fn action_of(event: &Kind) -> Option<SummaryAction> {
     Some(match *event {
-        Kind::Suspect { .. } => Action::FlagPfail,
-        Kind::Relieved { .. } => Action::ClearPfail,
-        Kind::Reported { .. } => Action::GetReports,
-        Kind::Unheard { .. } => Action::MissReports,
-        Kind::Fail { .. } => Action::MarkFail,
-        Kind::Cleared { .. } => Action::ClearFail,
-        Kind::State { ok: true, .. } => Action::StartServing,
-        Kind::State { ok: false, .. } => Action::RefuseClients,
-        Kind::Candidate { .. } => Action::ScheduleElection,
-        Kind::TooOld { .. } => Action::FindDataTooOld,
-        Kind::Election { .. } => Action::RequestVotes,
-        Kind::Vote { .. } => Action::Vote,
-        Kind::Denied { .. } => Action::DenyVote,
-        Kind::Expired { .. } => Action::LoseElection,
-        Kind::Promoted { .. } => Action::BecomeMaster,
-        Kind::Role { node, about, master: Some(_), .. } if node == about => Action::Replicate,
+        Kind::Suspect { .. } => SummaryAction::FlagPfail,
+        Kind::Relieved { .. } => SummaryAction::ClearPfail,
+        Kind::Reported { .. } => SummaryAction::ReceiveReports,
+        Kind::Unheard { .. } => SummaryAction::MissReports,
+        Kind::Fail { .. } => SummaryAction::MarkFail,
+        Kind::Cleared { .. } => SummaryAction::ClearFail,
+        Kind::State { ok: true, .. } => SummaryAction::StartServing,
+        Kind::State { ok: false, .. } => SummaryAction::RefuseClients,
+        Kind::Candidate { .. } => SummaryAction::ScheduleElection,
+        Kind::TooOld { .. } => SummaryAction::DataTooOld,
+        Kind::Election { .. } => SummaryAction::RequestVotes,
+        Kind::Vote { .. } => SummaryAction::Vote,
+        Kind::Denied { .. } => SummaryAction::DenyVote,
+        Kind::Expired { .. } => SummaryAction::LoseElection,
+        Kind::Promoted { .. } => SummaryAction::BecomeMaster,
+        Kind::Role { node, about, master: Some(_), .. } if node == about => {
+            SummaryAction::Replicate
+        }
         _ => return None,
     })
 }

@@ -11,10 +11,10 @@ use crate::page::narration::flags::{Flags, Health, Silence};
 use crate::page::narration::replay::{NodeState, Process, Replay};
 use crate::page::narration::steps::Step;
 use sim_engine::network::NodeNo;
-use sim_runner::story::Act;
+use sim_runner::story::EventKind;
 use sim_runner::story::cuts::Cuts;
-use sim_runner::story::narrator::{Explanation, Status};
-use sim_runner::story::phases::{Outage, Wait};
+use sim_runner::story::narrator::{Explanation, StatusMessage};
+use sim_runner::story::phases::{Outage, PhaseKind};
 use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
 
@@ -71,7 +71,7 @@ impl Situations {
 
 /// Returns the moments at which the situation may change, as (time, number of events so far).
 fn change_points(run: &Run<'_>, steps: &[Step]) -> BTreeSet<(u64, usize)> {
-    let zero = run.source.timeline.zero.0;
+    let zero = run.source.timeline.time_origin.0;
     let mut times = BTreeSet::new();
     for event in run.events {
         // Failure reports are most of a large run, and no situation mentions them.
@@ -100,7 +100,7 @@ struct Moment<'a> {
     state: Replay<'a>,
     cuts: Cuts,
     /// The state of the network, if any path is cut.
-    network: Option<Status<'static>>,
+    network: Option<StatusMessage<'static>>,
     now: u64,
 }
 
@@ -109,7 +109,7 @@ impl Moment<'_> {
         let directory = &self.run.source.story.plan.roster;
         let mut has_fault = false;
         for event in &self.run.events[self.state.applied..count] {
-            if let Some(Act::Fault(fault)) = self.run.act(event) {
+            if let Some(EventKind::Fault(fault)) = self.run.act(event) {
                 self.cuts.apply(fault, directory.members());
                 has_fault = true;
             }
@@ -117,8 +117,9 @@ impl Moment<'_> {
         if self.cuts.is_empty() {
             self.network = None;
         } else if has_fault {
-            let is_split = self.cuts.splits(directory.members());
-            self.network = Some(if is_split { Status::Partitioned } else { Status::PartlyCut });
+            let is_split = self.cuts.separates(directory.members());
+            self.network =
+                Some(if is_split { StatusMessage::Partitioned } else { StatusMessage::PartlyCut });
         }
 
         self.state.advance(count);
@@ -138,7 +139,7 @@ impl Moment<'_> {
 
     fn describe(&self, last_step: Option<&Step>) -> Situation {
         if self.run.members.is_empty() {
-            return situation(&self.text(Status::NoCluster), String::new());
+            return situation(&self.text(StatusMessage::NoCluster), String::new());
         }
 
         let mut situation = self.describe_shown_nodes(last_step);
@@ -153,24 +154,25 @@ impl Moment<'_> {
         if let Some(step) = last_step
             && self.is_unnoticed(step)
         {
-            let what = format!("{} {}", step.caption.what, self.text(Status::Unnoticed));
+            let what = format!("{} {}", step.caption.what, self.text(StatusMessage::Undetected));
             return Situation { is_unnoticed: true, ..self.awaiting_pong(what) };
         }
 
         let fault = self.fault();
         if let Some(period) = self.run.handovers_in(self.now, self.now) {
-            let why = self.run.narrator.explain(Explanation::HandoverGap(Span(period.longest_gap)));
-            return situation(&format!("{fault} {}", self.text(Status::SlotsMoving)), why);
+            let why =
+                self.run.narrator.explain(Explanation::HandoverDowntime(Span(period.longest_gap)));
+            return situation(&format!("{fault} {}", self.text(StatusMessage::SlotsMoving)), why);
         }
 
         let service = self.state.service;
         let mut details = self.details();
         if !fault.is_empty() || !details.is_empty() || service.has_outage {
             if details.is_empty() && !self.run.hides_nodes {
-                details.push(self.text(Status::NoFlags));
+                details.push(self.text(StatusMessage::NoFlags));
             }
             if fault.is_empty() && service.headline.is_empty() {
-                return situation(&self.text(Status::NothingYet), details.join(" "));
+                return situation(&self.text(StatusMessage::NoEventsYet), details.join(" "));
             }
             return situation(&format!("{fault} {}", service.headline), details.join(" "));
         }
@@ -181,12 +183,12 @@ impl Moment<'_> {
         }
         let why = match last_step {
             Some(_) => service.headline.clone(),
-            None => self.text(Status::Introduction(&self.run.source.story.servers())),
+            None => self.text(StatusMessage::Introduction(&self.run.source.story.servers())),
         };
         if self.select(NodeState::is_up).is_empty() {
-            return situation(&self.text(Status::NoneStarted), why);
+            return situation(&self.text(StatusMessage::NoneStarted), why);
         }
-        situation(&self.text(Status::Healthy), why)
+        situation(&self.text(StatusMessage::Healthy), why)
     }
 
     /// Returns true if a step is a fault that is still in effect and has not led to any flag.
@@ -218,7 +220,7 @@ impl Moment<'_> {
         let timeout = |node| self.run.timeout(node, self.now).span();
         match self.state.flags.silences.first() {
             Some(&Silence { since, node, peer }) if self.now >= since + SILENCE_MIN => {
-                let why = self.text(Status::UnansweredPing {
+                let why = self.text(StatusMessage::UnansweredPing {
                     node,
                     peer,
                     waited: WAITED,
@@ -229,7 +231,7 @@ impl Moment<'_> {
             _ => {
                 let mut timeouts = self.select(NodeState::is_up).into_iter().map(timeout);
                 let common = timeouts.next().filter(|&first| timeouts.all(|other| other == first));
-                situation(&what, self.text(Status::NodeTimeout(common)))
+                situation(&what, self.text(StatusMessage::NodeTimeout(common)))
             }
         }
     }
@@ -242,9 +244,9 @@ impl Moment<'_> {
             return self.network.map(|status| self.text(status)).unwrap_or_default();
         }
         if down.iter().all(|&node| self.state.node(node).process == Process::Paused) {
-            return self.text(Status::Paused(&down));
+            return self.text(StatusMessage::Paused(&down));
         }
-        self.text(Status::Down(&down))
+        self.text(StatusMessage::Down(&down))
     }
 
     /// Returns the most important sentences about an unhealthy cluster.
@@ -269,7 +271,7 @@ impl Moment<'_> {
                     .is_some_and(|election| election.has_started && self.now <= election.until)
         });
         if !asking.is_empty() {
-            return Some(self.text(Status::AwaitingVotes(&asking)));
+            return Some(self.text(StatusMessage::AwaitingVotes(&asking)));
         }
 
         let waiting = self.select(|node| {
@@ -280,23 +282,23 @@ impl Moment<'_> {
         if waiting.is_empty() {
             return None;
         }
-        Some(self.text(Status::AwaitingElection(&waiting)))
+        Some(self.text(StatusMessage::AwaitingElection(&waiting)))
     }
 
     fn phase(&self) -> Option<String> {
-        match Outage::wait_at(self.run.source.outages, Time(self.now))? {
+        match Outage::phase_kind_at(self.run.source.outages, Time(self.now))? {
             // The outage may begin with a later event of this instant.
             _ if !self.state.service.has_outage => None,
             // The flags show this phase better.
-            Wait::Quorum { .. } => None,
-            wait => Some(self.text(Status::Phase(wait))),
+            PhaseKind::AwaitingQuorum { .. } => None,
+            kind => Some(self.text(StatusMessage::Phase(kind))),
         }
     }
 
     fn flags(&self, flags: &Flags, is_fail: bool) -> Vec<String> {
         let describe = |peers: &[NodeNo], nodes: Option<&BTreeSet<NodeNo>>| {
             let nodes = nodes.map(|nodes| Vec::from_iter(nodes.iter().copied()));
-            self.text(Status::Flagged { peers, is_fail, by: nodes.as_deref() })
+            self.text(StatusMessage::Flagged { peers, is_fail, by: nodes.as_deref() })
         };
         let Some(first) = flags.by_peer.values().next() else { return Vec::new() };
 
@@ -314,7 +316,7 @@ impl Moment<'_> {
     fn refusal(&self) -> Option<String> {
         let nodes = self.select(|node| node.is_up() && !node.is_ok);
         let state = self.state.node(*nodes.first()?);
-        let text = self.text(Status::Refusing(&nodes));
+        let text = self.text(StatusMessage::ClusterDown(&nodes));
         if nodes.len() > 1 || state.process == Process::Starting {
             return Some(text);
         }
@@ -324,15 +326,15 @@ impl Moment<'_> {
         if gaps.is_empty() {
             return Some(text);
         }
-        Some(format!("{text} {}", self.text(Status::Unassigned(nodes[0], &gaps))))
+        Some(format!("{text} {}", self.text(StatusMessage::Unassigned(nodes[0], &gaps))))
     }
 
     fn select(&self, matches: impl Fn(&NodeState) -> bool) -> Vec<NodeNo> {
         self.run.members.iter().copied().filter(|&node| matches(self.state.node(node))).collect()
     }
 
-    fn text(&self, status: Status<'_>) -> String {
-        self.run.narrator.status(status)
+    fn text(&self, status: StatusMessage<'_>) -> String {
+        self.run.narrator.describe_status(status)
     }
 }
 

@@ -5,8 +5,8 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
-use sim_runner::story::narration::{duration, the_slots};
-use sim_runner::story::narrator::Narrator;
+use sim_runner::story::narration::{duration, slots_phrase};
+use sim_runner::story::narrator::EventFormatter;
 use sim_runner::story::quorum::Quorum;
 use sim_scenario::units::plural;
 use sim_store::id::NodeIx;
@@ -23,13 +23,13 @@ pub(super) struct Reception<'a> {
     pub(super) defects: Defects,
     pub(super) notices: &'a [Notice],
     pub(super) names: PeerNames<'a>,
-    pub(super) narrator: Narrator<'a>,
+    pub(super) narrator: EventFormatter<'a>,
 }
 
 impl Reception<'_> {
     /// Returns a sentence for each change.
     pub(super) fn changes(&self) -> Vec<String> {
-        let receiver = self.names.names.of_node(self.receiver);
+        let receiver = self.names.names.name(self.receiver);
         let predicates = self.notices.iter().filter_map(|&notice| self.predicate(notice));
         let mut sentences = Vec::from_iter(predicates.map(|text| format!("{receiver} {text}.")));
         if sentences.len() > SENTENCES_MAX {
@@ -68,7 +68,7 @@ impl Reception<'_> {
             Notice::Election { epoch, .. } => format!("requests votes in epoch {epoch}"),
             Notice::Vote { to, epoch } => format!("votes for {} in epoch {epoch}", name(to)),
             Notice::VoteRefused { reason, .. } => {
-                format!("does not vote: {}", self.narrator.denial(reason, None, 1))
+                format!("does not vote: {}", self.narrator.describe_vote_denial(reason, None, 1))
             }
             Notice::VoteReceived { votes, needed, .. } => {
                 format!("now has {}", progress(votes as usize, needed, "vote"))
@@ -84,7 +84,7 @@ impl Reception<'_> {
                 format!("now sees {} as {}", name(node), self.role(role)?)
             }
             Notice::Slots { first, last, to, .. } => {
-                let slots = the_slots(&SlotSet::from_iter(first.up_to(last)));
+                let slots = slots_phrase(&SlotSet::from_iter(first.up_to(last)));
                 match to {
                     Some(owner) if is_own(owner) => format!("takes {slots}"),
                     Some(owner) => format!("assigns {slots} to {}", name(owner)),

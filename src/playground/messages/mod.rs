@@ -18,7 +18,7 @@ use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, MessageType};
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Finished, Options};
-use sim_runner::story::narration::{Names, the_slots};
+use sim_runner::story::narration::{DisplayNames, slots_phrase};
 use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::slot::SlotSet;
@@ -62,7 +62,7 @@ struct MessageRecord {
 
 /// Names the nodes that IDs refer to.
 struct PeerNames<'a> {
-    names: &'a Names,
+    names: &'a DisplayNames,
     owners: &'a BTreeMap<NodeIx, NodeNo>,
     ids: &'a Ids,
 }
@@ -71,7 +71,7 @@ impl PeerNames<'_> {
     /// Returns the start of the ID if no node has had it.
     fn of(&self, id: NodeIx) -> String {
         match self.owners.get(&id) {
-            Some(&node) => self.names.of_node(node).to_owned(),
+            Some(&node) => self.names.name(node).to_owned(),
             None => self.ids.id(id).to_string()[..8].to_owned(),
         }
     }
@@ -149,7 +149,7 @@ impl MessageRecord {
 
 /// Describes the purpose of a message that is not a heartbeat, and the header of any message.
 fn claims(message: &BusMessage, names: &PeerNames<'_>) -> Vec<String> {
-    let sender = names.names.of_node(message.from);
+    let sender = names.names.name(message.from);
     let BusMessage { config_epoch, current_epoch, .. } = *message;
 
     let purpose = match (message.kind, &message.body) {
@@ -181,5 +181,5 @@ fn claims(message: &BusMessage, names: &PeerNames<'_>) -> Vec<String> {
 }
 
 fn slots_or_none(slots: &SlotSet) -> String {
-    if slots.is_empty() { "no slots".to_owned() } else { the_slots(slots) }
+    if slots.is_empty() { "no slots".to_owned() } else { slots_phrase(slots) }
 }

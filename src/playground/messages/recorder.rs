@@ -12,8 +12,8 @@ use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, MessageType, Packet};
 use sim_node::wire::section::Gossip;
 use sim_runner::story::in_flight::InFlight;
-use sim_runner::story::narration::Names;
-use sim_runner::story::narrator::Narrator;
+use sim_runner::story::narration::DisplayNames;
+use sim_runner::story::narrator::EventFormatter;
 use sim_scenario::plan::Plan;
 use sim_scenario::roster::NodeDirectory;
 use sim_store::id::{Ids, NodeIx};
@@ -73,7 +73,7 @@ struct OpenMessage {
 pub(super) struct MessageRecorder {
     from: Time,
     only: Option<NodeNo>,
-    names: Names,
+    names: DisplayNames,
     roster: NodeDirectory,
     defects: Vec<Defects>,
     view: View,
@@ -93,7 +93,7 @@ impl MessageRecorder {
         MessageRecorder {
             from,
             only,
-            names: Names::of(&plan.roster),
+            names: DisplayNames::of(&plan.roster),
             roster: plan.roster.clone(),
             defects: plan.nodes.iter().map(|node| node.config.defects).collect(),
             view: View::default(),
@@ -194,7 +194,7 @@ impl MessageRecorder {
             defects: self.defects[node.index()],
             notices: &open.notices,
             names: self.peer_names(ids),
-            narrator: Narrator::of_model(&self.names, &self.roster),
+            narrator: EventFormatter::for_model(&self.names, &self.roster),
         };
         let changes = reception.changes();
         if let Some(message) = self.messages.get_mut(&open.id) {
@@ -226,7 +226,7 @@ impl Observer for MessageRecorder {
                 }
             }
             RecordPayload::Lost { link, packet } => {
-                let id = self.in_flight.lose(link, record.event, packet.kind);
+                let id = self.in_flight.remove_lost(link, record.event, packet.kind);
                 self.set_fate(id, MessageFate::Lost);
             }
             RecordPayload::Delivered { link, to, packet, .. } => {

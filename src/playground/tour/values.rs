@@ -38,15 +38,15 @@ impl Sink for ValueRecorder {
 }
 
 impl SinkHooks for ValueRecorder {
-    fn may_look(&mut self) -> bool {
+    fn may_inspect(&mut self) -> bool {
         true
     }
 
-    fn looks_on(&mut self) -> bool {
+    fn wants_inspection(&mut self) -> bool {
         self.key.is_some()
     }
 
-    fn look(&mut self, world: &World, _: &str) {
+    fn inspect(&mut self, world: &World, _: &str) {
         let Some(key) = self.key else { return };
         for node in 0..world.node_count() as u32 {
             let Some(server) = world.node(NodeNo(node)) else { continue };

@@ -7,7 +7,7 @@ use sim_engine::world::{Fault, NodeNo};
 use sim_node::effect::Notice;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::{Act, Causes, Story};
+use sim_runner::story::{CausalGraph, EventKind, Trace};
 
 use crate::common;
 
@@ -52,25 +52,27 @@ fn effects(faults: &[NodeFault], kept: &BTreeSet<u32>) -> Effects {
     let text = format!("seed = 3\n{head}[script]\nsteps = [{steps}\"wait 8s\"]\n");
     let plan = sim_scenario::load("plan.toml", text.as_bytes(), &[]).unwrap();
     let options = Options { without_logs: true, ..Options::default() };
-    let story = Story::of(&plan, &options, &mut Silence);
-    let causes = Causes::of(&story);
-    let hit = |index: usize| match &story.turns[index].act {
-        Act::Fault(Fault::Partition(groups)) => Some(groups[0][0].0),
-        Act::Fault(Fault::Pause(node)) | Act::Ended(node, _) | Act::Crashed(node) => Some(node.0),
+    let trace = Trace::of(&plan, &options, &mut Silence);
+    let graph = CausalGraph::of(&trace);
+    let hit = |index: usize| match &trace.events[index].kind {
+        EventKind::Fault(Fault::Partition(groups)) => Some(groups[0][0].0),
+        EventKind::Fault(Fault::Pause(node))
+        | EventKind::Exited(node, _)
+        | EventKind::Crashed(node) => Some(node.0),
         _ => None,
     };
     let mut effects = Effects::new();
-    for (at, event) in story.turns.iter().enumerate() {
-        let Act::Notice(node, notice) = event.act else { continue };
+    for (at, event) in trace.events.iter().enumerate() {
+        let EventKind::Notice(node, notice) = event.kind else { continue };
         let effect = match notice {
-            Notice::Fail { peer, .. } => Effect::MarkedFail(node, story.node(peer).unwrap()),
+            Notice::Fail { peer, .. } => Effect::MarkedFail(node, trace.node(peer).unwrap()),
             Notice::Promoted { old_master, .. } => {
-                Effect::Promotion(node, story.node(old_master).unwrap())
+                Effect::Promotion(node, trace.node(old_master).unwrap())
             }
             Notice::State { ok: false, .. } => Effect::ClusterDown(node),
             _ => continue,
         };
-        let named = causes.all([at]).into_iter().filter_map(hit).collect();
+        let named = graph.transitive_causes([at]).into_iter().filter_map(hit).collect();
         effects.entry(effect).or_insert(named);
     }
     effects

@@ -7,8 +7,8 @@ use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence as NoOutput;
-use sim_runner::story::phases::{Outage, Wait};
-use sim_runner::story::{Act, Causes, Story};
+use sim_runner::story::phases::{Outage, PhaseKind};
+use sim_runner::story::{CausalGraph, EventKind, Trace};
 
 use crate::common;
 use crate::support::project::{Finished, Project, unwrapped};
@@ -75,25 +75,25 @@ fn scenario(steps: &str) -> String {
 fn stated_cause(steps: &str) -> (String, String) {
     let plan = sim_scenario::load("a.toml", scenario(steps).as_bytes(), &[]).unwrap();
     let options = Options { without_logs: true, ..Options::default() };
-    let story = Story::of(&plan, &options, &mut NoOutput);
+    let trace = Trace::of(&plan, &options, &mut NoOutput);
 
-    let failure = story.turns.iter().position(|event| match event.act {
-        Act::Notice(_, Notice::Fail { peer, .. }) => story.node(peer) == Some(NodeNo(0)),
+    let failure = trace.events.iter().position(|event| match event.kind {
+        EventKind::Notice(_, Notice::Fail { peer, .. }) => trace.node(peer) == Some(NodeNo(0)),
         _ => false,
     });
     let mut roots = BTreeSet::new();
-    for event in Causes::of(&story).all(failure) {
-        match &story.turns[event].act {
-            Act::Fault(fault) => roots.insert(variant(fault)),
-            act @ Act::Typed(_) => roots.insert(variant(act)),
+    for event in CausalGraph::of(&trace).transitive_causes(failure) {
+        match &trace.events[event].kind {
+            EventKind::Fault(fault) => roots.insert(variant(fault)),
+            kind @ EventKind::Input(_) => roots.insert(variant(kind)),
             _ => false,
         };
     }
 
     let mut silences = BTreeSet::new();
-    for phase in Outage::all(&story).iter().flat_map(|outage| &outage.phases) {
-        if let Wait::NodeTimeout { silence: Some(silence), .. }
-        | Wait::PendingPing { silence: Some(silence), .. } = phase.wait
+    for phase in Outage::all(&trace).iter().flat_map(|outage| &outage.phases) {
+        if let PhaseKind::NodeTimeout { cause: Some(silence), .. }
+        | PhaseKind::PendingPing { cause: Some(silence), .. } = phase.kind
         {
             silences.insert(variant(silence));
         }

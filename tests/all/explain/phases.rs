@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::phases::{Outage, Phase};
+use sim_runner::story::phases::{Outage, OutagePhase};
 use sim_runner::story::timeline::RowContent;
-use sim_runner::story::{Story, Timeline};
+use sim_runner::story::{Timeline, Trace};
 use sim_scenario::plan::Plan;
 
 use crate::common;
@@ -19,8 +19,8 @@ fn plan(timeout: u64, config: &str, steps: &[&str]) -> Plan {
 }
 
 /// Returns the phases of a run, after checking that they add up.
-fn phases(plan: &Plan) -> Vec<Phase> {
-    let outages = Outage::all(&Story::of(plan, &Options::default(), &mut Silence));
+fn phases(plan: &Plan) -> Vec<OutagePhase> {
+    let outages = Outage::all(&Trace::of(plan, &Options::default(), &mut Silence));
     for outage in &outages {
         let end = outage.phases.iter().fold(outage.from, |start, phase| {
             assert_eq!(phase.from, start);
@@ -31,10 +31,10 @@ fn phases(plan: &Plan) -> Vec<Phase> {
     outages.into_iter().flat_map(|outage| outage.phases).collect()
 }
 
-fn millis(phases: &[Phase], name: &str) -> u64 {
+fn millis(phases: &[OutagePhase], name: &str) -> u64 {
     phases
         .iter()
-        .filter(|phase| phase.wait.name() == name)
+        .filter(|phase| phase.kind.name() == name)
         .map(|phase| phase.length().as_millis())
         .sum()
 }
@@ -50,7 +50,7 @@ fn the_introductory_outages_have_the_expected_phases() {
         let mut names: Vec<_> = phases
             .iter()
             .filter(|phase| phase.length().as_millis() > 0)
-            .map(|phase| phase.wait.name())
+            .map(|phase| phase.kind.name())
             .collect();
         names.dedup();
         assert_eq!(names.join(", "), expected);
@@ -68,10 +68,10 @@ fn a_timer_lasts_as_long_as_the_node_timeout_predicts() {
         assert!(held.abs_diff(2 * timeout) < 200, "{timeout}: {held}");
 
         let phases = phases(&plan(timeout, no_failover, &rejoin));
-        let delay = phases.iter().find(|phase| phase.wait.name() == "rejoin delay").unwrap();
+        let delay = phases.iter().find(|phase| phase.kind.name() == "rejoin delay").unwrap();
         assert!(delay.length().as_millis().abs_diff(timeout.min(5_000)) < 200, "{delay:?}");
         // The delay is capped, so at the default timeout no setting controls it.
-        assert_eq!(delay.wait.setting().is_some(), timeout < 5_000);
+        assert_eq!(delay.kind.setting().is_some(), timeout < 5_000);
     }
 }
 
@@ -127,7 +127,7 @@ fn a_slow_or_lossy_master_is_replaced_after_a_node_timeout() {
     {
         let phases = phases(&plan(3_000, "", &[fault, "wait 30s"]));
         assert_eq!(phases[0].from.0, 0, "{fault}");
-        assert!(["next ping", "node timeout"].contains(&phases[0].wait.name()), "{phases:?}");
+        assert!(["next ping", "node timeout"].contains(&phases[0].kind.name()), "{phases:?}");
         assert!(millis(&phases, "node timeout") >= 3_000, "{phases:?}");
         assert!(phases.last().unwrap().to.0 < 15_000_000, "{phases:?}");
     }
@@ -154,7 +154,7 @@ fn a_winner_that_is_restored_as_a_replica_has_to_stand_again() {
     let steps =
         ["snapshot 7003, kill 7000, wait 6s, kill 7003, restore 7003, start 7003", "wait 3s"];
     let phases = phases(&plan(2_000, "cluster-require-full-coverage = false", &steps));
-    assert_eq!(phases.last().unwrap().wait.name(), "quorum", "{phases:?}");
+    assert_eq!(phases.last().unwrap().kind.name(), "quorum", "{phases:?}");
     assert_eq!(millis(&phases, "unexplained"), 0);
 }
 
@@ -213,8 +213,8 @@ fn the_opening_says_why_no_failover_happened() {
 #[ignore = "slow"]
 fn only_a_mass_failure_is_summarised() {
     let summarised = |plan: &Plan| {
-        let mut timeline = Timeline::of(&Story::of(plan, &Options::default(), &mut Silence));
-        timeline.summarise().then_some(timeline.lines)
+        let mut timeline = Timeline::of(&Trace::of(plan, &Options::default(), &mut Silence));
+        timeline.summarise().then_some(timeline.rows)
     };
     assert!(summarised(&common::load("scenarios/master_dies.toml", &[])).is_none());
 
@@ -225,7 +225,7 @@ fn only_a_mass_failure_is_summarised() {
     ];
     let lines = summarised(&common::load("examples/large-zone-failure.toml", &overrides)).unwrap();
     assert!(lines.len() < 15);
-    assert_eq!(lines.last().unwrap().served, 16_384);
+    assert_eq!(lines.last().unwrap().served_slots, 16_384);
     assert!(lines.iter().any(|line| line.text == "6 nodes are promoted to master [6 rows]"));
 }
 
@@ -234,9 +234,9 @@ fn a_retry_waits_for_four_node_timeouts() {
     let steps = ["drop 1 AUTH-REQ 7003 -> 7001", "kill 7000", "wait 90s"];
     for timeout in sample(1, [500, 2_000, 15_000]) {
         let phases = phases(&plan(timeout, "", &steps));
-        let retry = phases.iter().find(|phase| phase.wait.name() == "election retry").unwrap();
+        let retry = phases.iter().find(|phase| phase.kind.name() == "election retry").unwrap();
         assert!(retry.length().as_millis().abs_diff((4 * timeout).max(4_000)) < 200, "{retry:?}");
-        assert_eq!(retry.wait.setting().is_some(), timeout > 1_000);
+        assert_eq!(retry.kind.setting().is_some(), timeout > 1_000);
     }
 }
 
@@ -250,7 +250,7 @@ fn changing_the_named_setting_removes_the_phase() {
     ];
     for (name, config, steps, value) in sample(1, cases) {
         let before = phases(&plan(1_000, config, steps));
-        let wait = before.last().unwrap().wait;
+        let wait = before.last().unwrap().kind;
         assert_eq!(wait.name(), name);
 
         let after = phases(&plan(1_000, &format!("{} = {value}", wait.setting().unwrap()), steps));
@@ -263,16 +263,16 @@ fn changing_the_named_setting_removes_the_phase() {
 fn every_election_starts_when_the_timeline_last_announced_it() {
     let overrides = ["cluster.masters=18", "config.cluster-node-timeout=5000"];
     let plan = common::load("examples/large-zone-failure.toml", &overrides);
-    let lines = Timeline::of(&Story::of(&plan, &Options::default(), &mut Silence)).lines;
+    let lines = Timeline::of(&Trace::of(&plan, &Options::default(), &mut Silence)).rows;
     assert!(lines.iter().any(|line| line.text.contains("brings its election forward")));
 
     let mut pending = BTreeMap::new();
     for line in &lines {
-        if let RowContent::Waits { node, delay, .. } = line.plot {
+        if let RowContent::ElectionScheduled { node, delay, .. } = line.content {
             let earlier = pending.insert(node, line.at + delay.span());
             assert_eq!(line.text.contains("schedules"), earlier.is_none(), "{}", line.text);
         }
-        if let RowContent::Asks(node, _) = line.plot
+        if let RowContent::VotesRequested(node, _) = line.content
             && let Some(due) = pending.remove(&node)
         {
             assert!(line.at.0.abs_diff(due.0) < 150_000, "{}", line.text);

@@ -12,8 +12,8 @@ use sim_engine::service::{Access, PauseReason, UnavailableCause};
 use sim_engine::world::{Fault, Stats};
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Summary};
-use sim_runner::story::observed::ObservedStory;
-use sim_runner::story::{Story, Timeline};
+use sim_runner::story::observed::ObservedTrace;
+use sim_runner::story::{Timeline, Trace};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{NodeSnapshot, ObservedService, Trace, TraceEvent};
@@ -98,9 +98,9 @@ impl Run {
         self
     }
 
-    fn story(&self) -> Story<'_> {
-        let mut story = ObservedStory::new(&self.plan, self.script.clone());
-        self.trace.add_to(&self.plan, &mut story);
+    fn story(&self) -> Trace<'_> {
+        let mut trace = ObservedTrace::new(&self.plan, self.script.clone());
+        self.trace.add_to(&self.plan, &mut trace);
         let servers = "Valkey 9.1.2 (my-build)".to_owned();
         let summary = Summary {
             ending: Ending::Done,
@@ -108,18 +108,18 @@ impl Run {
             stats: Stats::default(),
             fingerprint: 1,
         };
-        story.finish(servers, summary, Time::ZERO, self.now)
+        trace.finish(servers, summary, Time::ZERO, self.now)
     }
 
     fn rows(&self) -> Vec<String> {
-        Timeline::of(&self.story()).lines.into_iter().map(|line| line.text).collect()
+        Timeline::of(&self.story()).rows.into_iter().map(|line| line.text).collect()
     }
 
     fn report(&self, print: impl Fn(&TimelineReport<'_>, &mut Vec<u8>)) -> String {
-        let (story, mut out) = (self.story(), Vec::new());
-        let timeline = Timeline::of(&story);
+        let (trace, mut out) = (self.story(), Vec::new());
+        let timeline = Timeline::of(&trace);
         print(
-            &TimelineReport { story: &story, timeline: &timeline, from: None, to: None },
+            &TimelineReport { trace: &trace, timeline: &timeline, from: None, to: None },
             &mut out,
         );
         String::from_utf8(out).unwrap()
@@ -131,9 +131,9 @@ impl Run {
     }
 
     fn page(&self) -> Value {
-        let (story, mut out) = (self.story(), Vec::new());
-        let timeline = &Timeline::of(&story);
-        html(&[PageRun { name: "", story: &story, timeline, logs: &[], only: &[] }], &mut out)
+        let (trace, mut out) = (self.story(), Vec::new());
+        let timeline = &Timeline::of(&trace);
+        html(&[PageRun { name: "", story: &trace, timeline, logs: &[], only: &[] }], &mut out)
             .unwrap();
         let text = String::from_utf8(out).unwrap();
         let (_, data) = text.split_once("<script type=\"application/json\">").unwrap();

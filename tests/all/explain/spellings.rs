@@ -2,7 +2,7 @@
 
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::{Story, Timeline};
+use sim_runner::story::{Timeline, Trace};
 
 use crate::scenario::sequences::text;
 
@@ -24,15 +24,15 @@ fn a_failover_is_attributed_to_its_command() {
             "wait 2s",
         ];
         let plan = sim_scenario::load("a.toml", text("", &steps).as_bytes(), &[]).unwrap();
-        let story = Story::of(&plan, &Options::default(), &mut Silence);
+        let trace = Trace::of(&plan, &Options::default(), &mut Silence);
 
-        let order = story.turns.iter().find(|event| {
-            event.typed.is_some() && event.act.node().is_some_and(|node| node.0 == 3)
+        let order = trace.events.iter().find(|event| {
+            event.command_event.is_some() && event.kind.node().is_some_and(|node| node.0 == 3)
         });
-        let cause = format!("{:?}", story.turns[order.unwrap().typed.unwrap()].act);
+        let cause = format!("{:?}", trace.events[order.unwrap().command_event.unwrap()].kind);
         assert!(cause.contains("7003") && cause.contains("failover"), "{command}: {cause}");
         timelines
-            .push(Vec::from_iter(Timeline::of(&story).lines.iter().map(|line| line.plot.kind())));
+            .push(Vec::from_iter(Timeline::of(&trace).rows.iter().map(|line| line.content.kind())));
     }
     timelines.dedup();
     assert_eq!(timelines.len(), 1, "{timelines:?}");

@@ -7,9 +7,9 @@ use redis_cluster_sim::internal::BuiltIn;
 use redis_cluster_sim::{Options, Silence, Time, load};
 use sim_engine::service::Access;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::story::narration::the_slots;
-use sim_runner::story::timeline::Line;
-use sim_runner::story::{Act, Story, StoryEvent, Timeline};
+use sim_runner::story::narration::slots_phrase;
+use sim_runner::story::timeline::TimelineRow;
+use sim_runner::story::{EventKind, Timeline, Trace, TraceEvent};
 use sim_store::slot::SLOTS;
 
 #[cfg(unix)]
@@ -114,32 +114,32 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
     const EVENTS_MAX: usize = 60;
     let name = shipped.name();
     let plan = load(&name, shipped.text(), &[]).unwrap();
-    let story =
-        Story::of(&plan, &Options { without_logs: true, ..Options::default() }, &mut Silence);
-    let timeline = Timeline::of(&story);
-    let events = timeline.lines.iter().take(EVENTS_MAX).flat_map(|line| [line.at.0, line.until.0]);
+    let trace =
+        Trace::of(&plan, &Options { without_logs: true, ..Options::default() }, &mut Silence);
+    let timeline = Timeline::of(&trace);
+    let events = timeline.rows.iter().take(EVENTS_MAX).flat_map(|line| [line.at.0, line.until.0]);
     let near = events.flat_map(|at| [at.saturating_sub(1), at, at + 1_500, at + 700_000]);
-    let mut times: Vec<Time> = near.map(Time).chain([story.ended]).collect();
-    times.retain(|at| (timeline.zero..=story.ended).contains(at));
+    let mut times: Vec<Time> = near.map(Time).chain([trace.ended_at]).collect();
+    times.retain(|at| (timeline.time_origin..=trace.ended_at).contains(at));
     times.sort_unstable();
     times.dedup();
     let offsets: Vec<String> =
-        times.iter().map(|at| format!("{}us", at.since(timeline.zero).0)).collect();
+        times.iter().map(|at| format!("{}us", at.since(timeline.time_origin).0)).collect();
     let output = watch(&[&format!("@{name}"), "--at", &offsets.join(",")]);
     let output = String::from_utf8(output.stdout).unwrap();
     let frames: Vec<&str> = output.split_terminator("░ no answer\n").map(str::trim_start).collect();
     assert_eq!(frames.len(), times.len(), "{name}");
 
-    let downtime = story.service.majority_history().downtime();
-    let (mut view, mut passed) = (story.initial_view().clone(), 0);
+    let downtime = trace.service.majority_history().downtime();
+    let (mut view, mut passed) = (trace.initial_view().clone(), 0);
     for (&now, frame) in times.iter().zip(frames) {
-        while let Some(event) = story.turns.get(passed).filter(|event| event.at <= now) {
-            event.act.apply_to(&mut view);
+        while let Some(event) = trace.events.get(passed).filter(|event| event.at <= now) {
+            event.kind.apply_to(&mut view);
             passed += 1;
         }
         let context = format!("{name} at {now:?}:\n{frame}");
         let lines: Vec<&str> = frame.lines().collect();
-        let millis = now.since(timeline.zero).as_millis();
+        let millis = now.since(timeline.time_origin).as_millis();
         assert!(
             lines[0].ends_with(&format!("+{}.{:03} s", millis / 1_000, millis % 1_000)),
             "{context}"
@@ -153,7 +153,7 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
             .slots();
         let headline = lines[1].to_lowercase().replace("on the majority side, ", "");
         let headline = headline.replace("for clients that move, ", "");
-        let is_right = if story.service.clients.is_empty() {
+        let is_right = if trace.service.clients.is_empty() {
             headline == "no slots are served."
         } else if outages.periods().is_empty() {
             headline == "all slots are served." || headline.ends_with("by two masters at once.")
@@ -162,19 +162,19 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
         } else if down.len() == SLOTS {
             headline == "no slots are served."
         } else {
-            headline.starts_with(&the_slots(&down)) && headline.contains(" not served.")
+            headline.starts_with(&slots_phrase(&down)) && headline.contains(" not served.")
         };
         // The startup is not among the outages.
-        assert!(is_right || now < story.service.clients.start(), "{context}");
+        assert!(is_right || now < trace.service.clients.start(), "{context}");
 
         let (age, event) = lines[2].split_at(13);
         assert!(age.trim() == "Now" || lines[2].contains(" ago "), "{context}");
-        let is_recent = |event: &&StoryEvent| event.at == now;
-        let mut recent = story.turns[..passed].iter().rev().take_while(is_recent);
+        let is_recent = |event: &&TraceEvent| event.at == now;
+        let mut recent = trace.events[..passed].iter().rev().take_while(is_recent);
         let is_hindsight = event.contains("acknowledged") || event.starts_with("Nothing");
         assert!(age.trim() != "Now" || is_hindsight || recent.next().is_some(), "{context}");
         for (node, node_view) in view.nodes() {
-            let node_name = timeline.names.of_node(node);
+            let node_name = timeline.names.name(node);
             let start = format!("  {node_name} ");
             let Some(row) = lines.iter().find_map(|line| line.strip_prefix(&start)) else {
                 continue;
@@ -193,19 +193,16 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
                 assert!(!claims("refuses clients") || !node_view.state_ok(), "{context}");
                 assert!(!claims("serves clients") || node_view.state_ok(), "{context}");
             }
-            let has_ended = story.turns[..passed]
+            let has_ended = trace.events[..passed]
                 .iter()
-                .any(|it| matches!(it.act, Act::Ended(n, _) if n == node));
+                .any(|it| matches!(it.kind, EventKind::Exited(n, _) if n == node));
             assert!(has_ended || !(claims("is killed") || row.contains("killed")), "{context}");
         }
         // The caption names an event that has happened by now.
-        let is_later = |line: &&Line| line.at > now;
-        let has_text = |line: &Line| event.strip_suffix('.') == Some(&line.text);
-        if timeline.lines.iter().filter(is_later).any(has_text) && event.contains("in epoch") {
-            assert!(
-                timeline.lines.iter().filter(|line| !is_later(line)).any(has_text),
-                "{context}"
-            );
+        let is_later = |line: &&TimelineRow| line.at > now;
+        let has_text = |line: &TimelineRow| event.strip_suffix('.') == Some(&line.text);
+        if timeline.rows.iter().filter(is_later).any(has_text) && event.contains("in epoch") {
+            assert!(timeline.rows.iter().filter(|line| !is_later(line)).any(has_text), "{context}");
         }
     }
     times.len()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, Stats};
-use sim_runner::sweep::{Instruments, Measure, WriteCounts};
+use sim_runner::sweep::{Measure, RunMeasurements, WorkloadSummaries};
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{NodeSnapshot, Trace, TraceEvent, unobservable};
 use sim_store::resp::{Reply, args};
@@ -56,10 +56,10 @@ fn measure(events: Vec<(u64, TraceEvent)>, names: &[&str]) -> Vec<Option<u64>> {
     let at = |millis| Time::ZERO + Span::millis(millis);
     let events = start.into_iter().chain(events).map(|(millis, event)| (at(millis), event));
     let measures: Vec<_> = names.iter().map(|name| Measure::parse(name, &plan).unwrap()).collect();
-    let mut instruments = Instruments::new(&measures);
-    Trace { events: events.collect() }.replay(&plan, &mut instruments);
+    let mut measurements = RunMeasurements::new(&measures);
+    Trace { events: events.collect() }.replay(&plan, &mut measurements);
     let stats = Stats { time: at(10_000), ..Stats::default() };
-    instruments.read(&measures, &WriteCounts::default(), &stats)
+    measurements.read(&measures, &WorkloadSummaries::default(), &stats)
 }
 
 #[test]

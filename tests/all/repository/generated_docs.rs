@@ -119,7 +119,7 @@ fn fault_kinds() -> String {
 }
 
 fn measures() -> String {
-    let rows = sweep::NAMED.map(|(name, definition)| format!("`{name}` | `{definition}`"));
+    let rows = sweep::PREDEFINED.map(|(name, definition)| format!("`{name}` | `{definition}`"));
     table("name | definition", rows)
 }
 

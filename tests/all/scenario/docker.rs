@@ -110,7 +110,7 @@ fn a_session_follows_the_rules_of_containers() {
         session.step(step).unwrap();
     }
 
-    assert_eq!(session.step("docker stop -t 2 redis-1").unwrap().took, Span::secs(2));
+    assert_eq!(session.step("docker stop -t 2 redis-1").unwrap().elapsed, Span::secs(2));
     for step in ["expect redis-1 stopped", "docker compose up -d", "expect redis-1 running"] {
         session.step(step).unwrap();
     }

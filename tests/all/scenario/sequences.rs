@@ -293,7 +293,7 @@ fn a_session_remembers_passwords_and_ambiguous_keys() {
             session.step(step).unwrap();
         }
         let result = session.step("expect via 7000 get run_id = x for 1s").unwrap();
-        assert_eq!(result.took.as_millis(), 1000);
+        assert_eq!(result.elapsed.as_millis(), 1000);
         session.holds("cluster ok for 1s").unwrap_err();
     });
 }

@@ -53,15 +53,18 @@ impl Audited {
     fn connect(&mut self, port: u16) -> u32 {
         let client = self.session.new_client();
         let address = SocketAddr::from(([127, 0, 0, 1], port));
-        self.session.act(client, ClientAction::Connect(address, None));
+        self.session.apply_client_action(client, ClientAction::Connect(address, None));
         client
     }
 
     /// Sends each command and lets 20 ms pass.
     fn send(&mut self, client: u32, commands: &[&str]) {
         for command in commands {
-            self.session.act(client, ClientAction::Send(Arc::new(args(command.split(' ')))));
-            self.session.pass(self.session.now() + Span::millis(20));
+            self.session.apply_client_action(
+                client,
+                ClientAction::Send(Arc::new(args(command.split(' ')))),
+            );
+            self.session.advance_to(self.session.now() + Span::millis(20));
         }
     }
 
@@ -76,7 +79,7 @@ impl Audited {
         self.send(client, &["PING"]);
         self.steps(&["cut 7002 -> clients"]);
         self.send(client, commands);
-        self.session.act(client, ClientAction::Close);
+        self.session.apply_client_action(client, ClientAction::Close);
         self.steps(&["wait 200ms", "heal", "wait 1s"]);
     }
 
@@ -153,7 +156,7 @@ fn writes_to_a_replaced_master_are_told_apart_by_when_they_were_sent() {
     run.send(late, &["SET {a}late 1"]);
     run.send(careful, &["SET {a}careful 1", "WAIT 1 50"]);
     run.send(impatient, &["SET {a}impatient 1"]);
-    run.session.act(impatient, ClientAction::Close);
+    run.session.apply_client_action(impatient, ClientAction::Close);
     run.steps(&["resume 7002", "wait 1s", "heal", "wait until 7002 is replica of 7005 within 30s"]);
 
     let lost = run.writes().lost;
@@ -427,7 +430,7 @@ fn profile(workers: &[Worker], fault: Option<&str>) -> WorkProfile {
         for (&client, worker) in clients.iter().zip(workers) {
             run.send(client, worker.work);
         }
-        run.session.pass(run.session.now() + Span::millis(300));
+        run.session.advance_to(run.session.now() + Span::millis(300));
     }
     let window = WorkWindow {
         shards: &shards,

@@ -123,7 +123,7 @@ fn a_step_that_ends_by_itself_can_take_longer_than_the_timeout() {
     ] {
         let mut session = session_after(&[earlier]);
         let result = session.step(line).unwrap_or_else(|error| panic!("{line}: {error}"));
-        assert!(result.took > Span::secs(360), "{line}: {result:?}");
+        assert!(result.elapsed > Span::secs(360), "{line}: {result:?}");
     }
 }
 

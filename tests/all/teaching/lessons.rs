@@ -3,7 +3,7 @@
 
 use redis_cluster_sim::internal::BuiltIn;
 use serde_json::json;
-use sim_runner::lesson::{GoalResult, judge, prepare_figure, starting_scenario};
+use sim_runner::lesson::{GoalResult, check_goal, prepare_statistic, starting_scenario};
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::runner::{self, Options};
 use sim_runner::sweep::{Seeds, Sweep};
@@ -79,8 +79,8 @@ fn each_goal_needs_and_accepts_its_solution() {
         let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
         let solved = starter.replace("  \"wait 1m\",\n", &format!("{steps}  \"wait 1m\",\n"));
         let verdict =
-            |text: &str| judge(goal, name, text.as_bytes()).expect("the scenario should load");
-        assert!(matches!(verdict(&starter), GoalResult::NotYet(_)), "{name}");
+            |text: &str| check_goal(goal, name, text.as_bytes()).expect("the scenario should load");
+        assert!(matches!(verdict(&starter), GoalResult::NotReached(_)), "{name}");
         assert_eq!(verdict(&solved), GoalResult::Reached, "{name}");
     }
 }
@@ -89,7 +89,7 @@ fn each_goal_needs_and_accepts_its_solution() {
 fn each_figure_can_be_measured() {
     for shipped in sample(1, BuiltIn::lessons()) {
         for figure in lesson(&shipped).statistics {
-            let prepared = prepare_figure(&figure, &shipped.name(), shipped.text());
+            let prepared = prepare_statistic(&figure, &shipped.name(), shipped.text());
             let prepared = prepared.unwrap_or_else(|error| panic!("{}: {error}", figure.sentence));
             let (plan, measures) = (&prepared.plan, &prepared.measures[..]);
             let sweep = Sweep { plan, measures, seeds: "0..1".parse().expect("seeds") };
@@ -110,7 +110,7 @@ fn stored_statistics_are_current() {
     for shipped in BuiltIn::lessons() {
         let mut sentences = Vec::new();
         for figure in lesson(&shipped).statistics {
-            let prepared = prepare_figure(&figure, &shipped.name(), shipped.text()).unwrap();
+            let prepared = prepare_statistic(&figure, &shipped.name(), shipped.text()).unwrap();
             let seeds = Seeds::up_to(Seed(RUNS - 1));
             let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };
             let runs = sweep.run(threads, &|| {}).unwrap().runs;

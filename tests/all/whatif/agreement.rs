@@ -92,7 +92,7 @@ impl Sink for RunObservations {
             RecordEvent::Step(text, _) if text.starts_with("pause") && text.ends_with(": over") => {
                 self.resumed = Some(record.at);
             }
-            RecordEvent::Lost(_) => self.lost += 1,
+            RecordEvent::LostWrite(_) => self.lost += 1,
             RecordEvent::Workload(outcome) => self.outages.clone_from(&outcome.summary.outages),
             _ => {}
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::diagnosis::evidence::author;
 use crate::diagnosis::symptoms::name;
-use sim_runner::story::narration::the_slots;
+use sim_runner::story::narration::slots_phrase;
 use sim_scenario::listing::{ListedEntry, ListedHealth, NodeListing};
 use sim_store::id::NodeId;
 
@@ -62,6 +62,6 @@ fn role(entry: &ListedEntry) -> String {
     match entry.master {
         Some(master) => format!("replica of {}...", &master.to_string()[..8]),
         None if entry.slots.is_empty() => "no slots".to_owned(),
-        None => format!("master of {}", the_slots(&entry.slots)),
+        None => format!("master of {}", slots_phrase(&entry.slots)),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::incident::episode::{DETECTION_MAX, Episode, Sign};
 use crate::incident::fact::LogFact;
-use crate::incident::line::Writer;
+use crate::incident::line::LogRole;
 use crate::incident::log::{NodeLog, ProcessEnd};
 use crate::incident::reader::LogEntry;
 use crate::incident::silence;
@@ -129,7 +129,7 @@ fn has_kept_link(episode: &Episode<'_>, log: &NodeLog, log_index: usize) -> bool
     let end =
         episode.promotion.map_or(episode.at, |promotion| promotion.entry.at + CLOSE_DELAY_MAX_MS);
     let later = log.between(episode.at, end);
-    later.iter().any(|entry| entry.fact == LogFact::MasterLost && entry.writer == Writer::Master)
+    later.iter().any(|entry| entry.fact == LogFact::MasterLost && entry.writer == LogRole::Master)
 }
 
 /// Returns a replica's lines from `at` back to its last successful sync.
@@ -147,7 +147,8 @@ fn is_refused(episode: &Episode<'_>, logs: &[NodeLog]) -> bool {
         .iter()
         .flat_map(|&replica| since_last_sync(&logs[replica], episode.at).take(RECENT_LINES))
         .any(|entry| {
-            entry.fact == LogFact::Refused && entry.until > episode.at - RETRY_INTERVAL_MAX
+            entry.fact == LogFact::SyncConnectionRefused
+                && entry.until > episode.at - RETRY_INTERVAL_MAX
         })
 }
 
@@ -278,7 +279,7 @@ fn may_have_later_lines(episode: &Episode<'_>, logs: &[NodeLog]) -> bool {
         .iter()
         .filter(|log| !log.has_id())
         .flat_map(|log| log.between(onset - DETECTION_MAX, episode.at + log.slack()))
-        .any(|entry| entry.fact == LogFact::Shutdown && entry.writer == Writer::Master);
+        .any(|entry| entry.fact == LogFact::Shutdown && entry.writer == LogRole::Master);
 
     // A node that came back must have logged its startup.
     let has_resynced = episode.replicas.iter().any(|&replica| {

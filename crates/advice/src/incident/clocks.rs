@@ -49,12 +49,12 @@ fn anchors(log: &NodeLog) -> LogAnchors {
 fn anchor_of(entry: &LogEntry, next: Option<&LogEntry>) -> Option<ClockAnchor> {
     Some(match entry.fact {
         // The master logs the offset if it accepts the request, and the replication ID otherwise.
-        LogFact::SyncRequest { history, offset } => {
+        LogFact::SyncRequest { replid, offset } => {
             let is_accepted = next.is_some_and(|next| next.fact == LogFact::Synced);
-            if is_accepted { ClockAnchor::Continued(offset) } else { ClockAnchor::Sync(history) }
+            if is_accepted { ClockAnchor::Continued(offset) } else { ClockAnchor::Sync(replid) }
         }
         LogFact::SyncContinued(offset) => ClockAnchor::Continued(offset),
-        LogFact::SyncMismatch(history) => ClockAnchor::Sync(history),
+        LogFact::SyncMismatch(replid) => ClockAnchor::Sync(replid),
         LogFact::Fail(id) => ClockAnchor::Fail(id),
         LogFact::FailCleared { id, kept_slots: false, .. } => ClockAnchor::Cleared(id),
         LogFact::ElectionStarted(epoch) | LogFact::Vote { epoch, .. } => ClockAnchor::Epoch(epoch),
@@ -214,7 +214,7 @@ fn consensus(mut offsets: Vec<i64>) -> Option<i64> {
 fn by_demotion(log: &NodeLog, logs: &[NodeLog]) -> Option<i64> {
     let position = log.entries.iter().rposition(LogEntry::is_demotion)?;
     let demotion = &log.entries[position];
-    let LogFact::Follows(successor) = demotion.fact else { return None };
+    let LogFact::BecameReplica(successor) = demotion.fact else { return None };
 
     let ids: Vec<NodeId> = log.ids().take(OCCURRENCES).collect();
     let voters = logs.iter().filter(|voter| voter.is_aligned);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::incident::LogError;
 use crate::incident::fact::{self, LogFact};
-use crate::incident::line::Writer;
+use crate::incident::line::LogRole;
 use crate::incident::log::NodeLog;
 use sim_scenario::listing::ListedCluster;
 use sim_store::id::NodeId;
@@ -76,15 +76,18 @@ fn is_foreign(listing: &ListedCluster, logs: &[NodeLog], group: &[usize]) -> boo
 
 /// Returns true if a log shows no outage, failover or restart.
 fn is_uneventful(log: &NodeLog) -> bool {
-    use LogFact::{Crash, Follows, Shutdown, StateFail, Vote, Won};
+    use LogFact::{BecameReplica, Crash, ElectionWon, Shutdown, StateFail, Vote};
     let has_event = log.facts().any(|fact| {
-        matches!(fact, StateFail | Shutdown | Crash | Follows(_) | Vote { .. } | Won(_))
+        matches!(
+            fact,
+            StateFail | Shutdown | Crash | BecameReplica(_) | Vote { .. } | ElectionWon(_)
+        )
     });
     !has_event && log.process_ends().len() < 2
 }
 
 fn is_sentinel(log: &NodeLog) -> bool {
-    log.entries.iter().any(|entry| entry.writer == Writer::Sentinel)
+    log.entries.iter().any(|entry| entry.writer == LogRole::Sentinel)
 }
 
 pub(super) fn is_standalone(log: &NodeLog) -> bool {

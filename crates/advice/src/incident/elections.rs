@@ -67,10 +67,12 @@ impl<'l> Episode<'l> {
 
 /// Returns true for the lines that a replica logs about its own attempt to fail over.
 fn is_candidate_line(fact: &LogFact) -> bool {
-    use LogFact::{DataTooOld, ElectionScheduled, ElectionStarted, TooFewVotes, Won};
+    use LogFact::{DataTooOld, ElectionScheduled, ElectionStarted, ElectionWon, TooFewVotes};
     // A win is logged twice. Only the first line, which has no epoch, is used.
-    matches!(fact, ElectionScheduled | ElectionStarted(_) | Won(0) | TooFewVotes | DataTooOld)
-        || fact.is_manual_failover()
+    matches!(
+        fact,
+        ElectionScheduled | ElectionStarted(_) | ElectionWon(0) | TooFewVotes | DataTooOld
+    ) || fact.is_manual_failover()
 }
 
 /// Returns the candidate that a line of a voter or of another third node is about.
@@ -153,7 +155,7 @@ impl<'l> EpisodeFinder<'l> {
             let episode = &mut self.episodes[index];
             episode.add_replica(line.log);
             episode.election.push(line);
-            if matches!(line.entry.fact, LogFact::Won(_) | LogFact::Takeover) {
+            if matches!(line.entry.fact, LogFact::ElectionWon(_) | LogFact::Takeover) {
                 episode.promotion = Some(line);
                 episode.successor = self.identities.complete(NodeKey::of_log(line.log));
             }
@@ -196,8 +198,9 @@ impl<'l> EpisodeFinder<'l> {
     /// belongs to. A granted vote that fits no known failure starts a new episode.
     fn find_or_begin_election(&mut self, line: Sign<'l>, candidate: &NodeKey) -> Option<usize> {
         let at = line.entry.at;
-        if let LogFact::FailedOver { old, .. } = line.entry.fact {
-            return self.latest_episode(|episode| episode.node.id == Some(old) && episode.at <= at);
+        if let LogFact::FailedOver { old_master, .. } = line.entry.fact {
+            return self
+                .latest_episode(|episode| episode.node.id == Some(old_master) && episode.at <= at);
         }
         if let Some(index) = self.sole_episode(|episode| episode.has_round_of(line, candidate)) {
             return Some(index);
@@ -227,7 +230,7 @@ impl<'l> EpisodeFinder<'l> {
         let LogFact::Vote { to, .. } = vote.entry.fact else { return false };
         let at = vote.entry.at;
         let following = self.logs[vote.log].between(at, at + STEP_DOWN_MAX_MS);
-        following.iter().any(|entry| entry.fact == LogFact::Follows(to))
+        following.iter().any(|entry| entry.fact == LogFact::BecameReplica(to))
     }
 
     /// Returns true for a vote in an earlier election. A stalled Valkey master grants one to its own
@@ -238,7 +241,7 @@ impl<'l> EpisodeFinder<'l> {
 
         // The voter steps down right afterwards.
         let following = self.logs[vote.log].between(at, at + 25);
-        if following.iter().any(|entry| matches!(entry.fact, LogFact::Follows(_))) {
+        if following.iter().any(|entry| matches!(entry.fact, LogFact::BecameReplica(_))) {
             return true;
         }
 
@@ -266,7 +269,7 @@ impl<'l> EpisodeFinder<'l> {
         let voted_at = sign.entry.at;
         for (index, log) in self.logs.iter().enumerate() {
             for entry in log.between(voted_at, voted_at + DETECTION_MAX) {
-                let follows_candidate = entry.fact == LogFact::Follows(candidate);
+                let follows_candidate = entry.fact == LogFact::BecameReplica(candidate);
                 let voter_recovers = index == sign.log
                     && entry.fact == LogFact::StateOk
                     && entry.at < voted_at + RECOVERY_DELAY_MAX_MS;

@@ -145,10 +145,10 @@ impl Identities {
             self.add_named_nodes(entry);
             match entry.fact {
                 // A node that lost its disk has a new ID, but its peers still use the old one.
-                LogFact::Myself { id, is_new: true } => self.id_log.forward.add(id, index),
-                LogFact::Myself { id, is_new: false } => self.id_log.add(id, index),
+                LogFact::OwnId { id, is_new: true } => self.id_log.forward.add(id, index),
+                LogFact::OwnId { id, is_new: false } => self.id_log.add(id, index),
                 // A replica logs the ID of its new master, and then connects to its address.
-                LogFact::Follows(master) => {
+                LogFact::BecameReplica(master) => {
                     let mut following = log.entries[position + 1..].iter().take(6);
                     if let Some(address) = following.find_map(LogEntry::master_address) {
                         self.id_address.add(master, address.to_owned());
@@ -167,7 +167,7 @@ impl Identities {
             for entry in &log.entries {
                 match entry.fact {
                     LogFact::Vote { to, epoch } => id_by_epoch.add(epoch, to),
-                    LogFact::Won(epoch) => log_by_epoch.add(epoch, index),
+                    LogFact::ElectionWon(epoch) => log_by_epoch.add(epoch, index),
                     _ => {}
                 }
             }
@@ -197,7 +197,7 @@ impl Identities {
                     current_master = Some(address);
                 }
 
-                let LogFact::SyncRequest { history: replication_id, .. } = entry.fact else {
+                let LogFact::SyncRequest { replid: replication_id, .. } = entry.fact else {
                     continue;
                 };
                 let Some(master_address) = current_master else { continue };
@@ -327,7 +327,7 @@ fn rejected_resyncs(logs: &[NodeLog]) -> Unambiguous<NodeId, RejectedResync> {
     let mut rejections = Unambiguous::new();
     for (master_log, log) in logs.iter().enumerate() {
         for pair in log.entries.windows(2) {
-            if let LogFact::ReplicaAsks(address) = &pair[0].fact
+            if let LogFact::ReplicaRequestedSync(address) = &pair[0].fact
                 && let LogFact::SyncMismatch(history) = pair[1].fact
             {
                 rejections

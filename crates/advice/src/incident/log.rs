@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::incident::fact::LogFact;
-use crate::incident::line::Writer;
+use crate::incident::line::LogRole;
 use crate::incident::reader::{LogEntry, LogSource};
 use sim_store::id::NodeId;
 use sim_store::shared_sort::SharedSort;
@@ -88,7 +88,7 @@ impl<'l> ProcessState<'l> {
             // A log viewer may reorder the lines of one millisecond.
             LogFact::Starting => next.at > entry.at || is_past_startup,
             // Redis 3 logs no banner.
-            LogFact::Myself { .. } => is_past_startup,
+            LogFact::OwnId { .. } => is_past_startup,
             _ => false,
         }
     }
@@ -117,7 +117,7 @@ impl<'l> ProcessEnd<'l> {
 impl NodeLog {
     pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> {
         self.entries.iter().filter_map(|entry| match entry.fact {
-            LogFact::Myself { id, .. } => Some(id),
+            LogFact::OwnId { id, .. } => Some(id),
             _ => None,
         })
     }
@@ -154,7 +154,7 @@ impl NodeLog {
     /// Returns the address of the master that this node last connected to.
     pub(super) fn master_at(&self, at: i64) -> Option<&str> {
         self.before(at)
-            .take_while(|entry| matches!(entry.writer, Writer::Replica | Writer::Unstated))
+            .take_while(|entry| matches!(entry.writer, LogRole::Replica | LogRole::Unspecified))
             .find_map(LogEntry::master_address)
     }
 
@@ -162,8 +162,8 @@ impl NodeLog {
     /// The role letter `M` is not enough, since a replica also uses it during its startup.
     pub(super) fn is_master_at(&self, at: i64) -> Option<bool> {
         match self.before(at).next()?.writer {
-            Writer::Master => {}
-            Writer::Replica => return Some(false),
+            LogRole::Master => {}
+            LogRole::Replica => return Some(false),
             _ => return None,
         }
 
@@ -171,7 +171,10 @@ impl NodeLog {
         let mut has_crashed = false;
         for entry in self.before(at) {
             match entry.fact {
-                LogFact::Starting | LogFact::Port(_) | LogFact::Myself { .. } | LogFact::Loaded => {
+                LogFact::Starting
+                | LogFact::Port(_)
+                | LogFact::OwnId { .. }
+                | LogFact::DataLoaded => {
                     return None;
                 }
                 LogFact::Crash => has_crashed = true,
@@ -201,7 +204,7 @@ impl NodeLog {
             ends.push(ProcessEnd {
                 last: entry,
                 reason: process.exit_reason,
-                was_master: entry.writer == Writer::Master,
+                was_master: entry.writer == LogRole::Master,
                 has_fatal_error: process
                     .fatal_error_at
                     .is_some_and(|at| entry.at - at < EXIT_DELAY_MAX_MS),
@@ -222,7 +225,10 @@ impl NodeLog {
                 continue;
             }
             let end = self.entries[index..].iter().take(1_000).find(|later| {
-                matches!(later.fact, LogFact::StateOk | LogFact::Follows(_) | LogFact::Starting)
+                matches!(
+                    later.fact,
+                    LogFact::StateOk | LogFact::BecameReplica(_) | LogFact::Starting
+                )
             });
             minorities.push((entry, end.map_or(i64::MAX, |end| end.at)));
         }
@@ -232,7 +238,7 @@ impl NodeLog {
     fn is_due_to_minority(&self, state_change: &LogEntry) -> bool {
         let nearby = self.between(state_change.at - 250, state_change.at + 5);
         let has_other_reason = nearby.iter().any(|entry| {
-            matches!(entry.fact, LogFact::Fail(_) | LogFact::Uncovered | LogFact::Ready)
+            matches!(entry.fact, LogFact::Fail(_) | LogFact::SlotsUncovered | LogFact::Ready)
         });
         !has_other_reason || nearby.iter().any(|entry| entry.fact == LogFact::Minority)
     }
@@ -305,7 +311,7 @@ fn starts_of_other_nodes(entries: &[LogEntry]) -> BTreeSet<usize> {
                 is_other_node = last_port.is_some_and(|last| last != port);
                 last_port = Some(port);
             }
-            LogFact::Myself { id, is_new } => {
+            LogFact::OwnId { id, is_new } => {
                 // A newly generated ID may be the same server after it has lost its nodes.conf.
                 is_other_node = !is_new && last_id.is_some_and(|last| last != id);
                 last_id = Some(id);

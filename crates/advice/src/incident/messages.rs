@@ -127,7 +127,7 @@ fn unexplained_entries<'l>(
             if let Some(end) = end {
                 // Valkey warns that a starting node is not serving yet.
                 let is_startup =
-                    is_joining && matches!(entry.fact, LogFact::Minority | LogFact::Uncovered);
+                    is_joining && matches!(entry.fact, LogFact::Minority | LogFact::SlotsUncovered);
                 let problem = EndedProblem { topic, log, entry, ended_at: end.at };
                 if is_startup || incidents.iter().any(|incident| problem.is_symptom_of(incident)) {
                     continue;

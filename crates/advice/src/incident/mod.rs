@@ -389,7 +389,7 @@ fn promoted_at(episode: &Episode<'_>) -> Option<i64> {
     let entry = episode.promotion?.entry;
     match entry.fact {
         // Other nodes may log these long after the promotion.
-        LogFact::Follows(_) | LogFact::FailedOver { .. } => None,
+        LogFact::BecameReplica(_) | LogFact::FailedOver { .. } => None,
         _ => Some(entry.at),
     }
 }

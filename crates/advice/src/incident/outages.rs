@@ -4,7 +4,7 @@
 use crate::incident::episode::{DETECTION_MAX, Episode, EpisodeFinder, LinkLoss, SIGNS_MAX, Sign};
 use crate::incident::fact::LogFact;
 use crate::incident::identity::NodeKey;
-use crate::incident::line::Writer;
+use crate::incident::line::LogRole;
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use sim_store::shared_sort::SharedSort;
@@ -95,11 +95,14 @@ fn minorities(logs: &[NodeLog]) -> Vec<OwnOutage<'_>> {
 fn refusal_after<'l>(log: &'l NodeLog, lost: &LogEntry) -> Option<&'l LogEntry> {
     let nearby = log.between(lost.at - 20, lost.at + 2_500);
     let mut simultaneous = nearby.iter().filter(|entry| entry.at <= lost.at + 20);
-    if simultaneous.any(|entry| matches!(entry.fact, LogFact::Follows(_) | LogFact::MasterTimeout))
+    if simultaneous
+        .any(|entry| matches!(entry.fact, LogFact::BecameReplica(_) | LogFact::MasterTimeout))
     {
         return None;
     }
-    nearby.iter().find(|entry| entry.fact == LogFact::Refused && entry.position > lost.position)
+    nearby.iter().find(|entry| {
+        entry.fact == LogFact::SyncConnectionRefused && entry.position > lost.position
+    })
 }
 
 impl Episode<'_> {
@@ -120,7 +123,7 @@ impl<'l> EpisodeFinder<'l> {
     /// Adds the replication links that broke because the master's process exited.
     pub(super) fn add_link_losses(&mut self) {
         let losses = self
-            .signs(|entry| entry.fact == LogFact::MasterLost && entry.writer == Writer::Replica);
+            .signs(|entry| entry.fact == LogFact::MasterLost && entry.writer == LogRole::Replica);
         for lost in losses {
             let log = &self.logs[lost.log];
             let Some(refusal) = refusal_after(log, lost.entry) else { continue };
@@ -223,7 +226,7 @@ impl<'l> EpisodeFinder<'l> {
 
     fn match_minorities(&mut self, minorities: &[OwnOutage<'l>]) {
         let of_masters =
-            minorities.iter().filter(|outage| outage.start.entry.writer == Writer::Master);
+            minorities.iter().filter(|outage| outage.start.entry.writer == LogRole::Master);
         for outage in of_masters.clone() {
             let is_alone = !of_masters.clone().any(|other| other.coincides_with(outage));
             self.try_attach_outage(outage, is_alone);
@@ -232,7 +235,7 @@ impl<'l> EpisodeFinder<'l> {
 
     /// Records an old master's demotion as proof that its successor was promoted.
     fn add_demotion(&mut self, demotion: Sign<'l>, minorities: &[OwnOutage<'l>]) {
-        let LogFact::Follows(successor) = demotion.entry.fact else { return };
+        let LogFact::BecameReplica(successor) = demotion.entry.fact else { return };
         let mut promotions = self.episodes.iter().filter_map(|episode| episode.promotion);
         let is_recorded = promotions.any(|proof| std::ptr::eq(proof.entry, demotion.entry));
         if is_recorded {
@@ -294,7 +297,7 @@ impl<'l> EpisodeFinder<'l> {
 
     /// Identifies the log of an old master by the line in which it follows its successor.
     fn match_demotion(&mut self, demotion: Sign<'l>) {
-        let LogFact::Follows(id) = demotion.entry.fact else { return };
+        let LogFact::BecameReplica(id) = demotion.entry.fact else { return };
         let old_master = self.identities.complete(NodeKey::of_log(demotion.log));
         let successor = self.identities.complete(NodeKey::of_id(id));
 

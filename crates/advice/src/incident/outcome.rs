@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::incident::cause::{CauseFinding, FailureCause};
 use crate::incident::episode::{DETECTION_MAX, ELECTION_DELAY_MAX, EPISODE_MAX, Episode, Sign};
 use crate::incident::fact::LogFact;
-use crate::incident::line::Writer;
+use crate::incident::line::LogRole;
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use sim_scenario::listing::ListedCluster;
@@ -68,8 +68,8 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
     fn forgotten(&self) -> Option<Explained<'l>> {
         let id = self.episode.node.id?;
-        let sign =
-            self.first_line_in(0..self.logs.len(), |entry| entry.fact == LogFact::Forgot(id))?;
+        let sign = self
+            .first_line_in(0..self.logs.len(), |entry| entry.fact == LogFact::NodeForgotten(id))?;
         Some((FailoverOutcome::Forgotten, vec![sign]))
     }
 
@@ -137,13 +137,13 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
     /// Returns the line in which a replica resumes replication from the master's address.
     fn resync(&self) -> Option<Sign<'l>> {
-        use LogFact::{Follows, FullSync, Synced, Won};
+        use LogFact::{BecameReplica, ElectionWon, FullSync, Synced};
 
         let replicas = self.episode.replicas.iter().copied();
         let sign = self.first_line_in(replicas, |entry| {
-            matches!(entry.fact, Synced | FullSync | Follows(_) | Won(_))
+            matches!(entry.fact, Synced | FullSync | BecameReplica(_) | ElectionWon(_))
         })?;
-        if matches!(sign.entry.fact, Follows(_) | Won(_)) {
+        if matches!(sign.entry.fact, BecameReplica(_) | ElectionWon(_)) {
             return None;
         }
 
@@ -154,7 +154,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
     /// Returns a replica's full resync, if the master had restarted without loading any data.
     pub(super) fn resync_from_empty_master(&self) -> Option<Sign<'l>> {
-        let has_loaded_data = self.at_restart(|fact| *fact == LogFact::Loaded).is_some();
+        let has_loaded_data = self.at_restart(|fact| *fact == LogFact::DataLoaded).is_some();
         if self.ready_again().is_none() || has_loaded_data {
             return None;
         }
@@ -228,7 +228,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
         if !self.episode.election.is_empty() || self.cause.cause == FailureCause::Manual {
             return None;
         }
-        let new_id = self.at_restart(|fact| matches!(fact, LogFact::Myself { is_new: true, .. }));
+        let new_id = self.at_restart(|fact| matches!(fact, LogFact::OwnId { is_new: true, .. }));
         if let Some(new_id) = new_id {
             return Some((FailoverOutcome::Stranger, vec![new_id]));
         }
@@ -311,8 +311,9 @@ impl<'l> OutcomeFinder<'_, 'l> {
     fn overdue_flag(&self) -> Option<Explained<'l>> {
         let due = self.episode.at + 2 * DEFAULT_NODE_TIMEOUT;
         let replicas = self.episode.replicas.iter().copied();
-        let refusal = self
-            .first_line_in(replicas, |entry| entry.fact == LogFact::Refused && entry.until > due)?;
+        let refusal = self.first_line_in(replicas, |entry| {
+            entry.fact == LogFact::SyncConnectionRefused && entry.until > due
+        })?;
         Some((FailoverOutcome::NotFlagged, vec![refusal]))
     }
 
@@ -424,13 +425,13 @@ impl<'l> OutcomeFinder<'_, 'l> {
             self.logs[log].before(self.episode.onset() - MARGIN_MS).collect();
         let startup = lines.iter().position(|entry| entry.fact == LogFact::Ready)?;
         lines.truncate(startup);
-        if lines.iter().any(|entry| entry.writer != Writer::Master) {
+        if lines.iter().any(|entry| entry.writer != LogRole::Master) {
             return None;
         }
 
         let mut replicas = BTreeSet::new();
         for entry in &lines {
-            if let LogFact::ReplicaAsks(address) = &entry.fact {
+            if let LogFact::ReplicaRequestedSync(address) = &entry.fact {
                 replicas.insert(address);
             }
         }
@@ -451,5 +452,5 @@ impl<'l> OutcomeFinder<'_, 'l> {
 fn is_about_replica(entry: &LogEntry, address: &str) -> bool {
     entry.text.contains(&format!("replica {address} "))
         || entry.text.contains(&format!("slave {address} "))
-        || matches!(&entry.fact, LogFact::ReplicaAsks(replica) if replica == address)
+        || matches!(&entry.fact, LogFact::ReplicaRequestedSync(replica) if replica == address)
 }

@@ -7,7 +7,7 @@ use encoding_rs_io::DecodeReaderBytes;
 
 use crate::incident::catalogue::{self, LogTopic, MessageClass, TopicWeight};
 use crate::incident::fact::LogFact;
-use crate::incident::line::{self, LogLevel, ServerLine, Writer};
+use crate::incident::line::{self, LogLevel, LogRole, ServerLine};
 use crate::incident::scan::FileScan;
 use crate::incident::stack::StackTrace;
 use crate::incident::tally::{LineGroup, LineTally};
@@ -28,7 +28,7 @@ pub(super) struct LogEntry {
     pub(super) file: usize,
     pub(super) line: u64,
     pub(super) pid: u32,
-    pub(super) writer: Writer,
+    pub(super) writer: LogRole,
     pub(super) level: LogLevel,
     pub(super) at: i64,
     /// The time of the last repetition.
@@ -55,7 +55,7 @@ impl LogEntry {
 
     /// Returns true if a master becomes a replica in this line.
     pub(super) fn is_demotion(&self) -> bool {
-        matches!(self.fact, LogFact::Follows(_)) && self.writer == Writer::Master
+        matches!(self.fact, LogFact::BecameReplica(_)) && self.writer == LogRole::Master
     }
 
     /// Returns the address of the master that a replica connects to in this line.
@@ -110,8 +110,8 @@ impl LogSource {
         if let Some(signal) = pending_signal
             && entry.fact != LogFact::Starting
         {
-            let LogEntry { at, writer, .. } = entry;
-            self.entries.push(LogEntry { at, until: at, writer, ..signal });
+            let LogEntry { at, writer: role, .. } = entry;
+            self.entries.push(LogEntry { at, until: at, writer: role, ..signal });
         }
         self.entries.push(entry);
     }
@@ -150,11 +150,12 @@ impl LogSource {
 
     /// Returns the recent entry that `entry` repeats.
     fn run_of(&mut self, entry: &LogEntry) -> Option<&mut LogEntry> {
-        if !entry.fact.repeats() || entry.follows_gap {
+        if !entry.fact.can_repeat() || entry.follows_gap {
             return None;
         }
         let is_newest_first = self.is_newest_first();
-        let mut recent = self.entries.iter_mut().rev().take(6).take_while(|run| run.fact.repeats());
+        let mut recent =
+            self.entries.iter_mut().rev().take(6).take_while(|run| run.fact.can_repeat());
         let run = recent.find(|run| run.is_equivalent(entry))?;
 
         let distance = if is_newest_first { run.at - entry.at } else { entry.at - run.until };
@@ -298,16 +299,19 @@ impl LogReader {
 
         let message = &record.message;
         let fact = LogFact::of(message);
-        let writer = if record.writer == Writer::Unstated { fact.writer() } else { record.writer };
+        let role =
+            if record.role == LogRole::Unspecified { fact.implied_role() } else { record.role };
         let last_pid = self.sources[source].entries.last().map(|entry| entry.pid);
 
         // A startup is always kept, since it begins a new process.
         if fact != LogFact::Starting {
             // In a format without roles, only the message and the pid can rule out a forked child.
             let is_same_process = record.pid.is_none() || record.pid == last_pid;
-            let is_from_server = match writer {
-                Writer::Child => false,
-                Writer::Unstated => fact != LogFact::Other || (topic.is_some() && is_same_process),
+            let is_from_server = match role {
+                LogRole::Child => false,
+                LogRole::Unspecified => {
+                    fact != LogFact::Other || (topic.is_some() && is_same_process)
+                }
                 _ => true,
             };
             // Startup warnings can precede the banner, and would pass for lines of an older process.
@@ -322,7 +326,7 @@ impl LogReader {
             file,
             line,
             pid: record.pid.or(last_pid).unwrap_or_default(),
-            writer,
+            writer: role,
             level: record.level,
             at,
             until: at,

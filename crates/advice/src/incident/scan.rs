@@ -112,7 +112,7 @@ impl FileScan {
         self.line_number += 1;
         let text = line::without_colours(text.trim_end());
         let Some(mut record) = line::parse(&text) else {
-            return self.consume_other_line(reader, &line::unwrapped(&text));
+            return self.consume_other_line(reader, &line::unwrap_json(&text));
         };
         while let Some(next) = record.split_off_next() {
             self.record(reader, &record);
@@ -150,7 +150,8 @@ impl FileScan {
         let message = &record.message;
 
         // Journald puts its prefix before the raw lines of a bug report.
-        let is_raw = record.level == LogLevel::Unstated && LogFact::of(message) == LogFact::Other;
+        let is_raw =
+            record.level == LogLevel::Unspecified && LogFact::of(message) == LogFact::Other;
         if is_raw {
             return self.is_in_bug_report || message.contains(" BUG REPORT START");
         }
@@ -272,7 +273,7 @@ impl FileScan {
     }
 
     fn group(&self, reader: &LogReader, text: &str) -> LineGroup {
-        reader.group(self.file, self.line_number, LogLevel::Unstated, text)
+        reader.group(self.file, self.line_number, LogLevel::Unspecified, text)
     }
 
     /// Hands the counted lines to `reader`, once the file is known to be a log.

@@ -38,7 +38,7 @@ fn unfinished_start(log: &NodeLog) -> Option<TopicLine<'_>> {
     for entry in &log.entries {
         let has_exited = entry.is_fatal() || matches!(entry.fact, LogFact::Exit | LogFact::Crash);
         let is_serving =
-            matches!(entry.fact, LogFact::StateOk | LogFact::Won(_) | LogFact::Takeover);
+            matches!(entry.fact, LogFact::StateOk | LogFact::ElectionWon(_) | LogFact::Takeover);
         if has_exited || is_serving {
             pending_startup = None;
             pending_join = None;
@@ -51,15 +51,15 @@ fn unfinished_start(log: &NodeLog) -> Option<TopicLine<'_>> {
                 has_reached_state_ok = false;
             }
             LogFact::StateOk => has_reached_state_ok = true,
-            LogFact::Myself { is_new: true, .. } => pending_join = Some(("not-joined", entry)),
-            LogFact::Myself { .. } => pending_join = Some(("not-rejoined", entry)),
+            LogFact::OwnId { is_new: true, .. } => pending_join = Some(("not-joined", entry)),
+            LogFact::OwnId { .. } => pending_join = Some(("not-rejoined", entry)),
             // Without `cluster-require-full-coverage`, the state can be `ok` before the nodes meet.
             LogFact::EpochAssigned if !has_reached_state_ok => {
                 pending_startup = None;
                 pending_join = Some(("creation-unfinished", entry));
             }
             LogFact::Ready => pending_startup = None,
-            LogFact::Connecting(_) | LogFact::ReplicaAsks(_) => {
+            LogFact::Connecting(_) | LogFact::ReplicaRequestedSync(_) => {
                 pending_startup = None;
                 // Replication shows that a new node has met a peer.
                 if let Some(("not-joined" | "creation-unfinished", line)) = pending_join {
@@ -78,7 +78,7 @@ fn unfinished_sync(log: &NodeLog) -> Option<TopicLine<'_>> {
     for entry in log.entries.iter().rev() {
         match entry.fact {
             LogFact::Connecting(_) | LogFact::FullSync => return Some(("sync-unfinished", entry)),
-            LogFact::Synced | LogFact::Won(_) | LogFact::Takeover => break,
+            LogFact::Synced | LogFact::ElectionWon(_) | LogFact::Takeover => break,
             LogFact::Starting | LogFact::Exit | LogFact::Crash => break,
             _ => {}
         }
@@ -132,7 +132,7 @@ fn restarted_history(log: &NodeLog) -> Option<TopicLine<'_>> {
 /// Returns a startup with a new ID of a node that had been part of a working cluster.
 fn lost_id(log: &NodeLog) -> Option<TopicLine<'_>> {
     let mut later = log.entries.iter().skip_while(|entry| entry.fact != LogFact::StateOk);
-    let entry = later.find(|entry| matches!(entry.fact, LogFact::Myself { is_new: true, .. }))?;
+    let entry = later.find(|entry| matches!(entry.fact, LogFact::OwnId { is_new: true, .. }))?;
     Some(("lost-id", entry))
 }
 
@@ -144,6 +144,6 @@ fn unlisted_id<'l>(log: &'l NodeLog, views: &[NodeListing]) -> Option<TopicLine<
     if !has_members || listed.any(|entry| entry.id == id || entry.details.is_id_assumed) {
         return None;
     }
-    let entry = log.entries.iter().rfind(|entry| matches!(entry.fact, LogFact::Myself { .. }))?;
+    let entry = log.entries.iter().rfind(|entry| matches!(entry.fact, LogFact::OwnId { .. }))?;
     Some(("unlisted-id", entry))
 }

@@ -6,7 +6,7 @@
 use crate::incident::cause::{CauseFinding, FailureCause};
 use crate::incident::episode::{DETECTION_MAX, Episode};
 use crate::incident::fact::LogFact;
-use crate::incident::line::Writer;
+use crate::incident::line::LogRole;
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 
@@ -44,7 +44,7 @@ fn outlasts_resume(episode: &Episode<'_>, log: &NodeLog, from: i64, until: i64) 
     let first_contact = log
         .between(from - CATCH_UP, until)
         .iter()
-        .find(|entry| is_vote_request(entry) || matches!(entry.fact, LogFact::Follows(_)));
+        .find(|entry| is_vote_request(entry) || matches!(entry.fact, LogFact::BecameReplica(_)));
     let time_without_contact = first_contact.map_or(until, |entry| entry.at).saturating_sub(from);
 
     // Without further evidence, the rejoin delay alone may account for the time.
@@ -98,7 +98,10 @@ fn return_after_flag<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option<&'l 
     let end = episode.cleared_at().saturating_add(log.slack() + REJOIN_DELAY_MAX);
     log.between(episode.at + 1, end).iter().find(|entry| {
         is_late_request(entry)
-            || matches!(entry.fact, LogFact::StateFail | LogFact::StateOk | LogFact::Follows(_))
+            || matches!(
+                entry.fact,
+                LogFact::StateFail | LogFact::StateOk | LogFact::BecameReplica(_)
+            )
     })
 }
 
@@ -112,7 +115,7 @@ fn return_before_demotion<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option
     let is_from_successor =
         matches!(back.fact, LogFact::VoteDenied { to, .. } if episode.successor.id == Some(to));
     let led_to_demotion =
-        back.writer == Writer::Master && (is_from_successor || back.at == episode.at);
+        back.writer == LogRole::Master && (is_from_successor || back.at == episode.at);
     led_to_demotion.then_some(back)
 }
 
@@ -138,7 +141,7 @@ fn was_frozen(
 }
 
 fn is_startup(entry: &LogEntry) -> bool {
-    matches!(entry.fact, LogFact::Starting | LogFact::Myself { .. } | LogFact::Ready)
+    matches!(entry.fact, LogFact::Starting | LogFact::OwnId { .. } | LogFact::Ready)
 }
 
 fn is_late_request(entry: &LogEntry) -> bool {

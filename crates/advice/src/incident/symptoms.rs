@@ -32,7 +32,7 @@ pub(super) fn ends(fact: &LogFact, topic: &LogTopic) -> bool {
     match topic.ends_with {
         // A promoted replica no longer needs a link.
         Some(TopicEnd::Sync) => {
-            matches!(fact, LogFact::Synced | LogFact::Won(_) | LogFact::Takeover)
+            matches!(fact, LogFact::Synced | LogFact::ElectionWon(_) | LogFact::Takeover)
         }
         Some(TopicEnd::StateOk) => *fact == LogFact::StateOk,
         None => false,

@@ -192,7 +192,7 @@ impl TrafficAudit {
                 Some(state) if state.is_serving => {
                     audit.histories.update(world.now(), node, &state)
                 }
-                _ => audit.histories.started(node),
+                _ => audit.histories.record_start(node),
             }
         }
         audit
@@ -456,7 +456,7 @@ impl Observer for TrafficAudit {
         if matches!(record.payload, RecordPayload::Fault(_)) {
             self.is_disturbed = true;
         }
-        self.histories.absorb(record.at, &record.payload);
+        self.histories.record(record.at, &record.payload);
 
         match record.payload {
             RecordPayload::Reply { reply, .. } => {

@@ -11,8 +11,8 @@ use sim_engine::world::World;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Sink;
 use sim_runner::story::clients::{ClientLoss, ClientRow, ClientTraffic};
-use sim_runner::story::narration::{Names, count};
-use sim_runner::story::{RecordingOptions, Story};
+use sim_runner::story::narration::{DisplayNames, count};
+use sim_runner::story::{RecordingOptions, Trace};
 use sim_scenario::plan::Plan;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
@@ -52,26 +52,26 @@ pub fn audited_story<'a>(
     options: &Options,
     recording: &RecordingOptions,
     sink: &mut dyn Sink,
-) -> Story<'a> {
+) -> Trace<'a> {
     if plan.recording.is_empty() {
-        return Story::with_options(plan, options, recording, sink);
+        return Trace::with_options(plan, options, recording, sink);
     }
     let audit = Rc::new(RefCell::new(TrafficAudit::default()));
     let observer = Box::new(Rc::clone(&audit));
-    let (mut story, world) = Story::with_observer(plan, options, recording, observer, sink);
+    let (mut trace, world) = Trace::with_observer(plan, options, recording, observer, sink);
 
     let audit = audit.take();
     let findings = audit.writes(&world);
-    let mut clients = audit.summarise(findings, &world, &Names::of(&plan.roster));
+    let mut clients = audit.summarise(findings, &world, &DisplayNames::of(&plan.roster));
 
     // If the script has also lost a write to a key, its time of the loss takes precedence.
-    for of_script in story.clients.iter().flat_map(|script| &script.losses) {
+    for of_script in trace.clients.iter().flat_map(|script| &script.losses) {
         if let Some(loss) = clients.losses.iter_mut().find(|loss| loss.key == of_script.key) {
             loss.lost_at = of_script.lost_at;
         }
     }
-    story.clients = Some(clients);
-    story
+    trace.clients = Some(clients);
+    trace
 }
 
 fn counted(number: usize, noun: &str) -> String {
@@ -79,13 +79,18 @@ fn counted(number: usize, noun: &str) -> String {
 }
 
 impl TrafficAudit {
-    fn summarise(&self, findings: WriteFindings, world: &World, names: &Names) -> ClientTraffic {
+    fn summarise(
+        &self,
+        findings: WriteFindings,
+        world: &World,
+        names: &DisplayNames,
+    ) -> ClientTraffic {
         let events = self.events(&findings, world.now());
         ClientTraffic {
             summary: self.summary_line(&findings, &events),
             rows: rows(events, names),
             losses: first_loss_per_key(&findings, world.now()),
-            undecided: findings.undecided_keys,
+            undecided_keys: findings.undecided_keys,
         }
     }
 
@@ -182,7 +187,7 @@ fn first_loss_per_key(findings: &WriteFindings, end: Time) -> Vec<ClientLoss> {
 }
 
 /// Returns one row for each burst of events of one kind, in chronological order.
-fn rows(events: EventsByKind, names: &Names) -> Vec<ClientRow> {
+fn rows(events: EventsByKind, names: &DisplayNames) -> Vec<ClientRow> {
     let mut rows = Vec::new();
     for (kind, mut events) in events {
         events.sort_unstable();
@@ -202,7 +207,7 @@ fn bursts(events: &[Occurrence], gap: Span) -> impl Iterator<Item = &[Occurrence
 }
 
 /// Describes a burst of events. Returns `None` if it is empty.
-fn row(kind: ClientRowKind, events: &[Occurrence], names: &Names) -> Option<ClientRow> {
+fn row(kind: ClientRowKind, events: &[Occurrence], names: &DisplayNames) -> Option<ClientRow> {
     let nodes: BTreeSet<NodeNo> = events.iter().filter_map(|event| event.node).collect();
     let nodes = if nodes.is_empty() {
         "an address without a node".to_owned()

@@ -7,7 +7,7 @@ use crate::traffic::{ShardLayout, TrafficAudit};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::World;
-use sim_runner::story::writes::WriteFate;
+use sim_runner::story::writes::WriteStatus;
 use sim_store::time::{Span, Time};
 
 /// An acknowledged write that the owner of its slot does not have.
@@ -66,27 +66,27 @@ impl TrafficAudit {
         for (index, command) in self.commands.iter().enumerate() {
             let Some(write) = command.write else { continue };
             let Some((key, slot)) = command.key else { continue };
-            let fate = self.histories.fate_of(write, slot, &layout);
+            let status = self.histories.write_status(write, slot, &layout);
             let is_real = self.connection_of(command).is_real;
 
             // A retry can duplicate a write whether or not it was acknowledged.
-            if is_real && !matches!(fate, WriteFate::Lost(_)) {
-                let is_kept = matches!(fate, WriteFate::Kept);
+            if is_real && !matches!(status, WriteStatus::Lost(_)) {
+                let is_kept = matches!(status, WriteStatus::Kept);
                 surviving.push(SurvivingWrite { command: index, is_kept });
             }
 
             // Only an acknowledged write counts as lost.
             let Some(acknowledged_at) = command.acknowledged() else { continue };
             findings.acknowledged += u64::from(is_real);
-            match fate {
-                WriteFate::Kept => {}
-                WriteFate::Unknown => {
+            match status {
+                WriteStatus::Kept => {}
+                WriteStatus::Unknown => {
                     findings.undecided += u64::from(is_real);
                     findings.undecided_keys.insert(key_names[key as usize].to_string());
                 }
-                WriteFate::Lost(fork) => {
+                WriteStatus::Lost(fork) => {
                     let owner = layout.owner(slot).unwrap_or(write.node);
-                    let cause = self.histories.cause(write, fork, owner);
+                    let cause = self.histories.loss_cause(write, fork, owner);
                     let mut lost = LostWrite {
                         command: command.name,
                         key: key_names[key as usize].to_string(),

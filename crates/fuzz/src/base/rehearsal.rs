@@ -189,7 +189,7 @@ impl Sink for OperationClock {
 
 impl SinkHooks for OperationClock {
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
-        if let StepProgress::Begins(index) = progress
+        if let StepProgress::Started(index) = progress
             && step.step.kind().changes_cluster()
         {
             self.0.push((at, index));
@@ -220,7 +220,7 @@ impl Sink for RunLog {
 }
 
 impl SinkHooks for RunLog {
-    fn look_at_unfinished(&mut self, workload: &WorkloadDriver, world: &World) {
+    fn inspect_unfinished_workload(&mut self, workload: &WorkloadDriver, world: &World) {
         let summary = workload.summary(world);
         self.lost_writes.insert(summary.name, summary.losses.len());
     }

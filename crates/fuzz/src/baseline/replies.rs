@@ -273,15 +273,15 @@ impl Sink for ReplyRecorder {
 impl SinkHooks for ReplyRecorder {
     fn step_progress(&mut self, _: Time, step: &PlannedStep, progress: StepProgress) {
         match progress {
-            StepProgress::Begins(index) if is_comparable(step) => {
+            StepProgress::Started(index) if is_comparable(step) => {
                 self.step = Some(RecordedStep { index, text: step.text.clone(), reply_count: 0 });
             }
-            StepProgress::Begins(_) | StepProgress::Ends => {
+            StepProgress::Started(_) | StepProgress::Finished => {
                 self.step = None;
                 self.foreground = None;
             }
-            StepProgress::TimerBegins => self.is_interrupted = true,
-            StepProgress::TimerEnds => self.is_interrupted = false,
+            StepProgress::TimerStarted => self.is_interrupted = true,
+            StepProgress::TimerFinished => self.is_interrupted = false,
         }
     }
 

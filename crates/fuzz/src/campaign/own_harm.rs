@@ -6,9 +6,9 @@ use crate::base::rehearsal::{OperationClock, Rehearsal};
 use crate::campaign::procedure::FailedLine;
 use crate::trial;
 use sim_runner::runner::Options;
-use sim_runner::story::narration::Names;
+use sim_runner::story::narration::DisplayNames;
 use sim_runner::story::narrator::sentence;
-use sim_runner::story::{Story, data_loss};
+use sim_runner::story::{Trace, data_loss};
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 
@@ -69,16 +69,16 @@ fn worst_loss(
     let options =
         Options { seed: Some(Seed(worst.seed)), without_logs: true, ..Options::default() };
     let mut clock = OperationClock::default();
-    let story = Story::of(plan, &options, &mut clock);
-    trial::count_events(&story.summary);
+    let trace = Trace::of(plan, &options, &mut clock);
+    trial::count_events(&trace.summary);
 
-    let names = Names::in_full(&plan.roster);
-    let (at, reason) = data_loss::first_loss(&story, &names)?;
+    let names = DisplayNames::with_prefix(&plan.roster);
+    let (at, reason) = data_loss::first_loss(&trace, &names)?;
     let step = clock.begun_by(at).last().map_or(0, |&(_, index)| index);
     Some(OwnLoss {
         place: place(worst.seed, seeds, step),
-        keys: story.data.lost().len(),
-        writes: data_loss::lost_write_count(&story),
+        keys: trace.data.lost().len(),
+        writes: data_loss::lost_write_count(&trace),
         reason: sentence(&reason, &names),
     })
 }

@@ -18,7 +18,7 @@ use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{Options, cancellation};
 use sim_runner::story::Timeline;
-use sim_runner::story::observed::{ObservedStory, ScriptLog};
+use sim_runner::story::observed::{ObservedTrace, ScriptLog};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_servers::virtual_time::{self, RealFinished};
@@ -122,13 +122,13 @@ impl FuzzedServer {
             None => String::new(),
         };
 
-        let mut observed = ObservedStory::with_script(&plan, script.into_script());
+        let mut observed = ObservedTrace::with_script(&plan, script.into_script());
         trace.add_to(&plan, &mut observed);
         let story = observed.finish(self.servers.builds(&plan), summary, began, ended);
 
         // Render the timeline without colours.
         let timeline = Timeline::of(&story);
-        let report = TimelineReport { story: &story, timeline: &timeline, from: None, to: None };
+        let report = TimelineReport { trace: &story, timeline: &timeline, from: None, to: None };
         let mut text = anstream::StripStream::new(Vec::new());
         report.text(&mut text).ok()?;
 

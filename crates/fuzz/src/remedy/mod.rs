@@ -29,7 +29,7 @@ use crate::trial::experiment::Contrast;
 use sim_runner::runner::Options;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::Story;
+use sim_runner::story::Trace;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
@@ -212,7 +212,7 @@ fn failing_seeds(tally: &Tally, base: &BaseScenario) -> Vec<Seed> {
 /// Returns the ratio of confirmed to attempted writes for each workload.
 fn confirmed_ratios(plan: &Plan) -> BTreeMap<String, f64> {
     let options = Options { without_logs: true, ..Options::default() };
-    let Story { workloads, summary, .. } = Story::of(plan, &options, &mut Silence);
+    let Trace { workloads, summary, .. } = Trace::of(plan, &options, &mut Silence);
     trial::count_events(&summary);
     workloads
         .into_iter()

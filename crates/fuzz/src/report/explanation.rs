@@ -12,8 +12,8 @@ use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_runner::story::narration::capitalize;
 use sim_runner::story::timeline::RowContent;
-use sim_runner::story::why::{self, Question, Reason, Subject};
-use sim_runner::story::{Act, Story, Timeline, account};
+use sim_runner::story::why::{self, ChainStep, Question, Subject};
+use sim_runner::story::{EventKind, Timeline, Trace, account};
 use sim_scenario::condition::Condition;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::PlannedStep;
@@ -56,38 +56,39 @@ impl ViolationExplanation {
 
         let recording = question.as_ref().map(Question::recording_options).unwrap_or_default();
         let options = Options { judged: true, without_logs: true, ..Options::default() };
-        let mut story = Story::with_options(plan, &options, &recording, &mut Silence);
-        trial::count_events(&story.summary);
-        let timeline = &Timeline::of(&story);
+        let mut trace = Trace::with_options(plan, &options, &recording, &mut Silence);
+        trial::count_events(&trace.summary);
+        let timeline = &Timeline::of(&trace);
         if let Some(Step::ExpectWorkload(name, _)) = promise.map(|planned| &planned.step) {
             // Only the first loss is explained, so move the workload that the step checks to the
             // front.
-            story.workloads.shared_sort_by_key(|workload| workload.name != *name);
+            trace.workloads.shared_sort_by_key(|workload| workload.name != *name);
         }
 
         let mut explanation = ViolationExplanation::default();
-        let violation = story.breaches.iter().find(|violation| Signature::of(violation) == *broken);
+        let violation =
+            trace.violations.iter().find(|violation| Signature::of(violation) == *broken);
         if let Some(violation) = violation {
-            let answer = why::of_violation(&story, violation);
-            explanation.why = answer_text(answer, broken, &story, timeline, violation.at);
+            let answer = why::answer_violation(&trace, violation);
+            explanation.why = answer_text(answer, broken, &trace, timeline, violation.at);
         } else if let Some(promise) = promise
-            && let Some(answer) = explain_promise(&promise.step, &story)
+            && let Some(answer) = explain_promise(&promise.step, &trace)
         {
             explanation.reason = reason(&promise.step, &answer);
             if let Some(Question::Outage(_)) = question {
-                explanation.reason = outage_reason(&story, &answer);
+                explanation.reason = outage_reason(&trace, &answer);
             }
-            explanation.why = answer_text(answer, broken, &story, timeline, story.ended);
+            explanation.why = answer_text(answer, broken, &trace, timeline, trace.ended_at);
         }
         let lacks_service = |planned: &PlannedStep| {
             planned.step.condition().is_some() && concerns_service(&planned.step)
         };
         if promise.is_some_and(lacks_service) {
             explanation.reason =
-                why::missing_failover(&story, None).as_ref().and_then(first_sentence);
+                why::explain_missing_failover(&trace, None).as_ref().and_then(first_sentence);
         }
 
-        let report = TimelineReport { story: &story, timeline, from: None, to: None };
+        let report = TimelineReport { trace: &trace, timeline, from: None, to: None };
         explanation.timeline = plain(|out| report.text(out));
         explanation
     }
@@ -97,11 +98,11 @@ impl ViolationExplanation {
 pub(super) fn longest_outage_reason(file: &ScenarioFile) -> Option<String> {
     let plan = trial::load(file).ok()?;
     let recording = Question::Outage(None).recording_options();
-    let story = Story::with_options(&plan, &trial::full_run_options(), &recording, &mut Silence);
-    trial::count_events(&story.summary);
+    let trace = Trace::with_options(&plan, &trial::full_run_options(), &recording, &mut Silence);
+    trial::count_events(&trace.summary);
 
-    let question = Question::Outage(slot_of_longest_outage(&story));
-    outage_reason(&story, &why::answer(&story, &question, None).ok()?)
+    let question = Question::Outage(slot_of_longest_outage(&trace));
+    outage_reason(&trace, &why::answer(&trace, &question, None).ok()?)
 }
 
 /// Replays a test case, and gives the reason why it breaks a promise.
@@ -111,33 +112,34 @@ pub(crate) fn reason_for_promise(file: &ScenarioFile, promise: &str) -> Option<S
 }
 
 /// Returns a slot of the longest outage of the story's first workload.
-fn slot_of_longest_outage(story: &Story<'_>) -> Option<Slot> {
-    let outages = story.workloads.first()?.outages.iter();
+fn slot_of_longest_outage(trace: &Trace<'_>) -> Option<Slot> {
+    let outages = trace.workloads.first()?.outages.iter();
     Slot::new(outages.max_by_key(|outage| outage.to.since(outage.from))?.first)
 }
 
 /// Returns the first sentence of the answer about an outage, followed by its longest phase.
-fn outage_reason(story: &Story<'_>, answer: &why::Answer) -> Option<String> {
+fn outage_reason(trace: &Trace<'_>, answer: &why::Answer) -> Option<String> {
     let mut sentences = vec![first_sentence(answer)?];
-    sentences
-        .extend(answer.from.and_then(|from| account::longest_phase(story, from, &answer.names)));
+    sentences.extend(
+        answer.from.and_then(|from| account::longest_phase_remark(trace, from, &answer.names)),
+    );
     Some(sentences.join(" "))
 }
 
 /// Explains why a promise is broken. If it checks a workload, that must be the story's first.
-fn explain_promise(promise: &Step, story: &Story<'_>) -> Option<why::Answer> {
+fn explain_promise(promise: &Step, trace: &Trace<'_>) -> Option<why::Answer> {
     // The outage that affects the most slots need not be the longest.
     if let Step::ExpectWorkload(_, assertion) = promise
         && assertion.counter == Counter::LongestOutage
     {
-        let slot = slot_of_longest_outage(story)?;
-        return why::answer(story, &Question::Outage(Some(slot)), None).ok();
+        let slot = slot_of_longest_outage(trace)?;
+        return why::answer(trace, &Question::Outage(Some(slot)), None).ok();
     }
 
     // A condition that did not hold is examined at the end of the run.
     let question = question_for(promise)?;
-    let at = matches!(question, Question::WhyNot(_)).then_some(story.ended);
-    why::answer(story, &question, at).ok()
+    let at = matches!(question, Question::WhyNot(_)).then_some(trace.ended_at);
+    why::answer(trace, &question, at).ok()
 }
 
 /// Returns the first sentence of an answer, unless the failed step already gives a reason.
@@ -151,18 +153,18 @@ fn reason(promise: &Step, answer: &why::Answer) -> Option<String> {
 }
 
 fn first_sentence(answer: &why::Answer) -> Option<String> {
-    Some(format!("{}, because {}.", capitalize(&answer.claim), answer.because.as_ref()?))
+    Some(format!("{}, because {}.", capitalize(&answer.claim), answer.reason.as_ref()?))
 }
 
 /// Formats an answer together with the test case's steps up to `until`.
 fn answer_text(
     mut answer: why::Answer,
     broken: &Signature,
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     timeline: &Timeline,
     until: Time,
 ) -> String {
-    add_steps(&mut answer.reasons, story, timeline, until);
+    add_steps(&mut answer.chain, trace, timeline, until);
     let question = &format!("broken {}", broken.invariant);
     plain(|out| WhyReport { question, answer: &answer }.text(out))
 }
@@ -185,10 +187,10 @@ fn question_for(promise: &Step) -> Option<Question> {
             }
             _ => None,
         },
-        Step::ExpectReply(_) => Some(Question::Lost(None)),
+        Step::ExpectReply(_) => Some(Question::LostWrite(None)),
         Step::ExpectWorkload(_, assertion) => match assertion.counter {
             Kept | Lost | LostByFailover | LostByStaleMaster | LostUnexplained | DetectedLost => {
-                Some(Question::Lost(None))
+                Some(Question::LostWrite(None))
             }
             LongestOutage | Refused | SlotSeconds | Unknown => Some(Question::Outage(None)),
             _ => None,
@@ -202,10 +204,10 @@ fn question_for(promise: &Step) -> Option<Question> {
 ///
 /// The chain only follows direct causes, and is limited in length. It misses a step that merely
 /// prepares the violation, but every step that survived shrinking is needed.
-fn add_steps(reasons: &mut Vec<Reason>, story: &Story<'_>, timeline: &Timeline, until: Time) {
-    let mut steps = command_steps(story);
+fn add_steps(reasons: &mut Vec<ChainStep>, trace: &Trace<'_>, timeline: &Timeline, until: Time) {
+    let mut steps = command_steps(trace);
     steps.extend(timeline_steps(timeline, reasons));
-    steps.retain(|step| (story.began..=until).contains(&step.at) && !mentions(reasons, step));
+    steps.retain(|step| (trace.started_at..=until).contains(&step.at) && !mentions(reasons, step));
     steps.dedup_by(|next, previous| next.text == previous.text);
 
     // The sort is stable, so a step comes before its immediate effects.
@@ -214,16 +216,16 @@ fn add_steps(reasons: &mut Vec<Reason>, story: &Story<'_>, timeline: &Timeline, 
 }
 
 /// Returns all commands. The timeline leaves out those that have no immediate effect.
-fn command_steps(story: &Story<'_>) -> Vec<Reason> {
+fn command_steps(trace: &Trace<'_>) -> Vec<ChainStep> {
     let mut steps = Vec::new();
-    for event in &story.turns {
-        if let Act::Typed(input) = &event.act {
+    for event in &trace.events {
+        if let EventKind::Input(input) = &event.kind {
             let text = &input.text;
-            steps.push(Reason {
+            steps.push(ChainStep {
                 at: event.at,
                 until: event.at,
                 text: text.clone(),
-                after: Vec::new(),
+                causes: Vec::new(),
             });
         }
     }
@@ -231,37 +233,46 @@ fn command_steps(story: &Story<'_>) -> Vec<Reason> {
 }
 
 /// Returns the timeline's faults and migrations, and the promotions that `reasons` lacks.
-fn timeline_steps(timeline: &Timeline, reasons: &[Reason]) -> Vec<Reason> {
-    use RowContent::{Back, Disturbed, Gone, Migrates, Moves, MovesAtOnce, Told, Wins};
+fn timeline_steps(timeline: &Timeline, reasons: &[ChainStep]) -> Vec<ChainStep> {
+    use RowContent::{
+        AdminCommand, AtomicMigration, Fault, ProcessDown, ProcessUp, Promoted, ReplicaMigrated,
+        SlotsMoved,
+    };
 
     // A reshard can have several rows for each slot, and its command stands for them.
-    let slot_rows =
-        timeline.lines.iter().filter(|line| matches!(line.plot, Told(..) | Moves { .. }));
+    let slot_rows = timeline
+        .rows
+        .iter()
+        .filter(|line| matches!(line.content, AdminCommand(..) | SlotsMoved { .. }));
     let shows_slot_rows = slot_rows.count() <= DETAILS_MAX;
 
     let mut steps = Vec::new();
-    for line in &timeline.lines {
-        let is_step = match line.plot {
-            Disturbed(_) | Gone(..) | Back(..) | MovesAtOnce { .. } | Migrates { .. } => true,
-            Wins { .. } => !reasons.iter().any(|reason| reason.at == line.at),
-            Told(..) | Moves { .. } => shows_slot_rows,
+    for line in &timeline.rows {
+        let is_step = match line.content {
+            Fault(_)
+            | ProcessDown(..)
+            | ProcessUp(..)
+            | AtomicMigration { .. }
+            | ReplicaMigrated { .. } => true,
+            Promoted { .. } => !reasons.iter().any(|step| step.at == line.at),
+            AdminCommand(..) | SlotsMoved { .. } => shows_slot_rows,
             _ => false,
         };
         if is_step {
-            steps.push(Reason {
+            steps.push(ChainStep {
                 at: line.at,
                 until: line.until,
                 text: line.text.clone(),
-                after: Vec::new(),
+                causes: Vec::new(),
             });
         }
     }
     steps
 }
 
-fn mentions(reasons: &[Reason], step: &Reason) -> bool {
+fn mentions(steps: &[ChainStep], step: &ChainStep) -> bool {
     // The chain abbreviates long commands.
-    reasons.iter().any(|reason| {
+    steps.iter().any(|reason| {
         reason.at == step.at && step.text.starts_with(reason.text.trim_end_matches("..."))
     })
 }

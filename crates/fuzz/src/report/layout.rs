@@ -10,11 +10,11 @@ pub(super) const COLUMNS: usize = 80;
 /// Wraps text with a hanging indent. Words, such as links, are never split.
 pub(super) fn wrapped(text: &str) -> Vec<String> {
     let text = printable(text);
-    let mut lines = Width::default().lines(&text);
+    let mut lines = Width::default().wrap_lines(&text);
     if lines.len() > 1 {
         let rest = text[lines[0].len()..].trim_start();
         lines.truncate(1);
-        let others = Width::default().minus(2).lines(rest);
+        let others = Width::default().minus(2).wrap_lines(rest);
         lines.extend(others.iter().map(|line| format!("  {line}")));
     }
     lines

@@ -8,7 +8,7 @@ use crate::report::ranking::{RankedResult, heading, ranked};
 use crate::report::replay::{self, Replay};
 use crate::report::survival::full_paragraphs;
 use crate::report::{CampaignReport, FuzzReport, ReplayCache, ReportContext, details, remedy};
-use sim_runner::report::xml::Escaped;
+use sim_runner::report::xml::XmlEscaped;
 use sim_scenario::units::plural;
 
 const STYLE: &str = "
@@ -45,15 +45,18 @@ pub fn render(report: &CampaignReport<'_>) -> String {
          <style>{STYLE}</style></head><body>\n<h1>sim fuzz report</h1>\n"
     );
     for line in details::opening(report) {
-        let _ = writeln!(out, "<p>{}</p>", Escaped(&line));
+        let _ = writeln!(out, "<p>{}</p>", XmlEscaped(&line));
     }
     if let Some(remedy) = report.remedy {
-        let _ =
-            writeln!(out, "<pre tabindex=\"0\">{}</pre>", Escaped(remedy::text(remedy).trim_end()));
+        let _ = writeln!(
+            out,
+            "<pre tabindex=\"0\">{}</pre>",
+            XmlEscaped(remedy::text(remedy).trim_end())
+        );
     }
 
     for paragraph in full_paragraphs(report) {
-        let _ = writeln!(out, "<pre tabindex=\"0\">{}</pre>", Escaped(&paragraph.join("\n")));
+        let _ = writeln!(out, "<pre tabindex=\"0\">{}</pre>", XmlEscaped(&paragraph.join("\n")));
     }
 
     let results = ranked(report);
@@ -66,16 +69,16 @@ pub fn render(report: &CampaignReport<'_>) -> String {
 
     out.push_str("<h2>All test cases</h2>\n<ul>\n");
     for line in details::totals(report) {
-        let _ = writeln!(out, "<li>{}</li>", Escaped(&line));
+        let _ = writeln!(out, "<li>{}</li>", XmlEscaped(&line));
     }
     out + "</ul>\n" + &growth(report.tally) + "</body></html>\n"
 }
 
 /// Renders a result. A finding is a collapsible section with its scenario and timeline.
 fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_>) {
-    let mut heading = format!("<strong>{}</strong>", Escaped(&result.headline()));
+    let mut heading = format!("<strong>{}</strong>", XmlEscaped(&result.headline()));
     for line in details::facts(report, result) {
-        let _ = write!(heading, "<br>{}", Escaped(&line));
+        let _ = write!(heading, "<br>{}", XmlEscaped(&line));
     }
     let Some(finding) = result.finding else {
         let _ = writeln!(out, "<p>{heading}</p>");
@@ -89,8 +92,8 @@ fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_
         out,
         "<details><summary>{heading}</summary>\n\
          <pre tabindex=\"0\">{}</pre>\n<pre tabindex=\"0\">{}</pre></details>",
-        Escaped(&scenario),
-        Escaped(&timeline)
+        XmlEscaped(&scenario),
+        XmlEscaped(&timeline)
     );
 }
 

@@ -5,7 +5,7 @@ use crate::causes::layout::{LayoutFault, LostNodes};
 use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::domains::{FailureDomain, Shortage};
 use crate::report::{ReplayCache, shortened};
-use sim_runner::story::narration::{capitalize, the_slots};
+use sim_runner::story::narration::{capitalize, slots_phrase};
 use sim_scenario::units::plural;
 
 /// Returns a sentence on what the cluster lacks without `domain`.
@@ -45,9 +45,9 @@ fn of_layout_fault(fault: &LayoutFault) -> String {
 fn describe(label: &str, is_node: bool, shortage: &Shortage) -> String {
     match shortage {
         Shortage::NoCopy(slots) if is_node => {
-            format!("{label} has no replica, so it has the only copy of {}.", the_slots(slots))
+            format!("{label} has no replica, so it has the only copy of {}.", slots_phrase(slots))
         }
-        Shortage::NoCopy(slots) => format!("{label} has every copy of {}.", the_slots(slots)),
+        Shortage::NoCopy(slots) => format!("{label} has every copy of {}.", slots_phrase(slots)),
         Shortage::NoMajority { lost, masters } => format!(
             "{label} {} {lost} of the {}, so no majority is left to elect a replica.",
             if is_node { "is" } else { "has" },
@@ -55,11 +55,11 @@ fn describe(label: &str, is_node: bool, shortage: &Shortage) -> String {
         ),
         Shortage::NoCandidate(slots) => format!(
             "without {label}, every replica of {} has cluster-replica-no-failover.",
-            the_slots(slots)
+            slots_phrase(slots)
         ),
         Shortage::TooFewReplicas { slots, left, needed } => format!(
             "without {label}, the master of {} has {}, and min-replicas-to-write is {needed}.",
-            the_slots(slots),
+            slots_phrase(slots),
             plural(*left, "replica")
         ),
     }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use crate::trial::promise::PromiseLog;
 use crate::trial::{LoggedTrial, SIMULATED_EVENTS, TrialObserver, judge_runs, logged};
 use sim_engine::world::World;
-use sim_runner::runner::{Continuation, Options, PausedRun, Sampler};
+use sim_runner::runner::{Options, PausedRun, ResumedRunResult, Sampler};
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
 
@@ -29,16 +29,16 @@ impl Checkpoint {
         }
         let observer = Rc::new(RefCell::new(TrialObserver::default()));
         let run = PausedRun::start(plan, Box::new(Rc::clone(&observer)))?;
-        count_events(0, &run.stage().world);
+        count_events(0, &run.simulation().world);
         Some(Checkpoint { run, observer, met: BTreeSet::new(), next_step: 0 })
     }
 
     pub(crate) fn world(&self) -> &World {
-        &self.run.stage().world
+        &self.run.simulation().world
     }
 
     pub(crate) fn has_running_redis_cli(&self) -> bool {
-        self.run.stage().cli.any_running()
+        self.run.simulation().cli.any_running()
     }
 
     pub(crate) fn fork(&self) -> Checkpoint {
@@ -83,7 +83,7 @@ impl Checkpoint {
         let mut promises = PromiseLog::auditing(plan);
         promises.met = self.met;
 
-        let Continuation { finished, has_running_redis_cli } =
+        let ResumedRunResult { finished, has_running_redis_cli } =
             self.run.finish(plan, first, options, &mut promises);
         count_events(events, &finished.world);
         let trial = logged(finished, self.observer.take(), promises);

@@ -197,14 +197,14 @@ impl Sink for PromiseLog<'_> {
 }
 
 impl SinkHooks for PromiseLog<'_> {
-    fn look_at_unfinished(&mut self, workload: &WorkloadDriver, world: &World) {
+    fn inspect_unfinished_workload(&mut self, workload: &WorkloadDriver, world: &World) {
         if self.audits {
             self.workloads.push(workload.summary(world));
         }
     }
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
-        if let (StepProgress::Begins(_), Some(delay)) = (progress, step.after) {
+        if let (StepProgress::Started(_), Some(delay)) = (progress, step.after) {
             self.schedule_start = Some(at + delay);
         }
     }

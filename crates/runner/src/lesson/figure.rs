@@ -12,9 +12,9 @@ use sim_scenario::plan::lesson::LessonStatistic;
 use sim_scenario::{load, parse};
 
 /// A lesson statistic that is ready to be measured. Run the plan with many seeds, then format the
-/// results with [`PreparedFigure::sentence`].
+/// results with [`PreparedStatistic::sentence`].
 #[derive(Debug)]
-pub struct PreparedFigure {
+pub struct PreparedStatistic {
     pub plan: Plan,
     /// Holds at most one measure. If there is none, the figure counts completed runs.
     pub measures: Vec<Measure>,
@@ -23,16 +23,16 @@ pub struct PreparedFigure {
 
 /// An error in the definition of a lesson statistic.
 #[derive(Debug, Error)]
-pub enum FigureError {
+pub enum StatisticError {
     #[error("{}", .0.diagnostics.first().map_or("", |diagnostic| &diagnostic.message))]
-    Rejected(Box<Rejected>),
+    InvalidScenario(Box<Rejected>),
     #[error("{0}")]
-    Measure(#[from] BadMeasure),
+    InvalidMeasure(#[from] BadMeasure),
 }
 
-impl From<Box<Rejected>> for FigureError {
-    fn from(rejected: Box<Rejected>) -> FigureError {
-        FigureError::Rejected(rejected)
+impl From<Box<Rejected>> for StatisticError {
+    fn from(rejected: Box<Rejected>) -> StatisticError {
+        StatisticError::InvalidScenario(rejected)
     }
 }
 
@@ -41,21 +41,21 @@ impl From<Box<Rejected>> for FigureError {
 /// # Errors
 /// Returns an error if the figure's overrides make the scenario invalid, or if its measure is
 /// invalid.
-pub fn prepare_figure(
+pub fn prepare_statistic(
     statistic: &LessonStatistic,
     name: &str,
     bytes: &[u8],
-) -> Result<PreparedFigure, FigureError> {
-    prepare_figure_with(statistic, name, bytes, &|text| load(name, text, &[]))
+) -> Result<PreparedStatistic, StatisticError> {
+    prepare_statistic_with(statistic, name, bytes, &|text| load(name, text, &[]))
 }
 
-/// Like [`prepare_figure`], with a loader that can read the files that the lesson refers to.
-pub fn prepare_figure_with(
+/// Like [`prepare_statistic`], with a loader that can read the files that the lesson refers to.
+pub fn prepare_statistic_with(
     statistic: &LessonStatistic,
     name: &str,
     bytes: &[u8],
     load: &ScenarioLoader<'_>,
-) -> Result<PreparedFigure, FigureError> {
+) -> Result<PreparedStatistic, StatisticError> {
     let mut file = parse(name, bytes, &statistic.overrides)?;
     if !statistic.steps.is_empty() {
         file.script.value.steps = statistic.steps.iter().map(|step| line(step)).collect();
@@ -64,10 +64,10 @@ pub fn prepare_figure_with(
     let plan = load(to_toml(&file)?.as_bytes())?;
     let measures = statistic.measure.iter().map(|measure| Measure::parse(measure, &plan));
     let measures = measures.collect::<Result<_, _>>()?;
-    Ok(PreparedFigure { plan, measures, template: statistic.sentence.clone() })
+    Ok(PreparedStatistic { plan, measures, template: statistic.sentence.clone() })
 }
 
-impl PreparedFigure {
+impl PreparedStatistic {
     /// Returns the value measured in a run, or `None` if the event did not occur.
     #[must_use]
     pub fn value(&self, run: &Run) -> Option<u64> {
@@ -89,19 +89,20 @@ impl PreparedFigure {
             // All other measures that are displayed as times are in milliseconds.
             _ => 1e3,
         });
-        let time = spread(&values, |value| format!("{:.1}", value as f64 / units_per_second), " s");
-        let number = spread(&values, count, "");
-        let often = often(values.len(), runs.len());
+        let time =
+            format_spread(&values, |value| format!("{:.1}", value as f64 / units_per_second), " s");
+        let number = format_spread(&values, count, "");
+        let frequency = format_frequency(values.len(), runs.len());
 
         self.template
             .replace("{time}", &time)
             .replace("{number}", &number)
-            .replace("{often}", &often)
+            .replace("{often}", &frequency)
     }
 }
 
 /// Formats the range and median of `values`, which must be sorted.
-fn spread(values: &[u64], text: impl Fn(u64) -> String, unit: &str) -> String {
+fn format_spread(values: &[u64], text: impl Fn(u64) -> String, unit: &str) -> String {
     let [Some(min), Some(median), Some(max)] =
         [0, 50, 100].map(|percentile| nearest_rank(values, percentile))
     else {
@@ -115,7 +116,7 @@ fn spread(values: &[u64], text: impl Fn(u64) -> String, unit: &str) -> String {
     }
 }
 
-fn often(runs: usize, of: usize) -> String {
+fn format_frequency(runs: usize, of: usize) -> String {
     match runs {
         0 => "never".to_owned(),
         _ if runs == of => "always".to_owned(),
@@ -134,7 +135,7 @@ mod tests {
     fn figures_summarise_their_runs() {
         let lesson = load("lesson", LESSON.as_bytes(), &[]).unwrap().lesson.unwrap();
         let sentences = lesson.statistics.iter().map(|statistic| {
-            let measured = prepare_figure(statistic, "lesson", LESSON.as_bytes()).unwrap();
+            let measured = prepare_statistic(statistic, "lesson", LESSON.as_bytes()).unwrap();
             let (plan, measures) = (&measured.plan, &measured.measures[..]);
             let sweep = Sweep { plan, measures, seeds: "0..4".parse().unwrap() };
             let runs: Vec<_> =
@@ -148,9 +149,12 @@ mod tests {
 
     #[test]
     fn formats_frequencies_and_ranges() {
-        assert_eq!(often(892, 1_000), "in 892 of 1,000 runs");
-        assert_eq!([often(0, 5), often(5, 5)], ["never", "always"]);
-        assert_eq!(spread(&[1, 2, 9], |value| value.to_string(), " s"), "1 to 9 s (median 2)");
-        assert_eq!(spread(&[2, 2], |value| value.to_string(), " s"), "2 s");
+        assert_eq!(format_frequency(892, 1_000), "in 892 of 1,000 runs");
+        assert_eq!([format_frequency(0, 5), format_frequency(5, 5)], ["never", "always"]);
+        assert_eq!(
+            format_spread(&[1, 2, 9], |value| value.to_string(), " s"),
+            "1 to 9 s (median 2)"
+        );
+        assert_eq!(format_spread(&[2, 2], |value| value.to_string(), " s"), "2 s");
     }
 }

@@ -14,21 +14,21 @@ use sim_scenario::{load, parse};
 pub enum GoalResult {
     Reached,
     /// The goal was not reached, for the given reason.
-    NotYet(String),
+    NotReached(String),
     /// The script contains this step, which the goal forbids.
-    NotThisWay(String),
+    ForbiddenStep(String),
 }
 
 /// Runs a learner's scenario and checks whether it reaches the goal.
 ///
 /// # Errors
 /// Returns an error if the file is not a valid scenario.
-pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Rejected>> {
-    judge_with(goal, name, bytes, &|text| load(name, text, &[]))
+pub fn check_goal(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Rejected>> {
+    check_goal_with(goal, name, bytes, &|text| load(name, text, &[]))
 }
 
-/// Like [`judge`], with a loader that can read the files that the scenario refers to.
-pub fn judge_with(
+/// Like [`check_goal`], with a loader that can read the files that the scenario refers to.
+pub fn check_goal_with(
     goal: &Goal,
     name: &str,
     bytes: &[u8],
@@ -37,7 +37,7 @@ pub fn judge_with(
     let mut file = parse(name, bytes, &[])?;
     // Validate the unmodified file first, so that diagnostics refer to what the learner wrote.
     if let Some(step) = forbidden_step(goal, &load(bytes)?) {
-        return Ok(GoalResult::NotThisWay(step));
+        return Ok(GoalResult::ForbiddenStep(step));
     }
 
     // The goal is reached if its own steps pass when they run after the learner's script.
@@ -47,8 +47,8 @@ pub fn judge_with(
     let summary = runner::run(&plan, &options, &mut Silence).summary;
     Ok(match (summary.ending, summary.failure) {
         (Ending::Done, _) => GoalResult::Reached,
-        (_, Some(failure)) => GoalResult::NotYet(describe_failure(&plan, goal, &failure)),
-        (ending, None) => GoalResult::NotYet(ending.word().to_owned()),
+        (_, Some(failure)) => GoalResult::NotReached(describe_failure(&plan, goal, &failure)),
+        (ending, None) => GoalResult::NotReached(ending.word().to_owned()),
     })
 }
 
@@ -100,7 +100,7 @@ mod tests {
             "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\nreplicas-per-master = 1\n\
              formed = true\n[script]\nsteps = [{steps}, 'wait 20s']"
         );
-        judge(&goal, "a.toml", text.as_bytes()).unwrap()
+        check_goal(&goal, "a.toml", text.as_bytes()).unwrap()
     }
 
     #[test]
@@ -108,13 +108,15 @@ mod tests {
         assert_eq!(judged("'after 1s partition 7000 | rest'"), GoalResult::Reached);
         assert_eq!(
             judged("'after 1s kill 7000'"),
-            GoalResult::NotThisWay("after 1s kill 7000".to_owned())
+            GoalResult::ForbiddenStep("after 1s kill 7000".to_owned())
         );
     }
 
     #[test]
     fn unmet_goal_names_the_condition() {
-        let GoalResult::NotYet(why) = judged("'wait 1s'") else { panic!("nothing was done") };
-        assert!(why.starts_with("the goal is `7003 info role = master`, but "), "{why}");
+        let GoalResult::NotReached(reason) = judged("'wait 1s'") else {
+            panic!("nothing was done")
+        };
+        assert!(reason.starts_with("the goal is `7003 info role = master`, but "), "{reason}");
     }
 }

@@ -8,8 +8,8 @@
 mod figure;
 mod goal;
 
-pub use figure::{FigureError, PreparedFigure, prepare_figure, prepare_figure_with};
-pub use goal::{GoalResult, forbidden_step, judge, judge_with};
+pub use figure::{PreparedStatistic, StatisticError, prepare_statistic, prepare_statistic_with};
+pub use goal::{GoalResult, check_goal, check_goal_with, forbidden_step};
 
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ScenarioFile, ScriptStep};
@@ -22,7 +22,7 @@ use sim_scenario::{parse, reject};
 pub type ScenarioLoader<'f> = dyn Fn(&[u8]) -> Result<Plan, Box<Rejected>> + 'f;
 
 /// The final step of the starting scenario, which gives the learner time to act.
-pub const TIME_TO_ACT: &str = "wait 1m";
+pub const FINAL_WAIT_STEP: &str = "wait 1m";
 
 /// Returns the learner's starting scenario: the steps before `ask`, without the `[lesson]` table.
 ///
@@ -33,7 +33,7 @@ pub fn starting_scenario(name: &str, bytes: &[u8]) -> Result<String, Box<Rejecte
     let steps = &mut file.script.value.steps;
     let question = steps.iter().position(is_question).unwrap_or(steps.len());
     steps.truncate(question);
-    steps.push(line(TIME_TO_ACT));
+    steps.push(line(FINAL_WAIT_STEP));
     strip_lesson(&mut file);
     to_toml(&file)
 }
@@ -42,7 +42,7 @@ pub fn starting_scenario(name: &str, bytes: &[u8]) -> Result<String, Box<Rejecte
 ///
 /// # Errors
 /// Returns an error if the file is not a valid scenario.
-pub fn demonstration(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
+pub fn demo_scenario(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
     strip_lesson(&mut file);
     to_toml(&file)

@@ -5,9 +5,11 @@
 use crate::report::why::WhyReport;
 use crate::report::width::Width;
 use crate::runner::record::{Ending, Silence, Sink};
-use crate::runner::{EarlyStep, FailedAssertion, Options, Outlook, Setback};
-use crate::story::why::{Answer, Question, Subject, answer, missing_failover, present_obstacle};
-use crate::story::{RecordingOptions, Story};
+use crate::runner::{EarlyStep, FailedAssertion, LateResult, Options, TransientFailure};
+use crate::story::why::{
+    Answer, Question, Subject, answer, explain_final_obstacle, explain_missing_failover,
+};
+use crate::story::{RecordingOptions, Trace};
 use sim_engine::workload::Counter;
 use sim_scenario::condition::{Comparison, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
@@ -24,7 +26,7 @@ use sim_store::time::{Span, Time};
 const NOTICE_DELAY: Span = Span::secs(1);
 
 /// Records a run and audits the writes of its recorded clients. That audit is in a higher crate.
-pub type AuditedRun = for<'p> fn(&'p Plan, &Options, &RecordingOptions, &mut dyn Sink) -> Story<'p>;
+pub type AuditedRun = for<'p> fn(&'p Plan, &Options, &RecordingOptions, &mut dyn Sink) -> Trace<'p>;
 
 /// Returns the lines to print after the error of a simulated run. They are empty if the error is
 /// not that of an assertion, or if nothing more is known.
@@ -58,33 +60,33 @@ pub fn describe_run(plan: &Plan, seed: Seed, audit: AuditedRun, width: Width) ->
     let plan = until_timeout.as_ref().unwrap_or(plan);
 
     let options = Options { seed: Some(seed), ..Options::default() };
-    let answer = match &assertion.obstacle {
+    let answer = match &assertion.blocking_condition {
         Some(obstacle) => explain_obstacle(plan, &options, &assertion, obstacle),
         None => explain_loss(plan, &options, &assertion, audit),
     };
 
     let mut text = String::new();
     if let Some(answer) = answer
-        && (answer.because.is_some() || !answer.reasons.is_empty())
+        && (answer.reason.is_some() || !answer.chain.is_empty())
     {
         text += &WhyReport { question: "", answer: &answer }.summary("cause: ", width);
     }
     if may_be_redirected_to_dead_node(&assertion) {
         let retries = "if a redirection leads to a dead node, the step retries for about 5s and \
                        shows the last reply";
-        text += &width.hanging("note: ", retries);
+        text += &width.wrap_hanging("note: ", retries);
     }
-    if let Some(early) = early_step(plan, seed, &assertion) {
-        text += &width.hanging("hint: ", &missing_wait(plan, &assertion, early));
-    } else if let Some(outlook) = assertion.outlook {
-        text += &width.hanging("note: ", &advice(&assertion, outlook));
+    if let Some(early) = find_early_step(plan, seed, &assertion) {
+        text += &width.wrap_hanging("hint: ", &describe_missing_wait(plan, &assertion, early));
+    } else if let Some(late_result) = assertion.late_result {
+        text += &width.wrap_hanging("note: ", &advice(&assertion, late_result));
     }
     text
 }
 
 /// Returns a step before which the script has to wait, for the assertion to pass.
-fn early_step(plan: &Plan, seed: Seed, assertion: &FailedAssertion) -> Option<EarlyStep> {
-    if matches!(assertion.outlook, Some(Outlook::HoldsAfter(_))) {
+fn find_early_step(plan: &Plan, seed: Seed, assertion: &FailedAssertion) -> Option<EarlyStep> {
+    if matches!(assertion.late_result, Some(LateResult::HoldsAfter(_))) {
         return None;
     }
     // Any shift in time changes the figures of a workload, so a pass would prove nothing.
@@ -96,22 +98,22 @@ fn early_step(plan: &Plan, seed: Seed, assertion: &FailedAssertion) -> Option<Ea
 }
 
 /// States why a step was too early, and names the wait to add.
-fn missing_wait(plan: &Plan, assertion: &FailedAssertion, early: EarlyStep) -> String {
+fn describe_missing_wait(plan: &Plan, assertion: &FailedAssertion, early: EarlyStep) -> String {
     let name = plan.name(early.node);
-    let reason = match early.setback {
-        Setback::NotSynced => format!("{name} was not synced when its master failed"),
-        Setback::ManualFailoverExpired => {
+    let reason = match early.failure {
+        TransientFailure::NotSynced => format!("{name} was not synced when its master failed"),
+        TransientFailure::ManualFailoverExpired => {
             format!("the manual failover of {name} started too soon to succeed")
         }
-        Setback::ManualFailoverRefused => {
+        TransientFailure::ManualFailoverRefused => {
             format!("{name} refused CLUSTER FAILOVER, which was sent too soon")
         }
-        Setback::UnknownNode(id) => {
+        TransientFailure::UnknownNode(id) => {
             let owner = plan.roster.all().find(|node| assertion.ids[node.index()] == Some(id));
             let unknown = owner.map_or_else(|| id.to_string(), |node| plan.name(node));
             format!("{name} refused a command, because it did not know {unknown} yet")
         }
-        Setback::TooFewReplicas => {
+        TransientFailure::TooFewReplicas => {
             format!("{name} refused a write, because too few of its replicas were synced")
         }
     };
@@ -137,7 +139,7 @@ fn may_be_redirected_to_dead_node(assertion: &FailedAssertion) -> bool {
     let follows_redirections =
         matches!(query.target, QueryTarget::Cluster(_) | QueryTarget::AnyNode);
     let retries = follows_redirections && assertion.step.duration.is_none();
-    retries && matches!(assertion.obstacle, Some(Condition::Running(..)))
+    retries && matches!(assertion.blocking_condition, Some(Condition::Running(..)))
 }
 
 /// Returns false for steps whose error already states all that a replay could find.
@@ -145,10 +147,10 @@ fn is_explainable(step: &Step) -> bool {
     step.is_assertion() && !matches!(step, Step::ExpectInvariants(_) | Step::ExpectAlways(_))
 }
 
-fn advice(assertion: &FailedAssertion, outlook: Outlook) -> String {
-    let delay = match outlook {
-        Outlook::HoldsAfter(delay) => human_readable(delay),
-        Outlook::StillFalseAfter(period) => {
+fn advice(assertion: &FailedAssertion, late_result: LateResult) -> String {
+    let delay = match late_result {
+        LateResult::HoldsAfter(delay) => human_readable(delay),
+        LateResult::StillFalseAfter(period) => {
             return format!("waiting another {} does not help", human_readable(period));
         }
     };
@@ -172,8 +174,7 @@ fn explain_obstacle(
         return None;
     }
     // A change that is still spreading may have no notice yet, and would seem not to have happened.
-    let is_imminent =
-        matches!(assertion.outlook, Some(Outlook::HoldsAfter(delay)) if delay < NOTICE_DELAY);
+    let is_imminent = matches!(assertion.late_result, Some(LateResult::HoldsAfter(delay)) if delay < NOTICE_DELAY);
     if is_imminent && matches!(obstacle, Condition::SlotOwner(..) | Condition::PeerStatus(..)) {
         return None;
     }
@@ -183,37 +184,37 @@ fn explain_obstacle(
         other => Question::WhyNot(Subject::Condition(other.clone())),
     };
     let recording = question.recording_options();
-    let story = Story::with_options(plan, options, &recording, &mut Silence);
+    let trace = Trace::with_options(plan, options, &recording, &mut Silence);
     // The error already says that the owner of the slots does not run.
     let is_about_service =
         |part: &Condition| matches!(part, Condition::Served | Condition::Healthy);
     if let Condition::Running(owner, true) = *obstacle
         && assertion.step.step.condition().is_some_and(|whole| whole.contains(&is_about_service))
-        && let Some(answer) = missing_failover(&story, Some(owner))
+        && let Some(answer) = explain_missing_failover(&trace, Some(owner))
     {
         return Some(answer);
     }
-    if let Some(answer) = present_obstacle(&story, &question) {
+    if let Some(answer) = explain_final_obstacle(&trace, &question) {
         return Some(answer);
     }
 
-    let should_extend_run = changed_just_before_end(&story) && only_reads(&assertion.step.step);
+    let should_extend_run = changed_just_before_end(&trace) && is_read_only(&assertion.step.step);
     if !should_extend_run {
-        return answer(&story, &question, Some(story.ended)).ok();
+        return answer(&trace, &question, Some(trace.ended_at)).ok();
     }
 
     // The run may have ended before the node reported the change, so replay it with a wait in
     // place of the assertion.
-    let extended_plan = waiting_instead(plan, assertion, assertion.failed + NOTICE_DELAY);
-    let story = Story::with_options(&extended_plan, options, &recording, &mut Silence);
-    let answer = answer(&story, &question, Some(assertion.failed)).ok()?;
+    let extended_plan = plan_with_wait_instead(plan, assertion, assertion.failed_at + NOTICE_DELAY);
+    let trace = Trace::with_options(&extended_plan, options, &recording, &mut Silence);
+    let answer = answer(&trace, &question, Some(assertion.failed_at)).ok()?;
     // Notes describe the end of the run, which is now later than the failure.
     Some(Answer { notes: Vec::new(), ..answer })
 }
 
-fn changed_just_before_end(story: &Story<'_>) -> bool {
-    let [_, .., last_change] = &story.changes[..] else { return false };
-    last_change.at > story.began && last_change.at + NOTICE_DELAY > story.ended
+fn changed_just_before_end(trace: &Trace<'_>) -> bool {
+    let [_, .., last_change] = &trace.condition_changes[..] else { return false };
+    last_change.at > trace.started_at && last_change.at + NOTICE_DELAY > trace.ended_at
 }
 
 /// Returns true if no notice reports the changes of a condition, so that any cause would be a guess.
@@ -233,14 +234,14 @@ fn is_untraceable(condition: &Condition) -> bool {
 }
 
 /// Returns true if a plain `wait` can replace the step without changing the run.
-fn only_reads(step: &Step) -> bool {
+fn is_read_only(step: &Step) -> bool {
     step.condition().is_some() || matches!(step, Step::ExpectReply(query) if query.is_read_only())
 }
 
 /// Returns a plan that waits until `end` instead of executing the failed step.
-fn waiting_instead(plan: &Plan, assertion: &FailedAssertion, end: Time) -> Plan {
+fn plan_with_wait_instead(plan: &Plan, assertion: &FailedAssertion, end: Time) -> Plan {
     let mut plan = plan.clone();
-    let step = Step::wait(end.since(assertion.began));
+    let step = Step::wait(end.since(assertion.started_at));
     plan.header.limit = plan.header.limit.max(end.since(Time::ZERO));
     plan.steps[assertion.index] = PlannedStep {
         step,
@@ -281,11 +282,11 @@ fn explain_loss(
     }
 
     // A single key may have been written by the script instead of a workload.
-    let question = Question::Lost(key);
+    let question = Question::LostWrite(key);
     let recording = question.recording_options();
-    let mut story = audit(plan, options, &recording, &mut Silence);
+    let mut trace = audit(plan, options, &recording, &mut Silence);
     if let Some(name) = workload {
-        story.workloads.retain(|summary| summary.name == *name);
+        trace.workloads.retain(|summary| summary.name == *name);
     }
-    answer(&story, &question, None).ok()
+    answer(&trace, &question, None).ok()
 }

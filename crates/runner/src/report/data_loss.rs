@@ -5,10 +5,10 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::report::timeline::clock;
+use crate::report::timeline::format_time_of_day;
 use crate::report::width::Width;
 use crate::story::data_loss;
-use crate::story::narration::Names;
+use crate::story::narration::DisplayNames;
 use sim_engine::world::data::{
     DataEvidence, DataRecord, DropCause, KeyName, LostKeyGroup, slots_of_keys,
 };
@@ -25,7 +25,7 @@ pub(super) fn write_lines(
     if data.evidence == DataEvidence::Unobserved {
         return writeln!(f, "whether keys were lost is unknown");
     }
-    let names = Names::in_full(&plan.roster);
+    let names = DisplayNames::with_prefix(&plan.roster);
     let totals = data_loss::problems(data, &names);
     let Some((headline, other_totals)) = totals.split_first() else { return Ok(()) };
 
@@ -33,10 +33,10 @@ pub(super) fn write_lines(
     for (event, text) in data_loss::events(data, &names) {
         // A timeline counts from the first fault, whose time of day is in its heading.
         let elapsed = Span(event.at.0);
-        let time_of_day = clock(plan.header.start + elapsed);
+        let time_of_day = format_time_of_day(plan.header.start + elapsed);
         let line =
             format!("at {time_of_day} UTC ({} into the run), {text}", human_readable(elapsed));
-        write!(f, "{}", Width::default().hanging("- ", &line))?;
+        write!(f, "{}", Width::default().wrap_hanging("- ", &line))?;
     }
     other_totals.iter().try_for_each(|text| writeln!(f, "{text}"))
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::report::data_loss;
 use crate::report::width::Width;
 use crate::runner::describe_violation;
-use crate::story::narration::{Names, duration};
+use crate::story::narration::{DisplayNames, duration};
 use crate::story::service_text;
 use sim_engine::invariants::{Harm, Invariant, Report};
 use sim_scenario::plan::Plan;
@@ -22,7 +22,7 @@ pub struct ViolationReport<'a> {
 impl fmt::Display for ViolationReport<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.write_violations(f)?;
-        self.write_harm(f)?;
+        self.write_impact(f)?;
         self.write_coverage(f)
     }
 }
@@ -50,7 +50,7 @@ impl ViolationReport<'_> {
         Ok(())
     }
 
-    fn write_harm(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_impact(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ViolationReport { report, plan } = self;
         let Harm { lost_keys, lost_writes, is_down, downtime, .. } = report.harm();
         if lost_writes > 0 {
@@ -61,8 +61,10 @@ impl ViolationReport<'_> {
             let end = if is_down { ", and still are not" } else { "" };
             writeln!(f, "some slots were not served for {}{end}", duration(downtime))?;
         }
-        for detail in service_text::details(&report.service(), &Names::in_full(&plan.roster)) {
-            write!(f, "{}", Width::default().hanging("- ", &detail))?;
+        for detail in
+            service_text::details(&report.service(), &DisplayNames::with_prefix(&plan.roster))
+        {
+            write!(f, "{}", Width::default().wrap_hanging("- ", &detail))?;
         }
 
         data_loss::write_lines(f, &report.data, plan)

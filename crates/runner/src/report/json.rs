@@ -9,8 +9,8 @@ use std::ops::ControlFlow;
 use serde::Serialize;
 
 use crate::report::stats::fingerprint;
-use crate::report::workload_json::{self, LostWrite, WorkloadRecord};
-use crate::report::{keep_error, write_json_line};
+use crate::report::workload_json::{self, LostWriteJson, WorkloadRecord};
+use crate::report::{store_error, write_json_line};
 use crate::runner::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
 use sim_engine::world::Stats;
 use sim_node::wire::packet::MessageType;
@@ -83,7 +83,7 @@ enum RecordKind<'a> {
         text: &'a str,
     },
     Log(LogRecord<'a>),
-    LostWrite(LostWrite),
+    LostWrite(LostWriteJson),
     Workload(Box<WorkloadRecord>),
     End(EndRecord<'a>),
 }
@@ -162,7 +162,12 @@ impl<'a, W: Write> JsonLines<'a, W> {
         {
             end.stats.bus = None;
         }
-        let line = JsonRecord { v: VERSION, at_us: record.at.0, clock: clock(record.wall), what };
+        let line = JsonRecord {
+            v: VERSION,
+            at_us: record.at.0,
+            clock: format_timestamp(record.wall),
+            what,
+        };
         write_json_line(&mut self.out, &line)
     }
 }
@@ -170,7 +175,7 @@ impl<'a, W: Write> JsonLines<'a, W> {
 impl<W: Write> Sink for JsonLines<'_, W> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         let result = self.print(record);
-        keep_error(result, &mut self.error)
+        store_error(result, &mut self.error)
     }
 }
 
@@ -204,9 +209,11 @@ fn kind<'a>(record_event: &'a RecordEvent, plan: &'a Plan) -> RecordKind<'a> {
         RecordEvent::Aborted { requests, last } => {
             RecordKind::Aborted { requests: *requests, last }
         }
-        RecordEvent::Step(text, took) => {
-            RecordKind::Step { text, took_us: took.time.as_micros(), skipped: took.skip_reason() }
-        }
+        RecordEvent::Step(text, duration) => RecordKind::Step {
+            text,
+            took_us: duration.time.as_micros(),
+            skipped: duration.skip_reason(),
+        },
         RecordEvent::Pod(event) => {
             RecordKind::Step { text: &event.text, took_us: 0, skipped: None }
         }
@@ -215,13 +222,15 @@ fn kind<'a>(record_event: &'a RecordEvent, plan: &'a Plan) -> RecordKind<'a> {
             node: plan.name(line.node),
             pid: line.pid,
             role: line.role.letter(),
-            node_clock: clock(line.wall),
+            node_clock: format_timestamp(line.wall),
             level: line.level.symbol(),
             text: &line.text,
         }),
-        RecordEvent::Lost(lost) => RecordKind::LostWrite(workload_json::lost(lost, plan)),
+        RecordEvent::LostWrite(lost) => {
+            RecordKind::LostWrite(workload_json::lost_write_json(lost, plan))
+        }
         RecordEvent::Workload(outcome) => {
-            RecordKind::Workload(Box::new(workload_json::outcome(&outcome.summary, plan)))
+            RecordKind::Workload(Box::new(workload_json::workload_record(&outcome.summary, plan)))
         }
         RecordEvent::End(summary) => RecordKind::End(end(summary, plan)),
     }
@@ -273,7 +282,7 @@ fn counters(stats: &Stats) -> Counters {
 }
 
 /// Formats a wall-clock time as an ISO 8601 timestamp in UTC.
-pub fn clock(wall: Wall) -> String {
+pub fn format_timestamp(wall: Wall) -> String {
     jiff::Timestamp::from_microsecond(wall.0 as i64)
         .map(|stamp| stamp.strftime("%Y-%m-%dT%H:%M:%S.%6fZ").to_string())
         .unwrap_or_default()

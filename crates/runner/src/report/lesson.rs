@@ -24,7 +24,7 @@ impl LessonWriter<'_> {
     /// Writes a heading, preceded by a blank line.
     pub fn heading(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.out)?;
-        for line in self.width.lines(&Escaped(text).to_string()) {
+        for line in self.width.wrap_lines(&Escaped(text).to_string()) {
             writeln!(self.out, "{HEADING}{line}{HEADING:#}")?;
         }
         Ok(())
@@ -32,24 +32,25 @@ impl LessonWriter<'_> {
 
     /// Writes a paragraph, reflowed to the output width.
     pub fn paragraph(&mut self, text: &str) -> io::Result<()> {
-        self.hanging("", text)
+        self.write_hanging("", text)
     }
 
     /// Writes a list item.
-    pub fn point(&mut self, text: &str) -> io::Result<()> {
-        self.hanging("- ", text)
+    pub fn list_item(&mut self, text: &str) -> io::Result<()> {
+        self.write_hanging("- ", text)
     }
 
     /// Writes a question and its numbered choices.
     pub fn question(&mut self, question: &QuizQuestion) -> io::Result<()> {
         self.paragraph(&question.text)?;
         let mut choices = question.choices.iter().zip(1..);
-        choices.try_for_each(|(choice, number)| self.hanging(&format!("  {number}) "), choice))
+        choices
+            .try_for_each(|(choice, number)| self.write_hanging(&format!("  {number}) "), choice))
     }
 
-    fn hanging(&mut self, before: &str, text: &str) -> io::Result<()> {
+    fn write_hanging(&mut self, before: &str, text: &str) -> io::Result<()> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        write!(self.out, "{}", self.width.hanging(before, &Escaped(&text).to_string()))
+        write!(self.out, "{}", self.width.wrap_hanging(before, &Escaped(&text).to_string()))
     }
 }
 
@@ -57,12 +58,12 @@ impl LessonWriter<'_> {
 ///
 /// The header and the question are hidden because they have already been printed. A workload's
 /// summary is hidden unless the script stops the workload explicitly.
-pub struct LearnerView<'a, S> {
+pub struct LearnerFilter<'a, S> {
     pub sink: S,
     pub plan: &'a Plan,
 }
 
-impl<S: Sink> Sink for LearnerView<'_, S> {
+impl<S: Sink> Sink for LearnerFilter<'_, S> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if !is_shown(self.plan, &record.what) {
             return ControlFlow::Continue(());

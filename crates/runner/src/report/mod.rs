@@ -37,7 +37,7 @@ pub use stable::StableOutput;
 use sim_scenario::visible::first_control;
 
 /// Stores an I/O error in `kept` and stops the run.
-fn keep_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFlow<()> {
+fn store_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFlow<()> {
     match result {
         Ok(()) => ControlFlow::Continue(()),
         Err(error) => {
@@ -49,9 +49,9 @@ fn keep_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFl
 
 /// Writes a value as JSON, escaping all terminal control characters, including non-ASCII ones.
 pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {
-    struct Escaping;
+    struct EscapingFormatter;
 
-    impl Formatter for Escaping {
+    impl Formatter for EscapingFormatter {
         fn write_string_fragment<W: ?Sized + Write>(
             &mut self,
             out: &mut W,
@@ -66,7 +66,9 @@ pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io
         }
     }
 
-    value.serialize(&mut Serializer::with_formatter(out, Escaping)).map_err(io::Error::from)
+    value
+        .serialize(&mut Serializer::with_formatter(out, EscapingFormatter))
+        .map_err(io::Error::from)
 }
 
 /// Writes a value as one line of JSON, escaped as in [`write_json`].

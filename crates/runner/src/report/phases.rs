@@ -6,11 +6,11 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use crate::report::width::Width;
-use crate::story::narration::Names;
-use crate::story::phases::{Outage, Phase, Wait};
+use crate::story::narration::DisplayNames;
+use crate::story::phases::{Outage, OutagePhase, PhaseKind};
 use crate::story::timeline::Timeline;
 use crate::story::why::{Answer, Question};
-use crate::story::{Story, account};
+use crate::story::{Trace, account};
 use sim_scenario::units::plural;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
@@ -24,7 +24,7 @@ const PHASES_MAX: usize = 12;
 const ROWS_MIN: usize = 4;
 
 /// The phases of one outage.
-struct Section {
+struct OutageSection {
     from: Time,
     /// `None` for the only outage of a run, which the opening has described.
     heading: Option<String>,
@@ -33,8 +33,8 @@ struct Section {
 }
 
 /// The parts that follow an opening. Each starts with a blank line.
-struct Account {
-    sections: Vec<Section>,
+struct OutageSummary {
+    sections: Vec<OutageSection>,
     remarks: Vec<String>,
     /// The number of outages that have no section.
     omitted: usize,
@@ -42,8 +42,8 @@ struct Account {
 
 /// Writes what follows the opening: the phases of the outages that `is_wanted` selects, and the
 /// remarks. It is shortened until it fits on the first screen.
-pub fn write_account(
-    story: &Story<'_>,
+pub fn write_summary(
+    trace: &Trace<'_>,
     outages: &[Outage],
     is_wanted: impl Fn(&Outage) -> bool,
     timeline: &Timeline,
@@ -51,28 +51,30 @@ pub fn write_account(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let names = &timeline.names;
-    let opening = [story.plan.header.title.clone(), account::opening(story, outages, names)];
+    let opening =
+        [trace.plan.header.title.clone(), account::opening_sentences(trace, outages, names)];
     let texts = opening.iter().filter(|text| !text.is_empty());
-    let used: usize = texts.map(|text| Width::default().lines(text).len()).sum();
+    let used: usize = texts.map(|text| Width::default().wrap_lines(text).len()).sum();
 
     // An outage that has not ended matters most, and then the longest.
     let mut wanted = Vec::from_iter(outages.iter().filter(|outage| is_wanted(outage)));
     wanted.shared_sort_by_key(|outage| Reverse((outage.is_ongoing, outage.length())));
     let omitted = wanted.split_off(wanted.len().min(OUTAGES_MAX)).len();
 
-    let mut account = Account { omitted, ..Account::of(story, outages, &wanted, timeline) };
-    while used + account.text(Width::default(), names).lines().count() > SCREEN_LINES {
-        let is_shorter = account.shorten();
+    let mut summary =
+        OutageSummary { omitted, ..OutageSummary::of(trace, outages, &wanted, timeline) };
+    while used + summary.text(Width::default(), names).lines().count() > SCREEN_LINES {
+        let is_shorter = summary.shorten();
         if !is_shorter {
             break;
         }
     }
-    write!(out, "{}", account.text(width, names))
+    write!(out, "{}", summary.text(width, names))
 }
 
-/// Like [`write_account`], but leaves nothing out.
-pub(super) fn write_full_account(
-    story: &Story<'_>,
+/// Like [`write_summary`], but leaves nothing out.
+pub(super) fn write_full_summary(
+    trace: &Trace<'_>,
     outages: &[Outage],
     is_wanted: impl Fn(&Outage) -> bool,
     timeline: &Timeline,
@@ -80,29 +82,36 @@ pub(super) fn write_full_account(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let wanted = Vec::from_iter(outages.iter().filter(|outage| is_wanted(outage)));
-    write!(out, "{}", Account::of(story, outages, &wanted, timeline).text(width, &timeline.names))
+    write!(
+        out,
+        "{}",
+        OutageSummary::of(trace, outages, &wanted, timeline).text(width, &timeline.names)
+    )
 }
 
-impl Account {
+impl OutageSummary {
     fn of(
-        story: &Story<'_>,
+        trace: &Trace<'_>,
         outages: &[Outage],
         shown: &[&Outage],
         timeline: &Timeline,
-    ) -> Account {
-        let Timeline { names, zero, .. } = timeline;
-        let mut remarks = Vec::from_iter(account::detection_remark(story, outages, names));
-        remarks.extend(account::remarks(story, names));
+    ) -> OutageSummary {
+        let Timeline { names, time_origin, .. } = timeline;
+        let mut remarks = Vec::from_iter(account::detection_remark(trace, outages, names));
+        remarks.extend(account::remarks(trace, names));
 
         let mut sections = Vec::new();
         for outage in shown {
             let heading = (outages.len() > 1).then(|| {
-                let from = account::length(outage.from.since(*zero));
-                format!("The outage of {} that began at {from}:", account::length(outage.length()))
+                let from = account::format_duration(outage.from.since(*time_origin));
+                format!(
+                    "The outage of {} that began at {from}:",
+                    account::format_duration(outage.length())
+                )
             });
-            sections.push(Section { heading, ..Section::of(outage) });
+            sections.push(OutageSection { heading, ..OutageSection::of(outage) });
         }
-        Account { sections, remarks, omitted: 0 }
+        OutageSummary { sections, remarks, omitted: 0 }
     }
 
     /// Drops or merges the least important part. Returns false if nothing can be left out.
@@ -126,7 +135,7 @@ impl Account {
         true
     }
 
-    fn text(&self, width: Width, names: &Names) -> String {
+    fn text(&self, width: Width, names: &DisplayNames) -> String {
         let mut sections = Vec::from_iter(&self.sections);
         sections.shared_sort_by_key(|section| section.from);
         let mut text = String::new();
@@ -140,7 +149,7 @@ impl Account {
             remarks.push(format!("`sim timeline --full` explains {outages}."));
         }
         if !remarks.is_empty() {
-            text += &format!("\n{}", width.paragraph(&remarks.join(" ")));
+            text += &format!("\n{}", width.wrap_paragraph(&remarks.join(" ")));
         }
         text
     }
@@ -148,7 +157,7 @@ impl Account {
 
 /// Writes the phases of the outage that an answer is about, if there is one, and a blank line.
 pub fn write_for_answer(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     question: &Question,
     answer: &Answer,
     width: Width,
@@ -156,60 +165,61 @@ pub fn write_for_answer(
 ) -> io::Result<()> {
     let Some(at) = answer.from else { return Ok(()) };
     let outage = match question {
-        Question::Outage(None) => outage_near(story, at),
+        Question::Outage(None) => outage_near(trace, at),
         Question::Why(subject) | Question::WhyNot(subject) if subject.is_cluster_state() => {
-            outage_near(story, at)
+            outage_near(trace, at)
         }
-        Question::SlowFailover(_) | Question::Recovery => Outage::at(story, at),
+        Question::SlowFailover(_) | Question::Recovery => Outage::at(trace, at),
         _ => None,
     };
     let Some(outage) = outage else { return Ok(()) };
-    write_outage(story, &outage, &answer.names, width, out)
+    write_outage(trace, &outage, &answer.names, width, out)
 }
 
 /// Returns the outage that a change of a node's cluster state at `at` belongs to.
-fn outage_near(story: &Story<'_>, at: Time) -> Option<Outage> {
+fn outage_near(trace: &Trace<'_>, at: Time) -> Option<Outage> {
     /// Replicas change their state slightly before or after the masters do.
     const MARGIN: Span = Span::millis(500);
 
     let distance = |outage: &Outage| at.0.abs_diff(at.clamp(outage.from, outage.to).0);
-    let nearest = Outage::all(story).into_iter().min_by_key(distance);
+    let nearest = Outage::all(trace).into_iter().min_by_key(distance);
     nearest.filter(|outage| distance(outage) <= MARGIN.0)
 }
 
 fn write_outage(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     outage: &Outage,
-    names: &Names,
+    names: &DisplayNames,
     width: Width,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let heading = Some(account::describe(story, outage, names));
-    writeln!(out, "{}", Section { heading, ..Section::of(outage) }.text(width, names))
+    let heading = Some(account::describe(trace, outage, names));
+    writeln!(out, "{}", OutageSection { heading, ..OutageSection::of(outage) }.text(width, names))
 }
 
-impl Section {
+impl OutageSection {
     /// Returns rows whose lengths add up to the printed length of the outage.
-    fn of(outage: &Outage) -> Section {
-        let row = |step: Phase| Row {
-            wait: Some(step.wait),
+    fn of(outage: &Outage) -> OutageSection {
+        let row = |step: OutagePhase| Row {
+            kind: Some(step.kind),
             length: step.length(),
             count: 1,
             is_uniform: true,
         };
-        let mut rows = Vec::from_iter(outage.steps().into_iter().map(row));
+        let mut rows = Vec::from_iter(outage.rounded_phases().into_iter().map(row));
         if rows.len() > PHASES_MAX {
             rows = merged_by_kind(&rows);
         }
-        Section { from: outage.from, heading: None, length: outage.length(), rows }
+        OutageSection { from: outage.from, heading: None, length: outage.length(), rows }
     }
 
-    fn text(&self, width: Width, names: &Names) -> String {
-        let mut text = self.heading.as_ref().map(|text| width.paragraph(text)).unwrap_or_default();
-        let column = account::length(self.length).len() + 2;
+    fn text(&self, width: Width, names: &DisplayNames) -> String {
+        let mut text =
+            self.heading.as_ref().map(|text| width.wrap_paragraph(text)).unwrap_or_default();
+        let column = account::format_duration(self.length).len() + 2;
         for row in &self.rows {
-            let length = format!("{:>column$}  ", account::length(row.length));
-            text += &width.hanging(&length, &row.text(names));
+            let length = format!("{:>column$}  ", account::format_duration(row.length));
+            text += &width.wrap_hanging(&length, &row.text(names));
         }
         text
     }
@@ -218,7 +228,7 @@ impl Section {
 #[derive(Clone, Copy)]
 struct Row {
     /// `None` for the sum of phases of different kinds.
-    wait: Option<Wait>,
+    kind: Option<PhaseKind>,
     length: Span,
     count: usize,
     /// True if all phases have the same reason.
@@ -226,20 +236,20 @@ struct Row {
 }
 
 impl Row {
-    fn text(&self, names: &Names) -> String {
-        let Some(wait) = self.wait else { return plural(self.count, "shorter phase") };
-        let mut text = wait.name().to_owned();
+    fn text(&self, names: &DisplayNames) -> String {
+        let Some(kind) = self.kind else { return plural(self.count, "shorter phase") };
+        let mut text = kind.name().to_owned();
         if self.count > 1 {
             text += &format!(", in {} phases", self.count);
         }
         if self.is_uniform {
-            text += &format!(": {}", wait.reason(names));
+            text += &format!(": {}", kind.reason(names));
         }
 
-        if let Some(setting) = wait.setting()
+        if let Some(setting) = kind.setting()
             && !text.contains(setting)
         {
-            let is_indirect = wait.grows_with_setting() && !wait.is_node_timeout();
+            let is_indirect = kind.grows_with_setting() && !kind.is_node_timeout();
             let relation = if is_indirect { "grows with " } else { "" };
             text += &format!(" ({relation}{setting})");
         }
@@ -248,7 +258,7 @@ impl Row {
 }
 
 fn merged_by_kind(rows: &[Row]) -> Vec<Row> {
-    let kind = |row: &Row| row.wait.map(|wait| (wait.name(), wait.setting()));
+    let kind = |row: &Row| row.kind.map(|wait| (wait.name(), wait.setting()));
     let mut merged: Vec<Row> = Vec::new();
     for row in rows {
         let Some(earlier) = merged.iter_mut().find(|earlier| kind(earlier) == kind(row)) else {
@@ -257,22 +267,22 @@ fn merged_by_kind(rows: &[Row]) -> Vec<Row> {
         };
         earlier.length = earlier.length + row.length;
         earlier.count += row.count;
-        earlier.is_uniform &= row.is_uniform && earlier.wait == row.wait;
+        earlier.is_uniform &= row.is_uniform && earlier.kind == row.kind;
     }
     merged
 }
 
 /// Adds the shortest row to a last one without a reason. Returns false if only one has a reason.
 fn fold_shortest(rows: &mut Vec<Row>) -> bool {
-    let explained = rows.iter().enumerate().filter(|(_, row)| row.wait.is_some());
+    let explained = rows.iter().enumerate().filter(|(_, row)| row.kind.is_some());
     if explained.clone().count() < 2 {
         return false;
     }
     let Some((shortest, _)) = explained.min_by_key(|(_, row)| row.length) else { return false };
     let row = rows.remove(shortest);
-    rows.push(Row { wait: None, ..row });
+    rows.push(Row { kind: None, ..row });
     *rows = merged_by_kind(rows);
-    rows.shared_sort_by_key(|row| row.wait.is_none());
+    rows.shared_sort_by_key(|row| row.kind.is_none());
     true
 }
 
@@ -293,17 +303,17 @@ impl PhaseRecord {
     /// Returns the phases of all outages. In version 1 of the JSON output, the wait for the next
     /// ping is a part of its node timeout.
     #[must_use]
-    pub fn all(outages: &[Outage], names: &Names) -> Vec<PhaseRecord> {
+    pub fn all(outages: &[Outage], names: &DisplayNames) -> Vec<PhaseRecord> {
         let mut records = Vec::new();
         let mut next_ping = None;
         for &(mut phase) in outages.iter().flat_map(|outage| &outage.phases) {
-            match phase.wait {
-                Wait::NextPing { .. } => {
+            match phase.kind {
+                PhaseKind::NextPing { .. } => {
                     next_ping = Some(phase);
                     continue;
                 }
-                Wait::PendingPing { master, timeout, silence, .. } => {
-                    phase.wait = Wait::NodeTimeout { master, timeout, silence };
+                PhaseKind::PendingPing { master, timeout, cause, .. } => {
+                    phase.kind = PhaseKind::NodeTimeout { master, timeout, cause };
                 }
                 _ => {}
             }
@@ -319,13 +329,13 @@ impl PhaseRecord {
     }
 
     #[must_use]
-    pub fn of(phase: &Phase, names: &Names) -> PhaseRecord {
+    pub fn of(phase: &OutagePhase, names: &DisplayNames) -> PhaseRecord {
         PhaseRecord {
             from_us: phase.from.0,
             to_us: phase.to.0,
-            name: phase.wait.name(),
-            text: phase.wait.reason(names),
-            setting: phase.wait.setting(),
+            name: phase.kind.name(),
+            text: phase.kind.reason(names),
+            setting: phase.kind.setting(),
             next_ping_us: None,
         }
     }

@@ -12,7 +12,7 @@ use sim_scenario::plan::Plan;
 pub(super) struct ServiceJson {
     clients: HistoryJson,
     sides: Vec<HistoryJson>,
-    doomed: Vec<DoomedJson>,
+    doomed: Vec<StaleMasterJson>,
 }
 
 #[derive(Serialize)]
@@ -45,7 +45,7 @@ struct PeriodJson {
 }
 
 #[derive(Serialize)]
-struct DoomedJson {
+struct StaleMasterJson {
     node: String,
     successor: String,
     slots: Vec<(u16, u16)>,
@@ -56,18 +56,22 @@ struct DoomedJson {
 impl ServiceJson {
     pub(super) fn new(record: &ServiceRecord, plan: &Plan) -> ServiceJson {
         ServiceJson {
-            clients: history(&[], &record.clients, plan),
+            clients: history_json(&[], &record.clients, plan),
             sides: record
                 .sides
                 .iter()
-                .map(|side| history(&side.nodes, &side.history, plan))
+                .map(|side| history_json(&side.nodes, &side.history, plan))
                 .collect(),
-            doomed: record.stale_periods.iter().map(|period| doomed(period, plan)).collect(),
+            doomed: record
+                .stale_periods
+                .iter()
+                .map(|period| stale_master_json(period, plan))
+                .collect(),
         }
     }
 }
 
-fn history(nodes: &[NodeNo], history: &ServiceHistory, plan: &Plan) -> HistoryJson {
+fn history_json(nodes: &[NodeNo], history: &ServiceHistory, plan: &Plan) -> HistoryJson {
     let downtime = history.downtime();
     HistoryJson {
         nodes: nodes.iter().map(|&node| plan.name(node)).collect(),
@@ -75,11 +79,11 @@ fn history(nodes: &[NodeNo], history: &ServiceHistory, plan: &Plan) -> HistoryJs
         to_us: history.end().0,
         downtime_us: downtime.total().as_micros(),
         partial: history.is_partial(),
-        outages: downtime.periods().iter().map(|outage| period(outage, plan)).collect(),
+        outages: downtime.periods().iter().map(|outage| period_json(outage, plan)).collect(),
     }
 }
 
-fn period(outage: &OutagePeriod, plan: &Plan) -> PeriodJson {
+fn period_json(outage: &OutagePeriod, plan: &Plan) -> PeriodJson {
     let service = outage.service;
     PeriodJson {
         slots: (outage.first.number(), outage.last.number()),
@@ -95,8 +99,8 @@ fn period(outage: &OutagePeriod, plan: &Plan) -> PeriodJson {
     }
 }
 
-fn doomed(period: &StaleMasterPeriod, plan: &Plan) -> DoomedJson {
-    DoomedJson {
+fn stale_master_json(period: &StaleMasterPeriod, plan: &Plan) -> StaleMasterJson {
+    StaleMasterJson {
         node: plan.name(period.node),
         successor: plan.name(period.successor),
         slots: period.slots.runs().map(|(first, last)| (first.number(), last.number())).collect(),

@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
-use crate::report::stable::{self, Epochs, StableNames, StableRecords};
+use crate::report::stable::{self, EpochMode, StableNames, StableRecords};
 use crate::report::transcript::Transcript;
 use crate::runner::record::{
     Channel, CliStart, Job, Record, RecordEvent, Sink, SinkHooks, Summary,
@@ -67,9 +67,9 @@ pub fn capture<E>(
         &mut transcript
     };
 
-    let mut selection = Selection::new(&plan.test.only, sink);
-    let summary = execute(&mut selection)?;
-    let unused_phrases = selection.unused_phrases();
+    let mut filter = PhraseFilter::new(&plan.test.only, sink);
+    let summary = execute(&mut filter)?;
+    let unused_phrases = filter.unused_phrases();
     // Writing to a vector cannot fail.
     let _ = transcript.finish();
 
@@ -78,7 +78,7 @@ pub fn capture<E>(
         text += &error_text(failure, plan.test.is_stable);
     }
     if plan.test.is_stable {
-        text = stable::rewrite(&text, &names, Epochs::of(plan));
+        text = stable::rewrite(&text, &names, EpochMode::of(plan));
     }
     Ok(SnapshotRun { text, summary, unused_phrases })
 }
@@ -99,7 +99,7 @@ fn error_text(failure: &Diagnostic, is_stable: bool) -> String {
 #[must_use]
 pub fn have_same_stable_form(one: &str, other: &str) -> bool {
     let names = StableNames::default();
-    stable::rewrite(one, &names, Epochs::Kept) == stable::rewrite(other, &names, Epochs::Kept)
+    stable::rewrite(one, &names, EpochMode::Kept) == stable::rewrite(other, &names, EpochMode::Kept)
 }
 
 /// Converts a stable snapshot that has this model revision to the current stable form.
@@ -119,7 +119,7 @@ struct Phrase<'p> {
 
 /// A sink that forwards only the commands and steps that match a phrase, along with their output.
 /// With no phrases, it forwards everything.
-struct Selection<'p> {
+struct PhraseFilter<'p> {
     sink: &'p mut dyn Sink,
     phrases: Vec<Phrase<'p>>,
     /// Whether the last command or step was selected.
@@ -152,12 +152,12 @@ fn words(text: &str) -> Vec<String> {
     words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
 }
 
-impl<'p> Selection<'p> {
-    fn new(only: &'p [Located<String>], sink: &'p mut dyn Sink) -> Selection<'p> {
+impl<'p> PhraseFilter<'p> {
+    fn new(only: &'p [Located<String>], sink: &'p mut dyn Sink) -> PhraseFilter<'p> {
         let phrase =
             |text: &'p Located<String>| Phrase { text, words: words(&text.value), is_used: false };
         let phrases = only.iter().map(phrase).collect();
-        Selection {
+        PhraseFilter {
             sink,
             phrases,
             is_selected: false,
@@ -217,12 +217,12 @@ impl<'p> Selection<'p> {
         };
     }
 
-    fn output(&mut self, like: &Record, text: String) -> ControlFlow<()> {
+    fn on_output(&mut self, like: &Record, text: String) -> ControlFlow<()> {
         let what = RecordEvent::Output(Job::Foreground, Channel::Stdout, text);
         self.sink.record(&Record { at: like.at, wall: like.wall, what })
     }
 
-    fn typed(&mut self, record: &Record, line: &str) -> ControlFlow<()> {
+    fn on_input(&mut self, record: &Record, line: &str) -> ControlFlow<()> {
         let is_selected = self.match_phrases(line);
         let Some(session) = &mut self.session else { return self.sink.record(record) };
         session.is_line_selected = is_selected;
@@ -233,24 +233,24 @@ impl<'p> Selection<'p> {
         if let Some(command) = session.command.take() {
             self.sink.record(&command)?;
         }
-        self.output(record, prompt)?;
+        self.on_output(record, prompt)?;
         self.sink.record(record)
     }
 
-    fn printed(&mut self, record: &Record, text: &str) -> ControlFlow<()> {
+    fn on_printed(&mut self, record: &Record, text: &str) -> ControlFlow<()> {
         let Some(session) = &mut self.session else { return self.sink.record(record) };
         session.prompt.push_str(text);
         let end = session.prompt.rfind('\n').map_or(0, |newline| newline + 1);
         let lines: String = session.prompt.drain(..end).collect();
         if session.is_line_selected {
-            self.output(record, lines)
+            self.on_output(record, lines)
         } else {
             ControlFlow::Continue(())
         }
     }
 }
 
-impl Sink for Selection<'_> {
+impl Sink for PhraseFilter<'_> {
     /// Forwards the commands and steps that a phrase selects, together with their output.
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if self.phrases.is_empty() {
@@ -259,8 +259,8 @@ impl Sink for Selection<'_> {
 
         let is_kept = match &record.what {
             // An interactive session is filtered line by line.
-            RecordEvent::Typed(line) => return self.typed(record, line),
-            RecordEvent::Output(Job::Foreground, _, text) => return self.printed(record, text),
+            RecordEvent::Typed(line) => return self.on_input(record, line),
+            RecordEvent::Output(Job::Foreground, _, text) => return self.on_printed(record, text),
 
             // These records are matched against the phrases.
             RecordEvent::Command(line) => {
@@ -286,7 +286,7 @@ impl Sink for Selection<'_> {
             RecordEvent::Log { .. } | RecordEvent::Workload(_) => self.is_selected,
 
             RecordEvent::Exited(..)
-            | RecordEvent::Lost(_)
+            | RecordEvent::LostWrite(_)
             | RecordEvent::Met(_)
             | RecordEvent::End(_) => true,
             RecordEvent::Begin { .. } | RecordEvent::Note(_) => false,
@@ -299,7 +299,7 @@ impl Sink for Selection<'_> {
     }
 }
 
-impl SinkHooks for Selection<'_> {
+impl SinkHooks for PhraseFilter<'_> {
     fn identify_nodes(&mut self, id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {
         self.sink.hooks().identify_nodes(id_of);
     }

@@ -11,7 +11,7 @@ use std::ops::ControlFlow;
 use anstyle::Style;
 
 use crate::report::width::Width;
-use crate::report::{keep_error, workload};
+use crate::report::{store_error, workload};
 use crate::runner::record::{Job, LogLine, Record, RecordEvent, Sink, StepDuration};
 use sim_scenario::units::human_readable;
 use sim_scenario::visible::Escaped;
@@ -29,7 +29,7 @@ pub struct Transcript<W> {
     /// The width at which comments are wrapped, if any.
     width: Option<Width>,
     shows_clock: bool,
-    last: LastOutput,
+    last_output: LastOutput,
     error: Option<io::Error>,
 }
 
@@ -42,24 +42,30 @@ enum LastOutput {
     /// A step other than a command.
     Step,
     /// A command or a line of typed input. Its reply comes next.
-    Typed,
+    Input,
     /// Output of a background program.
     Background,
     /// Any other output that ended with a newline.
     Line,
     /// Output without a trailing newline.
-    Open,
+    PartialLine,
 }
 
 impl<W: Write> Transcript<W> {
     /// Creates a transcript that writes to `out` and does not wrap comments.
     pub fn new(out: W) -> Transcript<W> {
-        Transcript { out, width: None, shows_clock: true, last: LastOutput::Nothing, error: None }
+        Transcript {
+            out,
+            width: None,
+            shows_clock: true,
+            last_output: LastOutput::Nothing,
+            error: None,
+        }
     }
 
     /// Wraps comments at `width`. Program output is never wrapped.
     #[must_use]
-    pub fn within(self, width: Width) -> Transcript<W> {
+    pub fn with_width(self, width: Width) -> Transcript<W> {
         Transcript { width: Some(width), ..self }
     }
 
@@ -81,8 +87,8 @@ impl<W: Write> Transcript<W> {
         match &record.what {
             // Commands and their output appear as they would in a terminal.
             RecordEvent::Command(text) => self.print_command(text),
-            RecordEvent::Typed(text) => self.raw(&format!("{text}\n"), LastOutput::Typed),
-            RecordEvent::Output(Job::Foreground, _, text) => self.raw(text, LastOutput::Line),
+            RecordEvent::Typed(text) => self.print_raw(&format!("{text}\n"), LastOutput::Input),
+            RecordEvent::Output(Job::Foreground, _, text) => self.print_raw(text, LastOutput::Line),
             RecordEvent::Output(Job::Background | Job::Beside(_), _, text) => {
                 self.print_background_output(text)
             }
@@ -92,46 +98,49 @@ impl<W: Write> Transcript<W> {
             // Other events appear as shell comments.
             RecordEvent::Begin { title, servers, seed, .. } => {
                 if !title.is_empty() {
-                    self.comment(title, LastOutput::Line)?;
+                    self.print_comment(title, LastOutput::Line)?;
                 }
-                self.comment(&format!("{servers}, seed {}", seed.0), LastOutput::Line)
+                self.print_comment(&format!("{servers}, seed {}", seed.0), LastOutput::Line)
             }
             RecordEvent::Note(text) => self.print_note(text),
-            RecordEvent::Step(text, took) => {
-                self.print_step(record.wall, &format!("{text}{}", duration_suffix(took)))
+            RecordEvent::Step(text, duration) => {
+                self.print_step(record.wall, &format!("{text}{}", duration_suffix(duration)))
             }
             RecordEvent::Pod(event) => self.print_step(record.wall, &event.text),
             RecordEvent::Aborted { requests, last } => {
                 self.end_line()?;
                 let text = format!("aborted after request {requests}: {last}");
-                self.timed(record.wall, &text, LastOutput::Line)
+                self.print_with_time(record.wall, &text, LastOutput::Line)
             }
             RecordEvent::Workload(outcome) => {
                 for line in workload::lines(outcome) {
-                    self.hanging("  ", &line, LastOutput::Step)?;
+                    self.print_hanging("  ", &line, LastOutput::Step)?;
                 }
                 Ok(())
             }
 
-            RecordEvent::Lost(_) | RecordEvent::Met(_) | RecordEvent::End(_) => Ok(()),
+            RecordEvent::LostWrite(_) | RecordEvent::Met(_) | RecordEvent::End(_) => Ok(()),
         }
     }
 
     fn print_command(&mut self, text: &str) -> io::Result<()> {
-        if self.last != LastOutput::Note {
+        if self.last_output != LastOutput::Note {
             self.end_block()?;
         }
         writeln!(self.out, "{COMMAND}$ {}{COMMAND:#}", Escaped(text))?;
-        self.last = LastOutput::Typed;
+        self.last_output = LastOutput::Input;
         Ok(())
     }
 
     fn print_background_output(&mut self, text: &str) -> io::Result<()> {
         // Separate background output from the unrelated command or step above it.
-        if !matches!(self.last, LastOutput::Typed | LastOutput::Background | LastOutput::Open) {
+        if !matches!(
+            self.last_output,
+            LastOutput::Input | LastOutput::Background | LastOutput::PartialLine
+        ) {
             self.end_block()?;
         }
-        self.raw(text, LastOutput::Background)
+        self.print_raw(text, LastOutput::Background)
     }
 
     fn print_log_line(&mut self, line: &LogLine, node: Option<&str>) -> io::Result<()> {
@@ -140,40 +149,40 @@ impl<W: Write> Transcript<W> {
             write!(self.out, "{node} | ")?;
         }
         writeln!(self.out, "{}", Escaped(&line.to_string()))?;
-        self.last = LastOutput::Line;
+        self.last_output = LastOutput::Line;
         Ok(())
     }
 
     fn print_note(&mut self, text: &str) -> io::Result<()> {
-        if self.last != LastOutput::Note {
+        if self.last_output != LastOutput::Note {
             self.end_block()?;
         }
-        self.comment(text, LastOutput::Note)
+        self.print_comment(text, LastOutput::Note)
     }
 
     fn print_step(&mut self, wall: Wall, text: &str) -> io::Result<()> {
-        if !matches!(self.last, LastOutput::Note | LastOutput::Step) {
+        if !matches!(self.last_output, LastOutput::Note | LastOutput::Step) {
             self.end_block()?;
         }
-        self.timed(wall, text, LastOutput::Step)
+        self.print_with_time(wall, text, LastOutput::Step)
     }
 
-    fn comment(&mut self, text: &str, kind: LastOutput) -> io::Result<()> {
-        self.hanging("", text, kind)
+    fn print_comment(&mut self, text: &str, kind: LastOutput) -> io::Result<()> {
+        self.print_hanging("", text, kind)
     }
 
-    fn timed(&mut self, wall: Wall, text: &str, kind: LastOutput) -> io::Result<()> {
+    fn print_with_time(&mut self, wall: Wall, text: &str, kind: LastOutput) -> io::Result<()> {
         if !self.shows_clock {
-            return self.comment(text, kind);
+            return self.print_comment(text, kind);
         }
-        self.hanging(&format!("{} ", time_of_day(wall)), text, kind)
+        self.print_hanging(&format!("{} ", time_of_day(wall)), text, kind)
     }
 
     /// Prints a comment with `before` as a prefix and a hanging indent.
-    fn hanging(&mut self, before: &str, text: &str, kind: LastOutput) -> io::Result<()> {
+    fn print_hanging(&mut self, before: &str, text: &str, kind: LastOutput) -> io::Result<()> {
         let text = Escaped(text).to_string();
         let lines = match self.width {
-            Some(width) => width.minus(COMMENT_PREFIX.len() + before.len()).lines(&text),
+            Some(width) => width.minus(COMMENT_PREFIX.len() + before.len()).wrap_lines(&text),
             None => vec![text],
         };
 
@@ -183,40 +192,40 @@ impl<W: Write> Transcript<W> {
             let line = format!("{COMMENT_PREFIX}{prefix}{line}");
             writeln!(self.out, "{COMMENT}{}{COMMENT:#}", line.trim_end())?;
         }
-        self.last = kind;
+        self.last_output = kind;
         Ok(())
     }
 
     /// Prints a chunk of program output. Sets `self.last` to `whole` if the chunk ends with a
-    /// newline, and to `LastOutput::Open` otherwise.
-    fn raw(&mut self, text: &str, whole: LastOutput) -> io::Result<()> {
+    /// newline, and to `LastOutput::PartialLine` otherwise.
+    fn print_raw(&mut self, text: &str, whole: LastOutput) -> io::Result<()> {
         if text.is_empty() {
             return Ok(());
         }
         write!(self.out, "{}", Escaped(text))?;
-        self.last = if text.ends_with('\n') { whole } else { LastOutput::Open };
+        self.last_output = if text.ends_with('\n') { whole } else { LastOutput::PartialLine };
         // Flush so that the prompt appears before the input that follows it.
-        if self.last == LastOutput::Open { self.out.flush() } else { Ok(()) }
+        if self.last_output == LastOutput::PartialLine { self.out.flush() } else { Ok(()) }
     }
 
     fn end_line(&mut self) -> io::Result<()> {
-        if self.last == LastOutput::Open {
+        if self.last_output == LastOutput::PartialLine {
             writeln!(self.out)?;
-            self.last = LastOutput::Line;
+            self.last_output = LastOutput::Line;
         }
         Ok(())
     }
 
     fn end_block(&mut self) -> io::Result<()> {
         self.end_line()?;
-        if self.last == LastOutput::Nothing { Ok(()) } else { writeln!(self.out) }
+        if self.last_output == LastOutput::Nothing { Ok(()) } else { writeln!(self.out) }
     }
 }
 
 impl<W: Write> Sink for Transcript<W> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         let result = self.print(record);
-        keep_error(result, &mut self.error)
+        store_error(result, &mut self.error)
     }
 }
 
@@ -228,10 +237,10 @@ fn time_of_day(wall: Wall) -> String {
 
 /// Formats a step's suffix, such as ` (3.157s)` or ` (already true)`. It is empty for instantaneous
 /// steps.
-fn duration_suffix(took: &StepDuration) -> String {
-    match &took.already {
-        Some(already) => format!(" ({already})"),
-        None if took.time == Span::ZERO => String::new(),
-        None => format!(" ({})", human_readable(took.time)),
+fn duration_suffix(duration: &StepDuration) -> String {
+    match &duration.already {
+        Some(remark) => format!(" ({remark})"),
+        None if duration.time == Span::ZERO => String::new(),
+        None => format!(" ({})", human_readable(duration.time)),
     }
 }

@@ -9,11 +9,11 @@ use serde::Serialize;
 use crate::report::json::VERSION;
 use crate::report::shell;
 use crate::report::table::{Column, padded_row};
-use crate::report::timeline::SHOWN_SPREAD;
+use crate::report::timeline::TIME_RANGE_THRESHOLD;
 use crate::report::width::Width;
 use crate::report::write_json_line;
 use crate::story::narrator::sentence;
-use crate::story::why::{Answer, Prompt, Reason};
+use crate::story::why::{Answer, ChainStep, SuggestedQuestion};
 use sim_scenario::durations::offset;
 use sim_scenario::visible::Escaped;
 use sim_store::time::Time;
@@ -29,20 +29,20 @@ pub struct WhyReport<'a> {
 }
 
 /// The maximum padded width of an event description in the list of suggested questions.
-const WHAT_MAX: usize = 50;
+const DESCRIPTION_WIDTH_MAX: usize = 50;
 
 /// A printable list of suggested questions about a run.
 #[derive(Debug)]
-pub struct PromptsReport<'a> {
+pub struct SuggestionsReport<'a> {
     /// The scenario as it was named on the command line.
     pub scenario: &'a str,
     /// Times are printed relative to this instant.
-    pub zero: Time,
-    pub prompts: &'a [Prompt],
+    pub time_origin: Time,
+    pub suggestions: &'a [SuggestedQuestion],
 }
 
 #[derive(Serialize)]
-struct PromptLine<'a> {
+struct SuggestionRecord<'a> {
     v: u32,
     #[serde(rename = "type")]
     kind: &'static str,
@@ -52,7 +52,7 @@ struct PromptLine<'a> {
     question: &'a str,
 }
 
-impl PromptsReport<'_> {
+impl SuggestionsReport<'_> {
     /// Writes the questions as text, with an example command.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
         self.text_with_options(&[], out)
@@ -60,7 +60,7 @@ impl PromptsReport<'_> {
 
     /// Like [`Self::text`], for a run that needs these command-line options to be repeated.
     pub fn text_with_options(&self, options: &[String], out: &mut dyn Write) -> io::Result<()> {
-        if self.prompts.is_empty() {
+        if self.suggestions.is_empty() {
             let text = "Nothing happened in the cluster that needs explaining.";
             return writeln!(
                 out,
@@ -69,34 +69,35 @@ impl PromptsReport<'_> {
         }
         writeln!(out, "Questions you can ask about this run:\n")?;
         let longest_description =
-            self.prompts.iter().map(|prompt| prompt.what.chars().count()).max();
+            self.suggestions.iter().map(|suggestion| suggestion.description.chars().count()).max();
         let columns = [
             Column::right(7),
-            Column::left(longest_description.unwrap_or(0).min(WHAT_MAX)),
+            Column::left(longest_description.unwrap_or(0).min(DESCRIPTION_WIDTH_MAX)),
             Column::left(0),
         ];
-        for Prompt { at, what, question } in self.prompts {
-            let cells = [offset(*at, self.zero), capitalise(what), shell::quote(question)];
+        for SuggestedQuestion { at, description, question } in self.suggestions {
+            let cells =
+                [offset(*at, self.time_origin), capitalise(description), shell::quote(question)];
             writeln!(out, "{}", Escaped(&padded_row(&columns, &cells)))?;
         }
 
-        let mut example_command = vec!["sim", "why", self.scenario, &self.prompts[0].question];
+        let mut example_command = vec!["sim", "why", self.scenario, &self.suggestions[0].question];
         example_command.extend(options.iter().map(String::as_str));
         writeln!(out, "\n  {}", Escaped(&shell::join(example_command)))
     }
 
     /// Writes one line of JSON per question.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
-        for Prompt { at, what, question } in self.prompts {
-            let line = PromptLine {
+        for SuggestedQuestion { at, description, question } in self.suggestions {
+            let record = SuggestionRecord {
                 v: VERSION,
                 kind: "question",
                 at_us: at.0,
-                zero_us: self.zero.0,
-                what,
+                zero_us: self.time_origin.0,
+                what: description,
                 question,
             };
-            write_json_line(out, &line)?;
+            write_json_line(out, &record)?;
         }
         Ok(())
     }
@@ -128,7 +129,7 @@ struct CauseRecord {
 /// Capitalises a sentence if it starts with an ordinary word. Node names and commands are left
 /// unchanged.
 fn capitalise(text: &str) -> String {
-    const WORDS: [&str; 20] = [
+    const CAPITALISABLE_WORDS: [&str; 20] = [
         "the",
         "all",
         "not",
@@ -152,7 +153,7 @@ fn capitalise(text: &str) -> String {
     ];
 
     let first_word = text.split(' ').next().unwrap_or_default();
-    if !WORDS.contains(&first_word) {
+    if !CAPITALISABLE_WORDS.contains(&first_word) {
         return text.to_owned();
     }
     format!("{}{}", text[..1].to_uppercase(), &text[1..])
@@ -170,11 +171,11 @@ impl WhyReport<'_> {
     }
 
     fn headline(&self) -> String {
-        let Answer { claim, because, from, reasons, notes, .. } = self.answer;
+        let Answer { claim, reason: because, from, chain, notes, .. } = self.answer;
         let mut sentence = format!("{claim}{}", self.period());
         if let Some(because) = because {
             sentence += &format!(", because {because}");
-        } else if from.is_none() && reasons.is_empty() && notes.is_empty() {
+        } else if from.is_none() && chain.is_empty() && notes.is_empty() {
             sentence += "; this was so from the start";
         }
         sentence.push('.');
@@ -183,10 +184,10 @@ impl WhyReport<'_> {
 
     /// Returns the clause that states when the claim held, with a leading space.
     fn period(&self) -> String {
-        let from = self.answer.from.map(|time| offset(time, self.answer.zero));
-        let to = self.answer.to.map(|time| offset(time, self.answer.zero));
+        let from = self.answer.from.map(|time| offset(time, self.answer.time_origin));
+        let to = self.answer.to.map(|time| offset(time, self.answer.time_origin));
         match (from, to) {
-            (Some(from), _) if self.answer.is_moment => format!(" at {from}"),
+            (Some(from), _) if self.answer.is_instant => format!(" at {from}"),
             (Some(from), Some(to)) => format!(" from {from} to {to}"),
             (Some(from), None) => format!(" from {from} onwards"),
             (None, Some(to)) => format!(" until {to}"),
@@ -196,23 +197,23 @@ impl WhyReport<'_> {
 
     /// Writes the answer as text, 80 columns wide.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.text_within(Width::default(), out)
+        self.write_wrapped(Width::default(), out)
     }
 
     /// Writes the answer as text, wrapped to `width`.
-    pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
+    pub fn write_wrapped(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let bold = anstyle::Style::new().bold();
-        for line in width.lines(&Escaped(&self.headline()).to_string()) {
+        for line in width.wrap_lines(&Escaped(&self.headline()).to_string()) {
             writeln!(out, "{bold}{line}{bold:#}")?;
         }
         for note in self.notes() {
-            write!(out, "{}", width.hanging("- ", &Escaped(&note).to_string()))?;
+            write!(out, "{}", width.wrap_hanging("- ", &Escaped(&note).to_string()))?;
         }
 
-        for reason in &self.answer.reasons {
-            let timestamp = offset(reason.at, self.answer.zero);
-            let text = Escaped(&self.line(reason)).to_string();
-            for (index, part) in width.minus(INDENT).lines(&text).iter().enumerate() {
+        for step in &self.answer.chain {
+            let timestamp = offset(step.at, self.answer.time_origin);
+            let text = Escaped(&self.line(step)).to_string();
+            for (index, part) in width.minus(INDENT).wrap_lines(&text).iter().enumerate() {
                 let time = if index == 0 { timestamp.as_str() } else { "" };
                 writeln!(out, "{time:>7}  {part}")?;
             }
@@ -224,15 +225,15 @@ impl WhyReport<'_> {
     #[must_use]
     pub fn summary(&self, label: &str, width: Width) -> String {
         const EVENTS_AT_EACH_END: usize = 2;
-        let mut text = width.hanging(label, &Escaped(&self.sentence()).to_string());
+        let mut text = width.wrap_hanging(label, &Escaped(&self.sentence()).to_string());
 
         // The middle of the chain is replaced by one line, if that saves any lines.
-        let reasons = &self.answer.reasons;
-        let middle = EVENTS_AT_EACH_END..reasons.len().saturating_sub(EVENTS_AT_EACH_END);
-        for (index, reason) in reasons.iter().enumerate() {
+        let steps = &self.answer.chain;
+        let middle = EVENTS_AT_EACH_END..steps.len().saturating_sub(EVENTS_AT_EACH_END);
+        for (index, step) in steps.iter().enumerate() {
             if middle.len() < 2 || !middle.contains(&index) {
-                let time = format!("{:>7}  ", offset(reason.at, self.answer.zero));
-                text += &width.hanging(&time, &Escaped(&self.line(reason)).to_string());
+                let time = format!("{:>7}  ", offset(step.at, self.answer.time_origin));
+                text += &width.wrap_hanging(&time, &Escaped(&self.line(step)).to_string());
             } else if index == middle.start {
                 text += &format!("{:>7}  ({} more events)\n", "…", middle.len());
             }
@@ -240,10 +241,10 @@ impl WhyReport<'_> {
         text
     }
 
-    fn line(&self, reason: &Reason) -> String {
-        let mut text = reason.text.clone();
-        if reason.until.since(reason.at) >= SHOWN_SPREAD {
-            text += &format!(" (last at {})", offset(reason.until, self.answer.zero));
+    fn line(&self, step: &ChainStep) -> String {
+        let mut text = step.text.clone();
+        if step.until.since(step.at) >= TIME_RANGE_THRESHOLD {
+            text += &format!(" (last at {})", offset(step.until, self.answer.time_origin));
         }
 
         sentence(&text, &self.answer.names)
@@ -251,11 +252,11 @@ impl WhyReport<'_> {
 
     /// Writes the answer as one line of JSON.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
-        let to_record = |reason: &Reason| CauseRecord {
-            at_us: reason.at.0,
-            until_us: reason.until.0,
-            text: reason.text.clone(),
-            because: reason.after.clone(),
+        let to_record = |step: &ChainStep| CauseRecord {
+            at_us: step.at.0,
+            until_us: step.until.0,
+            text: step.text.clone(),
+            because: step.causes.clone(),
         };
         let line = ReasonRecord {
             v: VERSION,
@@ -264,8 +265,8 @@ impl WhyReport<'_> {
             answer: self.sentence(),
             from_us: self.answer.from.map(|at| at.0),
             to_us: self.answer.to.map(|at| at.0),
-            zero_us: self.answer.zero.0,
-            reasons: self.answer.reasons.iter().map(to_record).collect(),
+            zero_us: self.answer.time_origin.0,
+            reasons: self.answer.chain.iter().map(to_record).collect(),
         };
         write_json_line(out, &line)
     }
@@ -273,15 +274,16 @@ impl WhyReport<'_> {
     /// Writes the answer as a Graphviz graph, with an edge from each cause to its effect.
     pub fn dot(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut graph: DiGraph<String, &str> = DiGraph::new();
-        let reasons = &self.answer.reasons;
+        let steps = &self.answer.chain;
         let mut nodes = Vec::new();
-        for reason in reasons {
-            let label = format!("{}\n{}", offset(reason.at, self.answer.zero), self.line(reason));
+        for step in steps {
+            let label =
+                format!("{}\n{}", offset(step.at, self.answer.time_origin), self.line(step));
             nodes.push(graph.add_node(label));
         }
 
-        for (reason, &node) in reasons.iter().zip(&nodes) {
-            for cause in reason.after.iter().filter_map(|&cause| nodes.get(cause)) {
+        for (step, &node) in steps.iter().zip(&nodes) {
+            for cause in step.causes.iter().filter_map(|&cause| nodes.get(cause)) {
                 graph.add_edge(*cause, node, "");
             }
         }

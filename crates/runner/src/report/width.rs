@@ -42,30 +42,31 @@ impl Width {
 
     /// Wraps text at spaces. A word that is wider than a line is not split.
     #[must_use]
-    pub fn lines(self, text: &str) -> Vec<String> {
+    pub fn wrap_lines(self, text: &str) -> Vec<String> {
         self.wrap(text, "", "")
     }
 
     /// Wraps text and terminates each line with a newline.
     #[must_use]
-    pub fn paragraph(self, text: &str) -> String {
-        self.hanging("", text)
+    pub fn wrap_paragraph(self, text: &str) -> String {
+        self.wrap_hanging("", text)
     }
 
     /// Wraps text with a hanging indent. The first line starts with `before`, and the remaining
     /// lines are indented to match.
     #[must_use]
-    pub fn hanging(self, before: &str, text: &str) -> String {
+    pub fn wrap_hanging(self, before: &str, text: &str) -> String {
         let indent = " ".repeat(textwrap::core::display_width(before));
         self.wrap(text, before, &indent).iter().map(|line| format!("{line}\n")).collect()
     }
 
     /// Joins items with two spaces and wraps the result without splitting any item.
     #[must_use]
-    pub fn items<'t>(self, items: impl IntoIterator<Item = &'t str>) -> String {
-        const BLANK: &str = "\u{a0}";
-        let items: Vec<String> = items.into_iter().map(|item| item.replace(' ', BLANK)).collect();
-        self.paragraph(&items.join("  ")).replace(BLANK, " ")
+    pub fn wrap_items<'t>(self, items: impl IntoIterator<Item = &'t str>) -> String {
+        const NO_BREAK_SPACE: &str = "\u{a0}";
+        let items: Vec<String> =
+            items.into_iter().map(|item| item.replace(' ', NO_BREAK_SPACE)).collect();
+        self.wrap_paragraph(&items.join("  ")).replace(NO_BREAK_SPACE, " ")
     }
 
     fn wrap(self, text: &str, first: &str, others: &str) -> Vec<String> {
@@ -86,20 +87,20 @@ mod tests {
 
     #[test]
     fn text_breaks_between_words() {
-        assert_eq!(Width(7).lines("one two three"), ["one two", "three"]);
-        assert_eq!(Width(4).lines("a-long-word b"), ["a-long-word", "b"]);
-        assert_eq!(Width(9).lines("클러스터 노드"), ["클러스터", "노드"]);
+        assert_eq!(Width(7).wrap_lines("one two three"), ["one two", "three"]);
+        assert_eq!(Width(4).wrap_lines("a-long-word b"), ["a-long-word", "b"]);
+        assert_eq!(Width(9).wrap_lines("클러스터 노드"), ["클러스터", "노드"]);
     }
 
     #[test]
     fn hanging_indent_matches_the_prefix() {
-        assert_eq!(Width(9).hanging("- ", "one two three"), "- one two\n  three\n");
-        assert_eq!(Width(9).paragraph("one two three"), "one two\nthree\n");
+        assert_eq!(Width(9).wrap_hanging("- ", "one two three"), "- one two\n  three\n");
+        assert_eq!(Width(9).wrap_paragraph("one two three"), "one two\nthree\n");
     }
 
     #[test]
     fn items_are_not_split() {
-        assert_eq!(Width(14).items(["M master", "F failed", "x"]), "M master\nF failed  x\n");
+        assert_eq!(Width(14).wrap_items(["M master", "F failed", "x"]), "M master\nF failed  x\n");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The human-readable summary of a workload's results.
 
-use crate::runner::record::Outcome;
+use crate::runner::record::WorkloadOutcome;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Counter, WorkloadSummary, WriteLossCause, WriteLossEvent};
 use sim_scenario::units::{human_readable, plural};
@@ -11,17 +11,17 @@ use sim_store::time::Span;
 const LISTED_MAX: usize = 12;
 
 /// Returns the lines of the summary.
-pub(super) fn lines(outcome: &Outcome) -> Vec<String> {
+pub(super) fn lines(outcome: &WorkloadOutcome) -> Vec<String> {
     let summary = &outcome.summary;
     let mut lines = vec![writes_line(summary)];
-    lines.extend(refused(summary));
-    lines.extend(unanswered(summary));
+    lines.extend(describe_refused(summary));
+    lines.extend(describe_unanswered(summary));
     lines.push(format!(
         "{} acknowledged: {} kept, {} lost{}",
         summary.acknowledged,
         summary.kept,
         summary.losses.len(),
-        clause_if_any(summary.unknown, "in slots without a master"),
+        count_clause(summary.unknown, "in slots without a master"),
     ));
     lines.push(format!("{} applied without acknowledgement", summary.applied_unacked));
 
@@ -46,7 +46,7 @@ pub(super) fn lines(outcome: &Outcome) -> Vec<String> {
 }
 
 /// Returns a clause such as `, 3 given up`, or nothing if the count is zero.
-fn clause_if_any(count: u64, what: &str) -> String {
+fn count_clause(count: u64, what: &str) -> String {
     if count == 0 { String::new() } else { format!(", {count} {what}") }
 }
 
@@ -54,11 +54,11 @@ fn writes_line(summary: &WorkloadSummary) -> String {
     format!(
         "{} writes{}",
         summary.writes,
-        clause_if_any(summary.redirections, "redirections followed")
+        count_clause(summary.redirections, "redirections followed")
     )
 }
 
-fn refused(summary: &WorkloadSummary) -> Option<String> {
+fn describe_refused(summary: &WorkloadSummary) -> Option<String> {
     let total = summary.counter(Counter::Refused);
     if total == 0 {
         return None;
@@ -68,26 +68,29 @@ fn refused(summary: &WorkloadSummary) -> Option<String> {
     Some(format!("{total} refused: {}", codes.join(", ")))
 }
 
-fn unanswered(summary: &WorkloadSummary) -> Option<String> {
+fn describe_unanswered(summary: &WorkloadSummary) -> Option<String> {
     let WorkloadSummary { unanswered, unreachable, abandoned, too_few_replicas, .. } = *summary;
     if unanswered + unreachable + abandoned + too_few_replicas == 0 {
         return None;
     }
     Some(format!(
         "{unanswered} unanswered{}{}{}",
-        clause_if_any(unreachable, "with no node reachable"),
-        clause_if_any(abandoned, "given up"),
-        clause_if_any(too_few_replicas, "on too few replicas")
+        count_clause(unreachable, "with no node reachable"),
+        count_clause(abandoned, "given up"),
+        count_clause(too_few_replicas, "on too few replicas")
     ))
 }
 
 /// Lists the events that caused write loss, largest loss first.
-fn losses(outcome: &Outcome) -> Vec<String> {
+fn losses(outcome: &WorkloadOutcome) -> Vec<String> {
     let mut events: Vec<&WriteLossEvent> =
         outcome.summary.events.iter().filter(|event| event.lost > 0).collect();
     events.shared_sort_by_key(|event| std::cmp::Reverse(event.lost));
-    let mut lines: Vec<String> =
-        events.iter().take(LISTED_MAX).map(|event| lost_by(event, &outcome.nodes)).collect();
+    let mut lines: Vec<String> = events
+        .iter()
+        .take(LISTED_MAX)
+        .map(|event| describe_loss_event(event, &outcome.nodes))
+        .collect();
     let rest = events.get(LISTED_MAX..).unwrap_or_default();
     if !rest.is_empty() {
         let lost: u64 = rest.iter().map(|event| event.lost).sum();
@@ -97,7 +100,7 @@ fn losses(outcome: &Outcome) -> Vec<String> {
 }
 
 /// Describes how many acknowledged writes an event lost, and why. `nodes` holds the node names.
-fn lost_by(event: &WriteLossEvent, nodes: &[String]) -> String {
+fn describe_loss_event(event: &WriteLossEvent, nodes: &[String]) -> String {
     let name = |node: NodeNo| nodes.get(node.index()).map_or("?", String::as_str);
     let cause_text = match event.cause {
         WriteLossCause::Failover { successor: heir, master: Some(master), epoch } => format!(
@@ -144,11 +147,11 @@ fn outages(summary: &WorkloadSummary) -> Vec<String> {
     }
 
     for outage in outages {
-        let lasted = human_readable(outage.to.since(outage.from));
+        let duration = human_readable(outage.to.since(outage.from));
         let begin = human_readable(Span(outage.from.0));
         let ongoing = if outage.recovered { "" } else { ", ongoing" };
         lines.push(format!(
-            "slots {}-{}: {lasted} from +{begin}{ongoing}",
+            "slots {}-{}: {duration} from +{begin}{ongoing}",
             outage.first, outage.last
         ));
     }

@@ -9,7 +9,7 @@ use sim_scenario::plan::Plan;
 
 /// An acknowledged write that was lost.
 #[derive(Serialize)]
-pub(super) struct LostWrite {
+pub(super) struct LostWriteJson {
     workload: String,
     key: String,
     value: u32,
@@ -72,11 +72,11 @@ struct WriteOutageRecord {
 }
 
 /// Builds the record of a lost write.
-pub(super) fn lost(
+pub(super) fn lost_write_json(
     (workload, loss, cause): &(String, WriteLoss, WriteLossCause),
     plan: &Plan,
-) -> LostWrite {
-    LostWrite {
+) -> LostWriteJson {
+    LostWriteJson {
         workload: workload.clone(),
         key: loss.key.clone(),
         value: loss.value,
@@ -123,7 +123,7 @@ fn event_record(event: &WriteLossEvent, plan: &Plan) -> LossEventRecord {
 }
 
 /// Builds the summary record of a workload.
-pub(super) fn outcome(summary: &WorkloadSummary, plan: &Plan) -> WorkloadRecord {
+pub(super) fn workload_record(summary: &WorkloadSummary, plan: &Plan) -> WorkloadRecord {
     let outages = summary.outages.iter().map(|outage| WriteOutageRecord {
         first_slot: outage.first,
         last_slot: outage.last,

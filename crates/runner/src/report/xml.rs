@@ -4,9 +4,9 @@ use std::fmt::{self, Write as _};
 
 /// Text that is safe in an XML element or a double-quoted attribute.
 #[derive(Debug, Clone, Copy)]
-pub struct Escaped<'t>(pub &'t str);
+pub struct XmlEscaped<'t>(pub &'t str);
 
-impl fmt::Display for Escaped<'_> {
+impl fmt::Display for XmlEscaped<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.chars().try_for_each(|c| match c {
             '&' => f.write_str("&amp;"),
@@ -25,7 +25,7 @@ impl fmt::Display for Escaped<'_> {
 mod tests {
     #[test]
     fn markup_and_control_characters_are_replaced() {
-        let escaped = super::Escaped("<a href=\"x\">&\u{1b}\n").to_string();
+        let escaped = super::XmlEscaped("<a href=\"x\">&\u{1b}\n").to_string();
         assert_eq!(escaped, "&lt;a href=&quot;x&quot;&gt;&amp;\u{fffd}\n");
     }
 }

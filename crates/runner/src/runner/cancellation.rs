@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// The number of checks per reading of the clock, which is too slow to read after every event.
-const CHECKS_PER_READING: u32 = 64;
+const CHECKS_PER_CLOCK_READ: u32 = 64;
 
 thread_local! {
     static CURRENT: RefCell<Option<CancellationToken>> = const { RefCell::new(None) };
@@ -94,7 +94,7 @@ pub(super) struct RunCancellation {
 }
 
 impl RunCancellation {
-    pub(super) fn of_this_thread() -> Option<RunCancellation> {
+    pub(super) fn for_current_thread() -> Option<RunCancellation> {
         let token = CURRENT.with_borrow(Clone::clone)?;
         Some(RunCancellation { token, checks: Cell::new(0) })
     }
@@ -105,7 +105,7 @@ impl RunCancellation {
         if is_due && self.token.is_cancelled() {
             return true;
         }
-        self.checks.set((checks + 1) % CHECKS_PER_READING);
+        self.checks.set((checks + 1) % CHECKS_PER_CLOCK_READ);
         false
     }
 }

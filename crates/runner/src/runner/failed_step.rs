@@ -16,7 +16,7 @@ const MESSAGE_MAX: usize = 140;
 /// The way in which a step has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum FailureCause {
+pub enum StepFailureCause {
     /// A server replied with an error.
     ErrorReply,
     /// redis-cli could not connect, or lost its connection before the reply.
@@ -24,7 +24,7 @@ pub enum FailureCause {
     /// redis-cli or the container tool rejected the command line.
     NotRun,
     /// `redis-cli --cluster` exited with an error, for any reason.
-    GaveUp,
+    ClusterManagerFailed,
     /// Every node refused `--cluster call` or `set-timeout`.
     RefusedByAll,
     /// A pod step stopped before it had replaced all of its pods.
@@ -44,7 +44,7 @@ pub struct FailedStep {
     /// The command without the options of redis-cli, such as `set b 2`, or else the step.
     pub name: String,
     pub kind: StepKind,
-    pub cause: FailureCause,
+    pub cause: StepFailureCause,
     /// The error without redis-cli's formatting, or a clause that describes a stall or a timeout.
     pub message: String,
     /// The fix if the cause is known, and otherwise the check that would accept the failure.
@@ -58,7 +58,7 @@ impl FailedStep {
     #[must_use]
     pub fn evidence(&self) -> String {
         match self.cause {
-            FailureCause::Stalled | FailureCause::FailoverExpired => {
+            StepFailureCause::Stalled | StepFailureCause::FailoverExpired => {
                 let (first, rest) = self.message.split_at(1);
                 format!("{}{rest}.", first.to_ascii_uppercase())
             }
@@ -77,10 +77,12 @@ impl FailedStep {
 
     /// Returns one short sentence for an account of the run. `when` is the phrase for its time.
     pub(crate) fn sentence(&self, when: &str) -> String {
-        let name = clipped(&self.name, NAME_MAX);
-        let message = clipped(self.message.trim_end_matches('.'), MESSAGE_MAX);
+        let name = truncate(&self.name, NAME_MAX);
+        let message = truncate(self.message.trim_end_matches('.'), MESSAGE_MAX);
         match self.cause {
-            FailureCause::FailoverExpired => format!("`{name}` was accepted{when}, but {message}."),
+            StepFailureCause::FailoverExpired => {
+                format!("`{name}` was accepted{when}, but {message}.")
+            }
             _ => format!("`{name}` failed{when}: {message}."),
         }
     }
@@ -93,7 +95,7 @@ impl FailedStep {
     }
 }
 
-fn clipped(text: &str, length: usize) -> String {
+fn truncate(text: &str, length: usize) -> String {
     match text.char_indices().nth(length) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
@@ -102,45 +104,45 @@ fn clipped(text: &str, length: usize) -> String {
 
 /// The failed steps of several runs of one scenario, which may run in parallel.
 #[derive(Debug, Default)]
-pub struct FailureTally(Mutex<Tally>);
+pub struct FailedStepStats(Mutex<FailureCounts>);
 
 #[derive(Debug, Default)]
-struct Tally {
+struct FailureCounts {
     runs: usize,
-    by_offset: BTreeMap<usize, TalliedFailure>,
+    by_offset: BTreeMap<usize, CountedFailure>,
 }
 
 #[derive(Debug)]
-struct TalliedFailure {
+struct CountedFailure {
     runs: usize,
     /// The lowest seed with this failure, and the failure in that run.
     seed: Seed,
     failure: FailedStep,
 }
 
-impl FailureTally {
+impl FailedStepStats {
     /// Adds a run. The order in which runs are added does not matter.
     pub fn add_run(&self, seed: Seed, failures: Vec<FailedStep>) {
-        let mut tally = self.lock();
-        tally.runs += 1;
+        let mut counts = self.lock();
+        counts.runs += 1;
         for failure in failures {
-            let known = tally.by_offset.remove(&failure.span.start);
+            let known = counts.by_offset.remove(&failure.span.start);
             let runs = known.as_ref().map_or(0, |known| known.runs) + 1;
             let first = match known {
                 Some(known) if known.seed.0 <= seed.0 => known,
-                _ => TalliedFailure { runs, seed, failure },
+                _ => CountedFailure { runs, seed, failure },
             };
-            tally.by_offset.insert(first.failure.span.start, TalliedFailure { runs, ..first });
+            counts.by_offset.insert(first.failure.span.start, CountedFailure { runs, ..first });
         }
     }
 
     /// Returns a note for each step that has failed without a warning.
     #[must_use]
     pub fn notes(&self, plan: &Plan) -> Vec<String> {
-        let tally = self.lock();
+        let counts = self.lock();
         let mut notes = Vec::new();
-        for TalliedFailure { runs, seed, failure } in tally.by_offset.values() {
-            let extent = match tally.runs {
+        for CountedFailure { runs, seed, failure } in counts.by_offset.values() {
+            let extent = match counts.runs {
                 1 => String::new(),
                 total if *runs == total => format!(" with {runs} of {total} seeds"),
                 total => format!(" with {runs} of {total} seeds, first with seed {}", seed.0),
@@ -152,7 +154,7 @@ impl FailureTally {
         notes
     }
 
-    fn lock(&self) -> MutexGuard<'_, Tally> {
+    fn lock(&self) -> MutexGuard<'_, FailureCounts> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

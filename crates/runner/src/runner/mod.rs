@@ -23,17 +23,17 @@ use std::ops::ControlFlow;
 
 pub(crate) use crate::runner::simulator::changes::ChangeDetector;
 pub(crate) use crate::runner::simulator::describe_violation;
-pub use crate::runner::simulator::failure::{FailedAssertion, Outlook};
+pub use crate::runner::simulator::failure::{FailedAssertion, LateResult};
 pub use crate::runner::simulator::invariants::invariant_failure;
-pub use crate::runner::simulator::paused::{Continuation, PausedRun};
-pub(crate) use crate::runner::simulator::timing::assertions::{EarlyStep, Setback};
-pub use crate::runner::simulator::timing::seeds::{SeedDifference, Snapshot};
+pub use crate::runner::simulator::paused::{PausedRun, ResumedRunResult};
+pub(crate) use crate::runner::simulator::timing::assertions::{EarlyStep, TransientFailure};
+pub use crate::runner::simulator::timing::seeds::{SeedDifference, SnapshotFn};
 pub use crate::runner::simulator::view::WorldView;
 
-use crate::runner::interpreter::{CheckedOutput, Patience, WatchedCondition};
+use crate::runner::interpreter::{CheckedOutput, ReplyTimeout, WatchedCondition};
 use crate::runner::record::{Ending, Silence, Sink, Summary};
 use crate::runner::simulator::query::RunCopy;
-use crate::runner::simulator::{Runner, Suspended};
+use crate::runner::simulator::{Runner, SuspendedRun};
 use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Simulation;
@@ -84,7 +84,7 @@ impl Options {
 
 /// A seed that replaces the plan's seed partway through a run.
 #[derive(Debug, Clone, Copy)]
-pub struct LateSeed {
+pub struct Reseed {
     /// The time at which the new seed takes effect.
     pub from: Time,
     pub seed: Seed,
@@ -184,7 +184,7 @@ pub(crate) fn run_paced(
         runner.pacer = Some(pacer);
     }
     if let Some(observer) = observer {
-        runner.stage.world.observe(observer);
+        runner.simulation.world.observe(observer);
     }
     runner.run()
 }
@@ -209,32 +209,32 @@ pub fn run_sampled(
 ) -> Finished {
     let mut runner = Runner::new(plan, options, sink);
     runner.sampler = Some(sampler);
-    runner.stage.world.observe(observer);
+    runner.simulation.world.observe(observer);
     runner.run()
 }
 
-/// Runs a plan until `is_enough` returns true for the violations found so far. The run then ends
+/// Runs a plan until `should_stop` returns true for the violations found so far. The run then ends
 /// with [`Ending::Unheard`].
 pub fn run_until_violation(
     plan: &Plan,
     options: &Options,
-    late_seed: Option<LateSeed>,
-    is_enough: &dyn Fn(&Report) -> bool,
+    late_seed: Option<Reseed>,
+    should_stop: &dyn Fn(&Report) -> bool,
 ) -> Finished {
     let mut sink = Silence;
     let mut runner = Runner::new(plan, options, &mut sink);
-    runner.is_enough = Some(is_enough);
-    if let Some(LateSeed { from, seed }) = late_seed {
-        runner.stage.world.reseed_at(from, seed);
+    runner.should_stop = Some(should_stop);
+    if let Some(Reseed { from, seed }) = late_seed {
+        runner.simulation.world.reseed_at(from, seed);
     }
     runner.run()
 }
 
 /// Returns true if a condition currently holds. `output` is the output of the last command.
 #[must_use]
-pub fn holds(plan: &Plan, condition: &Condition, output: &str, world: &World) -> bool {
+pub fn condition_holds(plan: &Plan, condition: &Condition, output: &str, world: &World) -> bool {
     WatchedCondition::new(plan, condition)
-        .with_output(CheckedOutput::of_text(output))
+        .with_output(CheckedOutput::from_text(output))
         .for_observer()
         .holds(&WorldView(world))
 }
@@ -242,8 +242,8 @@ pub fn holds(plan: &Plan, condition: &Condition, output: &str, world: &World) ->
 /// Returns true if a query would get the expected reply within one second. The command is executed
 /// on a clone of the `World`, so the run is not affected.
 #[must_use]
-pub fn would_answer(plan: &Plan, inquiry: &ClientQuery, world: &World) -> bool {
-    let verdict = RunCopy::of_world(plan, world).probe(plan, inquiry, Patience::Probe, None);
+pub fn query_would_pass(plan: &Plan, query: &ClientQuery, world: &World) -> bool {
+    let verdict = RunCopy::from_world(plan, world).probe(plan, query, ReplyTimeout::Probe, None);
     matches!(verdict, Ok(Ok(_)))
 }
 
@@ -253,7 +253,7 @@ pub enum Halt {
     /// A step has failed.
     Failed(Ending, Diagnostic),
     /// The run reached its time limit or its requested stop time.
-    TimeUp,
+    TimeLimit,
     /// The sink, the pacer or the backend has cancelled the run.
     Cancelled,
 }

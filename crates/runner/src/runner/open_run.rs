@@ -5,11 +5,11 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::interpreter::{Backend, ClusterView, reasons, status_word};
-pub use crate::runner::interpreter::{NoReply, Redirections};
+use crate::runner::interpreter::{Backend, ClusterView, reasons, status_name};
+pub use crate::runner::interpreter::{NoReply, RedirectPolicy};
 use crate::runner::record::{Ending, Job, Record, RecordEvent, Silence, Sink};
-use crate::runner::session::is_context;
-use crate::runner::{Halt, Options, RunResult, Runner, Suspended, WorldView};
+use crate::runner::session::affects_parsing;
+use crate::runner::{Halt, Options, RunResult, Runner, SuspendedRun, WorldView};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Simulation;
 use sim_engine::world::{Fault, FaultError, Observer};
@@ -28,9 +28,9 @@ const IS_SUSPENDED: &str = "the run is only taken for the duration of `with_runn
 pub struct OpenRun {
     /// The scenario. Of the executed steps, it keeps only those that later ones may depend on.
     plan: Plan,
-    run: Option<Suspended>,
+    run: Option<SuspendedRun>,
     /// The number of the next step, which seeds its random choices.
-    number: u64,
+    next_step_number: u64,
     /// The time that a step may take beyond the durations that it states.
     step_limit: Span,
 }
@@ -42,17 +42,17 @@ impl OpenRun {
     /// Fails if the cluster does not fit in memory.
     pub fn new(plan: Plan, observers: Vec<Box<dyn Observer>>) -> RunResult<OpenRun> {
         let options = Options { judged: true, ..Options::default() };
-        let mut silence = Silence;
-        let mut runner = Runner::new(&plan, &options, &mut silence);
+        let mut null_sink = Silence;
+        let mut runner = Runner::new(&plan, &options, &mut null_sink);
         runner.script.enable_warnings();
         runner.check_node_tables()?;
         runner.logs.borrow_mut().keep_all();
         for observer in observers {
-            runner.stage.world.observe(observer);
+            runner.simulation.world.observe(observer);
         }
 
         let run = Some(runner.suspend());
-        Ok(OpenRun { step_limit: plan.header.limit, plan, run, number: 0 })
+        Ok(OpenRun { step_limit: plan.header.limit, plan, run, next_step_number: 0 })
     }
 
     /// Starts the plan's workloads and executes its script. Call this once, before any other step.
@@ -60,16 +60,16 @@ impl OpenRun {
     /// # Errors
     /// Fails if a step fails.
     pub fn run_script(&mut self) -> RunResult {
-        let horizon = self.stage().now() + self.step_limit;
+        let horizon = self.simulation().now() + self.step_limit;
         self.with_runner(horizon, &mut Silence, |runner| match runner.start_and_run_script() {
-            Err(Halt::TimeUp) => {
+            Err(Halt::TimeLimit) => {
                 Err(Halt::Failed(Ending::Limit, runner.script.limit_reached(runner.plan())))
             }
             outcome => outcome,
         })?;
 
         for step in std::mem::take(&mut self.plan.steps) {
-            self.remember(step);
+            self.record_step(step);
         }
         Ok(())
     }
@@ -80,31 +80,31 @@ impl OpenRun {
     }
 
     #[must_use]
-    pub fn stage(&self) -> &Simulation {
-        &self.run.as_ref().expect(IS_SUSPENDED).stage
+    pub fn simulation(&self) -> &Simulation {
+        &self.run.as_ref().expect(IS_SUSPENDED).simulation
     }
 
-    pub fn stage_mut(&mut self) -> &mut Simulation {
-        &mut self.run.as_mut().expect(IS_SUSPENDED).stage
+    pub fn simulation_mut(&mut self) -> &mut Simulation {
+        &mut self.run.as_mut().expect(IS_SUSPENDED).simulation
     }
 
     /// Returns the warnings that the run would have if its script ended now.
     #[must_use]
     pub fn warnings(&self) -> Vec<Diagnostic> {
         let run = self.run.as_ref().expect(IS_SUSPENDED);
-        run.script.final_warnings(&self.plan, &WorldView(&run.stage.world))
+        run.script.final_warnings(&self.plan, &WorldView(&run.simulation.world))
     }
 
     /// Describes each member that is not running or reports `cluster_state:fail`.
     #[must_use]
     pub fn unhealthy_nodes(&self) -> Vec<String> {
-        let view = WorldView(&self.stage().world);
+        let view = WorldView(&self.simulation().world);
         let mut descriptions = Vec::new();
         for node in self.plan.roster.members() {
             let name = self.plan.name(node);
             if !view.is_up(node) {
-                descriptions.push(format!("{name} is {}", status_word(view.status(node))));
-            } else if let Some(reason) = reasons::DownReason::of(&self.plan, &view, node) {
+                descriptions.push(format!("{name} is {}", status_name(view.status(node))));
+            } else if let Some(reason) = reasons::ClusterDownReason::of(&self.plan, &view, node) {
                 descriptions.push(format!("{name} reports fail: {}", reason.describe(false)));
             }
         }
@@ -115,7 +115,7 @@ impl OpenRun {
     #[must_use]
     pub fn log(&self, node: NodeNo) -> String {
         let logs = self.run.as_ref().expect(IS_SUSPENDED).logs.borrow();
-        logs.all_of(node).map(|line| format!("{line}\n")).collect()
+        logs.lines_of(node).map(|line| format!("{line}\n")).collect()
     }
 
     /// Parses steps without executing them.
@@ -131,25 +131,25 @@ impl OpenRun {
     /// # Errors
     /// Fails if the step fails, or a scheduled step that becomes due meanwhile.
     pub fn execute(&mut self, step: PlannedStep) -> RunResult<String> {
-        let begin = self.stage().now();
+        let begin = self.simulation().now();
         let deadline = continuation::latest_explicit_end(&step, begin) + self.step_limit;
         let index = self.plan.steps.len();
-        let number = self.number;
+        let number = self.next_step_number;
         let mut printed = StepOutput::default();
         let outcome = self.with_runner(deadline, &mut printed, |runner| {
             let outcome = runner.interpreter().run_step(index, number, &step);
-            runner.terminal_host().kill_abandoned_tool();
+            runner.terminal_host().kill_abandoned_cli();
             outcome
         });
 
         // The limit applies to this step alone, so the usual message about the run would be wrong.
         let timed_out = |label: String| {
             let message =
-                format!("timed out after {}", human_readable(self.stage().now().since(begin)));
+                format!("timed out after {}", human_readable(self.simulation().now().since(begin)));
             Err(Halt::Failed(Ending::Limit, Diagnostic::new(message, step.span.clone(), label)))
         };
         match outcome {
-            Err(Halt::TimeUp) => return timed_out("during this step".to_owned()),
+            Err(Halt::TimeLimit) => return timed_out("during this step".to_owned()),
             Err(Halt::Failed(Ending::Limit, failure)) => return timed_out(failure.label),
             outcome => outcome?,
         }
@@ -159,7 +159,7 @@ impl OpenRun {
         if matches!(step.step, Step::WaitForCli(_)) {
             output.clone_from(&self.run.as_ref().expect(IS_SUSPENDED).script.output);
         }
-        self.remember(step);
+        self.record_step(step);
         Ok(output)
     }
 
@@ -177,8 +177,8 @@ impl OpenRun {
     ///
     /// # Errors
     /// Fails if a scheduled step fails.
-    pub fn pass_until(&mut self, time: Time) -> RunResult {
-        self.with_runner(TIME_MAX, &mut Silence, |runner| runner.pass_until(time))
+    pub fn advance_to(&mut self, time: Time) -> RunResult {
+        self.with_runner(TIME_MAX, &mut Silence, |runner| runner.advance_to(time))
     }
 
     /// Advances time until `done` returns true. Returns false if `deadline` is reached first.
@@ -200,20 +200,20 @@ impl OpenRun {
     pub fn request(
         &mut self,
         node: NodeNo,
-        redirections: Redirections,
+        policy: RedirectPolicy,
         command: Args,
         deadline: Time,
     ) -> RunResult<Result<Reply, NoReply>> {
         self.with_runner(TIME_MAX, &mut Silence, |runner| {
-            runner.interpreter().request(node, redirections, command, deadline)
+            runner.interpreter().request(node, policy, command, deadline)
         })
     }
 
-    fn remember(&mut self, step: PlannedStep) {
+    fn record_step(&mut self, step: PlannedStep) {
         if !step.step.is_assertion() {
-            self.number += 1;
+            self.next_step_number += 1;
         }
-        if is_context(&step.step) || !AmbiguousWrite::find_all(&step.text).is_empty() {
+        if affects_parsing(&step.step) || !AmbiguousWrite::find_all(&step.text).is_empty() {
             self.plan.steps.push(step);
         }
     }
@@ -225,14 +225,14 @@ impl OpenRun {
         action: impl FnOnce(&mut Runner<'_>) -> T,
     ) -> T {
         let mut run = self.run.take().expect(IS_SUSPENDED);
-        run.script.horizon = horizon.min(TIME_MAX);
+        run.script.time_limit = horizon.min(TIME_MAX);
         // A query on a copy of the world takes its horizon from the plan.
-        self.plan.header.limit = run.script.horizon.since(Time::ZERO);
+        self.plan.header.limit = run.script.time_limit.since(Time::ZERO);
 
         let options = Options::default();
         let mut runner = run.resume(&self.plan, &options, sink);
         let outcome = action(&mut runner);
-        runner.script.review_differences(&self.plan, runner.stage.world.known_differences());
+        runner.script.review_differences(&self.plan, runner.simulation.world.known_differences());
         self.run = Some(runner.suspend());
         outcome
     }

@@ -43,29 +43,34 @@ pub trait Sink {
 
 /// The internal callbacks of a [`Sink`]. They are only called if [`Sink::hooks`] returns them.
 pub trait SinkHooks {
-    /// Returns true if [`SinkHooks::looks_on`] can return true at any time in the run. The runner
+    /// Returns true if [`SinkHooks::wants_inspection`] can return true at any time in the run. The runner
     /// calls this once, so that other sinks are not called after each event.
-    fn may_look(&mut self) -> bool {
+    fn may_inspect(&mut self) -> bool {
         false
     }
 
-    /// Returns true if the sink needs calls to [`SinkHooks::look`]. This disables fast-forwarding,
+    /// Returns true if the sink needs calls to [`SinkHooks::inspect`]. This disables fast-forwarding,
     /// which slows the run down but does not change its outcome.
-    fn looks_on(&mut self) -> bool {
+    fn wants_inspection(&mut self) -> bool {
         false
     }
 
-    /// Returns true if [`SinkHooks::look`] must also follow an event that only removes a refused
+    /// Returns true if [`SinkHooks::inspect`] must also follow an event that only removes a refused
     /// bus link.
-    fn looks_at_links(&mut self) -> bool {
-        self.looks_on()
+    fn inspects_links(&mut self) -> bool {
+        self.wants_inspection()
     }
 
     /// Inspects the world after an event. `output` is the output of the script's last command.
-    fn look(&mut self, _world: &World, _output: &str) {}
+    fn inspect(&mut self, _world: &World, _output: &str) {}
 
     /// Inspects a workload at the end of the run, if it has stopped or an expectation has failed.
-    fn look_at_unfinished(&mut self, _workload: &workload::WorkloadDriver, _world: &World) {}
+    fn inspect_unfinished_workload(
+        &mut self,
+        _workload: &workload::WorkloadDriver,
+        _world: &World,
+    ) {
+    }
 
     /// Called around the execution of each step.
     fn step_progress(&mut self, _at: Time, _step: &PlannedStep, _progress: StepProgress) {}
@@ -175,10 +180,10 @@ pub enum RecordEvent {
     Met(String),
     /// A lost acknowledged write, with the workload's name and the cause.
     #[doc(hidden)]
-    Lost(Box<(String, WriteLoss, WriteLossCause)>),
+    LostWrite(Box<(String, WriteLoss, WriteLossCause)>),
     /// The results of a stopped workload.
     #[doc(hidden)]
-    Workload(Box<Outcome>),
+    Workload(Box<WorkloadOutcome>),
     /// A line from a node's log.
     Log {
         /// The line.
@@ -194,11 +199,11 @@ pub enum RecordEvent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StepProgress {
     /// The script begins the step with this index. If the step is delayed, it is only scheduled.
-    Begins(usize),
-    Ends,
+    Started(usize),
+    Finished,
     /// A delayed step is due, and interrupts the script's current step.
-    TimerBegins,
-    TimerEnds,
+    TimerStarted,
+    TimerFinished,
 }
 
 /// The start of a redis-cli process.
@@ -278,7 +283,7 @@ impl From<Span> for StepDuration {
 
 /// The results of a workload.
 #[derive(Debug, Clone)]
-pub struct Outcome {
+pub struct WorkloadOutcome {
     pub summary: workload::WorkloadSummary,
     /// The node names, indexed by node number.
     pub nodes: Vec<String>,

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-pub use step::{FinishedStep, ParsedStep, RunningStep};
+pub use step::{FinishedStep, ResolvedStep, RunningStep};
 pub use wait::{PendingWait, SessionWait, WaitProgress};
 
 use crate::runner::WorldView;
@@ -24,9 +24,9 @@ use crate::runner::failed_step::FailedStep;
 use crate::runner::interpreter::WatchedCondition;
 use crate::runner::record::{Silence, Sink};
 use crate::runner::session::action_log::ActionLog;
-use crate::runner::session::export::{DoneStep, seconds};
+use crate::runner::session::export::{ExecutedStep, seconds};
 pub(super) use crate::runner::session::log_files::LogFiles;
-use crate::runner::{Halt, Options, RunResult, Runner, Suspended};
+use crate::runner::{Halt, Options, RunResult, Runner, SuspendedRun};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Simulation;
 use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
@@ -47,11 +47,11 @@ use sim_store::time::{Span, Time};
 const MAX_DURATION: Span = Span::secs(8_760 * 3_600);
 
 /// Loads a scenario from its text, including the files that it references.
-type Load<'a> = &'a dyn Fn(&str) -> Result<Plan, Box<Rejected>>;
+type LoadScenarioFn<'a> = &'a dyn Fn(&str) -> Result<Plan, Box<Rejected>>;
 
 /// A simulated cluster that is driven interactively by steps and external clients.
 pub struct LiveSession<'a> {
-    load: Load<'a>,
+    load: LoadScenarioFn<'a>,
     /// The scenario that the session started with.
     base: ScenarioFile,
     /// The context for parsing the next step. This plan keeps only the steps that later ones may
@@ -60,24 +60,24 @@ pub struct LiveSession<'a> {
     /// The plan of the most recent step, or the initial plan.
     plan: Plan,
     /// The state of the run between steps, or `None` while a `RunningStep` owns it.
-    run: Option<Suspended>,
-    /// While a step is running, `swap_stage` temporarily moves its `Simulation` here so that the session
+    run: Option<SuspendedRun>,
+    /// While a step is running, `swap_simulation` temporarily moves its `Simulation` here so that the session
     /// can access it. At other times, this is `None` or an empty placeholder.
-    lent: Option<Simulation>,
+    borrowed_simulation: Option<Simulation>,
     /// True if the last step was interrupted halfway, so the session cannot continue.
-    is_cut_short: bool,
+    is_interrupted: bool,
     /// The executed steps, with their start times.
-    done: Vec<DoneStep>,
+    executed_steps: Vec<ExecutedStep>,
     /// The number of the next step, which seeds its random choices.
-    number: u64,
+    next_step_number: u64,
     /// The recorded actions of external clients.
     recording: ActionLog,
     log_files: Rc<RefCell<LogFiles>>,
     /// A copy of the script's variables, which remains available while a step owns the run.
-    names: BTreeMap<String, BoundValue>,
+    variables: BTreeMap<String, BoundValue>,
     next_client: u32,
     /// The time and source of the most recent action.
-    acted: Option<(Time, Actor)>,
+    last_action: Option<(Time, Actor)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,7 +95,7 @@ pub struct SessionCondition(Plan);
 pub struct StepResult {
     /// The output of the programs that the step ran.
     pub output: String,
-    pub took: Span,
+    pub elapsed: Span,
 }
 
 /// An invalid or failed step.
@@ -120,7 +120,7 @@ impl StepResult {
     /// Adds the result of the next step of a sequence.
     pub fn append(&mut self, next: &StepResult) {
         self.output.push_str(&next.output);
-        self.took = self.took + next.took;
+        self.elapsed = self.elapsed + next.elapsed;
     }
 }
 
@@ -151,7 +151,7 @@ impl<'a> LiveSession<'a> {
     ///
     /// # Errors
     /// Returns an error if the scenario is invalid.
-    pub fn check(file: &ScenarioFile, load: Load<'_>) -> Result<Plan, Box<Rejected>> {
+    pub fn check(file: &ScenarioFile, load: LoadScenarioFn<'_>) -> Result<Plan, Box<Rejected>> {
         load(&text(&without_limit(file)))
     }
 
@@ -159,7 +159,10 @@ impl<'a> LiveSession<'a> {
     ///
     /// # Errors
     /// Returns an error if the scenario is invalid or one of its steps fails.
-    pub fn begin(file: &ScenarioFile, load: Load<'a>) -> Result<LiveSession<'a>, Box<Rejected>> {
+    pub fn begin(
+        file: &ScenarioFile,
+        load: LoadScenarioFn<'a>,
+    ) -> Result<LiveSession<'a>, Box<Rejected>> {
         // Keep the script's own time limit, so that a step that hangs fails just as it does in
         // `sim run`. If the limit is too short for the script to load, retry without it.
         let plan = load(&text(file)).or_else(|_| load(&text(&without_limit(file))))?;
@@ -171,16 +174,16 @@ impl<'a> LiveSession<'a> {
         let base = without_limit(file);
 
         let options = Options { without_logs: true, ..Options::default() };
-        let mut silence = Silence;
-        let mut runner = Runner::new(&plan, &options, &mut silence);
+        let mut null_sink = Silence;
+        let mut runner = Runner::new(&plan, &options, &mut null_sink);
         let log_files = Rc::new(RefCell::new(LogFiles::default()));
-        runner.stage.world.observe(Box::new(Rc::clone(&log_files)));
+        runner.simulation.world.observe(Box::new(Rc::clone(&log_files)));
         runner.script.enable_outcomes();
 
         let failure = match run_script_and_recording(&mut runner, &plan.recording) {
             Ok(()) | Err(Halt::Cancelled) => None,
             Err(Halt::Failed(_, diagnostic)) => Some(diagnostic),
-            Err(Halt::TimeUp) => Some(runner.script.limit_reached(&plan)),
+            Err(Halt::TimeLimit) => Some(runner.script.limit_reached(&plan)),
         };
         runner.logs.borrow_mut().session_files = Some(Rc::clone(&log_files));
         let run = runner.suspend();
@@ -189,13 +192,14 @@ impl<'a> LiveSession<'a> {
         }
 
         // The session's steps and clients continue where those of the script end.
-        let number = plan.steps.iter().filter(|step| !step.step.is_assertion()).count() as u64;
+        let next_step_number =
+            plan.steps.iter().filter(|step| !step.step.is_assertion()).count() as u64;
         let next_client = first_unused_client(&plan.recording);
-        let names = run.script.names.clone();
+        let variables = run.script.variables.clone();
 
         // New steps are parsed after the earlier ones that they may depend on, such as `let`.
-        let mut context = load(&text(&non_strict_without_recording(&base)))?;
-        context.steps.retain(|step| is_context(&step.step));
+        let mut context = load(&text(&lenient_copy(&base)))?;
+        context.steps.retain(|step| affects_parsing(&step.step));
 
         Ok(LiveSession {
             load,
@@ -203,15 +207,15 @@ impl<'a> LiveSession<'a> {
             context,
             plan,
             run: Some(run),
-            lent: None,
-            is_cut_short: false,
-            done: Vec::new(),
-            number,
+            borrowed_simulation: None,
+            is_interrupted: false,
+            executed_steps: Vec::new(),
+            next_step_number,
             recording: ActionLog::default(),
             log_files,
-            names,
+            variables,
             next_client,
-            acted: None,
+            last_action: None,
         })
     }
 
@@ -230,33 +234,37 @@ impl<'a> LiveSession<'a> {
         &self.plan
     }
 
-    fn stage(&self) -> &Simulation {
+    fn simulation(&self) -> &Simulation {
         if let Some(run) = &self.run {
-            return &run.stage;
+            return &run.simulation;
         }
-        self.lent.as_ref().expect("a running step lends its stage before the session is used")
+        self.borrowed_simulation
+            .as_ref()
+            .expect("a running step lends its stage before the session is used")
     }
 
-    fn stage_mut(&mut self) -> &mut Simulation {
+    fn simulation_mut(&mut self) -> &mut Simulation {
         if let Some(run) = &mut self.run {
-            return &mut run.stage;
+            return &mut run.simulation;
         }
-        self.lent.as_mut().expect("a running step lends its stage before the session is used")
+        self.borrowed_simulation
+            .as_mut()
+            .expect("a running step lends its stage before the session is used")
     }
 
     #[must_use]
     pub fn world(&self) -> &World {
-        &self.stage().world
+        &self.simulation().world
     }
 
     /// Registers an observer for the rest of the session.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
-        self.stage_mut().world.observe(observer);
+        self.simulation_mut().world.observe(observer);
     }
 
     #[must_use]
     pub fn now(&self) -> Time {
-        self.stage().now()
+        self.simulation().now()
     }
 
     /// Returns the time of the next scheduled event.
@@ -264,44 +272,48 @@ impl<'a> LiveSession<'a> {
     pub fn next_event(&self) -> Option<Time> {
         let timer = self.run.as_ref().map(|run| run.script.next_timer());
         let timer = timer.filter(|&due| due != sim_engine::stage::NEVER);
-        self.stage().next_event().into_iter().chain(timer).min()
+        self.simulation().next_event().into_iter().chain(timer).min()
     }
 
     #[must_use]
     pub fn status(&self, node: NodeNo) -> ProcessStatus {
-        self.stage().world.status(node)
+        self.simulation().world.status(node)
     }
 
     #[must_use]
     pub fn has_power(&self, node: NodeNo) -> bool {
-        self.stage().world.has_power(node)
+        self.simulation().world.has_power(node)
     }
 
-    fn with_runner<T>(&mut self, sink: &mut dyn Sink, act: impl FnOnce(&mut Runner<'_>) -> T) -> T {
+    fn with_runner<T>(
+        &mut self,
+        sink: &mut dyn Sink,
+        action: impl FnOnce(&mut Runner<'_>) -> T,
+    ) -> T {
         let options = Options { without_logs: true, ..Options::default() };
         let run = self.run.take().expect("the session owns its run between steps");
         let mut runner = run.resume(&self.plan, &options, sink);
-        let outcome = act(&mut runner);
+        let outcome = action(&mut runner);
         self.run = Some(runner.suspend());
         outcome
     }
 
     /// Returns the `Simulation` if no timer or redis-cli process is pending. In that case, time can be
     /// advanced without a `Runner`.
-    fn idle_stage(&mut self) -> Option<&mut Simulation> {
+    fn idle_simulation(&mut self) -> Option<&mut Simulation> {
         let run = self.run.as_mut()?;
-        run.is_idle().then_some(&mut run.stage)
+        run.is_idle().then_some(&mut run.simulation)
     }
 
     /// Advances virtual time to `until`.
-    pub fn pass(&mut self, until: Time) {
-        if let Some(simulation) = self.idle_stage() {
+    pub fn advance_to(&mut self, until: Time) {
+        if let Some(simulation) = self.idle_simulation() {
             // No event budget is set, so this cannot fail.
             let _ = simulation.run_until(until);
             return;
         }
         // This can only fail at the time limit, which is one year for a session.
-        let _ = self.with_runner(&mut Silence, |runner| runner.pass_until(until));
+        let _ = self.with_runner(&mut Silence, |runner| runner.advance_to(until));
     }
 
     /// Advances time until an external client receives an event or `until` is reached.
@@ -311,7 +323,7 @@ impl<'a> LiveSession<'a> {
 
     /// Advances time until `times` events are queued for external clients or `until` is reached.
     pub fn advance_until_client_events(&mut self, times: usize, until: Time) {
-        if let Some(simulation) = self.idle_stage() {
+        if let Some(simulation) = self.idle_simulation() {
             // No event budget is set, so this cannot fail.
             let _ = simulation.run_until_external_events(times, until);
             return;
@@ -323,25 +335,25 @@ impl<'a> LiveSession<'a> {
 
     /// Takes the next queued event for an external client.
     pub fn take_client_event(&mut self) -> Option<(u32, ClientEvent)> {
-        self.stage_mut().external.take()
+        self.simulation_mut().external.take()
     }
 
     /// Starts queueing events for external clients until they are [taken](LiveSession::heard).
-    pub fn listen(&mut self) {
+    pub fn queue_client_events(&mut self) {
         if let Some(run) = &mut self.run {
-            run.stage.external.collect_events();
-            run.stage.world.collect_remote_events();
+            run.simulation.external.collect_events();
+            run.simulation.world.collect_remote_events();
         }
     }
 
     /// Takes the next bus event for a real server that has joined the simulated cluster.
     pub fn take_server_event(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
-        self.stage_mut().world.take_remote_event()
+        self.simulation_mut().world.take_remote_event()
     }
 
     #[must_use]
     pub fn id_of_server(&self, node: NodeNo) -> Option<NodeId> {
-        let world = &self.stage().world;
+        let world = &self.simulation().world;
         world.remote_name(node).map(|name| world.ids().id(name))
     }
 
@@ -357,32 +369,32 @@ impl<'a> LiveSession<'a> {
             return;
         }
         let now = self.now();
-        if self.acted.is_some_and(|(at, last)| at == now && last != actor) {
-            self.pass(now + Span(1));
+        if self.last_action.is_some_and(|(at, last)| at == now && last != actor) {
+            self.advance_to(now + Span(1));
         } else if actor == Actor::Step {
             // A wait can end while other events are still due in the same microsecond. A replay
             // executes those events before the next step, so do the same here.
-            self.pass(now);
+            self.advance_to(now);
         }
-        self.acted = Some((self.now(), actor));
+        self.last_action = Some((self.now(), actor));
     }
 
     /// Applies an external client's action.
-    pub fn act(&mut self, client: u32, act: ClientAction) {
+    pub fn apply_client_action(&mut self, client: u32, action: ClientAction) {
         self.switch_actor(Actor::Client);
-        self.act_from_outside(ExternalAction::Client(client, act));
+        self.apply_external_action(ExternalAction::Client(client, action));
     }
 
     /// Prepares for commands that a client is about to send. This only affects speed.
     pub fn prefetch(&self, client: u32, commands: &[Args]) {
-        let simulation = self.stage();
+        let simulation = self.simulation();
         simulation.external.prefetch(&simulation.world, client, commands);
     }
 
     /// Applies a real server's action on one of its bus links.
-    pub fn act_as_server(&mut self, link: RemoteLink, act: RemoteAction) {
+    pub fn apply_server_action(&mut self, link: RemoteLink, action: RemoteAction) {
         self.switch_actor(Actor::Client);
-        self.act_from_outside(ExternalAction::Server(link, act));
+        self.apply_external_action(ExternalAction::Server(link, action));
     }
 
     /// Opens a bus link from the real server at `from` to a simulated node.
@@ -390,19 +402,19 @@ impl<'a> LiveSession<'a> {
         self.switch_actor(Actor::Client);
         // Run any events that are still due at the current time first, because they may also open
         // links.
-        self.pass(self.now());
-        let link = self.stage().world.next_remote_link();
-        self.act_from_outside(ExternalAction::Server(link, RemoteAction::Connect(from, to)));
+        self.advance_to(self.now());
+        let link = self.simulation().world.next_remote_link();
+        self.apply_external_action(ExternalAction::Server(link, RemoteAction::Connect(from, to)));
         link
     }
 
-    fn act_from_outside(&mut self, action: ExternalAction) {
+    fn apply_external_action(&mut self, action: ExternalAction) {
         let at = if self.is_in_step() { self.now() + Span(1) } else { self.now() };
         self.recording.push(at, &action);
         match &mut self.run {
             // No event budget is set, so this cannot fail.
-            Some(run) => drop(run.stage.apply_external(action)),
-            None => self.stage_mut().external.enqueue(RecordedAction { at, action }),
+            Some(run) => drop(run.simulation.apply_external(action)),
+            None => self.simulation_mut().external.enqueue(RecordedAction { at, action }),
         }
     }
 
@@ -434,12 +446,12 @@ impl<'a> LiveSession<'a> {
 
     #[must_use]
     pub fn evaluate(&self, SessionCondition(plan): &SessionCondition) -> bool {
-        let world = &self.stage().world;
+        let world = &self.simulation().world;
         match plan.steps.last().map(|step| &step.step) {
             Some(Step::Expect(condition)) => {
                 WatchedCondition::new(plan, condition).holds(&WorldView(world))
             }
-            Some(Step::ExpectReply(inquiry)) => super::would_answer(plan, inquiry, world),
+            Some(Step::ExpectReply(query)) => super::query_would_pass(plan, query, world),
             _ => false,
         }
     }
@@ -449,7 +461,7 @@ impl<'a> LiveSession<'a> {
     ///
     /// # Errors
     /// Returns an error if the line is a loop or an invalid sequence.
-    pub fn steps_in(&self, line: &str) -> Result<Vec<String>, StepError> {
+    pub fn split_steps(&self, line: &str) -> Result<Vec<String>, StepError> {
         let sequence = Sequence::split_with_names(Line::detached(line), &self.plan.roster)
             .map_err(references::invalid)?;
         if sequence.rounds.is_some() {
@@ -473,7 +485,7 @@ impl<'a> LiveSession<'a> {
 
     /// Parses a step, and returns a plan that ends with it.
     fn plan_of(&self, line: &str) -> Result<Plan, StepError> {
-        if self.steps_in(line)?.len() > 1 {
+        if self.split_steps(line)?.len() > 1 {
             return Err(StepError::invalid("expected a single step or condition, not a sequence"));
         }
         let mut script = ScriptBuilder::new(self.context.clone());
@@ -484,25 +496,27 @@ impl<'a> LiveSession<'a> {
     /// Returns the fingerprint of the session so far.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
-        self.stage().world.fingerprint()
+        self.simulation().world.fingerprint()
     }
 
     /// Returns the unmodelled features that clients have requested in this session.
     #[must_use]
-    pub fn unmodelled(&self) -> &sim_node::effect::UnmodelledRequests {
-        self.stage().world.unmodelled()
+    pub fn unmodelled_features(&self) -> &sim_node::effect::UnmodelledRequests {
+        self.simulation().world.unmodelled()
     }
 }
 
 /// Runs the initial script, lifts its time limit, and replays the rest of its recording.
 fn run_script_and_recording(runner: &mut Runner<'_>, recording: &[RecordedAction]) -> RunResult {
     runner.start_and_run_script()?;
-    runner.script.horizon = Time::ZERO + MAX_DURATION;
+    runner.script.time_limit = Time::ZERO + MAX_DURATION;
     if !recording.is_empty() {
-        runner.pass_until(runner.stage.external.last_action_at().unwrap_or(runner.stage.now()))?;
+        runner.advance_to(
+            runner.simulation.external.last_action_at().unwrap_or(runner.simulation.now()),
+        )?;
     }
     // The actions of live clients are not delayed.
-    runner.stage.external.resume(Span::ZERO);
+    runner.simulation.external.resume(Span::ZERO);
     Ok(())
 }
 
@@ -516,7 +530,7 @@ fn first_unused_client(recording: &[RecordedAction]) -> u32 {
 
 /// Returns true if later steps may depend on this one. That is the case if it defines a variable or
 /// an address, starts or stops a node, or starts a listener, a workload or a background redis-cli.
-pub(super) fn is_context(step: &Step) -> bool {
+pub(super) fn affects_parsing(step: &Step) -> bool {
     let assigns_address = step.moves().next().is_some();
     if assigns_address {
         return true;
@@ -542,7 +556,7 @@ pub(super) fn is_context(step: &Step) -> bool {
 
 /// Returns a copy of the scenario with the recording removed and strict mode disabled. Strict mode
 /// is unsuitable because a session may end before a fault has had any effect.
-fn non_strict_without_recording(file: &ScenarioFile) -> ScenarioFile {
+fn lenient_copy(file: &ScenarioFile) -> ScenarioFile {
     let mut file = ScenarioFile { recording: None, ..file.clone() };
     file.script.value.strict = Some(Located::new(false));
     file

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use crate::runner::failed_step::FailedStep;
-use crate::runner::interpreter::ENDS_UNDETECTED;
+use crate::runner::interpreter::UNDETECTED_FAULT_WARNING;
 use crate::runner::record::{CliStart, Record, Sink, SinkHooks, StepProgress};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WorkloadDriver;
@@ -21,38 +21,38 @@ use sim_store::time::Time;
 /// The warnings from loading a scenario and from any number of its runs.
 #[derive(Debug)]
 pub struct ScenarioWarnings {
-    before_run: Vec<Diagnostic>,
+    from_loading: Vec<Diagnostic>,
     /// The first warning of the lowest seed, for each offset in the source. The texts for one step
     /// can differ between seeds and between the rounds of a loop.
-    of_runs: BTreeMap<usize, (Seed, Diagnostic)>,
+    from_runs: BTreeMap<usize, (Seed, Diagnostic)>,
 }
 
 impl ScenarioWarnings {
     #[must_use]
-    pub fn on_model(plan: &Plan) -> ScenarioWarnings {
-        let mut before_run = [plan.warnings(), plan.model_warnings()].concat();
-        before_run.sort_by_key(|warning| warning.span.start);
-        ScenarioWarnings { before_run, of_runs: BTreeMap::new() }
+    pub fn for_model(plan: &Plan) -> ScenarioWarnings {
+        let mut from_loading = [plan.warnings(), plan.model_warnings()].concat();
+        from_loading.sort_by_key(|warning| warning.span.start);
+        ScenarioWarnings { from_loading, from_runs: BTreeMap::new() }
     }
 
     #[must_use]
-    pub fn on_servers(plan: &Plan) -> ScenarioWarnings {
-        ScenarioWarnings { before_run: plan.warnings(), of_runs: BTreeMap::new() }
+    pub fn for_real_servers(plan: &Plan) -> ScenarioWarnings {
+        ScenarioWarnings { from_loading: plan.warnings(), from_runs: BTreeMap::new() }
     }
 
     /// Adds the warnings of a run. The order in which runs are added does not matter.
     pub fn add_run(&mut self, seed: Seed, warnings: Vec<Diagnostic>) {
         for warning in warnings {
             let place = warning.span.start;
-            if self.of_runs.get(&place).is_none_or(|(known, _)| seed.0 < known.0) {
-                self.of_runs.insert(place, (seed, warning));
+            if self.from_runs.get(&place).is_none_or(|(known, _)| seed.0 < known.0) {
+                self.from_runs.insert(place, (seed, warning));
             }
         }
     }
 
     #[must_use]
     pub fn count(&self) -> usize {
-        self.before_run.len() + self.of_runs.len()
+        self.from_loading.len() + self.from_runs.len()
     }
 
     /// Returns the text of each warning, with ANSI colours and a trailing newline.
@@ -63,8 +63,8 @@ impl ScenarioWarnings {
 
     #[must_use]
     pub fn all(&self, plan: &Plan) -> Vec<Diagnostic> {
-        let mut warnings = self.before_run.clone();
-        for (seed, warning) in self.of_runs.values() {
+        let mut warnings = self.from_loading.clone();
+        for (seed, warning) in self.from_runs.values() {
             let mut warning = warning.clone();
             if *seed != plan.header.seed {
                 warning.message += &format!(" (seed {})", seed.0);
@@ -77,13 +77,16 @@ impl ScenarioWarnings {
     /// Returns the number of warnings that the script ends before a fault is detected.
     #[must_use]
     pub fn undetected_fault_count(&self) -> usize {
-        self.of_runs.values().filter(|(_, warning)| warning.message == ENDS_UNDETECTED).count()
+        self.from_runs
+            .values()
+            .filter(|(_, warning)| warning.message == UNDETECTED_FAULT_WARNING)
+            .count()
     }
 
     /// Returns the message with which the scenario fails, if it has warnings and they are denied.
     /// `flag` is an option that denies them even if the scenario does not.
     #[must_use]
-    pub fn denial(&self, plan: &Plan, flag: Option<&str>) -> Option<String> {
+    pub fn failure_message(&self, plan: &Plan, flag: Option<&str>) -> Option<String> {
         if self.count() == 0 {
             return None;
         }
@@ -116,19 +119,19 @@ pub fn collect<T>(
     options: CollectOptions,
     run: impl FnOnce(&mut dyn Sink) -> T,
 ) -> (T, RunDiagnostics) {
-    let mut collector = Collector { sink, options, found: RunDiagnostics::default() };
+    let mut collector = WarningCollector { sink, options, diagnostics: RunDiagnostics::default() };
     let result = run(&mut collector);
-    (result, collector.found)
+    (result, collector.diagnostics)
 }
 
-struct Collector<'a> {
+struct WarningCollector<'a> {
     sink: &'a mut dyn Sink,
     options: CollectOptions,
-    found: RunDiagnostics,
+    diagnostics: RunDiagnostics,
 }
 
 #[warn(clippy::missing_trait_methods, reason = "every method must be forwarded")]
-impl Sink for Collector<'_> {
+impl Sink for WarningCollector<'_> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         self.sink.record(record)
     }
@@ -147,41 +150,41 @@ impl Sink for Collector<'_> {
 }
 
 #[warn(clippy::missing_trait_methods, reason = "every method must be forwarded")]
-impl SinkHooks for Collector<'_> {
+impl SinkHooks for WarningCollector<'_> {
     fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
-        Some(&mut self.found.warnings)
+        Some(&mut self.diagnostics.warnings)
     }
 
     fn notes(&mut self) -> Option<&mut Vec<String>> {
-        self.options.notes.then_some(&mut self.found.notes)
+        self.options.notes.then_some(&mut self.diagnostics.notes)
     }
 
     fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
         if self.options.failed_steps {
-            Some(&mut self.found.failed_steps)
+            Some(&mut self.diagnostics.failed_steps)
         } else {
             self.sink.hooks().failed_steps()
         }
     }
 
-    fn looks_at_links(&mut self) -> bool {
-        self.sink.hooks().looks_at_links()
+    fn inspects_links(&mut self) -> bool {
+        self.sink.hooks().inspects_links()
     }
 
-    fn may_look(&mut self) -> bool {
-        self.sink.hooks().may_look()
+    fn may_inspect(&mut self) -> bool {
+        self.sink.hooks().may_inspect()
     }
 
-    fn looks_on(&mut self) -> bool {
-        self.sink.hooks().looks_on()
+    fn wants_inspection(&mut self) -> bool {
+        self.sink.hooks().wants_inspection()
     }
 
-    fn look(&mut self, world: &World, output: &str) {
-        self.sink.hooks().look(world, output);
+    fn inspect(&mut self, world: &World, output: &str) {
+        self.sink.hooks().inspect(world, output);
     }
 
-    fn look_at_unfinished(&mut self, workload: &WorkloadDriver, world: &World) {
-        self.sink.hooks().look_at_unfinished(workload, world);
+    fn inspect_unfinished_workload(&mut self, workload: &WorkloadDriver, world: &World) {
+        self.sink.hooks().inspect_unfinished_workload(workload, world);
     }
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
@@ -214,7 +217,7 @@ mod tests {
         let text = b"cluster = { masters = 3, formed = true }\nscript.steps = ['wait 1s']";
         let plan = sim_scenario::load("a.toml", text, &[]).unwrap();
         for seeds in [[5, 6, 7], [7, 5, 6]] {
-            let mut warnings = ScenarioWarnings::on_model(&plan);
+            let mut warnings = ScenarioWarnings::for_model(&plan);
             for seed in seeds {
                 let run = [("late", 9), ("again", 9), ("early", 0)]
                     .map(|(message, start)| Diagnostic::new(message, start..start + 1, ""));

@@ -9,7 +9,7 @@ use sim_store::time::Millis;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogEvent {
     QuorumReached(NodeId),
-    FailReceived { from: NodeId, about: NodeId },
+    FailReceived { from: NodeId, peer: NodeId },
     FailCleared(NodeId),
     ElectionScheduled { delay: Millis, rank: u32, offset: u64 },
     RankRaised { rank: u32, added: Millis },
@@ -18,10 +18,10 @@ pub enum LogEvent {
     ElectionExpired,
     DataTooOld,
     Vote { to: NodeId, epoch: Epoch },
-    VoteDenied { to: NodeId, why: VoteDenial },
+    VoteDenied { to: NodeId, reason: VoteDenial },
     FailoverRequested(NodeId),
     FailoverTimedOut,
-    TookOver,
+    Takeover,
     Migrating(NodeId),
     Imported,
     FullResync,

@@ -1,7 +1,7 @@
 //! The facts from which `sim diagnose` reconstructs incidents. Whether a message is harmless is
 //! decided by that command's catalogue, not here.
 
-use crate::server_log::line::Writer;
+use crate::server_log::line::LogRole;
 use crate::server_log::messages;
 use sim_store::id::NodeId;
 
@@ -12,11 +12,11 @@ pub enum LogFact {
     Starting,
     Standalone,
     Port(u16),
-    Myself {
+    OwnId {
         id: NodeId,
         is_new: bool,
     },
-    Loaded,
+    DataLoaded,
     Ready,
     /// The node got its first configEpoch from the tool that creates the cluster.
     EpochAssigned,
@@ -34,11 +34,11 @@ pub enum LogFact {
     StateFail,
     StateOk,
     Minority,
-    Uncovered,
-    Forgot(NodeId),
+    SlotsUncovered,
+    NodeForgotten(NodeId),
     ElectionScheduled,
     ElectionStarted(u64),
-    Won(u64),
+    ElectionWon(u64),
     TooFewVotes,
     DataTooOld,
     Vote {
@@ -54,24 +54,24 @@ pub enum LogFact {
     ManualRequested(NodeId),
     ManualTimedOut,
     /// The node became a replica of this node.
-    Follows(NodeId),
+    BecameReplica(NodeId),
     OldMaster(NodeId),
     FailedOver {
-        old: NodeId,
+        old_master: NodeId,
         new: NodeId,
     },
     Connecting(String),
     MasterLost,
     MasterTimeout,
-    Refused,
+    SyncConnectionRefused,
     /// A replica's request for a resync, with the replication ID and offset.
     SyncRequest {
-        history: NodeId,
+        replid: NodeId,
         offset: u64,
     },
     FullSync,
     Synced,
-    ReplicaAsks(String),
+    ReplicaRequestedSync(String),
     /// The master's reply to a request with this replication ID.
     SyncMismatch(NodeId),
     SyncContinued(u64),
@@ -86,13 +86,16 @@ impl LogFact {
 
     /// Returns the role that this fact implies, for a format that does not state it.
     #[must_use]
-    pub fn writer(&self) -> Writer {
+    pub fn implied_role(&self) -> LogRole {
         match self {
-            LogFact::Connecting(_) | LogFact::MasterLost | LogFact::Refused | LogFact::Synced => {
-                Writer::Replica
+            LogFact::Connecting(_)
+            | LogFact::MasterLost
+            | LogFact::SyncConnectionRefused
+            | LogFact::Synced => LogRole::Replica,
+            LogFact::Vote { .. } | LogFact::VoteDenied { .. } | LogFact::ElectionWon(_) => {
+                LogRole::Master
             }
-            LogFact::Vote { .. } | LogFact::VoteDenied { .. } | LogFact::Won(_) => Writer::Master,
-            _ => Writer::Unstated,
+            _ => LogRole::Unspecified,
         }
     }
 
@@ -119,9 +122,9 @@ impl LogFact {
 
     /// Returns true if a server can log this line many times in a row.
     #[must_use]
-    pub fn repeats(&self) -> bool {
-        use LogFact::{Connecting, DataTooOld, Other, Refused, TooFewVotes};
-        matches!(self, Other | Connecting(_) | Refused | DataTooOld | TooFewVotes)
+    pub fn can_repeat(&self) -> bool {
+        use LogFact::{Connecting, DataTooOld, Other, SyncConnectionRefused, TooFewVotes};
+        matches!(self, Other | Connecting(_) | SyncConnectionRefused | DataTooOld | TooFewVotes)
     }
 }
 

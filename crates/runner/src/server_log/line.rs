@@ -8,30 +8,30 @@ use jiff::tz::TimeZone;
 use serde_json::Value;
 
 /// Stands in for a missing year. It is a leap year, and earlier than any real log.
-const NO_YEAR: &str = "1904";
-/// A time between [`NO_YEAR`] and 1970, in milliseconds.
-const DATED_FROM: i64 = -1_000_000_000_000;
+const PLACEHOLDER_YEAR: &str = "1904";
+/// A time between [`PLACEHOLDER_YEAR`] and 1970, in milliseconds.
+const MIN_DATED_TIMESTAMP: i64 = -1_000_000_000_000;
 
 /// The severity of a log line, the highest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogLevel {
     Warning,
     Notice,
-    Unstated,
+    Unspecified,
     /// `verbose` or `debug`.
     Verbose,
 }
 
 /// The role letter of a log line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Writer {
+pub enum LogRole {
     Master,
     Replica,
     /// A forked child, or a server that has not stored its pid yet.
     Child,
     Sentinel,
     /// The format has no role.
-    Unstated,
+    Unspecified,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub struct ServerLine<'t> {
     pub label: String,
     pub pid: Option<u32>,
     pub level: LogLevel,
-    pub writer: Writer,
+    pub role: LogRole,
     /// Milliseconds since 1970 on the server's clock. A signal handler's line has no local time.
     pub at: Option<i64>,
     pub message: Cow<'t, str>,
@@ -49,7 +49,7 @@ pub struct ServerLine<'t> {
 impl ServerLine<'_> {
     /// Splits off a further record, which follows in the same line if a paste lost its line ends.
     pub fn split_off_next(&mut self) -> Option<ServerLine<'static>> {
-        let (prefix, next) = legacy(&self.message)?;
+        let (prefix, next) = parse_legacy(&self.message)?;
         let message = next.message.into_owned().into();
         let next = ServerLine { label: self.label.clone(), message, ..next };
         self.message = prefix.trim_end().to_owned().into();
@@ -60,22 +60,22 @@ impl ServerLine<'_> {
 /// Returns false for the time of a line that has no year.
 #[must_use]
 pub fn has_year(at: i64) -> bool {
-    at > DATED_FROM
+    at > MIN_DATED_TIMESTAMP
 }
 
 #[must_use]
 pub fn parse(line: &str) -> Option<ServerLine<'_>> {
-    let structured = line.find('{').and_then(|start| json(&line[..start], &line[start..]));
+    let structured = line.find('{').and_then(|start| parse_json(&line[..start], &line[start..]));
     structured
-        .or_else(|| legacy(line).map(|(_, record)| record))
-        .or_else(|| signal_handler(line))
-        .or_else(|| logfmt(line))
-        .or_else(|| syslog(line))
+        .or_else(|| parse_legacy(line).map(|(_, record)| record))
+        .or_else(|| parse_signal_handler(line))
+        .or_else(|| parse_logfmt(line))
+        .or_else(|| parse_syslog(line))
 }
 
 /// Parses `1:M 04 May 2026 03:12:21.410 * message`, and also returns the text before it. The pid,
 /// the role and the year are optional.
-pub(crate) fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
+pub(crate) fn parse_legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
     // The prefix is arbitrary, so look for a level mark between spaces and parse backwards from it.
     let bytes = line.as_bytes();
     for (mark_index, mark) in bytes.iter().enumerate().skip(2) {
@@ -92,11 +92,11 @@ pub(crate) fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
         }
 
         let Some((before_time, at)) = trailing_time(&line[..mark_index - 1]) else { continue };
-        let (prefix, pid, writer) = trailing_process(before_time.trim_end());
+        let (prefix, pid, role) = trailing_process(before_time.trim_end());
 
         // A single word, such as a number, only counts as a time after a role letter.
         let time = &line[before_time.len()..mark_index - 1];
-        if writer == Writer::Unstated && !time.contains(' ') {
+        if role == LogRole::Unspecified && !time.contains(' ') {
             continue;
         }
         // Other programs also put a hyphen after the time, so the verbose marks need a pid.
@@ -105,7 +105,7 @@ pub(crate) fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
         }
 
         let message = line[mark_index + 1..].trim_start().into();
-        let record = ServerLine { label: label(prefix), pid, level, writer, at: Some(at), message };
+        let record = ServerLine { label: label(prefix), pid, level, role, at: Some(at), message };
         return Some((prefix, record));
     }
     None
@@ -115,26 +115,26 @@ pub(crate) fn legacy(line: &str) -> Option<(&str, ServerLine<'_>)> {
 fn trailing_time(text: &str) -> Option<(&str, i64)> {
     [4, 3, 1].into_iter().find_map(|words| {
         let start = text.rmatch_indices(' ').nth(words - 1).map_or(0, |(space, _)| space + 1);
-        Some((&text[..start], timestamp(&text[start..])?))
+        Some((&text[..start], parse_timestamp(&text[start..])?))
     })
 }
 
 /// Splits `1:M`, `M`, or the `[1]` of Redis 2 and of Windows builds, from the end of `text`.
-fn trailing_process(text: &str) -> (&str, Option<u32>, Writer) {
+fn trailing_process(text: &str) -> (&str, Option<u32>, LogRole) {
     if let Some((prefix, pid)) = text.strip_suffix(']').and_then(|rest| rest.rsplit_once('['))
         && let Ok(pid) = pid.parse()
     {
-        return (prefix, Some(pid), Writer::Unstated);
+        return (prefix, Some(pid), LogRole::Unspecified);
     }
-    let writer = match text.rsplit([':', ' ']).next() {
-        Some("M") => Writer::Master,
-        Some("S") => Writer::Replica,
-        Some("C") => Writer::Child,
-        Some("X") => Writer::Sentinel,
-        _ => return (text, None, Writer::Unstated),
+    let role = match text.rsplit([':', ' ']).next() {
+        Some("M") => LogRole::Master,
+        Some("S") => LogRole::Replica,
+        Some("C") => LogRole::Child,
+        Some("X") => LogRole::Sentinel,
+        _ => return (text, None, LogRole::Unspecified),
     };
     let (prefix, pid) = trailing_pid(text[..text.len() - 1].trim_end_matches(':'));
-    (prefix, pid, writer)
+    (prefix, pid, role)
 }
 
 fn trailing_pid(text: &str) -> (&str, Option<u32>) {
@@ -143,21 +143,21 @@ fn trailing_pid(text: &str) -> (&str, Option<u32>) {
 }
 
 /// Parses `1:signal-handler (1777864341) message`.
-fn signal_handler(line: &str) -> Option<ServerLine<'_>> {
+fn parse_signal_handler(line: &str) -> Option<ServerLine<'_>> {
     let (before, rest) = line.split_once(":signal-handler (")?;
     let (prefix, pid) = trailing_pid(before);
     Some(ServerLine {
         label: label(prefix),
         pid,
         level: LogLevel::Warning,
-        writer: Writer::Master,
+        role: LogRole::Master,
         at: None,
         message: rest.split_once(')')?.1.trim_start().into(),
     })
 }
 
 /// Parses `May  4 03:12:21 host redis[1]: message`, the result of `syslog-enabled yes`.
-fn syslog(line: &str) -> Option<ServerLine<'_>> {
+fn parse_syslog(line: &str) -> Option<ServerLine<'_>> {
     let (head, message) = match line.split_once("]: ") {
         Some(parts) => parts,
         None => (line.strip_suffix("]:")?, ""),
@@ -173,15 +173,15 @@ fn syslog(line: &str) -> Option<ServerLine<'_>> {
 
     // The time is in ISO 8601, or in the traditional format without a year.
     let at = match words[..] {
-        [time, ..] if time.contains('T') => timestamp(time)?,
-        [month, day, time, ..] => timestamp(&format!("{day} {month} {time}"))?,
+        [time, ..] if time.contains('T') => parse_timestamp(time)?,
+        [month, day, time, ..] => parse_timestamp(&format!("{day} {month} {time}"))?,
         _ => return None,
     };
     Some(ServerLine {
         label: label(prefix),
         pid: Some(pid.parse().ok()?),
-        level: LogLevel::Unstated,
-        writer: Writer::Unstated,
+        level: LogLevel::Unspecified,
+        role: LogRole::Unspecified,
         at: Some(at),
         message: message.into(),
     })
@@ -189,7 +189,7 @@ fn syslog(line: &str) -> Option<ServerLine<'_>> {
 
 /// Returns the text that Docker or journald has wrapped in JSON, or else the line itself.
 #[must_use]
-pub fn unwrapped(line: &str) -> Cow<'_, str> {
+pub fn unwrap_json(line: &str) -> Cow<'_, str> {
     if let Some(start) = line.find('{')
         && let Ok(object) = serde_json::from_str::<Value>(&line[start..])
         && let Some(text) = first_string(&object, &["log", "MESSAGE"])
@@ -205,7 +205,7 @@ fn first_string<'v>(object: &'v Value, fields: &[&str]) -> Option<&'v str> {
 }
 
 /// Parses Valkey's JSON format, or a line that Docker or journald has wrapped in JSON.
-fn json(prefix: &str, text: &str) -> Option<ServerLine<'static>> {
+fn parse_json(prefix: &str, text: &str) -> Option<ServerLine<'static>> {
     let object: Value = serde_json::from_str(text).ok()?;
 
     // Valkey's own format.
@@ -215,9 +215,9 @@ fn json(prefix: &str, text: &str) -> Option<ServerLine<'static>> {
         return Some(ServerLine {
             label: label(prefix),
             pid: object["pid"].as_u64()?.try_into().ok(),
-            level: level(object["level"].as_str().unwrap_or_default()),
-            writer: writer(role),
-            at: Some(timestamp(time)?),
+            level: parse_level(object["level"].as_str().unwrap_or_default()),
+            role: parse_role(role),
+            at: Some(parse_timestamp(time)?),
             message: object["message"].as_str()?.to_owned().into(),
         });
     }
@@ -233,7 +233,7 @@ fn json(prefix: &str, text: &str) -> Option<ServerLine<'static>> {
 }
 
 /// Parses `pid=1 role=primary timestamp="…" level=notice message="…"`.
-fn logfmt(line: &str) -> Option<ServerLine<'_>> {
+fn parse_logfmt(line: &str) -> Option<ServerLine<'_>> {
     let (before, rest) = line.split_once(" role=")?;
     let (prefix, pid) = before.rsplit_once("pid=")?;
     let (role, rest) = rest.split_once(" timestamp=\"")?;
@@ -242,37 +242,38 @@ fn logfmt(line: &str) -> Option<ServerLine<'_>> {
     Some(ServerLine {
         label: label(prefix),
         pid: pid.parse().ok(),
-        level: level(severity.trim_start_matches(" level=")),
-        writer: writer(role),
-        at: Some(timestamp(time)?),
+        level: parse_level(severity.trim_start_matches(" level=")),
+        role: parse_role(role),
+        at: Some(parse_timestamp(time)?),
         message: message.strip_suffix('"').unwrap_or(message).into(),
     })
 }
 
-fn level(name: &str) -> LogLevel {
+fn parse_level(name: &str) -> LogLevel {
     match name {
         "warning" => LogLevel::Warning,
         "notice" => LogLevel::Notice,
         "verbose" | "info" | "debug" => LogLevel::Verbose,
-        _ => LogLevel::Unstated,
+        _ => LogLevel::Unspecified,
     }
 }
 
-fn writer(role: &str) -> Writer {
+fn parse_role(role: &str) -> LogRole {
     match role {
-        "primary" | "master" => Writer::Master,
-        "replica" | "slave" => Writer::Replica,
-        "sentinel" => Writer::Sentinel,
-        _ => Writer::Child,
+        "primary" | "master" => LogRole::Master,
+        "replica" | "slave" => LogRole::Replica,
+        "sentinel" => LogRole::Sentinel,
+        _ => LogRole::Child,
     }
 }
 
 /// Parses the three formats of `log-timestamp-format`, and that of Redis 4 and older.
-fn timestamp(text: &str) -> Option<i64> {
+fn parse_timestamp(text: &str) -> Option<i64> {
     let at = if text.contains(' ') {
         let time = match DateTime::strptime("%d %b %Y %H:%M:%S%.f", text) {
             Ok(time) if time.year() >= 1000 => time,
-            _ => DateTime::strptime("%Y %d %b %H:%M:%S%.f", format!("{NO_YEAR} {text}")).ok()?,
+            _ => DateTime::strptime("%Y %d %b %H:%M:%S%.f", format!("{PLACEHOLDER_YEAR} {text}"))
+                .ok()?,
         };
         TimeZone::UTC.to_timestamp(time).ok()?
     } else if text.contains('T') {
@@ -285,12 +286,13 @@ fn timestamp(text: &str) -> Option<i64> {
 
 /// Returns the words of a prefix that name the source, without dates, times and pids.
 fn label(prefix: &str) -> String {
-    let words = prefix.split_whitespace().map(undecorated).filter(|word| names_source(word));
+    let words =
+        prefix.split_whitespace().map(strip_decorations).filter(|word| is_source_name(word));
     words.take(3).collect::<Vec<_>>().join(" ")
 }
 
 /// Strips the brackets, quotes and numbers that collectors put around a name.
-fn undecorated(word: &str) -> &str {
+fn strip_decorations(word: &str) -> &str {
     let mut word = word.trim_start_matches(['[', '"', '\'', '`']);
 
     // `grep -n` puts the file name and the line number before the line.
@@ -311,8 +313,8 @@ fn undecorated(word: &str) -> &str {
     word.strip_prefix("pod/").and_then(|path| path.split('/').next()).unwrap_or(word)
 }
 
-fn names_source(word: &str) -> bool {
-    const NOISE: &str = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec Mon Tue Wed Thu Fri Sat \
+fn is_source_name(word: &str) -> bool {
+    const NOISE_WORDS: &str = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec Mon Tue Wed Thu Fri Sat \
                          Sun UTC stdout stderr F P";
 
     // An address would otherwise pass for a time.
@@ -320,7 +322,7 @@ fn names_source(word: &str) -> bool {
         return true;
     }
     let is_time = word.chars().all(|c| c.is_ascii_digit() || "-+:.,/TZ>*│".contains(c));
-    !is_time && !NOISE.split(' ').any(|noise| noise == word)
+    !is_time && !NOISE_WORDS.split(' ').any(|noise| noise == word)
 }
 
 /// Removes ANSI colour codes, which stern and Docker Compose add.

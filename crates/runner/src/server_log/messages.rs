@@ -13,29 +13,29 @@ use sim_store::id::NodeId;
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
-type RestParser<T> = fn(&str) -> Option<T>;
+type SuffixParser<T> = fn(&str) -> Option<T>;
 
 /// The start of a message, and the parsers for the rest of it.
 struct KnownMessage {
     start: &'static str,
-    fact: RestParser<LogFact>,
-    event: RestParser<LogEvent>,
+    fact: SuffixParser<LogFact>,
+    event: SuffixParser<LogEvent>,
 }
 
-const fn both(
+const fn fact_and_event(
     start: &'static str,
-    fact: RestParser<LogFact>,
-    event: RestParser<LogEvent>,
+    fact: SuffixParser<LogFact>,
+    event: SuffixParser<LogEvent>,
 ) -> KnownMessage {
     KnownMessage { start, fact, event }
 }
 
-const fn fact(start: &'static str, parse: RestParser<LogFact>) -> KnownMessage {
-    both(start, parse, |_| None)
+const fn fact(start: &'static str, parse: SuffixParser<LogFact>) -> KnownMessage {
+    fact_and_event(start, parse, |_| None)
 }
 
-const fn event(start: &'static str, parse: RestParser<LogEvent>) -> KnownMessage {
-    both(start, |_| None, parse)
+const fn event(start: &'static str, parse: SuffixParser<LogEvent>) -> KnownMessage {
+    fact_and_event(start, |_| None, parse)
 }
 
 /// The first parser that succeeds wins.
@@ -46,12 +46,12 @@ const MESSAGES: &[KnownMessage] = &[
     fact("Running mode=standalone", |_| Some(LogFact::Standalone)),
     fact("Running mode=cluster, port=", |rest| Some(LogFact::Port(number(rest)?))),
     fact("Node configuration loaded, I'm ", |rest| {
-        Some(LogFact::Myself { id: id(rest)?, is_new: false })
+        Some(LogFact::OwnId { id: id(rest)?, is_new: false })
     }),
     fact("No cluster configuration found, I'm ", |rest| {
-        Some(LogFact::Myself { id: id(rest)?, is_new: true })
+        Some(LogFact::OwnId { id: id(rest)?, is_new: true })
     }),
-    fact("DB loaded from ", |_| Some(LogFact::Loaded)),
+    fact("DB loaded from ", |_| Some(LogFact::DataLoaded)),
     fact("Ready to accept connections", |_| Some(LogFact::Ready)),
     fact("The server is now ready to accept", |_| Some(LogFact::Ready)),
     fact("Received SIGTERM", |_| Some(LogFact::Signal)),
@@ -62,25 +62,28 @@ const MESSAGES: &[KnownMessage] = &[
     fact("SIGTERM received but errors", |_| Some(LogFact::ShutdownAborted)),
     fact("Error trying to save the DB, can't exit", |_| Some(LogFact::ShutdownAborted)),
     fact("Shutdown manually aborted", |_| Some(LogFact::ShutdownAborted)),
-    fact("Redis ", last_words),
-    fact("Valkey ", last_words),
-    fact("valkey ", last_words),
+    fact("Redis ", parse_exit_message),
+    fact("Valkey ", parse_exit_message),
+    fact("valkey ", parse_exit_message),
     fact("=== ASSERTION FAILED", |_| Some(LogFact::Crash)),
     fact("Guru Meditation", |_| Some(LogFact::Crash)),
     fact("Out Of Memory allocating", |_| Some(LogFact::Crash)),
-    both(
+    fact_and_event(
         "Marking node ",
         |rest| failing_node(rest).map(LogFact::Fail),
         |rest| failing_node(rest).map(LogEvent::QuorumReached),
     ),
-    both(
+    fact_and_event(
         "FAIL message received from ",
-        |rest| id(after(rest, " about ")?).map(LogFact::Fail),
+        |rest| id(text_after(rest, " about ")?).map(LogFact::Fail),
         |rest| {
-            Some(LogEvent::FailReceived { from: id(rest)?, about: id(after(rest, " about ")?)? })
+            Some(LogEvent::FailReceived {
+                from: id(rest)?,
+                peer: id(text_after(rest, " about ")?)?,
+            })
         },
     ),
-    both(
+    fact_and_event(
         "Clear FAIL state for node ",
         |rest| {
             let kept_slots = rest.contains("nobody is");
@@ -96,115 +99,127 @@ const MESSAGES: &[KnownMessage] = &[
     fact("Cluster state changed: fail", |_| Some(LogFact::StateFail)),
     fact("Cluster state changed: ok", |_| Some(LogFact::StateOk)),
     fact("Cluster is currently down: I am part of a minority", |_| Some(LogFact::Minority)),
-    fact("Cluster is currently down: At least one hash slot", |_| Some(LogFact::Uncovered)),
-    fact("Cluster forget ", |rest| id(rest).map(LogFact::Forgot)),
-    both("Start of election delayed", |_| Some(LogFact::ElectionScheduled), election_scheduled),
-    both(
+    fact("Cluster is currently down: At least one hash slot", |_| Some(LogFact::SlotsUncovered)),
+    fact("Cluster forget ", |rest| id(rest).map(LogFact::NodeForgotten)),
+    fact_and_event(
+        "Start of election delayed",
+        |_| Some(LogFact::ElectionScheduled),
+        election_scheduled,
+    ),
+    fact_and_event(
         "Starting a failover election for epoch ",
         |rest| number(rest).map(LogFact::ElectionStarted),
         |rest| Some(LogEvent::ElectionStarted(Epoch(number(rest)?))),
     ),
-    both("Failover election won", |_| Some(LogFact::Won(0)), |_| Some(LogEvent::ElectionWon)),
+    fact_and_event(
+        "Failover election won",
+        |_| Some(LogFact::ElectionWon(0)),
+        |_| Some(LogEvent::ElectionWon),
+    ),
     fact("configEpoch set to ", |rest| {
         if rest.contains("SET-CONFIG-EPOCH") {
             return Some(LogFact::EpochAssigned);
         }
-        number(rest).filter(|_| rest.contains("after successful failover")).map(LogFact::Won)
+        number(rest)
+            .filter(|_| rest.contains("after successful failover"))
+            .map(LogFact::ElectionWon)
     }),
-    both(
+    fact_and_event(
         "Currently unable to failover: Disconnected from ",
         |_| Some(LogFact::DataTooOld),
         |_| Some(LogEvent::DataTooOld),
     ),
-    both(
+    fact_and_event(
         "Currently unable to failover: Failover attempt expired",
         |_| Some(LogFact::TooFewVotes),
         |_| Some(LogEvent::ElectionExpired),
     ),
     fact("Currently unable to failover: Waiting for votes", |_| Some(LogFact::TooFewVotes)),
-    both(
+    fact_and_event(
         "Failover auth granted to ",
-        |rest| vote(rest).map(|(to, epoch)| LogFact::Vote { to, epoch }),
-        |rest| vote(rest).map(|(to, epoch)| LogEvent::Vote { to, epoch: Epoch(epoch) }),
+        |rest| parse_vote(rest).map(|(to, epoch)| LogFact::Vote { to, epoch }),
+        |rest| parse_vote(rest).map(|(to, epoch)| LogEvent::Vote { to, epoch: Epoch(epoch) }),
     ),
-    both(
+    fact_and_event(
         "Failover auth denied to ",
         |rest| Some(LogFact::VoteDenied { to: id(rest)?, master_is_up: rest.ends_with(" is up") }),
-        |rest| Some(LogEvent::VoteDenied { to: id(rest)?, why: denial(rest)? }),
+        |rest| Some(LogEvent::VoteDenied { to: id(rest)?, reason: parse_denial(rest)? }),
     ),
     fact("Manual failover user request accepted", |_| Some(LogFact::ManualAccepted)),
     fact("Forced failover ", |_| Some(LogFact::ManualAccepted)),
-    both("Taking over the ", |_| Some(LogFact::Takeover), |_| Some(LogEvent::TookOver)),
-    both(
+    fact_and_event("Taking over the ", |_| Some(LogFact::Takeover), |_| Some(LogEvent::Takeover)),
+    fact_and_event(
         "Manual failover requested by replica ",
         |rest| id(rest).map(LogFact::ManualRequested),
         |rest| id(rest).map(LogEvent::FailoverRequested),
     ),
     fact("Manual failover requested by slave ", |rest| id(rest).map(LogFact::ManualRequested)),
-    both(
+    fact_and_event(
         "Manual failover timed out",
         |_| Some(LogFact::ManualTimedOut),
         |_| Some(LogEvent::FailoverTimedOut),
     ),
-    fact("Configuration change detected. ", |rest| ids(rest).next().map(LogFact::Follows)),
+    fact("Configuration change detected. ", |rest| ids(rest).next().map(LogFact::BecameReplica)),
     fact("Setting myself to primary in shard ", |rest| {
-        id(after(rest, "my old primary is ")?).map(LogFact::OldMaster)
+        id(text_after(rest, "my old primary is ")?).map(LogFact::OldMaster)
     }),
     fact("A failover occurred in shard ", |rest| {
-        let old = id(after(rest, "; node ")?)?;
-        let new = id(after(rest, " to node ")?)?;
-        Some(LogFact::FailedOver { old, new })
+        let old = id(text_after(rest, "; node ")?)?;
+        let new = id(text_after(rest, " to node ")?)?;
+        Some(LogFact::FailedOver { old_master: old, new })
     }),
-    fact("Connecting to ", connecting),
-    fact("Reconnecting to ", connecting),
+    fact("Connecting to ", parse_connecting),
+    fact("Reconnecting to ", parse_connecting),
     fact("Connection with master lost", |_| Some(LogFact::MasterLost)),
     fact("Connection with primary lost", |_| Some(LogFact::MasterLost)),
     fact("MASTER timeout: no data", |_| Some(LogFact::MasterTimeout)),
     fact("PRIMARY timeout: no data", |_| Some(LogFact::MasterTimeout)),
-    fact("Error condition on socket for SYNC: Connection refused", |_| Some(LogFact::Refused)),
+    fact("Error condition on socket for SYNC: Connection refused", |_| {
+        Some(LogFact::SyncConnectionRefused)
+    }),
     fact("Trying a partial resynchronization (request ", |rest| {
-        Some(LogFact::SyncRequest { history: id(rest)?, offset: number(after(rest, ":")?)? })
+        Some(LogFact::SyncRequest { replid: id(rest)?, offset: number(text_after(rest, ":")?)? })
     }),
     fact("Full resync from ", |_| Some(LogFact::FullSync)),
     // Redis 8 logs this instead when it uses a second connection for the RDB.
     fact("PSYNC is not possible", |_| Some(LogFact::FullSync)),
     fact("MASTER <-> REPLICA sync: Loading DB", |_| Some(LogFact::FullSync)),
     fact("PRIMARY <-> REPLICA sync: Loading DB", |_| Some(LogFact::FullSync)),
-    both(
+    fact_and_event(
         "Successful partial resynchronization",
         |_| Some(LogFact::Synced),
         |_| Some(LogEvent::PartialResync),
     ),
-    both(
+    fact_and_event(
         "MASTER <-> REPLICA sync: Finished with success",
         |_| Some(LogFact::Synced),
         |_| Some(LogEvent::FullResync),
     ),
-    both(
+    fact_and_event(
         "PRIMARY <-> REPLICA sync: Finished with success",
         |_| Some(LogFact::Synced),
         |_| Some(LogEvent::FullResync),
     ),
     fact("Replica ", |rest| {
-        Some(LogFact::ReplicaAsks(address(rest.split_once(" asks for sync")?.0)?))
+        Some(LogFact::ReplicaRequestedSync(address(rest.split_once(" asks for sync")?.0)?))
     }),
     fact("Partial resynchronization not accepted: ", |rest| {
         ids(rest).next().map(LogFact::SyncMismatch)
     }),
     fact("Partial resynchronization request from ", |rest| {
-        number(after(rest, "starting from offset ")?).map(LogFact::SyncContinued)
+        number(text_after(rest, "starting from offset ")?).map(LogFact::SyncContinued)
     }),
     // The second connection of a full resync is closed after every transfer.
     fact("Connection with replica (rdbchannel)", |_| Some(LogFact::Other)),
     fact("Connection with replica ", |_| Some(LogFact::ReplicaLost)),
     fact("Connection with slave ", |_| Some(LogFact::ReplicaLost)),
     fact("Slave ", |rest| {
-        Some(LogFact::ReplicaAsks(address(rest.split_once(" asks for sync")?.0)?))
+        Some(LogFact::ReplicaRequestedSync(address(rest.split_once(" asks for sync")?.0)?))
     }),
     fact("MASTER <-> SLAVE sync: Loading DB", |_| Some(LogFact::FullSync)),
     fact("MASTER <-> SLAVE sync: Finished with success", |_| Some(LogFact::Synced)),
     event("Replica rank updated to #", |rest| {
-        let added = Millis(number(after(rest, "added ")?)?);
+        let added = Millis(number(text_after(rest, "added ")?)?);
         Some(LogEvent::RankRaised { rank: number(rest)?, added })
     }),
     event("Migrating to orphaned master ", |rest| id(rest).map(LogEvent::Migrating)),
@@ -234,14 +249,14 @@ fn candidates(message: &str) -> impl Iterator<Item = (&'static KnownMessage, &st
         .filter_map(|known| Some((known, message.strip_prefix(known.start)?)))
 }
 
-fn last_words(rest: &str) -> Option<LogFact> {
+fn parse_exit_message(rest: &str) -> Option<LogFact> {
     if rest.starts_with("is now ready to exit") {
         return Some(LogFact::Exit);
     }
     rest.contains(" crashed by signal").then_some(LogFact::Crash)
 }
 
-fn connecting(rest: &str) -> Option<LogFact> {
+fn parse_connecting(rest: &str) -> Option<LogFact> {
     let rest = rest.strip_prefix("MASTER ").or_else(|| rest.strip_prefix("PRIMARY "))?;
     address(rest.split(' ').next()?).map(LogFact::Connecting)
 }
@@ -252,14 +267,14 @@ fn failing_node(rest: &str) -> Option<NodeId> {
 
 fn election_scheduled(rest: &str) -> Option<LogEvent> {
     let delay = Millis(number(rest.strip_prefix(" for ")?)?);
-    let rank = number(after(rest, "(rank #")?)?;
-    let offset = number(after(rest, "offset ")?)?;
+    let rank = number(text_after(rest, "(rank #")?)?;
+    let offset = number(text_after(rest, "offset ")?)?;
     Some(LogEvent::ElectionScheduled { delay, rank, offset })
 }
 
 /// Parses the candidate and the epoch of a vote.
-fn vote(rest: &str) -> Option<(NodeId, u64)> {
-    Some((id(rest)?, number(after(rest, " for epoch ")?)?))
+fn parse_vote(rest: &str) -> Option<(NodeId, u64)> {
+    Some((id(rest)?, number(text_after(rest, " for epoch ")?)?))
 }
 
 /// The reasons for denying a vote that have no parameters, with their phrases in the log.
@@ -274,16 +289,16 @@ const PLAIN_DENIALS: [(&str, VoteDenial); 7] = [
 ];
 
 /// Parses the reason in a "Failover auth denied" message.
-fn denial(text: &str) -> Option<VoteDenial> {
-    if let Some(rest) = after(text, ": reqEpoch (") {
+fn parse_denial(text: &str) -> Option<VoteDenial> {
+    if let Some(rest) = text_after(text, ": reqEpoch (") {
         return Some(VoteDenial::StaleEpoch(Epoch(number(rest)?)));
     }
-    if let Some(rest) = after(text, ": can't vote about this master before ") {
+    if let Some(rest) = text_after(text, ": can't vote about this master before ") {
         return Some(VoteDenial::VotedRecently(Millis(number(rest)?)));
     }
-    if let Some(rest) = after(text, ": slot ") {
+    if let Some(rest) = text_after(text, ": slot ") {
         let slot = Slot::new(number(rest)?)?;
-        let epoch = Epoch(number(after(rest, " epoch (")?)?);
+        let epoch = Epoch(number(text_after(rest, " epoch (")?)?);
         return Some(VoteDenial::StaleSlotEpoch(slot, epoch));
     }
 
@@ -291,7 +306,7 @@ fn denial(text: &str) -> Option<VoteDenial> {
     Some(*denial)
 }
 
-fn after<'t>(text: &'t str, marker: &str) -> Option<&'t str> {
+fn text_after<'t>(text: &'t str, marker: &str) -> Option<&'t str> {
     text.split_once(marker).map(|(_, rest)| rest)
 }
 

@@ -17,7 +17,7 @@ pub struct ClientTraffic {
     /// The first lost write of each key, in chronological order.
     pub losses: Vec<ClientLoss>,
     /// The keys with acknowledged writes that may or may not have survived.
-    pub undecided: BTreeSet<String>,
+    pub undecided_keys: BTreeSet<String>,
 }
 
 /// A series of similar events on the connections of real clients.

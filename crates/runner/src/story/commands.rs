@@ -4,12 +4,12 @@ use std::mem::discriminant;
 use std::sync::Arc;
 
 use crate::runner::record::{CliStart, Job, PodChange};
-use crate::story::Act;
+use crate::story::EventKind;
 use sim_engine::network::NodeNo;
 use sim_node::effect::{Exit, Notice};
 use sim_scenario::step::{CliRunMode, RedisCli};
 
-/// The payload of an [`Act::Typed`] event.
+/// The payload of an [`EventKind::Input`] event.
 #[derive(Debug, Clone)]
 pub struct ScriptInput {
     pub text: String,
@@ -30,7 +30,7 @@ impl ScriptInput {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CliExit {
     /// The number of events before the exit.
-    pub(super) events: usize,
+    pub(super) event_count: usize,
     pub(super) outcome: CliOutcome,
 }
 
@@ -44,14 +44,14 @@ pub(super) enum CliOutcome {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct RunningCommands {
+pub(super) struct RunningClis {
     /// Oldest first.
-    running: Vec<RunningCommand>,
+    running: Vec<RunningCli>,
     delayed_count: u32,
 }
 
 #[derive(Debug)]
-pub(super) struct RunningCommand {
+pub(super) struct RunningCli {
     job: Job,
     target: Option<NodeNo>,
     pub(super) cli: Arc<RedisCli>,
@@ -61,7 +61,7 @@ pub(super) struct RunningCommand {
     pub(super) event: usize,
 }
 
-impl RunningCommands {
+impl RunningClis {
     pub(super) fn start(&mut self, start: &CliStart, event: usize) {
         let job = if start.delayed_step.is_some() {
             self.delayed_count += 1;
@@ -72,7 +72,7 @@ impl RunningCommands {
             Job::Foreground
         };
         self.end(job);
-        self.running.push(RunningCommand {
+        self.running.push(RunningCli {
             job,
             target: start.target,
             cli: Arc::new(start.cli.clone()),
@@ -83,50 +83,50 @@ impl RunningCommands {
 
     /// Ends a process, and returns the event that shows its command line.
     pub(super) fn end(&mut self, job: Job) -> Option<usize> {
-        let index = self.running.iter().position(|command| command.job == job)?;
+        let index = self.running.iter().position(|cli| cli.job == job)?;
         Some(self.running.remove(index).first_event)
     }
 
     /// Ends the oldest process that was started with `abort after`.
     pub(super) fn end_aborted(&mut self) -> Option<usize> {
         let mut running = self.running.iter();
-        let command = running.find(|command| matches!(command.cli.mode, CliRunMode::Aborted(_)))?;
-        self.end(command.job)
+        let cli = running.find(|cli| matches!(cli.cli.mode, CliRunMode::Aborted(_)))?;
+        self.end(cli.job)
     }
 
     /// Returns the process that reads the terminal's input.
-    pub(super) fn at_terminal(&mut self) -> Option<&mut RunningCommand> {
-        self.running.iter_mut().rfind(|command| !matches!(command.job, Job::Beside(_)))
+    pub(super) fn foreground_mut(&mut self) -> Option<&mut RunningCli> {
+        self.running.iter_mut().rfind(|cli| !matches!(cli.job, Job::Beside(_)))
     }
 
-    /// Returns the event of the command behind `act`. It prefers a command that is addressed to
+    /// Returns the event of the command behind `kind`. It prefers a command that is addressed to
     /// the node, then one that can reach any node, and then the latest.
-    pub(super) fn behind(&self, act: &Act) -> Option<usize> {
-        let candidates = self.running.iter().filter(|command| command.can_cause(act));
-        let best = candidates.max_by_key(|command| {
-            (command.target == act.node(), command.target.is_none(), command.is_named("debug"))
+    pub(super) fn find_cause_of(&self, kind: &EventKind) -> Option<usize> {
+        let candidates = self.running.iter().filter(|cli| cli.can_cause(kind));
+        let best = candidates.max_by_key(|cli| {
+            (cli.target == kind.node(), cli.target.is_none(), cli.is_named("debug"))
         })?;
         Some(best.event)
     }
 }
 
-impl RunningCommand {
+impl RunningCli {
     fn is_named(&self, name: &str) -> bool {
         self.cli.command().first().is_some_and(|first| first.eq_ignore_ascii_case(name))
     }
 
-    fn can_cause(&self, act: &Act) -> bool {
+    fn can_cause(&self, kind: &EventKind) -> bool {
         // A session or the cluster manager can send any command.
         if self.cli.command().is_empty() {
             return true;
         }
-        match act {
-            Act::Notice(_, Notice::AdminCommandReceived(order)) => self
+        match kind {
+            EventKind::Notice(_, Notice::AdminCommandReceived(order)) => self
                 .cli
                 .admin_command()
                 .is_some_and(|sent| discriminant(&sent) == discriminant(order)),
-            Act::Notice(_, Notice::DebugSleep(_)) => self.is_named("debug"),
-            Act::Ended(_, Some(Exit::Shutdown)) => {
+            EventKind::Notice(_, Notice::DebugSleep(_)) => self.is_named("debug"),
+            EventKind::Exited(_, Some(Exit::Shutdown)) => {
                 self.is_named("shutdown") || self.is_named("debug")
             }
             // A server can crash on any command.

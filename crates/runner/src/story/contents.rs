@@ -41,7 +41,7 @@ struct PossibleKey {
 
 /// Values that nearly every change of a node's dataset affects.
 #[derive(Debug, PartialEq, Eq)]
-struct DatasetSigns {
+struct DatasetFingerprint {
     pid: Option<u32>,
     keys: usize,
     offset: u64,
@@ -49,30 +49,30 @@ struct DatasetSigns {
 
 /// Samples the values of candidate keys.
 #[derive(Debug, Default)]
-pub(super) struct KeyWatch {
-    words: Vec<PossibleKey>,
+pub(super) struct KeySampler {
+    candidates: Vec<PossibleKey>,
     last_sample: Option<Time>,
     /// The state of each node at the last scan of all keys. A new command clears it.
-    scanned: Vec<Option<DatasetSigns>>,
+    fingerprints: Vec<Option<DatasetFingerprint>>,
     periods_since_scan: usize,
-    pub(super) contents: Vec<KeySample>,
+    pub(super) samples: Vec<KeySample>,
 }
 
-impl KeyWatch {
+impl KeySampler {
     /// Adds the words of a command as candidate keys. Earlier candidates get one more sample, since
     /// their command may have run after the last one.
     pub(super) fn watch(&mut self, command: &str) {
-        self.scanned.clear();
-        for word in &mut self.words {
+        self.fingerprints.clear();
+        for word in &mut self.candidates {
             word.is_current = false;
         }
 
         let words = command.split_whitespace().map(|word| word.trim_matches(['"', '\'', ';']));
         for text in words.filter(|word| !word.is_empty() && !word.starts_with('-')) {
-            if let Some(word) = self.words.iter_mut().find(|word| word.text == text) {
+            if let Some(word) = self.candidates.iter_mut().find(|word| word.text == text) {
                 word.is_current = true;
             } else {
-                self.words.push(PossibleKey {
+                self.candidates.push(PossibleKey {
                     text: text.to_owned(),
                     values: Vec::new(),
                     is_key: false,
@@ -83,7 +83,7 @@ impl KeyWatch {
     }
 
     pub(super) fn is_needed(&self) -> bool {
-        !self.words.is_empty()
+        !self.candidates.is_empty()
     }
 
     /// Records the changed values of the watched words, which are command arguments that may name
@@ -91,7 +91,7 @@ impl KeyWatch {
     pub(super) fn sample(&mut self, world: &World) {
         let now = world.now();
         if world.node_count() > NODES_MAX {
-            self.words.clear();
+            self.candidates.clear();
             return;
         }
         if self.last_sample.is_some_and(|sampled_at| now < sampled_at + PERIOD) {
@@ -99,21 +99,23 @@ impl KeyWatch {
         }
         self.last_sample = Some(now);
 
-        let signs = Vec::from_iter((0..world.node_count() as u32).map(NodeNo).map(|node| {
+        let fingerprint = Vec::from_iter((0..world.node_count() as u32).map(NodeNo).map(|node| {
             let server = world.node(node)?;
             let offset = server.replication.history.offset;
-            Some(DatasetSigns { pid: world.pid(node), keys: server.keys.len(), offset })
+            Some(DatasetFingerprint { pid: world.pid(node), keys: server.keys.len(), offset })
         }));
         self.periods_since_scan += 1;
-        if signs == self.scanned && self.periods_since_scan < self.words.len() / KEYS_PER_PERIOD {
+        if fingerprint == self.fingerprints
+            && self.periods_since_scan < self.candidates.len() / KEYS_PER_PERIOD
+        {
             return;
         }
-        self.scanned = signs;
+        self.fingerprints = fingerprint;
         self.periods_since_scan = 0;
 
         for node in (0..world.node_count() as u32).map(NodeNo) {
             let Some(server) = world.node(node) else { continue };
-            for word in &mut self.words {
+            for word in &mut self.candidates {
                 word.values.resize(world.node_count(), None);
                 let value = server.keys.get(word.text.as_bytes()).map(|entry| &entry.value);
                 let last_value = &mut word.values[node.index()];
@@ -122,7 +124,7 @@ impl KeyWatch {
                 }
                 *last_value = value.map(text);
                 word.is_key = true;
-                self.contents.push(KeySample {
+                self.samples.push(KeySample {
                     at: now,
                     node,
                     key: word.text.clone(),
@@ -132,7 +134,7 @@ impl KeyWatch {
         }
 
         // Drop the arguments of earlier commands that never named a key.
-        self.words.retain(|word| word.is_key || word.is_current);
+        self.candidates.retain(|word| word.is_key || word.is_current);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Finds the masters that claimed the same slots, and the config epochs that decided between them.
 
-use crate::story::{Act, Story};
+use crate::story::{EventKind, Trace};
 use sim_engine::network::NodeNo;
 use sim_engine::service::StaleMasterPeriod;
 use sim_engine::world::View;
@@ -11,7 +11,7 @@ use sim_store::time::{Span, Time};
 
 /// A period of [doomed writes](StaleMasterPeriod), seen from both masters.
 #[derive(Debug, Clone)]
-pub(super) struct Contest {
+pub(super) struct DualMasterPeriod {
     pub(super) loser: NodeNo,
     pub(super) winner: NodeNo,
     pub(super) slots: SlotSet,
@@ -20,7 +20,7 @@ pub(super) struct Contest {
     /// The time for which both masters served the slots.
     pub(super) overlap: Span,
     /// True if both still serve them at the end of the run.
-    pub(super) lasts: bool,
+    pub(super) is_ongoing: bool,
     /// The time at which the loser gave up the slots.
     pub(super) decided_at: Option<Time>,
     /// The config epochs at that time, or at the end of the run.
@@ -28,59 +28,64 @@ pub(super) struct Contest {
     loser_epoch: u64,
 }
 
-impl Contest {
+impl DualMasterPeriod {
     /// Returns the contests in the order in which they began.
-    pub(super) fn all(story: &Story<'_>) -> Vec<Contest> {
-        let mut contests = Vec::from_iter(story.service.stale_periods.iter().map(Contest::new));
-        if contests.is_empty() {
-            return contests;
+    pub(super) fn all(trace: &Trace<'_>) -> Vec<DualMasterPeriod> {
+        let mut dual_periods =
+            Vec::from_iter(trace.service.stale_periods.iter().map(DualMasterPeriod::new));
+        if dual_periods.is_empty() {
+            return dual_periods;
         }
 
-        let mut view = story.initial_view().clone();
+        let mut view = trace.initial_view().clone();
         let mut now = Time::ZERO;
         let mut undecided: Vec<usize> = Vec::new();
         let mut begun = 0;
-        for event in &story.turns {
+        for event in &trace.events {
             // Only these events change what a node serves.
-            let is_relevant = match event.act {
-                Act::Notice(node, Notice::Slots { from, to, .. }) => {
+            let is_relevant = match event.kind {
+                EventKind::Notice(node, Notice::Slots { from, to, .. }) => {
                     [from, to].contains(&view.node(node).id())
                 }
-                Act::Notice(_, notice) => matches!(notice, Notice::State { .. }),
+                EventKind::Notice(_, notice) => matches!(notice, Notice::State { .. }),
                 _ => true,
             };
             if is_relevant {
-                while contests.get(begun).is_some_and(|contest| contest.from <= event.at) {
+                while dual_periods
+                    .get(begun)
+                    .is_some_and(|dual_period| dual_period.from <= event.at)
+                {
                     undecided.push(begun);
                     begun += 1;
                 }
                 for &index in &undecided {
-                    contests[index].pass(now, event.at, &view);
-                    contests[index].check_decision(event.at, &event.act, &view);
+                    dual_periods[index].advance(now, event.at, &view);
+                    dual_periods[index].check_decision(event.at, &event.kind, &view);
                 }
-                undecided.retain(|&index| contests[index].decided_at.is_none());
+                undecided.retain(|&index| dual_periods[index].decided_at.is_none());
                 now = event.at;
             }
-            event.act.apply_except_reports(&mut view);
+            event.kind.apply_except_reports(&mut view);
         }
 
-        for index in undecided.into_iter().chain(begun..contests.len()) {
-            let contest = &mut contests[index];
-            contest.pass(now, story.ended, &view);
-            contest.lasts = contest.to == story.ended && contest.is_served_by_winner(&view);
+        for index in undecided.into_iter().chain(begun..dual_periods.len()) {
+            let dual_period = &mut dual_periods[index];
+            dual_period.advance(now, trace.ended_at, &view);
+            dual_period.is_ongoing =
+                dual_period.to == trace.ended_at && dual_period.is_served_by_winner(&view);
         }
-        contests
+        dual_periods
     }
 
-    fn new(period: &StaleMasterPeriod) -> Contest {
-        Contest {
+    fn new(period: &StaleMasterPeriod) -> DualMasterPeriod {
+        DualMasterPeriod {
             loser: period.node,
             winner: period.successor,
             slots: period.slots.clone(),
             from: period.from,
             to: period.to,
             overlap: Span::ZERO,
-            lasts: false,
+            is_ongoing: false,
             decided_at: None,
             winner_epoch: 0,
             loser_epoch: 0,
@@ -93,7 +98,7 @@ impl Contest {
     }
 
     /// Accounts for an interval in which the nodes' state is `view`.
-    fn pass(&mut self, from: Time, to: Time, view: &View) {
+    fn advance(&mut self, from: Time, to: Time, view: &View) {
         let (from, to) = (from.max(self.from), to.min(self.to));
         if from < to && self.is_served_by_winner(view) {
             self.overlap = self.overlap + to.since(from);
@@ -108,8 +113,8 @@ impl Contest {
         }
     }
 
-    fn check_decision(&mut self, at: Time, act: &Act, view: &View) {
-        if let Act::Notice(node, Notice::Slots { first, last, from: Some(from), .. }) = *act
+    fn check_decision(&mut self, at: Time, kind: &EventKind, view: &View) {
+        if let EventKind::Notice(node, Notice::Slots { first, last, from: Some(from), .. }) = *kind
             && node == self.loser
             && view.node(node).id() == Some(from)
             && self.slots.overlaps_range(first, last)

@@ -46,7 +46,7 @@ impl Cuts {
     }
 
     /// Returns true if `nodes` fall into groups between which no traffic flows in either direction.
-    pub fn splits(&self, nodes: impl Iterator<Item = NodeNo>) -> bool {
+    pub fn separates(&self, nodes: impl Iterator<Item = NodeNo>) -> bool {
         let mut unreached: Vec<Site> = nodes.map(Site::Node).collect();
         let mut frontier = Vec::from_iter(unreached.pop());
         while let Some(site) = frontier.pop() {
@@ -73,17 +73,17 @@ pub(super) type PathSet = BTreeSet<(Site, Site)>;
 
 /// The sides of a partition, smallest first.
 #[derive(Debug, Clone)]
-pub(super) struct Sides(Arc<[Vec<Site>]>);
+pub(super) struct PartitionSides(Arc<[Vec<Site>]>);
 
-impl Sides {
+impl PartitionSides {
     /// Returns `None` unless `cut` consists of exactly the paths between some groups. The clients
     /// belong to no side if they can reach every node.
-    pub(super) fn of(cut: &PathSet, directory: &NodeDirectory) -> Option<Sides> {
+    pub(super) fn of(cut: &PathSet, directory: &NodeDirectory) -> Option<PartitionSides> {
         let mut sites: BTreeSet<Site> = directory.all().map(Site::Node).collect();
         sites.extend(cut.iter().flat_map(|&(from, to)| [from, to]));
 
         let mut sides = Vec::new();
-        for Bundle { from, to } in bundles(cut) {
+        for PathGroup { from, to } in group_paths(cut) {
             if from.len() + to.len() != sites.len() {
                 return None;
             }
@@ -93,7 +93,7 @@ impl Sides {
             return None;
         }
         sides.shared_sort_by_key(|side| (side.len(), side[0]));
-        Some(Sides(sides.into()))
+        Some(PartitionSides(sides.into()))
     }
 
     pub(super) fn groups(&self) -> &[Vec<Site>] {
@@ -102,13 +102,13 @@ impl Sides {
 }
 
 /// The paths from each site of one group to each site of another.
-pub(super) struct Bundle {
+pub(super) struct PathGroup {
     pub(super) from: Vec<Site>,
     pub(super) to: Vec<Site>,
 }
 
 /// Groups the sources that have the same destinations. The most destinations come first.
-pub(super) fn bundles(paths: &PathSet) -> Vec<Bundle> {
+pub(super) fn group_paths(paths: &PathSet) -> Vec<PathGroup> {
     let mut destinations: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
     for &(from, to) in paths {
         destinations.entry(from).or_default().push(to);
@@ -118,8 +118,10 @@ pub(super) fn bundles(paths: &PathSet) -> Vec<Bundle> {
         sources.entry(to).or_default().push(from);
     }
 
-    let mut bundles: Vec<Bundle> =
-        sources.into_iter().map(|(to, from)| Bundle { from, to }).collect();
-    bundles.shared_sort_by_key(|bundle| (std::cmp::Reverse(bundle.to.len()), bundle.from[0]));
-    bundles
+    let mut groups: Vec<PathGroup> =
+        sources.into_iter().map(|(to, from)| PathGroup { from, to }).collect();
+    groups.shared_sort_by_key(|path_group| {
+        (std::cmp::Reverse(path_group.to.len()), path_group.from[0])
+    });
+    groups
 }

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::story::clients::ClientRow;
-use crate::story::contests::Contest;
-use crate::story::narration::{NAMED_MAX, Names, count, join, the_slots, verb};
+use crate::story::contests::DualMasterPeriod;
+use crate::story::narration::{DisplayNames, NAMED_NODES_MAX, count, join, slots_phrase, verb};
 use crate::story::narrator::{self, describe_loss};
-use crate::story::writes::LostStep;
-use crate::story::{Moment, Story};
+use crate::story::writes::LostScriptWrite;
+use crate::story::{PlaybackCaption, Trace};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::data::{
@@ -17,11 +17,11 @@ use sim_scenario::visible::Escaped;
 use sim_store::time::{Span, Time};
 
 /// Losses within this time count as one, as when a master restarts empty and its replica resyncs.
-const TOGETHER: Span = Span::secs(2);
+const LOSS_MERGE_WINDOW: Span = Span::secs(2);
 
 /// Returns a sentence each about the lost, the stranded and the unknown keys, if there are any.
 #[must_use]
-pub fn problems(data: &DataRecord, names: &Names) -> Vec<String> {
+pub fn problems(data: &DataRecord, names: &DisplayNames) -> Vec<String> {
     let mut sentences = Vec::new();
 
     let lost = data.lost().len();
@@ -37,7 +37,7 @@ pub fn problems(data: &DataRecord, names: &Names) -> Vec<String> {
         sentences.push(format!(
             "{} in {} {} stranded on {}, where the cluster does not serve {}",
             keys(stranded),
-            the_slots(&slots_of_keys(&data.stranded)),
+            slots_phrase(&slots_of_keys(&data.stranded)),
             verb(stranded, "ends up", "end up"),
             names.list(&nodes),
             verb(stranded, "it", "them"),
@@ -53,19 +53,19 @@ pub fn problems(data: &DataRecord, names: &Names) -> Vec<String> {
 
 /// Summarises the fate of a run's keys and writes. Returns `None` if the run had no keys.
 #[must_use]
-pub fn summary(story: &Story<'_>, names: &Names) -> Option<String> {
-    let mut sentences = problems(&story.data, names);
+pub fn summary(trace: &Trace<'_>, names: &DisplayNames) -> Option<String> {
+    let mut sentences = problems(&trace.data, names);
 
     // A key can survive with an older value, so "no keys were lost" alone would mislead.
-    sentences.extend(lost_writes(story, names));
-    sentences.extend(wiped_replica(story, names));
-    sentences.extend(lost_by_real_clients(story));
-    sentences.extend(undecided_writes(story));
+    sentences.extend(lost_writes(trace, names));
+    sentences.extend(describe_wiped_replica(trace, names));
+    sentences.extend(lost_by_real_clients(trace));
+    sentences.extend(undecided_writes(trace));
     if !sentences.is_empty() {
         return Some(sentences.join(". ") + ".");
     }
 
-    let sentence = match story.data.evidence {
+    let sentence = match trace.data.evidence {
         DataEvidence::NoKeys => return None,
         DataEvidence::Unobserved => "Whether keys were lost is unknown.",
         DataEvidence::AllCopies => "No keys were lost.",
@@ -76,13 +76,13 @@ pub fn summary(story: &Story<'_>, names: &Names) -> Option<String> {
 
 /// Returns the time of the losses in the [`summary`], if they happened together. A former master
 /// discards its writes long after the fault that doomed them, so a time after a failover would mislead.
-pub(super) fn time_of_losses(story: &Story<'_>) -> Option<Time> {
-    let Story { data, script_writes, workloads, .. } = story;
+pub(super) fn time_of_losses(trace: &Trace<'_>) -> Option<Time> {
+    let Trace { data, script_writes, workloads, .. } = trace;
     let is_settled = data.stranded.is_empty()
         && data.unknown.is_empty()
         && script_writes.undecided.is_empty()
-        && story.plan.recording.is_empty();
-    if !is_settled || !story.contests().is_empty() {
+        && trace.plan.recording.is_empty();
+    if !is_settled || !trace.dual_master_periods().is_empty() {
         return None;
     }
 
@@ -97,65 +97,67 @@ pub(super) fn time_of_losses(story: &Story<'_>) -> Option<Time> {
     times.extend(events.filter(|event| event.lost > 0).map(|event| event.at));
 
     let (&first, &last) = times.first().zip(times.last())?;
-    let follows_failover = story.failures.failovers.first().is_some_and(|it| it.at <= last);
-    (last.since(first) <= TOGETHER && !follows_failover).then_some(last)
+    let follows_failover = trace.failures.failovers.first().is_some_and(|it| it.at <= last);
+    (last.since(first) <= LOSS_MERGE_WINDOW && !follows_failover).then_some(last)
 }
 
 /// Returns the number of acknowledged writes that the script's steps and workloads have lost.
 #[must_use]
-pub fn lost_write_count(story: &Story<'_>) -> usize {
-    let of_workloads: usize = story.workloads.iter().map(|workload| workload.losses.len()).sum();
-    of_workloads + story.script_writes.lost.len()
+pub fn lost_write_count(trace: &Trace<'_>) -> usize {
+    let of_workloads: usize = trace.workloads.iter().map(|workload| workload.losses.len()).sum();
+    of_workloads + trace.script_writes.lost.len()
 }
 
 /// Returns the time and the description of the first loss of keys, or else of writes.
 #[must_use]
-pub fn first_loss(story: &Story<'_>, names: &Names) -> Option<(Time, String)> {
-    if let Some((event, text)) = events(&story.data, names).min_by_key(|(event, _)| event.at) {
+pub fn first_loss(trace: &Trace<'_>, names: &DisplayNames) -> Option<(Time, String)> {
+    if let Some((event, text)) = events(&trace.data, names).min_by_key(|(event, _)| event.at) {
         return Some((event.at, text));
     }
-    if let Some(row) = write_rows(story, names).into_iter().next() {
+    if let Some(row) = write_rows(trace, names).into_iter().next() {
         return Some((row.at, row.text));
     }
-    let events = story.workloads.iter().flat_map(|summary| &summary.events);
+    let events = trace.workloads.iter().flat_map(|summary| &summary.events);
     let first = events.filter(|event| event.lost > 0).map(|event| event.at).min();
-    Some((first.unwrap_or(story.ended), lost_writes(story, names)?))
+    Some((first.unwrap_or(trace.ended_at), lost_writes(trace, names)?))
 }
 
 /// Returns true if the run had acknowledged writes, and all of them are known to have survived.
-pub(super) fn has_kept_every_write(story: &Story<'_>) -> bool {
-    let Story { script_writes, workloads, data, .. } = story;
+pub(super) fn has_kept_every_write(trace: &Trace<'_>) -> bool {
+    let Trace { script_writes, workloads, data, .. } = trace;
     let has_writes =
         script_writes.acknowledged > 0 || workloads.iter().any(|summary| summary.acknowledged > 0);
     has_writes
         && script_writes.kept == script_writes.acknowledged
         && !script_writes.is_incomplete
         && workloads.iter().all(|summary| summary.losses.is_empty() && summary.unknown == 0)
-        && story.plan.recording.is_empty()
+        && trace.plan.recording.is_empty()
         && data.evidence == DataEvidence::AllCopies
         && data.losses.is_empty()
         && data.stranded.is_empty()
 }
 
 /// Counts the lost writes of workloads and steps, and explains the first of the latter.
-fn lost_writes(story: &Story<'_>, names: &Names) -> Option<String> {
-    let total = lost_write_count(story);
+fn lost_writes(trace: &Trace<'_>, names: &DisplayNames) -> Option<String> {
+    let total = lost_write_count(trace);
     if total == 0 {
         return None;
     }
 
-    let steps = &story.script_writes.lost;
-    let state = if total == steps.len() && steps.iter().all(|write| is_on_old_master(story, write))
-    {
-        format!("{} missing from the new master", verb(total, "is", "are"))
-    } else {
-        format!("{} lost", verb(total, "was", "were"))
-    };
+    let writes = &trace.script_writes.lost;
+    let state =
+        if total == writes.len() && writes.iter().all(|write| is_on_old_master(trace, write)) {
+            format!("{} missing from the new master", verb(total, "is", "are"))
+        } else {
+            format!("{} lost", verb(total, "was", "were"))
+        };
     let counted =
         format!("{} acknowledged {} {state}", count(total), verb(total, "write", "writes"));
-    let Some(first) = steps.first() else { return Some(counted + &by_workload(story)) };
+    let Some(first) = writes.first() else {
+        return Some(counted + &describe_workload_losses(trace));
+    };
 
-    let reason = reason_for_loss(story, first, names);
+    let reason = reason_for_loss(trace, first, names);
     if total > 1 {
         return Some(format!("{counted}, such as `{}`: {reason}", first.text));
     }
@@ -163,16 +165,16 @@ fn lost_writes(story: &Story<'_>, names: &Names) -> Option<String> {
 }
 
 /// Returns a phrase on the losses of each workload, if a few workloads have fared differently.
-fn by_workload(story: &Story<'_>) -> String {
-    let workloads = &story.workloads;
+fn describe_workload_losses(trace: &Trace<'_>) -> String {
+    let workloads = &trace.workloads;
     let has_unharmed = workloads.iter().any(|summary| summary.losses.is_empty());
-    if !has_unharmed || workloads.len() > NAMED_MAX {
+    if !has_unharmed || workloads.len() > NAMED_NODES_MAX {
         return String::new();
     }
 
     let mut parts = Vec::new();
     for summary in workloads {
-        let mut planned = story.plan.workloads.iter().map(|workload| &workload.settings);
+        let mut planned = trace.plan.workloads.iter().map(|workload| &workload.settings);
         let waits =
             planned.any(|settings| settings.name == summary.name && settings.wait.is_some());
         let lost =
@@ -184,74 +186,78 @@ fn by_workload(story: &Story<'_>) -> String {
 }
 
 /// Returns true if the master that acknowledged a write has not given way to its successor yet.
-fn is_on_old_master(story: &Story<'_>, write: &LostStep) -> bool {
-    contest_behind(story, write).is_some_and(|contest| contest.decided_at.is_none())
+fn is_on_old_master(trace: &Trace<'_>, write: &LostScriptWrite) -> bool {
+    dual_master_period_of(trace, write).is_some_and(|dual_period| dual_period.decided_at.is_none())
 }
 
-fn reason_for_loss(story: &Story<'_>, write: &LostStep, names: &Names) -> String {
-    let decided = contest_behind(story, write).filter(|contest| contest.decided_at.is_some());
-    if let Some(contest) = decided
-        && let Some((winning, losing)) = contest.deciding_epochs()
+fn reason_for_loss(trace: &Trace<'_>, write: &LostScriptWrite, names: &DisplayNames) -> String {
+    let decided =
+        dual_master_period_of(trace, write).filter(|dual_period| dual_period.decided_at.is_some());
+    if let Some(dual_period) = decided
+        && let Some((winning, losing)) = dual_period.deciding_epochs()
     {
         return format!(
             "{} accepted it, and then gave way to {}'s higher config epoch ({winning} against {losing})",
-            names.of_node(contest.loser),
-            names.of_node(contest.winner)
+            names.name(dual_period.loser),
+            names.name(dual_period.winner)
         );
     }
     describe_loss(names, write.cause, "it")
 }
 
 /// Returns the contest that the node which acknowledged a write went on to lose.
-fn contest_behind<'s>(story: &'s Story<'_>, write: &LostStep) -> Option<&'s Contest> {
+fn dual_master_period_of<'s>(
+    trace: &'s Trace<'_>,
+    write: &LostScriptWrite,
+) -> Option<&'s DualMasterPeriod> {
     let (WriteLossCause::Failover { successor, .. }
     | WriteLossCause::StaleMaster { successor, .. }) = write.cause
     else {
         return None;
     };
     let (at, node) = write.acknowledged;
-    story.contests().iter().find(|contest| {
-        (contest.loser, contest.winner) == (node, successor)
-            && contest.from <= at
-            && contest.decided_at.is_none_or(|decided| at <= decided)
+    trace.dual_master_periods().iter().find(|dual_period| {
+        (dual_period.loser, dual_period.winner) == (node, successor)
+            && dual_period.from <= at
+            && dual_period.decided_at.is_none_or(|decided| at <= decided)
     })
 }
 
 /// Names the first replica that had the last copy of keys, and took its master's empty dataset.
-fn wiped_replica(story: &Story<'_>, names: &Names) -> Option<String> {
+fn describe_wiped_replica(trace: &Trace<'_>, names: &DisplayNames) -> Option<String> {
     // The failover already explains why a former master has dropped its keys.
     let is_former_master = |event: &LossEvent| {
-        let mut failovers = story.failovers_in(Time::ZERO, event.at).iter();
+        let mut failovers = trace.failovers_in(Time::ZERO, event.at).iter();
         failovers.any(|it| it.master == Some(event.node) && Some(it.winner) == event.master)
     };
-    let mut events = story.data.losses.iter().filter_map(|group| group.event);
+    let mut events = trace.data.losses.iter().filter_map(|group| group.event);
     let event = events.find(|event| {
         event.cause == DropCause::FullResync && event.empties_node && !is_former_master(event)
     })?;
     Some(format!(
         "{} had the last copy, but loaded the empty dataset of {} in a full resync",
-        names.of_node(event.node),
-        names.of_node(event.master?)
+        names.name(event.node),
+        names.name(event.master?)
     ))
 }
 
-fn lost_by_real_clients(story: &Story<'_>) -> Option<String> {
-    let losses = &story.clients.as_ref()?.losses;
-    if story.plan.recording.is_empty() {
+fn lost_by_real_clients(trace: &Trace<'_>) -> Option<String> {
+    let losses = &trace.clients.as_ref()?.losses;
+    if trace.plan.recording.is_empty() {
         return None;
     }
     let of_steps =
-        BTreeSet::from_iter(story.script_writes.lost.iter().map(|step| step.acknowledged));
+        BTreeSet::from_iter(trace.script_writes.lost.iter().map(|write| write.acknowledged));
     let affected = losses.iter().filter(|loss| !of_steps.contains(&loss.acknowledged)).count();
     (affected > 0).then(|| format!("Real clients lost acknowledged writes to {}", keys(affected)))
 }
 
 /// Describes the writes of steps whose fate is unknown, unless that of their keys is reported.
-fn undecided_writes(story: &Story<'_>) -> Option<String> {
-    let lost = story.data.lost();
-    let mut undecided = story.script_writes.undecided.iter().filter(|write| {
+fn undecided_writes(trace: &Trace<'_>) -> Option<String> {
+    let lost = trace.data.lost();
+    let mut undecided = trace.script_writes.undecided.iter().filter(|write| {
         let name = KeyName::new(0, &write.keys[0]);
-        !lost.contains(&name) && !story.data.stranded.contains(&name)
+        !lost.contains(&name) && !trace.data.stranded.contains(&name)
     });
     let first = &undecided.next()?.text;
     Some(match undecided.count() {
@@ -261,12 +267,13 @@ fn undecided_writes(story: &Story<'_>) -> Option<String> {
 }
 
 /// Returns a row for the writes of steps that each event has lost.
-pub(super) fn write_rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
-    let mut groups: BTreeMap<(Time, NodeNo), Vec<&LostStep>> = BTreeMap::new();
-    for write in story.script_writes.lost.iter().filter(|write| !is_on_old_master(story, write)) {
-        let decided_at = contest_behind(story, write).and_then(|contest| contest.decided_at);
+pub(super) fn write_rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientRow> {
+    let mut groups: BTreeMap<(Time, NodeNo), Vec<&LostScriptWrite>> = BTreeMap::new();
+    for write in trace.script_writes.lost.iter().filter(|write| !is_on_old_master(trace, write)) {
+        let decided_at =
+            dual_master_period_of(trace, write).and_then(|dual_period| dual_period.decided_at);
         let (acknowledged_at, node) = write.acknowledged;
-        let at = decided_at.or(write.lost_at).unwrap_or(story.ended).max(acknowledged_at);
+        let at = decided_at.or(write.lost_at).unwrap_or(trace.ended_at).max(acknowledged_at);
         groups.entry((at, node)).or_default().push(write);
     }
 
@@ -287,7 +294,7 @@ pub(super) fn write_rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
 /// Returns each loss whose event is known, with its description.
 pub fn events<'a>(
     data: &'a DataRecord,
-    names: &'a Names,
+    names: &'a DisplayNames,
 ) -> impl Iterator<Item = (LossEvent, String)> {
     data.losses.iter().filter_map(|group| {
         let event = group.event?;
@@ -295,7 +302,10 @@ pub fn events<'a>(
     })
 }
 
-pub(super) fn rows<'a>(data: &'a DataRecord, names: &'a Names) -> impl Iterator<Item = ClientRow> {
+pub(super) fn rows<'a>(
+    data: &'a DataRecord,
+    names: &'a DisplayNames,
+) -> impl Iterator<Item = ClientRow> {
     events(data, names).map(|(event, text)| ClientRow {
         at: event.at,
         until: event.at,
@@ -304,20 +314,23 @@ pub(super) fn rows<'a>(data: &'a DataRecord, names: &'a Names) -> impl Iterator<
     })
 }
 
-pub(super) fn moments<'a>(data: &'a DataRecord, names: &'a Names) -> impl Iterator<Item = Moment> {
-    events(data, names).map(|(event, text)| Moment {
+pub(super) fn captions<'a>(
+    data: &'a DataRecord,
+    names: &'a DisplayNames,
+) -> impl Iterator<Item = PlaybackCaption> {
+    events(data, names).map(|(event, text)| PlaybackCaption {
         at: event.at,
         text,
-        because: None,
+        cause: None,
         name: Some("keys lost"),
-        before: Vec::new(),
+        earlier_texts: Vec::new(),
     })
 }
 
 /// Describes a loss of keys, and how the node with the last copy dropped that copy.
-pub(super) fn describe(group: &LostKeyGroup, event: LossEvent, names: &Names) -> String {
-    let master = event.master.map_or("its master", |master| names.of_node(master));
-    let how = match event.cause {
+pub(super) fn describe(group: &LostKeyGroup, event: LossEvent, names: &DisplayNames) -> String {
+    let master = event.master.map_or("its master", |master| names.name(master));
+    let cause_text = match event.cause {
         DropCause::Exit => "exits without having saved it".to_owned(),
         DropCause::PowerLoss => "loses power before it is on disk".to_owned(),
         DropCause::DiskLost => "loses its disk".to_owned(),
@@ -338,11 +351,11 @@ pub(super) fn describe(group: &LostKeyGroup, event: LossEvent, names: &Names) ->
         DropCause::Reload => "discards it in DEBUG RELOAD".to_owned(),
     };
     format!(
-        "{} in {} {} lost: {} has the last copy, and {how}",
+        "{} in {} {} lost: {} has the last copy, and {cause_text}",
         keys(group.keys.len()),
-        the_slots(&slots_of_keys(&group.keys)),
+        slots_phrase(&slots_of_keys(&group.keys)),
         verb(group.keys.len(), "is", "are"),
-        names.of_node(event.node),
+        names.name(event.node),
     )
 }
 

@@ -20,15 +20,15 @@ use sim_store::time::{EventId, Span, Time};
 
 /// A message counts as late if it exceeds the normal latency by this much. TCP retransmits a lost
 /// segment after 200 ms.
-const LATE: Span = Span::millis(150);
+const LATE_MARGIN: Span = Span::millis(150);
 
 /// The maximum time between a message and the corresponding notice. Either one may be delayed by a
 /// disk write.
 const MAX_SAVE_DELAY: Span = Span::millis(100);
 
 /// A ping that is unanswered for longer than this, and than a round trip, is recorded as
-/// [`Unanswered`].
-const SILENCE: Span = Span::millis(500);
+/// [`UnansweredPeriod`].
+const UNANSWERED_THRESHOLD: Span = Span::millis(500);
 
 /// Tracks the delivery of bus messages during a run.
 #[derive(Debug, Default)]
@@ -36,27 +36,27 @@ pub struct Deliveries {
     /// The latency above which a message counts as late.
     late_threshold: Span,
     /// The time at which the run ended.
-    ended: Time,
+    ended_at: Time,
     in_flight: InFlight<SentMessage>,
     /// The send times of late messages, keyed by the event in which they were read.
-    late: BTreeMap<EventId, Time>,
+    late_send_time: BTreeMap<EventId, Time>,
     /// The send times and receivers of FAIL messages, vote requests and votes that arrived on time.
     on_time: BTreeMap<(NodeNo, MessageType), Vec<(Time, NodeNo)>>,
     /// Unanswered pings, keyed by sender and receiver.
     pings: BTreeMap<(NodeNo, NodeNo), PendingPings>,
     /// The periods in which pings went unanswered for a long time.
-    silences: Vec<Unanswered>,
+    unanswered_periods: Vec<UnansweredPeriod>,
     /// Maps interned node IDs to nodes.
-    names: BTreeMap<NodeIx, NodeNo>,
+    node_by_id: BTreeMap<NodeIx, NodeNo>,
     /// For each PFAIL, whether the ping or the pong was lost.
-    lost_halves: BTreeMap<(EventId, NodeNo, NodeIx), Half>,
+    lost_heartbeats: BTreeMap<(EventId, NodeNo, NodeIx), PingOrPong>,
     /// Failure reports that were late or lost.
-    missed: Vec<MissedReport>,
+    missed_reports: Vec<MissedReport>,
 }
 
 /// One direction of a ping-pong exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Half {
+pub enum PingOrPong {
     /// The ping did not arrive.
     Ping,
     /// The ping arrived, but the pong did not.
@@ -74,10 +74,10 @@ struct PendingPings {
 
 /// A period in which a node's pings to a peer went unanswered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unanswered {
+pub struct UnansweredPeriod {
     pub node: NodeNo,
     /// The peer that did not reply.
-    pub about: NodeNo,
+    pub peer: NodeNo,
     pub from: Time,
     /// The time at which the pong arrived, if it did.
     pub to: Option<Time>,
@@ -87,17 +87,17 @@ pub struct Unanswered {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissedReport {
     /// The time at which the message was sent.
-    pub sent: Time,
-    pub by: NodeNo,
+    pub sent_at: Time,
+    pub reporter: NodeNo,
     pub to: NodeNo,
     /// The node that was reported as failing.
-    pub about: NodeIx,
+    pub suspect: NodeIx,
 }
 
 #[derive(Debug)]
 struct SentMessage {
     kind: MessageType,
-    sent: Time,
+    sent_at: Time,
     from: NodeNo,
     to: Option<NodeNo>,
     /// The nodes that the message's gossip section flags as PFAIL or FAIL.
@@ -107,21 +107,26 @@ struct SentMessage {
 impl Deliveries {
     pub(super) fn of(plan: &Plan) -> Deliveries {
         let usual = plan.header.network.latency_high;
-        Deliveries { late_threshold: usual + LATE, ..Deliveries::default() }
+        Deliveries { late_threshold: usual + LATE_MARGIN, ..Deliveries::default() }
     }
 
     /// If the message read during `event` was late, returns the time it was sent.
     #[must_use]
-    pub fn late(&self, event: EventId) -> Option<Time> {
-        self.late.get(&event).copied()
+    pub fn late_send_time(&self, event: EventId) -> Option<Time> {
+        self.late_send_time.get(&event).copied()
     }
 
     /// Returns the nodes that received a broadcast on time. The broadcast is identified by its
     /// sender, its message type and its approximate send time. Returns `None` if the messages may
     /// still have been in flight when the run ended.
     #[must_use]
-    pub fn reached(&self, from: NodeNo, kind: MessageType, at: Time) -> Option<BTreeSet<NodeNo>> {
-        if at + self.late_threshold >= self.ended {
+    pub fn timely_receivers(
+        &self,
+        from: NodeNo,
+        kind: MessageType,
+        at: Time,
+    ) -> Option<BTreeSet<NodeNo>> {
+        if at + self.late_threshold >= self.ended_at {
             return None;
         }
 
@@ -137,94 +142,101 @@ impl Deliveries {
     /// Returns whether a lost ping or a lost pong caused `node` to flag `about` as PFAIL during
     /// `event`.
     #[must_use]
-    pub fn lost_half(&self, event: EventId, node: NodeNo, about: NodeIx) -> Option<Half> {
-        self.lost_halves.get(&(event, node, about)).copied()
+    pub fn lost_heartbeat(
+        &self,
+        event: EventId,
+        node: NodeNo,
+        about: NodeIx,
+    ) -> Option<PingOrPong> {
+        self.lost_heartbeats.get(&(event, node, about)).copied()
     }
 
     /// Returns the late or lost failure reports, ordered by send time.
     #[must_use]
-    pub fn missed(&self) -> &[MissedReport] {
-        &self.missed
+    pub fn missed_reports(&self) -> &[MissedReport] {
+        &self.missed_reports
     }
 
     /// Returns the periods during which pings went unanswered, ordered by end time.
     #[must_use]
-    pub fn silences(&self) -> &[Unanswered] {
-        &self.silences
+    pub fn unanswered_periods(&self) -> &[UnansweredPeriod] {
+        &self.unanswered_periods
     }
 
-    /// Stops waiting for a pong, and records an `Unanswered` period if the wait was long.
-    fn answered(&mut self, (node, about): (NodeNo, NodeNo), to: Option<Time>, now: Time) {
-        let Some(PendingPings { since: from, .. }) = self.pings.remove(&(node, about)) else {
+    /// Stops waiting for a pong, and records an `UnansweredPeriod` period if the wait was long.
+    fn record_pong(&mut self, (node, peer): (NodeNo, NodeNo), to: Option<Time>, now: Time) {
+        let Some(PendingPings { since: from, .. }) = self.pings.remove(&(node, peer)) else {
             return;
         };
-        if now.since(from) > SILENCE.max(self.late_threshold.times(2)) {
-            self.silences.push(Unanswered { node, about, from, to });
+        if now.since(from) > UNANSWERED_THRESHOLD.max(self.late_threshold.times(2)) {
+            self.unanswered_periods.push(UnansweredPeriod { node, peer, from, to });
         }
     }
 
-    fn sent(&mut self, link: LinkId, event: EventId, message: SentMessage) {
+    fn record_sent(&mut self, link: LinkId, event: EventId, message: SentMessage) {
         if let (MessageType::Ping | MessageType::Meet, Some(to)) = (message.kind, message.to) {
-            let pending = PendingPings { since: message.sent, is_read: false };
+            let pending = PendingPings { since: message.sent_at, is_read: false };
             self.pings.entry((message.from, to)).or_insert(pending);
         }
         self.in_flight.send(link, event, message.kind, message);
     }
 
     /// Records that `receiver` has read a message, and whether it was late.
-    fn read(&mut self, receiver: NodeNo, now: Time, event: EventId, message: SentMessage) {
-        let SentMessage { kind, sent, from: sender, .. } = message;
+    fn record_read(&mut self, receiver: NodeNo, now: Time, event: EventId, message: SentMessage) {
+        let SentMessage { kind, sent_at, from: sender, .. } = message;
         match kind {
             MessageType::Ping | MessageType::Meet => {
                 if let Some(pending) = self.pings.get_mut(&(sender, receiver)) {
                     pending.is_read = true;
                 }
             }
-            MessageType::Pong => self.answered((receiver, sender), Some(now), now),
+            MessageType::Pong => self.record_pong((receiver, sender), Some(now), now),
             _ => {}
         }
 
-        if now.elapsed_since(sent) > self.late_threshold {
-            self.late.insert(event, sent);
-            self.miss(message);
+        if now.elapsed_since(sent_at) > self.late_threshold {
+            self.late_send_time.insert(event, sent_at);
+            self.record_missed_reports(message);
         } else if let MessageType::Fail | MessageType::AuthRequest | MessageType::AuthAck = kind {
-            self.on_time.entry((sender, kind)).or_default().push((sent, receiver));
+            self.on_time.entry((sender, kind)).or_default().push((sent_at, receiver));
         }
     }
 
-    fn suspicion(&mut self, event: EventId, node: NodeNo, about: NodeIx) {
-        let Some(&peer) = self.names.get(&about) else { return };
+    fn record_pfail(&mut self, event: EventId, node: NodeNo, about: NodeIx) {
+        let Some(&peer) = self.node_by_id.get(&about) else { return };
         let is_read = self.pings.get(&(node, peer)).is_some_and(|pending| pending.is_read);
-        let half = if is_read { Half::Pong } else { Half::Ping };
-        self.lost_halves.insert((event, node, about), half);
+        let heartbeat = if is_read { PingOrPong::Pong } else { PingOrPong::Ping };
+        self.lost_heartbeats.insert((event, node, about), heartbeat);
     }
 
-    fn miss(&mut self, message: SentMessage) {
-        let SentMessage { sent, from: by, to: Some(to), failing, .. } = message else { return };
-        let report = |about| MissedReport { sent, by, to, about };
-        self.missed.extend(failing.into_iter().map(report));
+    fn record_missed_reports(&mut self, message: SentMessage) {
+        let SentMessage { sent_at, from: reporter, to: Some(to), failing, .. } = message else {
+            return;
+        };
+        let report = |suspect| MissedReport { sent_at, reporter, to, suspect };
+        self.missed_reports.extend(failing.into_iter().map(report));
     }
 
     /// Finishes recording at the end of the run. Overdue messages are counted as lost.
     pub(super) fn end(&mut self, now: Time) {
-        self.ended = now;
+        self.ended_at = now;
 
         for message in std::mem::take(&mut self.in_flight).into_values() {
-            if now.elapsed_since(message.sent) > self.late_threshold {
-                self.miss(message);
+            if now.elapsed_since(message.sent_at) > self.late_threshold {
+                self.record_missed_reports(message);
             }
         }
-        self.missed.shared_sort_by_key(|report| report.sent);
+        self.missed_reports.shared_sort_by_key(|report| report.sent_at);
 
         let waiting: Vec<_> = self.pings.keys().copied().collect();
         for pair in waiting {
-            self.answered(pair, None, now);
+            self.record_pong(pair, None, now);
         }
     }
 }
 
 /// Returns the nodes that a packet's gossip section flags as PFAIL or FAIL.
-fn failing(packet: &Packet) -> Vec<NodeIx> {
+fn failing_nodes(packet: &Packet) -> Vec<NodeIx> {
     let all = packet.gossip.full_entries();
     all.filter(|entry| entry.flags.is_failing()).map(|entry| entry.node).collect()
 }
@@ -241,27 +253,27 @@ impl Observer for Deliveries {
             RecordPayload::Sent { link, from, to, packet } => {
                 let message = SentMessage {
                     kind: packet.kind,
-                    sent: at,
+                    sent_at: at,
                     from,
                     to: to.and_then(Site::node),
-                    failing: failing(packet),
+                    failing: failing_nodes(packet),
                 };
-                self.sent(link, event, message);
+                self.record_sent(link, event, message);
             }
             RecordPayload::Delivered { link, to, packet, .. } => {
                 let message = self.in_flight.deliver(link, record.cause, packet.kind);
                 if let Some(message) = message {
-                    self.read(to, at, event, message);
+                    self.record_read(to, at, event, message);
                 }
             }
             RecordPayload::Lost { link, packet } => {
-                let message = self.in_flight.lose(link, event, packet.kind);
+                let message = self.in_flight.remove_lost(link, event, packet.kind);
                 if let Some(message) = message {
-                    self.miss(message);
+                    self.record_missed_reports(message);
                 }
             }
             RecordPayload::Notice { node, notice: Notice::OwnId(name) } => {
-                self.names.insert(name, node);
+                self.node_by_id.insert(name, node);
                 // A restarted process has no outstanding pings.
                 self.pings.retain(|&(from, _), _| from != node);
             }
@@ -269,7 +281,7 @@ impl Observer for Deliveries {
                 node,
                 notice: Notice::Pfail { peer, reason: PfailReason::PingTimeout { .. } },
             } => {
-                self.suspicion(event, node, peer);
+                self.record_pfail(event, node, peer);
             }
             _ => {}
         }
@@ -277,9 +289,9 @@ impl Observer for Deliveries {
 }
 
 /// Combines an observer with delivery tracking, because a run accepts only one observer.
-pub(super) struct WithDeliveries<T>(pub(super) T, pub(super) Rc<RefCell<Deliveries>>);
+pub(super) struct DeliveryObserver<T>(pub(super) T, pub(super) Rc<RefCell<Deliveries>>);
 
-impl<T: Observer> Observer for WithDeliveries<T> {
+impl<T: Observer> Observer for DeliveryObserver<T> {
     fn subscription(&self) -> Subscription {
         self.0.subscription().union(self.1.subscription())
     }

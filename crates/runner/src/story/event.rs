@@ -9,26 +9,26 @@ use sim_store::time::{EventId, Time};
 
 /// A recorded event.
 #[derive(Debug, Clone)]
-pub struct StoryEvent {
+pub struct TraceEvent {
     pub at: Time,
     /// The simulation event during which this happened.
     pub event: EventId,
     /// The simulation event that caused this event, or [`EventId::EXTERNAL`] for an external cause.
     pub cause: EventId,
     /// The sender of the bus message that the node was handling, if any.
-    pub heard_from: Option<NodeNo>,
+    pub sender: Option<NodeNo>,
     /// True if the node has just started and is reporting state that it loaded from disk.
-    pub is_found: bool,
+    pub is_loaded_state: bool,
     /// The index of the command event that caused this event, if any.
-    pub typed: Option<usize>,
-    pub act: Act,
+    pub command_event: Option<usize>,
+    pub kind: EventKind,
 }
 
 /// The payload of a recorded event.
 #[derive(Debug, Clone)]
-pub enum Act {
+pub enum EventKind {
     /// A command was entered at the terminal.
-    Typed(Box<ScriptInput>),
+    Input(Box<ScriptInput>),
     /// A fault was injected or reverted.
     Fault(Fault),
     /// A process was started.
@@ -36,15 +36,15 @@ pub enum Act {
     /// A process received SIGSEGV and stopped responding.
     Crashed(NodeNo),
     /// A process exited. The reason is `None` if it was killed from outside.
-    Ended(NodeNo, Option<Exit>),
+    Exited(NodeNo, Option<Exit>),
     /// A node rejected a command. Contains the command and the error.
-    Refused(NodeNo, String, String),
+    CommandRejected(NodeNo, String, String),
     /// A node has stale addresses for some peers.
-    Astray {
+    StaleAddresses {
         node: NodeNo,
-        about: Vec<NodeNo>,
+        peers: Vec<NodeNo>,
         /// The node that is now listening at the old address, if any. This may be `node` itself.
-        there: Option<NodeNo>,
+        occupant: Option<NodeNo>,
     },
     /// A node made a decision or updated its view.
     Notice(NodeNo, Notice),
@@ -52,56 +52,56 @@ pub enum Act {
     Observed(NodeNo, Observation),
 }
 
-impl StoryEvent {
+impl TraceEvent {
     /// Returns false if the event only updates a node's view of the cluster.
     #[must_use]
-    pub fn matters(&self) -> bool {
-        !matches!(self.act, Act::Notice(_, notice) if notice.is_view_notice())
+    pub fn is_significant(&self) -> bool {
+        !matches!(self.kind, EventKind::Notice(_, notice) if notice.is_view_notice())
     }
 }
 
-impl Act {
-    /// Converts an observer record into an event. Returns `None` for record types that a `Story`
+impl EventKind {
+    /// Converts an observer record into an event. Returns `None` for record types that a `Trace`
     /// does not store.
-    pub(crate) fn of(what: &RecordPayload<'_>) -> Option<Act> {
+    pub(crate) fn of(what: &RecordPayload<'_>) -> Option<EventKind> {
         Some(match *what {
-            RecordPayload::Fault(fault) => Act::Fault(fault.clone()),
-            RecordPayload::Started { node, mode, .. } => Act::Started(node, mode),
-            RecordPayload::Crashed { node } => Act::Crashed(node),
-            RecordPayload::Exited { node, exit, .. } => Act::Ended(node, exit),
+            RecordPayload::Fault(fault) => EventKind::Fault(fault.clone()),
+            RecordPayload::Started { node, mode, .. } => EventKind::Started(node, mode),
+            RecordPayload::Crashed { node } => EventKind::Crashed(node),
+            RecordPayload::Exited { node, exit, .. } => EventKind::Exited(node, exit),
             RecordPayload::Notice {
                 notice: Notice::EndOfBatch | Notice::ClaimChanged | Notice::SlotsDiscarded { .. },
                 ..
             } => return None,
-            RecordPayload::Notice { node, notice } => Act::Notice(node, notice),
+            RecordPayload::Notice { node, notice } => EventKind::Notice(node, notice),
             _ => return None,
         })
     }
 
     /// Returns true for a process start, crash or exit.
     #[must_use]
-    pub fn ends_or_begins(&self) -> bool {
-        matches!(self, Act::Started(..) | Act::Crashed(_) | Act::Ended(..))
+    pub fn is_start_or_exit(&self) -> bool {
+        matches!(self, EventKind::Started(..) | EventKind::Crashed(_) | EventKind::Exited(..))
     }
 
     /// Returns true for a process crash or exit.
     #[must_use]
-    pub fn ends(&self) -> bool {
-        self.ends_or_begins() && !matches!(self, Act::Started(..))
+    pub fn is_crash_or_exit(&self) -> bool {
+        self.is_start_or_exit() && !matches!(self, EventKind::Started(..))
     }
 
     /// Returns the node on which the event occurred, if any.
     #[must_use]
     pub fn node(&self) -> Option<NodeNo> {
         match *self {
-            Act::Typed(_) | Act::Fault(_) => None,
-            Act::Started(node, _)
-            | Act::Crashed(node)
-            | Act::Ended(node, _)
-            | Act::Refused(node, ..)
-            | Act::Astray { node, .. }
-            | Act::Notice(node, _)
-            | Act::Observed(node, _) => Some(node),
+            EventKind::Input(_) | EventKind::Fault(_) => None,
+            EventKind::Started(node, _)
+            | EventKind::Crashed(node)
+            | EventKind::Exited(node, _)
+            | EventKind::CommandRejected(node, ..)
+            | EventKind::StaleAddresses { node, .. }
+            | EventKind::Notice(node, _)
+            | EventKind::Observed(node, _) => Some(node),
         }
     }
 
@@ -109,9 +109,9 @@ impl Act {
     pub(super) fn may_result_from_command(&self) -> bool {
         matches!(
             self,
-            Act::Notice(_, Notice::AdminCommandReceived(_) | Notice::DebugSleep(_))
-                | Act::Crashed(_)
-                | Act::Ended(_, Some(Exit::Shutdown))
+            EventKind::Notice(_, Notice::AdminCommandReceived(_) | Notice::DebugSleep(_))
+                | EventKind::Crashed(_)
+                | EventKind::Exited(_, Some(Exit::Shutdown))
         )
     }
 
@@ -130,7 +130,10 @@ impl Act {
     }
 
     pub(super) fn is_about_report(&self) -> bool {
-        matches!(self, Act::Notice(_, Notice::ReportAdded { .. } | Notice::ReportRemoved { .. }))
+        matches!(
+            self,
+            EventKind::Notice(_, Notice::ReportAdded { .. } | Notice::ReportRemoved { .. })
+        )
     }
 
     /// Reconstructs the observer record. Process IDs and incarnations are not stored and come back
@@ -140,14 +143,19 @@ impl Act {
         let pid = 0;
         let incarnation = 0;
         Some(match *self {
-            Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => {
+            EventKind::Input(_)
+            | EventKind::CommandRejected(..)
+            | EventKind::StaleAddresses { .. }
+            | EventKind::Observed(..) => {
                 return None;
             }
-            Act::Fault(ref fault) => RecordPayload::Fault(fault),
-            Act::Started(node, mode) => RecordPayload::Started { node, mode, pid, incarnation },
-            Act::Crashed(node) => RecordPayload::Crashed { node },
-            Act::Ended(node, exit) => RecordPayload::Exited { node, pid, exit },
-            Act::Notice(node, notice) => RecordPayload::Notice { node, notice },
+            EventKind::Fault(ref fault) => RecordPayload::Fault(fault),
+            EventKind::Started(node, mode) => {
+                RecordPayload::Started { node, mode, pid, incarnation }
+            }
+            EventKind::Crashed(node) => RecordPayload::Crashed { node },
+            EventKind::Exited(node, exit) => RecordPayload::Exited { node, pid, exit },
+            EventKind::Notice(node, notice) => RecordPayload::Notice { node, notice },
         })
     }
 }

@@ -18,14 +18,14 @@ pub(super) struct Stall {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Hindrances {
+pub(super) struct StallLog {
     pub(super) stalls: BTreeMap<NodeNo, Vec<Stall>>,
     /// The messages that were dropped or held, in chronological order.
     pub(super) interceptions: Vec<(Time, MessageFilter)>,
 }
 
-impl Hindrances {
-    pub(super) fn absorb(&mut self, at: Time, payload: &RecordPayload<'_>) {
+impl StallLog {
+    pub(super) fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
         match *payload {
             RecordPayload::Service(node, ServiceUpdate::Blocked) => {
                 let stalls = self.stalls.entry(node).or_default();

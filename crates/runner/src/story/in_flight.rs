@@ -31,7 +31,7 @@ impl<T> InFlight<T> {
 
     /// Removes a message that is lost during `event`: one that is dropped as it is sent, or else the
     /// oldest.
-    pub fn lose(&mut self, link: LinkId, event: EventId, kind: MessageType) -> Option<T> {
+    pub fn remove_lost(&mut self, link: LinkId, event: EventId, kind: MessageType) -> Option<T> {
         if let Some(value) = self.take((link, event), kind) {
             return Some(value);
         }

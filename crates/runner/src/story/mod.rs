@@ -1,6 +1,6 @@
 //! The structured history of a run, from which timelines and explanations are built.
 //!
-//! A [`Story`] combines the script's commands with the notices that the world sends to its
+//! A [`Trace`] combines the script's commands with the notices that the world sends to its
 //! [observers](sim_engine::world::observe). Each event records a time, a node and the evidence that
 //! the node acted on. The history is analysed after the run, so descriptions can use information
 //! from later events. For example, they can state which failure reports completed the quorum and
@@ -47,10 +47,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::OnceLock;
 
-pub use crate::story::causes::Causes;
+pub use crate::story::causes::CausalGraph;
 pub use crate::story::commands::ScriptInput;
-pub use crate::story::event::{Act, StoryEvent};
-pub use crate::story::moments::{Moment, moments};
+pub use crate::story::event::{EventKind, TraceEvent};
+pub use crate::story::moments::{PlaybackCaption, captions};
 pub use crate::story::observation::{AbortStatus, Observation};
 pub use crate::story::rescheduling::Rescheduling;
 pub use crate::story::timeline::Timeline;
@@ -58,14 +58,14 @@ pub use crate::story::timeline::Timeline;
 use crate::runner::failed_step::FailedStep;
 use crate::runner::record::{Sink, Summary};
 use crate::runner::{self, Options};
-use crate::story::causes::Impairments;
+use crate::story::causes::ImpairmentIndex;
 use crate::story::clients::ClientTraffic;
-use crate::story::contents::{KeySample, KeyWatch};
-use crate::story::contests::Contest;
-use crate::story::deliveries::{Deliveries, WithDeliveries};
+use crate::story::contents::{KeySample, KeySampler};
+use crate::story::contests::DualMasterPeriod;
+use crate::story::deliveries::{Deliveries, DeliveryObserver};
 use crate::story::operations::Operations;
 use crate::story::recorder::{Recorder, ScriptRecorder};
-use crate::story::shard::{Failover, Failures};
+use crate::story::shard::{Failover, FailureHistory};
 use crate::story::writes::ScriptWrites;
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
@@ -84,15 +84,15 @@ use sim_store::time::Time;
 
 /// The recorded history of a finished run.
 #[derive(Debug)]
-pub struct Story<'a> {
+pub struct Trace<'a> {
     pub plan: &'a Plan,
     pub summary: Summary,
     /// The time at which the script started.
-    pub began: Time,
+    pub started_at: Time,
     /// The time at which the run ended.
-    pub ended: Time,
+    pub ended_at: Time,
     /// The events, in chronological order.
-    pub turns: Vec<StoryEvent>,
+    pub events: Vec<TraceEvent>,
     /// The slots that clients could read and write, over time.
     pub service: ServiceRecord,
     /// The results of the workloads.
@@ -101,14 +101,14 @@ pub struct Story<'a> {
     pub clients: Option<ClientTraffic>,
     /// The changes in the truth value of the watched condition. The first entry is its initial
     /// value.
-    pub changes: Vec<Change>,
+    pub condition_changes: Vec<ConditionChange>,
     /// The invariant violations, if invariants were checked.
-    pub breaches: Vec<Violation>,
+    pub violations: Vec<Violation>,
     /// The delivery status of each message, if deliveries were recorded.
     pub deliveries: Deliveries,
     /// Sampled values of the keys used in the script's commands. Empty unless deliveries were
     /// recorded.
-    pub contents: Vec<KeySample>,
+    pub key_samples: Vec<KeySample>,
     /// The keys that were lost or stranded.
     pub data: DataRecord,
     /// The steps that have failed without a check, in the order of the script.
@@ -116,21 +116,21 @@ pub struct Story<'a> {
     /// The view of every node before the first event.
     initial_view: View,
     /// Maps every ID that a node has ever had, in interned form, to that node.
-    names: BTreeMap<NodeIx, NodeNo>,
+    node_by_id: BTreeMap<NodeIx, NodeNo>,
     /// The most recent ID of each node.
     ids: BTreeMap<NodeNo, NodeId>,
     /// Lists of nodes that notices refer to.
-    groups: BTreeMap<GroupIx, Vec<NodeIx>>,
+    node_lists: BTreeMap<GroupIx, Vec<NodeIx>>,
     real_servers: Option<String>,
     reschedulings: BTreeMap<usize, Rescheduling>,
-    impairments: Impairments,
-    failures: Failures,
+    impairments: ImpairmentIndex,
+    failures: FailureHistory,
     script_writes: ScriptWrites,
     /// The open slots of the nodes that run at the end.
     open_slots: SlotSet,
     /// Only accounts need these analyses.
     operations: OnceLock<Operations>,
-    contests: OnceLock<Vec<Contest>>,
+    dual_master_periods: OnceLock<Vec<DualMasterPeriod>>,
 }
 
 /// Extra information to record in addition to the nodes' notices.
@@ -139,17 +139,17 @@ pub struct RecordingOptions {
     /// A condition whose changes are recorded.
     pub condition: Option<Condition>,
     /// A query to poll. Each change in its result is recorded.
-    pub reply: Option<ClientQuery>,
+    pub query: Option<ClientQuery>,
     /// Whether to record rejected commands.
-    pub refusals: bool,
+    pub records_rejections: bool,
 }
 
 /// A change in the truth value of the watched condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Change {
+pub struct ConditionChange {
     pub at: Time,
     /// The number of events recorded before the change.
-    pub turns: usize,
+    pub event_count: usize,
     pub holds: bool,
 }
 
@@ -174,43 +174,43 @@ impl Observer for ObserverPair {
     }
 }
 
-impl<'a> Story<'a> {
+impl<'a> Trace<'a> {
     /// Runs a plan and records its history. `sink` receives the same records as with
     /// [`runner::run`].
-    pub fn of(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Story<'a> {
-        Story::with_options(plan, options, &RecordingOptions::default(), sink)
+    pub fn of(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Trace<'a> {
+        Trace::with_options(plan, options, &RecordingOptions::default(), sink)
     }
 
-    /// Like [`Story::of`], but also records the information that `recording` selects.
+    /// Like [`Trace::of`], but also records the information that `recording` selects.
     pub fn with_options(
         plan: &'a Plan,
         options: &Options,
         recording: &RecordingOptions,
         sink: &mut dyn Sink,
-    ) -> Story<'a> {
-        Story::record(plan, options, recording, None, None, sink).0
+    ) -> Trace<'a> {
+        Trace::record(plan, options, recording, None, None, sink).0
     }
 
-    /// Like [`Story::with_options`], but also attaches `observer`, and returns the final state.
+    /// Like [`Trace::with_options`], but also attaches `observer`, and returns the final state.
     pub fn with_observer(
         plan: &'a Plan,
         options: &Options,
         recording: &RecordingOptions,
         observer: Box<dyn Observer>,
         sink: &mut dyn Sink,
-    ) -> (Story<'a>, World) {
-        Story::record(plan, options, recording, None, Some(observer), sink)
+    ) -> (Trace<'a>, World) {
+        Trace::record(plan, options, recording, None, Some(observer), sink)
     }
 
-    /// Like [`Story::of`], but also records message deliveries.
-    pub fn with_deliveries(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Story<'a> {
+    /// Like [`Trace::of`], but also records message deliveries.
+    pub fn with_deliveries(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Trace<'a> {
         let deliveries = Rc::new(RefCell::new(Deliveries::of(plan)));
         let recording = RecordingOptions::default();
-        let (story, _) =
-            Story::record(plan, options, &recording, Some(Rc::clone(&deliveries)), None, sink);
+        let (trace, _) =
+            Trace::record(plan, options, &recording, Some(Rc::clone(&deliveries)), None, sink);
         let mut deliveries = deliveries.take();
-        deliveries.end(story.ended);
-        Story { deliveries, ..story }
+        deliveries.end(trace.ended_at);
+        Trace { deliveries, ..trace }
     }
 
     /// Runs a plan, and returns its story and the final world. With `deliveries`, also records bus
@@ -222,26 +222,26 @@ impl<'a> Story<'a> {
         deliveries: Option<Rc<RefCell<Deliveries>>>,
         extra_observer: Option<Box<dyn Observer>>,
         sink: &mut dyn Sink,
-    ) -> (Story<'a>, World) {
-        let recorder = Rc::new(RefCell::new(Recorder::new(plan, recording.refusals)));
+    ) -> (Trace<'a>, World) {
+        let recorder = Rc::new(RefCell::new(Recorder::new(plan, recording.records_rejections)));
         let mut script_recorder = ScriptRecorder {
             recorder: Rc::clone(&recorder),
             sink,
             plan,
-            recording,
+            options: recording,
             detector: recording
                 .condition
                 .as_ref()
-                .and_then(|condition| runner::ChangeDetector::exact(plan, condition)),
+                .and_then(|condition| runner::ChangeDetector::new_if_exact(plan, condition)),
             last_queried: None,
             changes: Vec::new(),
-            keys: deliveries.is_some().then(KeyWatch::default),
+            keys: deliveries.is_some().then(KeySampler::default),
             failed_steps: Vec::new(),
         };
 
         // A run accepts only one observer, so combine them.
         let mut observer: Box<dyn Observer> = match deliveries {
-            Some(deliveries) => Box::new(WithDeliveries(Rc::clone(&recorder), deliveries)),
+            Some(deliveries) => Box::new(DeliveryObserver(Rc::clone(&recorder), deliveries)),
             None => Box::new(Rc::clone(&recorder)),
         };
         if let Some(extra_observer) = extra_observer {
@@ -253,72 +253,73 @@ impl<'a> Story<'a> {
         }
         let finished = runner::run_watched(plan, options, &mut script_recorder, Some(observer));
 
-        let changes = script_recorder.changes;
-        let contents = script_recorder.keys.map_or_else(Vec::new, |keys| keys.contents);
+        let condition_changes = script_recorder.changes;
+        let key_samples = script_recorder.keys.map_or_else(Vec::new, |keys| keys.samples);
         let report = finished.report.unwrap_or_default();
         let ended = finished.world.now();
         let mut recorder = recorder.take();
         let write_log = recorder.writes.take();
         let script_writes = write_log.map(|log| log.finish(&finished.world)).unwrap_or_default();
-        let story = Story {
+        let trace = Trace {
             clients: Some(script_writes.by_key(ended)),
             script_writes,
             open_slots: open_slots(&finished.world),
-            changes,
-            breaches: report.violations().cloned().collect(),
-            contents,
+            condition_changes,
+            violations: report.violations().cloned().collect(),
+            key_samples,
             data: finished.world.data_record(),
             failed_steps: script_recorder.failed_steps,
-            ..Story::recorded(plan, recorder, finished.summary, finished.began, ended)
+            ..Trace::from_recorder(plan, recorder, finished.summary, finished.began, ended)
         };
-        (story, finished.world)
+        (trace, finished.world)
     }
 
-    fn recorded(
+    fn from_recorder(
         plan: &'a Plan,
         recorder: Recorder,
         summary: Summary,
-        began: Time,
-        ended: Time,
-    ) -> Story<'a> {
-        let mut story = Story {
+        started_at: Time,
+        ended_at: Time,
+    ) -> Trace<'a> {
+        let mut trace = Trace {
             plan,
-            began,
-            ended,
+            started_at,
+            ended_at,
             summary,
-            impairments: Impairments::of(&recorder.events, recorder.hindrances),
-            turns: recorder.events,
+            impairments: ImpairmentIndex::of(&recorder.events, recorder.stall_log),
+            events: recorder.events,
             service: ServiceRecord::default(),
             workloads: recorder.workloads,
             clients: None,
-            changes: Vec::new(),
-            breaches: Vec::new(),
+            condition_changes: Vec::new(),
+            violations: Vec::new(),
             deliveries: Deliveries::default(),
-            contents: Vec::new(),
+            key_samples: Vec::new(),
             data: DataRecord::default(),
             failed_steps: Vec::new(),
             initial_view: recorder.initial_view,
-            names: recorder.names,
+            node_by_id: recorder.node_by_id,
             ids: recorder.ids,
-            groups: recorder.groups,
+            node_lists: recorder.node_lists,
             real_servers: recorder.real_servers,
             reschedulings: recorder.reschedulings.by_event,
-            failures: Failures::default(),
+            failures: FailureHistory::default(),
             script_writes: ScriptWrites::default(),
             open_slots: recorder.service.open_slots(),
             operations: OnceLock::new(),
-            contests: OnceLock::new(),
+            dual_master_periods: OnceLock::new(),
         };
 
         // The service on the majority side depends on which masters the majority gave up.
-        story.failures = Failures::of(&story);
-        story.service = recorder.service.to_record_without(ended, &story.failures.silent_masters);
-        story
+        trace.failures = FailureHistory::of(&trace);
+        trace.service =
+            recorder.service.to_record_without(ended_at, &trace.failures.silent_masters);
+        trace
     }
 
     /// Returns the sentences on downtime and data loss with which every report on the run opens.
     #[must_use]
-    pub fn outcome(&self, names: &narration::Names) -> Vec<String> {
+    pub fn outcome_sentences(&self, names: &narration::DisplayNames) -> Vec<String> {
         let mut sentences = vec![service_text::summary(&self.service.clients)];
         sentences.extend(data_loss::summary(self, names));
         sentences
@@ -336,14 +337,14 @@ impl<'a> Story<'a> {
         self.real_servers.clone().unwrap_or_else(|| self.plan.servers())
     }
 
-    /// Returns the redis-cli invocation for an [`Act::Typed`] event, if it has one.
+    /// Returns the redis-cli invocation for an [`EventKind::Input`] event, if it has one.
     #[must_use]
     pub fn cli(&self, event: usize) -> Option<&RedisCli> {
         self.input(event)?.cli.as_deref()
     }
 
     fn input(&self, event: usize) -> Option<&ScriptInput> {
-        let Act::Typed(input) = &self.turns.get(event)?.act else { return None };
+        let EventKind::Input(input) = &self.events.get(event)?.kind else { return None };
         Some(input)
     }
 
@@ -369,14 +370,14 @@ impl<'a> Story<'a> {
         &earlier[earlier.partition_point(|failover| failover.at < from)..]
     }
 
-    fn contests(&self) -> &[Contest] {
-        self.contests.get_or_init(|| Contest::all(self))
+    fn dual_master_periods(&self) -> &[DualMasterPeriod] {
+        self.dual_master_periods.get_or_init(|| DualMasterPeriod::all(self))
     }
 
     /// Returns the node that has or had this ID, if any.
     #[must_use]
     pub fn node(&self, name: NodeIx) -> Option<NodeNo> {
-        self.names.get(&name).copied()
+        self.node_by_id.get(&name).copied()
     }
 
     /// Returns the most recent ID of a node, or `None` if it never ran.
@@ -387,8 +388,8 @@ impl<'a> Story<'a> {
 
     /// Returns the members of a node list that a notice refers to.
     #[must_use]
-    pub fn named(&self, group: GroupIx) -> &[NodeIx] {
-        self.groups.get(&group).map_or(&[], Vec::as_slice)
+    pub fn node_list(&self, group: GroupIx) -> &[NodeIx] {
+        self.node_lists.get(&group).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the view of every node before the first event.

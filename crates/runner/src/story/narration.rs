@@ -8,59 +8,62 @@ use sim_store::slot::{SLOTS, SlotSet};
 use sim_store::time::{Millis, Span};
 
 /// Longer lists of nodes are replaced by a count.
-pub(super) const NAMED_MAX: usize = 4;
+pub(super) const NAMED_NODES_MAX: usize = 4;
 /// Slot sets with more ranges than this are replaced by a count.
-const RUNS_MAX: usize = 3;
+const SLOT_RANGES_MAX: usize = 3;
 
 /// Display names for nodes, with their common address prefix removed.
 #[derive(Debug, Clone)]
-pub struct Names {
+pub struct DisplayNames {
     names: Vec<String>,
     /// The removed prefix, which may be empty.
-    pub shared: String,
+    pub prefix: String,
 }
 
-/// A list of nodes that keeps only what [`Names::list`] would print, and can be copied.
+/// A list of nodes that keeps only what [`DisplayNames::list`] would print, and can be copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FewNodes {
+pub struct ShortNodeList {
     pub count: usize,
-    first: [Option<NodeNo>; NAMED_MAX],
+    first: [Option<NodeNo>; NAMED_NODES_MAX],
 }
 
-impl FewNodes {
-    pub(super) fn of(nodes: &[NodeNo]) -> FewNodes {
-        FewNodes { count: nodes.len(), first: std::array::from_fn(|at| nodes.get(at).copied()) }
+impl ShortNodeList {
+    pub(super) fn of(nodes: &[NodeNo]) -> ShortNodeList {
+        ShortNodeList {
+            count: nodes.len(),
+            first: std::array::from_fn(|at| nodes.get(at).copied()),
+        }
     }
 
     /// Returns the names of the nodes, unless there are too many.
-    pub(super) fn names(self, names: &Names) -> Option<String> {
+    pub(super) fn names(self, names: &DisplayNames) -> Option<String> {
         let first = Vec::from_iter(self.first.into_iter().flatten());
-        (self.count <= NAMED_MAX).then(|| names.list(&first))
+        (self.count <= NAMED_NODES_MAX).then(|| names.list(&first))
     }
 
-    pub(super) fn list(self, names: &Names) -> String {
+    pub(super) fn list(self, names: &DisplayNames) -> String {
         self.names(names).unwrap_or_else(|| format!("{} nodes", self.count))
     }
 }
 
-impl Names {
+impl DisplayNames {
     /// Computes the display names of a scenario's nodes.
     #[must_use]
-    pub fn of(directory: &NodeDirectory) -> Names {
+    pub fn of(directory: &NodeDirectory) -> DisplayNames {
         let names = directory.names();
-        let shared = common_prefix(&names).to_owned();
-        let names = names.iter().map(|name| name[shared.len()..].to_owned()).collect();
-        Names { names, shared }
+        let prefix = common_prefix(&names).to_owned();
+        let names = names.iter().map(|name| name[prefix.len()..].to_owned()).collect();
+        DisplayNames { names, prefix }
     }
 
     /// Returns the names with their prefix, for a report that does not state it.
     #[must_use]
-    pub fn in_full(directory: &NodeDirectory) -> Names {
-        Names { names: directory.names(), shared: String::new() }
+    pub fn with_prefix(directory: &NodeDirectory) -> DisplayNames {
+        DisplayNames { names: directory.names(), prefix: String::new() }
     }
 
     #[must_use]
-    pub fn of_node(&self, node: NodeNo) -> &str {
+    pub fn name(&self, node: NodeNo) -> &str {
         self.names.get(node.index()).map_or("?", String::as_str)
     }
 
@@ -72,10 +75,10 @@ impl Names {
     /// long.
     #[must_use]
     pub fn list(&self, nodes: &[NodeNo]) -> String {
-        if nodes.len() > NAMED_MAX {
+        if nodes.len() > NAMED_NODES_MAX {
             return format!("{} nodes", nodes.len());
         }
-        self.all(nodes, "and")
+        self.list_all(nodes, "and")
     }
 
     /// Like [`Self::list`], but adds the name of a zone or a host that has exactly these nodes.
@@ -97,8 +100,8 @@ impl Names {
 
     /// Formats the full list of nodes, joining the last two with `word`.
     #[must_use]
-    pub fn all(&self, nodes: &[NodeNo], word: &str) -> String {
-        join(nodes.iter().map(|&node| self.of_node(node).to_owned()).collect(), word)
+    pub fn list_all(&self, nodes: &[NodeNo], word: &str) -> String {
+        join(nodes.iter().map(|&node| self.name(node).to_owned()).collect(), word)
     }
 }
 
@@ -156,14 +159,16 @@ pub fn slots(slots: &SlotSet) -> String {
     match runs.as_slice() {
         [] => "no slots".to_owned(),
         [one] => one.clone(),
-        [all @ .., last] if runs.len() <= RUNS_MAX => format!("{} and {last}", all.join(", ")),
+        [all @ .., last] if runs.len() <= SLOT_RANGES_MAX => {
+            format!("{} and {last}", all.join(", "))
+        }
         _ => format!("{} slots", slots.len()),
     }
 }
 
 /// Formats slots as a noun phrase, such as `slot 5`, `slots 0-5461` or `312 slots`.
 #[must_use]
-pub fn the_slots(set: &SlotSet) -> String {
+pub fn slots_phrase(set: &SlotSet) -> String {
     match (slots(set), set.len()) {
         (text, _) if text.ends_with("slots") => text,
         (_, SLOTS) => "all slots".to_owned(),
@@ -211,9 +216,9 @@ mod tests {
             }
             set
         };
-        assert_eq!(the_slots(&set(&[5])), "slot 5");
-        assert_eq!(the_slots(&set(&[5, 7, 8])), "slots 5 and 7-8");
-        assert_eq!(the_slots(&set(&[5, 7, 9, 11])), "4 slots");
+        assert_eq!(slots_phrase(&set(&[5])), "slot 5");
+        assert_eq!(slots_phrase(&set(&[5, 7, 8])), "slots 5 and 7-8");
+        assert_eq!(slots_phrase(&set(&[5, 7, 9, 11])), "4 slots");
     }
 
     #[test]
@@ -234,8 +239,8 @@ mod tests {
         for address in ["10.0.0.1:6379", "10.0.0.2:6379", "10.0.0.3:6379"] {
             directory.add(address.parse().unwrap()).unwrap();
         }
-        let names = Names::of(&directory);
-        assert_eq!((names.shared.as_str(), names.of_node(NodeNo(1))), ("10.0.0.", "2:6379"));
+        let names = DisplayNames::of(&directory);
+        assert_eq!((names.prefix.as_str(), names.name(NodeNo(1))), ("10.0.0.", "2:6379"));
         let nodes: Vec<NodeNo> = (0..3).map(NodeNo).collect();
         assert_eq!(names.list(&nodes), "1:6379, 2:6379 and 3:6379");
     }

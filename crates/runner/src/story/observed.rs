@@ -1,4 +1,4 @@
-//! Builds a [`Story`] from events that were observed on real servers, outside the simulator.
+//! Builds a [`Trace`] from events that were observed on real servers, outside the simulator.
 //!
 //! Such a story has no failure reports, message deliveries or causal links, because a real server
 //! does not expose them.
@@ -11,7 +11,7 @@ use crate::runner::record::{
     CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary,
 };
 use crate::story::recorder::Recorder;
-use crate::story::{Act, Story};
+use crate::story::{EventKind, Trace};
 use sim_engine::network::NodeNo;
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::observe::{RecordPayload, ServiceUpdate};
@@ -98,7 +98,7 @@ impl ScriptEntry {
         }
     }
 
-    fn pass_to(&self, recorder: &mut Recorder) {
+    fn send_to(&self, recorder: &mut Recorder) {
         match self {
             ScriptEntry::Record(record) => recorder.record_script_event(record),
             ScriptEntry::Cli(start) => recorder.record_cli_start(start),
@@ -107,7 +107,7 @@ impl ScriptEntry {
 }
 
 /// Merges observed events with the records of the script, in time order.
-pub struct ObservedStory<'a> {
+pub struct ObservedTrace<'a> {
     plan: &'a Plan,
     recorder: Recorder,
     script: VecDeque<ScriptEntry>,
@@ -117,12 +117,12 @@ pub struct ObservedStory<'a> {
     pub data: DataRecord,
 }
 
-impl<'a> ObservedStory<'a> {
+impl<'a> ObservedTrace<'a> {
     /// Creates an empty story from the script records that a [`ScriptLog`] collected.
     #[must_use]
-    pub fn with_script(plan: &'a Plan, script: Vec<ScriptEntry>) -> ObservedStory<'a> {
+    pub fn with_script(plan: &'a Plan, script: Vec<ScriptEntry>) -> ObservedTrace<'a> {
         let recorder = Recorder::new(plan, false);
-        ObservedStory {
+        ObservedTrace {
             plan,
             recorder,
             script: script.into(),
@@ -134,14 +134,14 @@ impl<'a> ObservedStory<'a> {
 
     /// Like [`with_script`](Self::with_script), for records alone. Their commands are parsed again.
     #[must_use]
-    pub fn new(plan: &'a Plan, records: Vec<Record>) -> ObservedStory<'a> {
+    pub fn new(plan: &'a Plan, records: Vec<Record>) -> ObservedTrace<'a> {
         let mut script = Vec::new();
         for record in records {
             let start = parse_cli_start(plan, &record);
             script.push(ScriptEntry::Record(record));
             script.extend(start.map(ScriptEntry::Cli));
         }
-        ObservedStory::with_script(plan, script)
+        ObservedTrace::with_script(plan, script)
     }
 
     /// Begins a group of acts that happened together. If the script sent a command at `at`, its
@@ -153,7 +153,7 @@ impl<'a> ObservedStory<'a> {
             if !is_due {
                 break;
             }
-            record.pass_to(&mut self.recorder);
+            record.send_to(&mut self.recorder);
             self.script.pop_front();
         }
 
@@ -163,13 +163,13 @@ impl<'a> ObservedStory<'a> {
 
     /// Adds an act to the current event. `is_loaded_state` marks state that a node had when it
     /// started.
-    pub fn push(&mut self, act: Act, is_loaded_state: bool, ids: &Ids) {
-        self.recorder.observed(self.at, self.event, act, is_loaded_state, ids);
+    pub fn push(&mut self, kind: EventKind, is_loaded_state: bool, ids: &Ids) {
+        self.recorder.record_observed(self.at, self.event, kind, is_loaded_state, ids);
     }
 
     /// Adds a change in a node's treatment of clients to the current event.
-    pub fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>) {
-        self.recorder.absorb(self.at, &RecordPayload::Service(node, update));
+    pub fn push_service_change(&mut self, node: NodeNo, update: ServiceUpdate<'_>) {
+        self.recorder.update_side_records(self.at, &RecordPayload::Service(node, update));
     }
 
     /// Completes the story of a run on `servers` whose script started at `began`.
@@ -180,13 +180,13 @@ impl<'a> ObservedStory<'a> {
         summary: Summary,
         began: Time,
         ended: Time,
-    ) -> Story<'a> {
+    ) -> Trace<'a> {
         for record in &self.script {
-            record.pass_to(&mut self.recorder);
+            record.send_to(&mut self.recorder);
         }
         self.recorder.real_servers = Some(servers);
-        let story = Story::recorded(self.plan, self.recorder, summary, began, ended);
-        Story { data: self.data, ..story }
+        let trace = Trace::from_recorder(self.plan, self.recorder, summary, began, ended);
+        Trace { data: self.data, ..trace }
     }
 }
 

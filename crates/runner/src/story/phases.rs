@@ -2,15 +2,15 @@
 //!
 //! Many slots can be down at once for different reasons. The account follows those that recover
 //! last, because they determine the length of the outage. After each recorded decision, it takes
-//! the [`Wait`] of those slots.
+//! the [`PhaseKind`] of those slots.
 
 use std::cmp::Reverse;
 
-pub use crate::story::causes::Silence;
-pub use crate::story::shard::{Tally, Wait};
+pub use crate::story::causes::NoReplyCause;
+pub use crate::story::shard::{PhaseKind, QuorumCount};
 
-use crate::story::Story;
-use crate::story::shard::Ledger;
+use crate::story::Trace;
+use crate::story::shard::TraceCursor;
 use sim_engine::service::{Downtime, OutagePeriod};
 use sim_engine::world::observe::LONG_STALL;
 use sim_store::time::{Span, Time};
@@ -27,31 +27,31 @@ pub struct Outage {
     /// True if the run ended first.
     pub is_ongoing: bool,
     /// Each phase starts when the previous one ends. A change in a figure starts a new one.
-    pub phases: Vec<Phase>,
+    pub phases: Vec<OutagePhase>,
     pub(super) downtime: Downtime,
 }
 
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
-pub struct Phase {
+pub struct OutagePhase {
     pub from: Time,
     pub to: Time,
-    pub wait: Wait,
+    pub kind: PhaseKind,
 }
 
 impl Outage {
     /// Returns the outages on the majority side, except for stalls that even a healthy cluster
     /// has. Real servers do not expose their decisions, so their runs have none.
     #[must_use]
-    pub fn all(story: &Story<'_>) -> Vec<Outage> {
-        let downtime = story.service.majority_history().downtime();
+    pub fn all(trace: &Trace<'_>) -> Vec<Outage> {
+        let downtime = trace.service.majority_history().downtime();
         let mut intervals = downtime.intervals();
         intervals.retain(|&(from, to)| to.since(from) >= LONG_STALL);
-        if story.is_real() || intervals.is_empty() {
+        if trace.is_real() || intervals.is_empty() {
             return Vec::new();
         }
 
-        let mut ledger = Ledger::new(story);
+        let mut cursor = TraceCursor::new(trace);
         let mut outages: Vec<Outage> = Vec::new();
         for (from, to) in intervals {
             let all = downtime.periods();
@@ -59,26 +59,26 @@ impl Outage {
                 ..all.partition_point(|period| period.from <= to)];
 
             let is_ongoing = periods.iter().any(|period| period.is_ongoing);
-            ledger.seek(from);
+            cursor.seek(from);
             let downtime = Downtime::from_iter(periods.iter().copied());
             let mut outage = Outage { from, to, is_ongoing, phases: Vec::new(), downtime };
             for period in critical_path(periods, to) {
-                outage.explain(&mut ledger, &period);
+                outage.append_phases(&mut cursor, &period);
             }
             outages.push(outage);
         }
 
         // The start of a timer is only known once the end of its phase is.
-        ledger.rewind();
+        cursor.rewind();
         for outage in &mut outages {
-            outage.separate_next_pings(&mut ledger);
+            outage.split_at_next_pings(&mut cursor);
         }
         outages
     }
 
     /// Returns the outage that is in progress at a time.
-    pub(crate) fn at(story: &Story<'_>, at: Time) -> Option<Outage> {
-        Outage::all(story).into_iter().find(|outage| (outage.from..=outage.to).contains(&at))
+    pub(crate) fn at(trace: &Trace<'_>, at: Time) -> Option<Outage> {
+        Outage::all(trace).into_iter().find(|outage| (outage.from..=outage.to).contains(&at))
     }
 
     #[must_use]
@@ -89,10 +89,10 @@ impl Outage {
     /// Returns the phases as reports show them. Their lengths are rounded, and add up to the printed
     /// length of the outage.
     #[must_use]
-    pub fn steps(&self) -> Vec<Phase> {
+    pub fn rounded_phases(&self) -> Vec<OutagePhase> {
         let mut steps = self.phases.clone();
-        steps.dedup_by(|next, step| step.absorb(next));
-        let longest = steps.iter().map(Phase::length).max().unwrap_or_default();
+        steps.dedup_by(|next, step| step.try_merge(next));
+        let longest = steps.iter().map(OutagePhase::length).max().unwrap_or_default();
         steps.retain(|step| step.length() >= RESOLUTION.min(longest));
 
         // Rounding the boundaries rather than the lengths keeps the sum exact.
@@ -100,53 +100,54 @@ impl Outage {
         for index in 0..steps.len() {
             // A shorter phase must not make a timer seem longer than its setting.
             let end = match steps.get(index + 1) {
-                Some(_) if steps[index].wait.is_node_timeout() => steps[index].to,
+                Some(_) if steps[index].kind.is_node_timeout() => steps[index].to,
                 Some(next) => next.from,
                 None => self.to,
             };
             let end = end.since(self.from).0;
             let to = self.from + Span(end - end % RESOLUTION.0);
-            steps[index] = Phase { from, to, ..steps[index] };
+            steps[index] = OutagePhase { from, to, ..steps[index] };
             from = to;
         }
-        steps.dedup_by(|next, step| step.absorb(next));
+        steps.dedup_by(|next, step| step.try_merge(next));
         steps
     }
 
     /// Returns the wait of the protocol that is in progress at a time. Other obstacles are omitted,
     /// because the record of service describes them.
     #[must_use]
-    pub fn wait_at(outages: &[Outage], at: Time) -> Option<Wait> {
+    pub fn phase_kind_at(outages: &[Outage], at: Time) -> Option<PhaseKind> {
         let phases = &outages.get(outages.partition_point(|outage| outage.to <= at))?.phases;
         let phase = phases.get(phases.partition_point(|phase| phase.to <= at))?;
-        if at < phase.from || matches!(phase.wait, Wait::Obstacle(_) | Wait::Unexplained) {
+        if at < phase.from || matches!(phase.kind, PhaseKind::Obstacle(_) | PhaseKind::Unexplained)
+        {
             return None;
         }
-        Some(phase.wait)
+        Some(phase.kind)
     }
 
     /// Appends the phases of one period.
-    fn explain(&mut self, ledger: &mut Ledger<'_>, period: &OutagePeriod) {
+    fn append_phases(&mut self, cursor: &mut TraceCursor<'_>, period: &OutagePeriod) {
         let mut now = period.from;
         while now < period.to {
-            ledger.seek(now);
-            let finding = ledger.find_wait(period, self.to);
-            let next_change = ledger.next_change(period.service.node, finding.master, period.to);
+            cursor.seek(now);
+            let finding = cursor.find_phase(period, self.to);
+            let next_change = cursor.next_change(period.service.node, finding.master, period.to);
             let to = next_change.min(finding.until);
             assert!(to > now, "a phase must take time");
 
             match self.phases.last_mut() {
-                Some(last) if is_continued(last.wait, finding.wait, ledger) => last.to = to,
-                _ => self.phases.push(Phase { from: now, to, wait: finding.wait }),
+                Some(last) if is_continued(last.kind, finding.kind, cursor) => last.to = to,
+                _ => self.phases.push(OutagePhase { from: now, to, kind: finding.kind }),
             }
             now = to;
         }
     }
 
     /// Splits each node timeout at the ping of the last master that the quorum needs.
-    fn separate_next_pings(&mut self, ledger: &mut Ledger<'_>) {
+    fn split_at_next_pings(&mut self, cursor: &mut TraceCursor<'_>) {
         for phase in std::mem::take(&mut self.phases) {
-            match phase.split_at_ping(ledger) {
+            match phase.split_at_ping(cursor) {
                 Some(parts) => self.phases.extend(parts),
                 None => self.phases.push(phase),
             }
@@ -154,49 +155,53 @@ impl Outage {
     }
 }
 
-impl Phase {
+impl OutagePhase {
     #[must_use]
     pub fn length(&self) -> Span {
         self.to.since(self.from)
     }
 
-    fn split_at_ping(self, ledger: &mut Ledger<'_>) -> Option<[Phase; 2]> {
-        let (Wait::NodeTimeout { master, timeout, .. }
-        | Wait::LongerTimeout { master, timeout, .. }) = self.wait
+    fn split_at_ping(self, cursor: &mut TraceCursor<'_>) -> Option<[OutagePhase; 2]> {
+        let (PhaseKind::NodeTimeout { master, timeout, .. }
+        | PhaseKind::LongerTimeout { master, timeout, .. }) = self.kind
         else {
             return None;
         };
-        ledger.seek(self.from);
-        let ping = ledger.next_ping(master, self.to)?;
+        cursor.seek(self.from);
+        let ping = cursor.next_ping(master, self.to)?;
         let voter = ping.voter;
         let is_late = ping.is_late;
 
-        let pending = match self.wait {
+        let pending = match self.kind {
             _ if self.to.since(ping.at) != timeout => return None,
-            Wait::NodeTimeout { silence, .. } => {
-                Wait::PendingPing { master, voter, timeout, silence }
+            PhaseKind::NodeTimeout { cause, .. } => {
+                PhaseKind::PendingPing { master, voter, timeout, cause }
             }
             longer => longer,
         };
         Some([
-            Phase { to: ping.at, wait: Wait::NextPing { master, voter, is_late }, ..self },
-            Phase { from: ping.at, wait: pending, ..self },
+            OutagePhase {
+                to: ping.at,
+                kind: PhaseKind::NextPing { master, voter, is_late },
+                ..self
+            },
+            OutagePhase { from: ping.at, kind: pending, ..self },
         ])
     }
 
     /// Extends the phase by the next one and returns true, if at most the number of flags on a
     /// master differs. The result has the higher number.
-    fn absorb(&mut self, next: &Phase) -> bool {
-        match (self.wait, next.wait) {
+    fn try_merge(&mut self, next: &OutagePhase) -> bool {
+        match (self.kind, next.kind) {
             (
-                Wait::Undetected { master, flags, .. },
-                Wait::Undetected { master: next_master, flags: next_flags, .. },
+                PhaseKind::Undetected { master, flags, .. },
+                PhaseKind::Undetected { master: next_master, flags: next_flags, .. },
             ) if master == next_master => {
                 if next_flags > flags {
-                    self.wait = next.wait;
+                    self.kind = next.kind;
                 }
             }
-            _ if self.wait == next.wait => {}
+            _ if self.kind == next.kind => {}
             _ => return false,
         }
         self.to = next.to;
@@ -205,11 +210,16 @@ impl Phase {
 }
 
 /// Returns true if `last` still describes the slots that now wait for `next`.
-fn is_continued(last: Wait, next: Wait, ledger: &Ledger<'_>) -> bool {
+fn is_continued(last: PhaseKind, next: PhaseKind, cursor: &TraceCursor<'_>) -> bool {
     match (last, next) {
         // The nodes of a split cluster refuse clients one after another, for the same reason.
-        (Wait::NoMajority { node, reached }, Wait::NoMajority { reached: now, .. }) => {
-            reached == now && ledger.view.node(node).is_responsive() && ledger.reached(node) == now
+        (
+            PhaseKind::NoMajority { node, reachable },
+            PhaseKind::NoMajority { reachable: now, .. },
+        ) => {
+            reachable == now
+                && cursor.view.node(node).is_responsive()
+                && cursor.count_reachable_shards(node) == now
         }
         _ => last == next,
     }

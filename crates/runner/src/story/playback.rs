@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use crate::story::cuts::Cuts;
-use crate::story::deliveries::Unanswered;
+use crate::story::deliveries::UnansweredPeriod;
 use crate::story::quorum::Quorum;
-use crate::story::service_moment::{ServiceMoment, ShardState};
+use crate::story::service_moment::{ServiceSnapshot, ShardState};
 use crate::story::timeline::Shard;
 use crate::story::timeline::annotations::slots_of;
-use crate::story::{Act, Observation, Story};
+use crate::story::{EventKind, Observation, Trace};
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_engine::world::view::NodeView;
@@ -21,7 +21,7 @@ use sim_store::time::{Millis, Span, Time};
 
 /// Describes how a process exited.
 #[must_use]
-pub fn how_ended(exit: Option<Exit>) -> &'static str {
+pub fn describe_exit(exit: Option<Exit>) -> &'static str {
     match exit {
         None => "killed",
         Some(Exit::Shutdown) => "shut down",
@@ -32,26 +32,26 @@ pub fn how_ended(exit: Option<Exit>) -> &'static str {
 
 /// A cursor over a recorded run.
 pub struct Playback<'s> {
-    story: &'s Story<'s>,
+    trace: &'s Trace<'s>,
     now: Time,
     /// The number of events applied so far.
-    passed: usize,
+    applied_events: usize,
     view: View,
-    service: ServiceMoment<'s>,
+    service: ServiceSnapshot<'s>,
     cuts: Cuts,
     candidates: BTreeMap<NodeNo, ElectionProgress>,
     down: BTreeMap<NodeNo, &'static str>,
     /// The time at which each node's latest DEBUG SLEEP ends.
-    wakes: BTreeMap<NodeNo, Time>,
+    wake_times: BTreeMap<NodeNo, Time>,
 }
 
 /// The progress of a replica's election.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ElectionProgress {
     /// The replica will request votes at this time.
-    Waits(Time),
+    Scheduled(Time),
     /// The replica has requested votes.
-    Asks {
+    RequestedVotes {
         /// The number of votes received.
         votes: u32,
         /// The number of votes needed to win.
@@ -63,7 +63,7 @@ pub enum ElectionProgress {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PeerHealth {
     /// A ping to the peer is unanswered.
-    Silent,
+    PingUnanswered,
     /// The peer is flagged as PFAIL.
     Suspected,
     /// The peer is marked as FAIL.
@@ -78,41 +78,42 @@ pub enum ShardService {
     /// The shard's slots are served.
     Served,
     /// The master holds writes.
-    Held,
+    WritesPaused,
     /// The master replies with an error, at least to writes.
     Refused,
     /// The master does not reply.
-    NoAnswer,
+    NoReply,
 }
 
 impl<'s> Playback<'s> {
     #[must_use]
-    pub fn of(story: &'s Story<'s>) -> Playback<'s> {
+    pub fn of(trace: &'s Trace<'s>) -> Playback<'s> {
         Playback {
-            story,
+            trace,
             now: Time::ZERO,
-            passed: 0,
-            view: story.initial_view().clone(),
-            service: ServiceMoment::new(&story.service),
+            applied_events: 0,
+            view: trace.initial_view().clone(),
+            service: ServiceSnapshot::new(&trace.service),
             cuts: Cuts::default(),
             candidates: BTreeMap::new(),
             down: BTreeMap::new(),
-            wakes: BTreeMap::new(),
+            wake_times: BTreeMap::new(),
         }
     }
 
     /// Moves the cursor to `at`, applying all events up to and including that time.
-    pub fn go_to(&mut self, at: Time) {
+    pub fn seek(&mut self, at: Time) {
         if at < self.now {
-            *self = Playback::of(self.story);
+            *self = Playback::of(self.trace);
         }
         self.now = at;
         self.service.seek(at);
-        let story = self.story;
-        while let Some(event) = story.turns.get(self.passed).filter(|event| event.at <= at) {
-            self.pass(&event.act, event.at);
-            event.act.apply_to(&mut self.view);
-            self.passed += 1;
+        let trace = self.trace;
+        while let Some(event) = trace.events.get(self.applied_events).filter(|event| event.at <= at)
+        {
+            self.apply_event(&event.kind, event.at);
+            event.kind.apply_to(&mut self.view);
+            self.applied_events += 1;
         }
     }
 
@@ -122,28 +123,31 @@ impl<'s> Playback<'s> {
     }
 
     /// Updates the playback state that is not part of the `View`.
-    fn pass(&mut self, act: &Act, at: Time) {
-        match *act {
-            Act::Fault(Fault::PowerOff(node)) => self.mark_down(node, "without power"),
-            Act::Fault(Fault::Pause(node)) => self.mark_down(node, "paused"),
-            Act::Fault(Fault::Resume(node)) => {
+    fn apply_event(&mut self, kind: &EventKind, at: Time) {
+        match *kind {
+            EventKind::Fault(Fault::PowerOff(node)) => self.mark_down(node, "without power"),
+            EventKind::Fault(Fault::Pause(node)) => self.mark_down(node, "paused"),
+            EventKind::Fault(Fault::Resume(node)) => {
                 self.down.remove(&node);
             }
-            Act::Fault(ref fault) => {
-                self.cuts.apply(fault, self.story.plan.roster.all());
+            EventKind::Fault(ref fault) => {
+                self.cuts.apply(fault, self.trace.plan.roster.all());
             }
-            Act::Crashed(node) => self.mark_down(node, "crashed"),
-            Act::Ended(node, exit) => self.mark_down(node, how_ended(exit)),
-            Act::Started(node, _) => {
+            EventKind::Crashed(node) => self.mark_down(node, "crashed"),
+            EventKind::Exited(node, exit) => self.mark_down(node, describe_exit(exit)),
+            EventKind::Started(node, _) => {
                 self.down.remove(&node);
-                self.wakes.remove(&node);
+                self.wake_times.remove(&node);
                 self.candidates.remove(&node);
             }
-            Act::Notice(node, notice) => self.apply_notice(node, notice, at),
-            Act::Observed(node, Observation::ElectionExpired) => {
+            EventKind::Notice(node, notice) => self.apply_notice(node, notice, at),
+            EventKind::Observed(node, Observation::ElectionExpired) => {
                 self.candidates.remove(&node);
             }
-            Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => {}
+            EventKind::Input(_)
+            | EventKind::CommandRejected(..)
+            | EventKind::StaleAddresses { .. }
+            | EventKind::Observed(..) => {}
         }
     }
 
@@ -162,20 +166,20 @@ impl<'s> Playback<'s> {
         match notice {
             Notice::ElectionScheduled { delay: Millis(delay), .. } => {
                 let delay = Span::millis(u64::try_from(delay).unwrap_or(0));
-                self.candidates.insert(node, ElectionProgress::Waits(at + delay));
+                self.candidates.insert(node, ElectionProgress::Scheduled(at + delay));
             }
             Notice::Election { .. } => {
                 let needed = self.quorum(node).needed;
-                self.candidates.insert(node, ElectionProgress::Asks { votes: 0, needed });
+                self.candidates.insert(node, ElectionProgress::RequestedVotes { votes: 0, needed });
             }
             Notice::VoteReceived { votes, needed, .. } => {
-                self.candidates.insert(node, ElectionProgress::Asks { votes, needed });
+                self.candidates.insert(node, ElectionProgress::RequestedVotes { votes, needed });
             }
             Notice::ElectionExpired { .. } | Notice::Promoted { .. } => {
                 self.candidates.remove(&node);
             }
             // A candidacy also ends when the node changes its role, or its master recovers.
-            Notice::Role { node: of, .. } if self.story.node(of) == Some(node) => {
+            Notice::Role { node: of, .. } if self.trace.node(of) == Some(node) => {
                 self.candidates.remove(&node);
             }
             Notice::FailCleared(about)
@@ -184,7 +188,7 @@ impl<'s> Playback<'s> {
                 self.candidates.remove(&node);
             }
             Notice::DebugSleep(span) => {
-                self.wakes.insert(node, at + span);
+                self.wake_times.insert(node, at + span);
             }
             _ => {}
         }
@@ -198,7 +202,8 @@ impl<'s> Playback<'s> {
     /// Returns true if a node is running, and is neither paused nor blocked by DEBUG SLEEP.
     #[must_use]
     pub fn is_responsive(&self, node: NodeNo) -> bool {
-        self.node(node).is_responsive() && self.wakes.get(&node).is_none_or(|&at| at <= self.now)
+        self.node(node).is_responsive()
+            && self.wake_times.get(&node).is_none_or(|&at| at <= self.now)
     }
 
     /// Returns the reason why a node is not responding, or `None` if the node is responsive.
@@ -216,7 +221,7 @@ impl<'s> Playback<'s> {
 
     /// Returns the progress of a node's election, if one is under way.
     #[must_use]
-    pub fn candidacy(&self, node: NodeNo) -> Option<&ElectionProgress> {
+    pub fn election_progress(&self, node: NodeNo) -> Option<&ElectionProgress> {
         self.candidates.get(&node)
     }
 
@@ -236,8 +241,8 @@ impl<'s> Playback<'s> {
 
         let mut peers = BTreeMap::new();
         for ping in self.unanswered_pings().filter(|ping| ping.node == node) {
-            if self.node(ping.about).id().is_some_and(|id| node_view.knows(id)) {
-                peers.insert(ping.about, PeerHealth::Silent);
+            if self.node(ping.peer).id().is_some_and(|id| node_view.knows(id)) {
+                peers.insert(ping.peer, PeerHealth::PingUnanswered);
             }
         }
 
@@ -250,15 +255,15 @@ impl<'s> Playback<'s> {
             } else {
                 continue;
             };
-            if let Some(peer) = self.story.node(id) {
+            if let Some(peer) = self.trace.node(id) {
                 peers.insert(peer, health);
             }
         }
         peers
     }
 
-    fn unanswered_pings(&self) -> impl Iterator<Item = &Unanswered> {
-        let pings = self.story.deliveries.silences().iter();
+    fn unanswered_pings(&self) -> impl Iterator<Item = &UnansweredPeriod> {
+        let pings = self.trace.deliveries.unanswered_periods().iter();
         pings.filter(|ping| ping.from <= self.now && ping.to.is_none_or(|to| to > self.now))
     }
 
@@ -272,20 +277,18 @@ impl<'s> Playback<'s> {
     }
 
     fn quorum(&self, node: NodeNo) -> Quorum {
-        Quorum::of(self.node(node), self.story.plan.nodes[node.index()].config.defects)
+        Quorum::of(self.node(node), self.trace.plan.nodes[node.index()].config.defects)
     }
 
     /// Returns the sender, receiver and send time of the oldest unanswered ping. Peers that are
     /// already flagged as PFAIL are skipped.
     #[must_use]
-    pub fn longest_wait(&self) -> Option<(NodeNo, NodeNo, Time)> {
+    pub fn oldest_unanswered_ping(&self) -> Option<(NodeNo, NodeNo, Time)> {
         let oldest = self
             .unanswered_pings()
-            .filter(|ping| {
-                self.is_responsive(ping.node) && self.is_unflagged(ping.node, ping.about)
-            })
+            .filter(|ping| self.is_responsive(ping.node) && self.is_unflagged(ping.node, ping.peer))
             .min_by_key(|ping| ping.from)?;
-        Some((oldest.node, oldest.about, oldest.from))
+        Some((oldest.node, oldest.peer, oldest.from))
     }
 
     /// Returns true if `node` knows `peer`, and flags it as neither PFAIL nor FAIL.
@@ -309,7 +312,7 @@ impl<'s> Playback<'s> {
     /// Returns the node that owns a shard's slots. If two nodes claim the same slots, the higher
     /// config epoch wins.
     #[must_use]
-    pub fn holder(&self, shard: &Shard) -> Option<NodeNo> {
+    pub fn slot_owner(&self, shard: &Shard) -> Option<NodeNo> {
         let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
         let claims: Vec<(NodeNo, SlotSet)> = nodes
             .map(|node| (node, self.own_slots(node)))
@@ -332,7 +335,7 @@ impl<'s> Playback<'s> {
 
     /// Returns the state of every slot at the current time.
     #[must_use]
-    pub fn service_moment(&self) -> &ServiceMoment<'s> {
+    pub fn service_snapshot(&self) -> &ServiceSnapshot<'s> {
         &self.service
     }
 
@@ -346,22 +349,26 @@ impl<'s> Playback<'s> {
     /// Returns true if two masters serve a shard's slots. This is a split brain, and the writes to
     /// one of the two will be lost.
     #[must_use]
-    pub fn is_served_twice(&self, shard: &Shard) -> bool {
-        self.shard_state(shard).is_some_and(|state| !self.served_twice(&state.slots).is_empty())
+    pub fn has_dual_masters(&self, shard: &Shard) -> bool {
+        self.shard_state(shard)
+            .is_some_and(|state| !self.dual_master_slots(&state.slots).is_empty())
     }
 
     /// Returns those of `slots` that two masters serve.
     #[must_use]
-    pub fn served_twice(&self, slots: &SlotSet) -> SlotSet {
-        let mut twice = self.service.served_twice();
+    pub fn dual_master_slots(&self, slots: &SlotSet) -> SlotSet {
+        let mut dual_master = self.service.dual_master_slots();
 
         // A split brain needs no partition: the old master may just not know of its successor.
-        for period in
-            self.service.doomed().iter().filter(|period| self.is_responsive(period.successor))
+        for period in self
+            .service
+            .doomed_writes()
+            .iter()
+            .filter(|period| self.is_responsive(period.successor))
         {
-            twice.union_with(&period.slots.intersection(&self.own_slots(period.successor)));
+            dual_master.union_with(&period.slots.intersection(&self.own_slots(period.successor)));
         }
-        twice.intersection(slots)
+        dual_master.intersection(slots)
     }
 
     /// Returns whether a shard is serving clients, and if not, why.
@@ -370,9 +377,9 @@ impl<'s> Playback<'s> {
         let Some(state) = self.shard_state(shard) else { return ShardService::NoSlots };
         match state.service.access {
             Access::Served => ShardService::Served,
-            Access::WritesPostponed(_) => ShardService::Held,
+            Access::WritesPostponed(_) => ShardService::WritesPaused,
             access if access.is_responsive() => ShardService::Refused,
-            _ => ShardService::NoAnswer,
+            _ => ShardService::NoReply,
         }
     }
 }

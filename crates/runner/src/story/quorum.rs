@@ -14,18 +14,18 @@ pub struct Quorum {
     pub masters: u32,
     pub needed: u32,
     /// True if the node's own PFAIL flag counts as a failure report.
-    pub counts_itself: bool,
+    pub counts_own_flag: bool,
 }
 
 impl Quorum {
     #[must_use]
     pub fn of(view: &NodeView, defects: Defects) -> Quorum {
         let masters = view.voters().len() as u32;
-        let needed = Quorum::needed_of(masters, defects);
-        Quorum { masters, needed, counts_itself: Quorum::counts_flags_of(view) }
+        let needed = Quorum::size_for(masters, defects);
+        Quorum { masters, needed, counts_own_flag: Quorum::counts_flags_of(view) }
     }
 
-    pub(super) fn needed_of(masters: u32, defects: Defects) -> u32 {
+    pub(super) fn size_for(masters: u32, defects: Defects) -> u32 {
         if defects.has(Defect::HalfIsAMajority) {
             return masters.div_ceil(2).max(1);
         }
@@ -55,7 +55,7 @@ impl Quorum {
     #[must_use]
     pub fn reporters(self, view: &NodeView, about: NodeIx) -> Vec<NodeIx> {
         let mut reporters = Vec::new();
-        if self.counts_itself && (view.suspects(about) || view.marks_failed(about)) {
+        if self.counts_own_flag && (view.suspects(about) || view.marks_failed(about)) {
             reporters.extend(view.id());
         }
         reporters.extend(view.reporters(about));

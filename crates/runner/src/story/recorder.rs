@@ -9,14 +9,14 @@ use std::sync::Arc;
 use crate::runner;
 use crate::runner::failed_step::FailedStep;
 use crate::runner::record::{self, CliStart, Sink, SinkHooks, StepProgress};
-use crate::story::commands::{CliExit, CliOutcome, RunningCommands, ScriptInput};
-use crate::story::contents::KeyWatch;
-use crate::story::event::{Act, StoryEvent};
-use crate::story::hindrances::Hindrances;
+use crate::story::commands::{CliExit, CliOutcome, RunningClis, ScriptInput};
+use crate::story::contents::KeySampler;
+use crate::story::event::{EventKind, TraceEvent};
+use crate::story::hindrances::StallLog;
 use crate::story::rescheduling::Reschedulings;
 use crate::story::stale_addresses::AddressWatch;
 use crate::story::writes::WriteLog;
-use crate::story::{Change, RecordingOptions};
+use crate::story::{ConditionChange, RecordingOptions};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::ServiceLog;
 use sim_engine::workload;
@@ -37,114 +37,114 @@ pub(super) struct Recorder {
     /// The programs that the nodes ran, unless they were simulated.
     pub(super) real_servers: Option<String>,
     pub(super) initial_view: View,
-    pub(super) events: Vec<StoryEvent>,
+    pub(super) events: Vec<TraceEvent>,
     pub(super) service: ServiceLog,
-    pub(super) hindrances: Hindrances,
+    pub(super) stall_log: StallLog,
     pub(super) workloads: Vec<workload::WorkloadSummary>,
-    pub(super) names: BTreeMap<NodeIx, NodeNo>,
+    pub(super) node_by_id: BTreeMap<NodeIx, NodeNo>,
     pub(super) ids: BTreeMap<NodeNo, NodeId>,
-    pub(super) groups: BTreeMap<GroupIx, Vec<NodeIx>>,
+    pub(super) node_lists: BTreeMap<GroupIx, Vec<NodeIx>>,
     /// The number of nodes that must be healthy before recording starts. Until then, startup
     /// notices from a pre-formed cluster only update the initial view.
-    awaited: usize,
+    awaited_nodes: usize,
     /// The event ID and sender of the last bus message that was read.
     message: Option<(EventId, NodeNo)>,
     /// Nodes that have just started and are still reporting the state that they loaded from disk.
     loading: BTreeSet<NodeNo>,
     /// Whether to record rejected commands. This requires keeping each client's last command.
-    refusals: bool,
+    records_rejections: bool,
     commands: BTreeMap<LinkId, String>,
-    running: RunningCommands,
+    running: RunningClis,
     pub(super) reschedulings: Reschedulings,
     /// Detects stale addresses after nodes have moved.
-    watch: AddressWatch,
+    address_watch: AddressWatch,
     /// `None` if the script has no write, because following commands slows a run down.
     pub(super) writes: Option<WriteLog>,
 }
 
 impl Recorder {
-    pub(super) fn new(plan: &Plan, refusals: bool) -> Recorder {
-        let awaited = plan.initial_cluster.map_or(0, |formation| formation.nodes() as usize);
+    pub(super) fn new(plan: &Plan, records_rejections: bool) -> Recorder {
+        let awaited_nodes = plan.initial_cluster.map_or(0, |formation| formation.nodes() as usize);
         let directory = &plan.roster;
-        let watch = AddressWatch::new(directory.all().map(|node| directory.address(node)));
+        let address_watch = AddressWatch::new(directory.all().map(|node| directory.address(node)));
         let writes =
             plan.steps.iter().any(|planned| planned.step.may_write()).then(WriteLog::default);
-        Recorder { awaited, refusals, watch, writes, ..Recorder::default() }
+        Recorder { awaited_nodes, records_rejections, address_watch, writes, ..Recorder::default() }
     }
 
     /// Updates the records that are kept beside the events.
-    pub(super) fn absorb(&mut self, at: Time, payload: &RecordPayload<'_>) {
+    pub(super) fn update_side_records(&mut self, at: Time, payload: &RecordPayload<'_>) {
         self.service.apply(at, payload);
-        self.hindrances.absorb(at, payload);
+        self.stall_log.record(at, payload);
     }
 
     /// Stores an event, or applies it to the initial view if recording has not started. Recording
     /// starts when the pre-formed cluster becomes healthy, or at the first fault or command.
-    fn keep(&mut self, event: StoryEvent) {
-        if matches!(event.act, Act::Fault(_) | Act::Typed(_)) {
-            self.awaited = 0;
+    fn store_event(&mut self, event: TraceEvent) {
+        if matches!(event.kind, EventKind::Fault(_) | EventKind::Input(_)) {
+            self.awaited_nodes = 0;
         }
-        if self.awaited == 0 {
+        if self.awaited_nodes == 0 {
             self.reschedulings.apply(self.events.len(), &event);
             self.events.push(event);
             return;
         }
 
-        event.act.apply_to(&mut self.initial_view);
-        if let Act::Notice(_, Notice::State { ok: true, .. }) = event.act {
+        event.kind.apply_to(&mut self.initial_view);
+        if let EventKind::Notice(_, Notice::State { ok: true, .. }) = event.kind {
             let nodes = self.initial_view.nodes();
             let healthy = nodes.filter(|(_, view)| view.is_responsive() && view.state_ok());
-            if healthy.count() >= self.awaited {
-                self.awaited = 0;
+            if healthy.count() >= self.awaited_nodes {
+                self.awaited_nodes = 0;
             }
         }
     }
 
     /// Records an event that does not originate in the simulation's event queue.
-    fn record_external_event(&mut self, at: Time, act: Act) {
-        self.keep(StoryEvent {
+    fn record_external_event(&mut self, at: Time, kind: EventKind) {
+        self.store_event(TraceEvent {
             at,
             event: EventId::EXTERNAL,
             cause: EventId::EXTERNAL,
-            heard_from: None,
-            is_found: false,
-            typed: None,
-            act,
+            sender: None,
+            is_loaded_state: false,
+            command_event: None,
+            kind,
         });
     }
 
     /// Records an event that was observed on a real server.
-    pub(super) fn observed(
+    pub(super) fn record_observed(
         &mut self,
         at: Time,
         event: EventId,
-        act: Act,
+        kind: EventKind,
         is_loaded_state: bool,
         ids: &Ids,
     ) {
-        if let Act::Notice(node, notice) = act {
-            self.learn(node, notice, ids);
+        if let EventKind::Notice(node, notice) = kind {
+            self.store_references(node, notice, ids);
         }
-        if let Some(payload) = act.payload() {
-            self.absorb(at, &payload);
+        if let Some(payload) = kind.payload() {
+            self.update_side_records(at, &payload);
         }
 
         // A real server can crash on any command, so show the one that was running.
-        let is_crash = matches!(act, Act::Ended(_, Some(Exit::Crash)));
-        let command = if is_crash || act.may_result_from_command() {
-            self.running.behind(&act)
+        let is_crash = matches!(kind, EventKind::Exited(_, Some(Exit::Crash)));
+        let command = if is_crash || kind.may_result_from_command() {
+            self.running.find_cause_of(&kind)
         } else {
             None
         };
         let cause = EventId::EXTERNAL;
-        self.keep(StoryEvent {
+        self.store_event(TraceEvent {
             at,
             event,
             cause,
-            heard_from: None,
-            is_found: is_loaded_state,
-            typed: command,
-            act,
+            sender: None,
+            is_loaded_state,
+            command_event: command,
+            kind,
         });
     }
 
@@ -181,18 +181,18 @@ impl Recorder {
     }
 
     fn record_exit(&mut self, command: Option<usize>, outcome: CliOutcome) {
-        let exit = CliExit { events: self.events.len(), outcome };
+        let exit = CliExit { event_count: self.events.len(), outcome };
         if let Some(input) = command.and_then(|command| self.input_mut(command)) {
             input.exit = Some(exit);
         }
     }
 
     fn record_input(&mut self, at: Time, input: ScriptInput) {
-        self.record_external_event(at, Act::Typed(Box::new(input)));
+        self.record_external_event(at, EventKind::Input(Box::new(input)));
     }
 
     fn input_mut(&mut self, event: usize) -> Option<&mut ScriptInput> {
-        let Act::Typed(input) = &mut self.events[event].act else { return None };
+        let EventKind::Input(input) = &mut self.events[event].kind else { return None };
         Some(input)
     }
 
@@ -209,9 +209,9 @@ impl Recorder {
 
     /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
     fn record_repl_input(&mut self, at: Time, line: &str) {
-        let Some(command) = self.running.at_terminal() else { return };
+        let Some(command) = self.running.foreground_mut() else { return };
         if !command.cli.is_cluster_manager()
-            && let Act::Typed(program) = &self.events[command.first_event].act
+            && let EventKind::Input(program) = &self.events[command.first_event].kind
         {
             command.event = self.events.len();
             let mut input = ScriptInput::new(format!("{}> {line}", program.text));
@@ -221,7 +221,7 @@ impl Recorder {
     }
 
     /// Returns an event if a node replied with an error. MOVED and ASK redirections do not count.
-    fn refusal(&mut self, what: &RecordPayload<'_>) -> Option<Act> {
+    fn rejection_event(&mut self, what: &RecordPayload<'_>) -> Option<EventKind> {
         match *what {
             RecordPayload::Command { client, args, .. } => {
                 let words: Vec<_> = args.iter().map(|word| String::from_utf8_lossy(word)).collect();
@@ -234,17 +234,17 @@ impl Recorder {
                     return None;
                 }
                 let command = self.commands.get(&client)?;
-                Some(Act::Refused(node, command.clone(), error.to_owned()))
+                Some(EventKind::CommandRejected(node, command.clone(), error.to_owned()))
             }
             _ => None,
         }
     }
 
     /// Stores the IDs and node lists that a notice refers to by index.
-    fn learn(&mut self, node: NodeNo, notice: Notice, ids: &Ids) {
+    fn store_references(&mut self, node: NodeNo, notice: Notice, ids: &Ids) {
         match notice {
             Notice::OwnId(name) => {
-                self.names.insert(name, node);
+                self.node_by_id.insert(name, node);
                 self.ids.insert(node, ids.id(name));
             }
             Notice::EndOfBatch => {
@@ -252,7 +252,7 @@ impl Recorder {
             }
             Notice::Fail { evidence: FailEvidence::Majority { reporters: group, .. }, .. }
             | Notice::Promoted { basis: PromotionBasis::Votes { from: group, .. }, .. } => {
-                self.groups.insert(group, ids.group(group).to_vec());
+                self.node_lists.insert(group, ids.group(group).to_vec());
             }
             _ => {}
         }
@@ -263,7 +263,7 @@ impl Observer for Recorder {
     fn subscription(&self) -> Subscription {
         Subscription {
             packets: true,
-            commands: self.refusals || self.writes.is_some(),
+            commands: self.records_rejections || self.writes.is_some(),
             ..View::FULL_SUBSCRIPTION
         }
     }
@@ -273,9 +273,9 @@ impl Observer for Recorder {
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
-        self.absorb(record.at, &record.payload);
+        self.update_side_records(record.at, &record.payload);
         if let Some(writes) = &mut self.writes {
-            writes.absorb(record.at, &record.payload);
+            writes.record(record.at, &record.payload);
         }
 
         // Keep the context that this event and later ones are annotated with.
@@ -289,31 +289,32 @@ impl Observer for Recorder {
             }
             RecordPayload::Notice { node, notice } => {
                 is_loaded_state = self.loading.contains(&node);
-                self.learn(node, notice, ids);
+                self.store_references(node, notice, ids);
             }
             _ => {}
         }
 
-        let act = match Act::of(&record.payload) {
-            None if self.refusals => self.refusal(&record.payload),
-            act => act,
+        let kind = match EventKind::of(&record.payload) {
+            None if self.records_rejections => self.rejection_event(&record.payload),
+            kind => kind,
         };
-        let Some(act) = act else { return };
-        self.watch.note(&act);
+        let Some(kind) = kind else { return };
+        self.address_watch.record_move(&kind);
 
         let heard_from = match self.message {
             Some((event, sender)) if event == record.event => Some(sender),
             _ => None,
         };
-        let typed = if act.may_result_from_command() { self.running.behind(&act) } else { None };
-        self.keep(StoryEvent {
+        let command_event =
+            if kind.may_result_from_command() { self.running.find_cause_of(&kind) } else { None };
+        self.store_event(TraceEvent {
             at: record.at,
             event: record.event,
             cause: record.cause,
-            heard_from,
-            is_found: is_loaded_state,
-            typed,
-            act,
+            sender: heard_from,
+            is_loaded_state,
+            command_event,
+            kind,
         });
     }
 }
@@ -324,14 +325,14 @@ pub(super) struct ScriptRecorder<'s> {
     pub(super) sink: &'s mut dyn Sink,
     pub(super) plan: &'s Plan,
     /// The condition or query to watch.
-    pub(super) recording: &'s RecordingOptions,
+    pub(super) options: &'s RecordingOptions,
     pub(super) detector: Option<runner::ChangeDetector<'s>>,
     /// The time at which the query was last polled.
     pub(super) last_queried: Option<Time>,
     /// The changes in the result of the watched condition or query.
-    pub(super) changes: Vec<Change>,
+    pub(super) changes: Vec<ConditionChange>,
     /// Samples the values of keys used in commands, if sampling is enabled.
-    pub(super) keys: Option<KeyWatch>,
+    pub(super) keys: Option<KeySampler>,
     pub(super) failed_steps: Vec<FailedStep>,
 }
 
@@ -376,7 +377,7 @@ impl SinkHooks for ScriptRecorder<'_> {
         self.sink.hooks().cli_started(start);
     }
 
-    fn look_at_unfinished(&mut self, workload: &workload::WorkloadDriver, world: &World) {
+    fn inspect_unfinished_workload(&mut self, workload: &workload::WorkloadDriver, world: &World) {
         let summary = workload.summary(world);
         let recorded = &mut self.recorder.borrow_mut().workloads;
         if workload.is_running() {
@@ -390,56 +391,56 @@ impl SinkHooks for ScriptRecorder<'_> {
         }
     }
 
-    fn may_look(&mut self) -> bool {
+    fn may_inspect(&mut self) -> bool {
         true
     }
 
-    fn looks_on(&mut self) -> bool {
-        self.recording.condition.is_some() || self.looks_at_links()
+    fn wants_inspection(&mut self) -> bool {
+        self.options.condition.is_some() || self.inspects_links()
     }
 
-    fn looks_at_links(&mut self) -> bool {
+    fn inspects_links(&mut self) -> bool {
         let has_query = match &self.detector {
             Some(detector) => detector.reads_links(),
-            None => self.recording.condition.is_some() || self.recording.reply.is_some(),
+            None => self.options.condition.is_some() || self.options.query.is_some(),
         };
-        let has_keys = self.keys.as_ref().is_some_and(KeyWatch::is_needed);
-        has_query || has_keys || self.recorder.borrow().watch.is_needed()
+        let has_keys = self.keys.as_ref().is_some_and(KeySampler::is_needed);
+        has_query || has_keys || self.recorder.borrow().address_watch.is_needed()
     }
 
     /// Samples keys and stale addresses, and records when the watched condition or query changes
     /// between true and false.
-    fn look(&mut self, world: &World, output: &str) {
+    fn inspect(&mut self, world: &World, output: &str) {
         let now = world.now();
         if let Some(keys) = &mut self.keys {
             keys.sample(world);
         }
 
-        let stale_addresses = self.recorder.borrow_mut().watch.scan(world);
-        for act in stale_addresses {
-            self.recorder.borrow_mut().record_external_event(now, act);
+        let stale_addresses = self.recorder.borrow_mut().address_watch.scan(world);
+        for kind in stale_addresses {
+            self.recorder.borrow_mut().record_external_event(now, kind);
         }
 
         // A condition is evaluated whenever it may have changed, but a query only once per period.
-        let holds = if let Some(condition) = &self.recording.condition {
+        let holds = if let Some(condition) = &self.options.condition {
             let may_have_changed =
                 self.detector.as_mut().is_none_or(|detector| detector.poll(world));
             if !may_have_changed {
                 return;
             }
-            runner::holds(self.plan, condition, output, world)
-        } else if let Some(query) = &self.recording.reply
+            runner::condition_holds(self.plan, condition, output, world)
+        } else if let Some(query) = &self.options.query
             && self.last_queried.is_none_or(|last| now >= last + PERIOD)
         {
             self.last_queried = Some(now);
-            runner::would_answer(self.plan, query, world)
+            runner::query_would_pass(self.plan, query, world)
         } else {
             return;
         };
 
         if self.changes.last().is_none_or(|last| last.holds != holds) {
             let event_count = self.recorder.borrow().events.len();
-            self.changes.push(Change { at: now, turns: event_count, holds });
+            self.changes.push(ConditionChange { at: now, event_count, holds });
         }
     }
 }

@@ -7,11 +7,11 @@ use sim_store::id::NodeIx;
 #[derive(Debug, Default)]
 pub(super) struct ReportIndex {
     /// The reports by receiver and by suspect, oldest first.
-    arrivals: Vec<IdMap<Vec<Arrival>>>,
+    arrivals: Vec<IdMap<Vec<ReportArrival>>>,
 }
 
 #[derive(Debug)]
-struct Arrival {
+struct ReportArrival {
     reporter: NodeIx,
     event: u32,
 }
@@ -22,7 +22,7 @@ impl ReportIndex {
             self.arrivals.resize_with(node.index() + 1, IdMap::default);
         }
         let event = u32::try_from(event).expect("more events would not fit into memory");
-        self.arrivals[node.index()].entry(about).push(Arrival { reporter, event });
+        self.arrivals[node.index()].entry(about).push(ReportArrival { reporter, event });
     }
 
     pub(super) fn latest(&self, node: NodeNo, about: NodeIx, reporter: NodeIx) -> Option<usize> {

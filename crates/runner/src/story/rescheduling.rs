@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::story::{Act, StoryEvent};
+use crate::story::{EventKind, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
@@ -31,9 +31,9 @@ pub(super) struct Reschedulings {
 }
 
 impl Reschedulings {
-    pub(super) fn apply(&mut self, index: usize, event: &StoryEvent) {
-        match event.act {
-            Act::Notice(node, Notice::ElectionScheduled { delay, .. }) => {
+    pub(super) fn apply(&mut self, index: usize, event: &TraceEvent) {
+        match event.kind {
+            EventKind::Notice(node, Notice::ElectionScheduled { delay, .. }) => {
                 let due = event.at + delay.span();
                 if let Some(pending) = self.pending.get_mut(&node)
                     && event.at <= pending.due + CRON_SLACK
@@ -46,12 +46,12 @@ impl Reschedulings {
                     self.pending.insert(node, PendingElection { original: index, due });
                 }
             }
-            Act::Notice(
+            EventKind::Notice(
                 node,
                 Notice::Election { .. } | Notice::ManualFailover(_) | Notice::MasterSwitched(_),
             )
-            | Act::Fault(Fault::Clock(node, _) | Fault::ClockJump(node, _))
-            | Act::Started(node, _) => {
+            | EventKind::Fault(Fault::Clock(node, _) | Fault::ClockJump(node, _))
+            | EventKind::Started(node, _) => {
                 self.pending.remove(&node);
             }
             _ => {}

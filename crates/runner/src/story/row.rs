@@ -12,66 +12,66 @@ use sim_store::time::Millis;
 #[derive(Debug, Clone, PartialEq)]
 pub enum RowContent {
     /// A script command that changed the cluster.
-    Typed(String),
+    Input(String),
     /// Nodes receive an admin command that did not come from the script's current redis-cli.
-    Told(Vec<NodeNo>, AdminCommand),
+    AdminCommand(Vec<NodeNo>, AdminCommand),
     /// Network, disk or clock faults.
-    Disturbed(Vec<Fault>),
+    Fault(Vec<Fault>),
     /// Processes exit or are paused. Each node is paired with the slots that it owned.
-    Gone(StopCause, Vec<(NodeNo, SlotSet)>),
+    ProcessDown(StopCause, Vec<(NodeNo, SlotSet)>),
     /// Processes start, restart or resume.
-    Back(StartKind, Vec<NodeNo>),
+    ProcessUp(StartKind, Vec<NodeNo>),
     /// Nodes flag peers as PFAIL.
-    Suspects {
+    PfailSet {
         /// `(node, peer)` pairs, one for each PFAIL flag.
         pairs: Vec<(NodeNo, NodeNo)>,
         /// The node timeout. Only set on the row where the failure is first detected.
-        allowed: Option<Millis>,
+        node_timeout: Option<Millis>,
     },
     /// Nodes clear PFAIL before any node has marked the peer as FAIL.
-    Relieved {
+    PfailCleared {
         /// `(node, peer)` pairs, one for each cleared flag.
         pairs: Vec<(NodeNo, NodeNo)>,
     },
     /// Masters send failure reports to the first node to reach the quorum.
-    Tells {
+    FailureReports {
         /// The receiver of the reports.
         to: NodeNo,
         /// The reporting masters.
-        by: Vec<NodeNo>,
+        reporters: Vec<NodeNo>,
         /// The nodes that are reported as failing.
-        about: Vec<NodeNo>,
+        peers: Vec<NodeNo>,
         /// The number of failure reports that the receiver has counted so far.
-        tally: MasterCount,
+        count: MasterCount,
     },
     /// A node reaches the quorum and marks peers as FAIL.
-    Decides {
+    QuorumReached {
         node: NodeNo,
         /// The sender of the report that completed the quorum.
-        by: Option<NodeNo>,
-        about: Vec<NodeNo>,
-        tally: MasterCount,
+        last_reporter: Option<NodeNo>,
+        peers: Vec<NodeNo>,
+        count: MasterCount,
         /// True if the deciding report was a duplicate, and the node has flagged the peer as PFAIL
         /// since the original report.
-        again: bool,
+        is_duplicate_report: bool,
         /// True if the node is a master with slots and now refuses clients.
-        refuses: bool,
+        is_cluster_down: bool,
     },
     /// Other nodes also mark the peers as FAIL, usually after receiving a FAIL message.
-    Hears {
+    FailReceived {
         nodes: Vec<NodeNo>,
-        about: Vec<NodeNo>,
+        peers: Vec<NodeNo>,
         /// The nodes that enter `cluster_state:fail` as a result.
-        refusing: Vec<NodeNo>,
+        down_nodes: Vec<NodeNo>,
     },
     /// Masters enter `cluster_state:fail`.
-    Refuses(Vec<NodeNo>, Coverage),
+    ClusterDown(Vec<NodeNo>, Coverage),
     /// Masters return to `cluster_state:ok`.
-    Serves(Vec<NodeNo>),
+    ClusterOk(Vec<NodeNo>),
     /// Masters reach `cluster_state:ok` for the first time.
-    Begins(Vec<NodeNo>),
+    FirstOk(Vec<NodeNo>),
     /// A replica schedules an election.
-    Waits {
+    ElectionScheduled {
         node: NodeNo,
         /// The delay before the replica requests votes.
         delay: Millis,
@@ -79,17 +79,17 @@ pub enum RowContent {
         rank: u32,
     },
     /// A replica cannot start an election because its data is too old.
-    TooOld {
+    DataTooOld {
         node: NodeNo,
         /// The age of the replica's data.
         age: Millis,
         /// The maximum age allowed.
-        allowed: Millis,
+        max_age: Millis,
     },
     /// A replica requests votes.
-    Asks(NodeNo, Epoch),
+    VotesRequested(NodeNo, Epoch),
     /// Masters vote for a replica.
-    Votes {
+    VotesGranted {
         to: NodeNo,
         epoch: Epoch,
         from: Vec<NodeNo>,
@@ -97,16 +97,16 @@ pub enum RowContent {
         needed: u32,
     },
     /// Masters refuse to vote for a replica.
-    Denies {
+    VotesDenied {
         to: NodeNo,
         epoch: Epoch,
         from: Vec<NodeNo>,
-        why: VoteDenial,
+        reason: VoteDenial,
         /// The replica that the masters had already voted for, if that is why they refused.
-        rival: Option<NodeNo>,
+        voted_for: Option<NodeNo>,
     },
     /// Elections time out without a majority.
-    GivesUp {
+    ElectionExpired {
         nodes: Vec<NodeNo>,
         /// The number of votes received by the first replica in `nodes`.
         votes: u32,
@@ -114,31 +114,31 @@ pub enum RowContent {
         needed: u32,
     },
     /// A replica is promoted to master.
-    Wins {
+    Promoted {
         node: NodeNo,
         /// The slots that the replica takes over.
         slots: Box<SlotSet>,
         epoch: Epoch,
         /// False for a takeover without an election.
-        elected: bool,
+        is_elected: bool,
     },
     /// Nodes start replicating a different master.
-    Follows(Vec<NodeNo>, NodeNo),
+    MasterChanged(Vec<NodeNo>, NodeNo),
     /// A replica migrates to an orphaned master.
-    Migrates {
+    ReplicaMigrated {
         node: NodeNo,
         /// The replica's previous master.
         from: NodeNo,
         to: NodeNo,
     },
     /// Nodes clear the FAIL flag of peers.
-    Clears { nodes: Vec<NodeNo>, about: Vec<NodeNo> },
+    FailCleared { nodes: Vec<NodeNo>, peers: Vec<NodeNo> },
     /// A master pauses writes for a manual failover to the given replica.
-    Yields(NodeNo, NodeNo),
+    WritesPaused(NodeNo, NodeNo),
     /// Slots change owner. `None` means unassigned.
-    Moves { from: Option<NodeNo>, to: Option<NodeNo>, slots: Box<SlotSet> },
+    SlotsMoved { from: Option<NodeNo>, to: Option<NodeNo>, slots: Box<SlotSet> },
     /// An atomic slot migration starts or fails.
-    MovesAtOnce {
+    AtomicMigration {
         /// The source master.
         from: NodeNo,
         /// The target master.
@@ -146,25 +146,25 @@ pub enum RowContent {
         /// The number of slots.
         slots: u16,
         /// True when the migration starts, false when it fails.
-        begins: bool,
+        is_start: bool,
     },
     /// A master gets a new config epoch.
-    Epoch(NodeNo, Epoch),
+    EpochChanged(NodeNo, Epoch),
     /// Nodes add peers to their node tables.
-    Meets(Vec<(NodeNo, NodeNo)>),
+    PeersAdded(Vec<(NodeNo, NodeNo)>),
     /// Nodes remove peers from their node tables.
-    Forgets(Vec<(NodeNo, NodeNo)>),
+    PeersForgotten(Vec<(NodeNo, NodeNo)>),
     /// Nodes flag a peer `noaddr` because it replies with a new ID. Contains `(node, peer)` pairs.
     NewId(Vec<(NodeNo, NodeNo)>),
     /// A node rejects a command. Contains the command and the error.
-    Rejects(NodeNo, String, String),
+    CommandRejected(NodeNo, String, String),
     /// Nodes delete all their keys.
-    Flushes(Vec<NodeNo>),
+    Flushed(Vec<NodeNo>),
     /// Nodes try to reach peers at stale addresses.
-    Astray {
+    StaleAddresses {
         pairs: Vec<(NodeNo, NodeNo)>,
         /// The current occupant of the stale address.
-        finds: Occupant,
+        occupant: Occupant,
     },
     /// A real server logs an event, or exits abnormally.
     Observed(NodeNo, Observation),
@@ -189,7 +189,7 @@ pub struct MasterCount {
     /// The quorum.
     pub needed: u32,
     /// True if the count includes the receiving node itself.
-    pub with_itself: bool,
+    pub includes_self: bool,
 }
 
 /// Why a process stopped running.
@@ -226,39 +226,39 @@ impl RowContent {
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
-            RowContent::Typed(_) => "typed",
-            RowContent::Told(..) => "told",
-            RowContent::Disturbed(_) => "disturbed",
-            RowContent::Gone(..) => "gone",
-            RowContent::Back(..) => "back",
-            RowContent::Suspects { .. } => "suspects",
-            RowContent::Relieved { .. } => "hears-again",
-            RowContent::Tells { .. } => "reports",
-            RowContent::Decides { .. } => "marks-failed",
-            RowContent::Hears { .. } => "hears-of-failure",
-            RowContent::Refuses(..) => "refuses",
-            RowContent::Serves(_) | RowContent::Begins(_) => "serves",
-            RowContent::Waits { .. } => "waits",
-            RowContent::TooOld { .. } => "too-old",
-            RowContent::Asks(..) => "asks",
-            RowContent::Votes { .. } => "votes",
-            RowContent::Denies { .. } => "denies",
-            RowContent::GivesUp { .. } => "gives-up",
-            RowContent::Wins { .. } => "takes-over",
-            RowContent::Follows(..) => "follows",
-            RowContent::Migrates { .. } => "migrates",
-            RowContent::Clears { .. } => "clears",
-            RowContent::Yields(..) => "yields",
-            RowContent::Moves { .. } => "moves-slots",
-            RowContent::MovesAtOnce { begins: true, .. } => "begins-to-move-slots",
-            RowContent::MovesAtOnce { begins: false, .. } => "fails-to-move-slots",
-            RowContent::Epoch(..) => "epoch",
-            RowContent::Meets(_) => "meets",
-            RowContent::Forgets(_) => "forgets",
+            RowContent::Input(_) => "typed",
+            RowContent::AdminCommand(..) => "told",
+            RowContent::Fault(_) => "disturbed",
+            RowContent::ProcessDown(..) => "gone",
+            RowContent::ProcessUp(..) => "back",
+            RowContent::PfailSet { .. } => "suspects",
+            RowContent::PfailCleared { .. } => "hears-again",
+            RowContent::FailureReports { .. } => "reports",
+            RowContent::QuorumReached { .. } => "marks-failed",
+            RowContent::FailReceived { .. } => "hears-of-failure",
+            RowContent::ClusterDown(..) => "refuses",
+            RowContent::ClusterOk(_) | RowContent::FirstOk(_) => "serves",
+            RowContent::ElectionScheduled { .. } => "waits",
+            RowContent::DataTooOld { .. } => "too-old",
+            RowContent::VotesRequested(..) => "asks",
+            RowContent::VotesGranted { .. } => "votes",
+            RowContent::VotesDenied { .. } => "denies",
+            RowContent::ElectionExpired { .. } => "gives-up",
+            RowContent::Promoted { .. } => "takes-over",
+            RowContent::MasterChanged(..) => "follows",
+            RowContent::ReplicaMigrated { .. } => "migrates",
+            RowContent::FailCleared { .. } => "clears",
+            RowContent::WritesPaused(..) => "yields",
+            RowContent::SlotsMoved { .. } => "moves-slots",
+            RowContent::AtomicMigration { is_start: true, .. } => "begins-to-move-slots",
+            RowContent::AtomicMigration { is_start: false, .. } => "fails-to-move-slots",
+            RowContent::EpochChanged(..) => "epoch",
+            RowContent::PeersAdded(_) => "meets",
+            RowContent::PeersForgotten(_) => "forgets",
             RowContent::NewId(_) => "finds-new-id",
-            RowContent::Rejects(..) => "rejects",
-            RowContent::Flushes(_) => "flushes",
-            RowContent::Astray { .. } => "looks-at-old-address",
+            RowContent::CommandRejected(..) => "rejects",
+            RowContent::Flushed(_) => "flushes",
+            RowContent::StaleAddresses { .. } => "looks-at-old-address",
             RowContent::Observed(_, observation) => observation.kind(),
             RowContent::Clients(kind, _) => kind,
         }

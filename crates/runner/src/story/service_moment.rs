@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::story::narration::{Names, the_slots};
+use crate::story::narration::{DisplayNames, slots_phrase};
 use crate::story::service_text::{reason, side_name, state_name};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{
@@ -18,20 +18,20 @@ const ITEMS_MAX: usize = 3;
 
 /// A cursor over a [`ServiceRecord`].
 #[derive(Debug)]
-pub struct ServiceMoment<'a> {
+pub struct ServiceSnapshot<'a> {
     record: &'a ServiceRecord,
     clients: ServiceCursor<'a>,
     majority: Option<ServiceCursor<'a>>,
     /// The sides that exist at this time, by their index in the record.
     sides: BTreeMap<usize, ServiceCursor<'a>>,
-    doomed: Vec<&'a StaleMasterPeriod>,
+    doomed_writes: Vec<&'a StaleMasterPeriod>,
 }
 
 /// The worst state among the slots for which clients use a shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardState {
     pub service: SlotService,
-    pub is_doomed: bool,
+    pub has_doomed_writes: bool,
     /// The slots in that state.
     pub slots: SlotSet,
 }
@@ -39,24 +39,30 @@ pub struct ShardState {
 impl ShardState {
     /// Returns a few words for the state. They name the node if another master would serve.
     #[must_use]
-    pub fn label(&self, names: &Names) -> String {
-        if self.is_doomed {
+    pub fn label(&self, names: &DisplayNames) -> String {
+        if self.has_doomed_writes {
             return "writes doomed".to_owned();
         }
         let state = state_name(self.service.access).to_lowercase();
         match (self.service.node, self.service.served_by) {
-            (Some(node), Some(_)) => format!("{state} on {}", names.of_node(node)),
+            (Some(node), Some(_)) => format!("{state} on {}", names.name(node)),
             _ => state,
         }
     }
 }
 
-impl<'a> ServiceMoment<'a> {
+impl<'a> ServiceSnapshot<'a> {
     #[must_use]
-    pub fn new(record: &'a ServiceRecord) -> ServiceMoment<'a> {
+    pub fn new(record: &'a ServiceRecord) -> ServiceSnapshot<'a> {
         let clients = record.clients.cursor();
         let majority = record.majority.as_ref().map(|history| history.cursor());
-        ServiceMoment { record, clients, majority, sides: BTreeMap::new(), doomed: Vec::new() }
+        ServiceSnapshot {
+            record,
+            clients,
+            majority,
+            sides: BTreeMap::new(),
+            doomed_writes: Vec::new(),
+        }
     }
 
     /// Returns the times at which anything in the record changes, in no particular order.
@@ -85,7 +91,7 @@ impl<'a> ServiceMoment<'a> {
         if let Some(majority) = &mut self.majority {
             majority.seek(at);
         }
-        self.doomed =
+        self.doomed_writes =
             record.stale_periods.iter().filter(|period| applies(period.from, period.to)).collect();
         for (index, SideService { history, .. }) in record.sides.iter().enumerate() {
             if applies(history.start(), history.end()) {
@@ -103,21 +109,21 @@ impl<'a> ServiceMoment<'a> {
 
     /// Returns the periods of doomed writes that are in progress.
     #[must_use]
-    pub fn doomed(&self) -> &[&'a StaleMasterPeriod] {
-        &self.doomed
+    pub fn doomed_writes(&self) -> &[&'a StaleMasterPeriod] {
+        &self.doomed_writes
     }
 
     /// Returns the slots that different masters serve on different sides of a partition.
     #[must_use]
-    pub fn served_twice(&self) -> SlotSet {
-        let mut once = SlotSet::default();
-        let mut twice = SlotSet::default();
+    pub fn dual_master_slots(&self) -> SlotSet {
+        let mut served_once = SlotSet::default();
+        let mut dual_master = SlotSet::default();
         for side in self.sides.values() {
             let served = side.slots_where(SlotService::is_served);
-            twice.union_with(&once.intersection(&served));
-            once.union_with(&served);
+            dual_master.union_with(&served_once.intersection(&served));
+            served_once.union_with(&served);
         }
-        twice
+        dual_master
     }
 
     /// Returns the state of each shard that clients use. `shard_of` assigns nodes to shards.
@@ -131,20 +137,21 @@ impl<'a> ServiceMoment<'a> {
             let Some(owner) = service.ask_source.or(service.node) else { continue };
             let Some(key) = shard_of(owner) else { continue };
             // Writes are doomed if the owner accepts them, but they never reach its successor.
-            let is_doomed = service.is_served()
+            let has_doomed_writes = service.is_served()
                 && self
-                    .doomed
+                    .doomed_writes
                     .iter()
                     .any(|period| period.node == owner && period.slots.overlaps_range(first, last));
 
             // Keep only the worst state of each shard, with the slots that are in it.
-            let empty_state = || ShardState { service, is_doomed, slots: SlotSet::default() };
+            let empty_state =
+                || ShardState { service, has_doomed_writes, slots: SlotSet::default() };
             let shard = shards.entry(key).or_insert_with(empty_state);
-            let severity = (service.access, is_doomed);
-            if severity > (shard.service.access, shard.is_doomed) {
+            let severity = (service.access, has_doomed_writes);
+            if severity > (shard.service.access, shard.has_doomed_writes) {
                 *shard = empty_state();
             }
-            if severity == (shard.service.access, shard.is_doomed) {
+            if severity == (shard.service.access, shard.has_doomed_writes) {
                 shard.slots.insert_run(first, last);
             }
         }
@@ -154,12 +161,12 @@ impl<'a> ServiceMoment<'a> {
     /// Describes the state of the slots for the scenario's clients, or on the majority side if it
     /// differs.
     #[must_use]
-    pub fn headline(&self, names: &Names) -> String {
+    pub fn headline(&self, names: &DisplayNames) -> String {
         let mut clauses = outage_clauses(&self.clients, names);
         if let Some(majority) = &self.majority
             && outage_clauses(majority, names) != clauses
         {
-            let (scope, separator) = if self.is_some_side_like(majority) {
+            let (scope, separator) = if self.has_side_matching(majority) {
                 ("on the majority side", ". On that side, ")
             } else {
                 ("for clients that move", ". For them, ")
@@ -170,9 +177,10 @@ impl<'a> ServiceMoment<'a> {
             }
             clauses = vec![format!("{scope}, {state}")];
         }
-        let twice = self.served_twice();
-        if !twice.is_empty() {
-            clauses.push(format!("{} served by two masters at once", slots_are(&twice)));
+        let dual_master = self.dual_master_slots();
+        if !dual_master.is_empty() {
+            clauses
+                .push(format!("{} served by two masters at once", slots_with_verb(&dual_master)));
         }
         if clauses.is_empty() {
             return "All slots are served.".to_owned();
@@ -187,25 +195,25 @@ impl<'a> ServiceMoment<'a> {
 
     /// Returns false during a partition in which no side gets this service. The record of the
     /// majority also covers a split without one, if that later leads to a failover.
-    fn is_some_side_like(&self, majority: &ServiceCursor<'_>) -> bool {
+    fn has_side_matching(&self, majority: &ServiceCursor<'_>) -> bool {
         let served = |cursor: &ServiceCursor<'_>| cursor.slots_where(SlotService::is_served);
         self.sides.is_empty() || self.sides.values().any(|side| served(side) == served(majority))
     }
 
     /// Returns a sentence if the scenario's clients lack slots that the majority side serves.
-    fn stragglers(&self) -> Option<String> {
+    fn describe_client_outage(&self) -> Option<String> {
         let served = self.majority.as_ref()?.slots_where(SlotService::is_served);
         let lacking = served.without(&self.clients.slots_where(SlotService::is_served));
         if lacking.is_empty() {
             return None;
         }
-        Some(format!("Clients that stayed behind cannot use {}.", the_slots(&lacking)))
+        Some(format!("Clients that stayed behind cannot use {}.", slots_phrase(&lacking)))
     }
 
     /// Returns a sentence for each cause of an outage. Omits stopped and paused processes and the
     /// cluster state, which reports already show with the nodes.
     #[must_use]
-    pub fn causes(&self, names: &Names) -> Vec<String> {
+    pub fn causes(&self, names: &DisplayNames) -> Vec<String> {
         let mut groups: BTreeMap<SlotService, (SlotSet, Vec<NodeNo>)> = BTreeMap::new();
         for &OwnedRun { first, last, owner: service } in self.clients.slots().runs() {
             let is_evident = matches!(
@@ -232,28 +240,28 @@ impl<'a> ServiceMoment<'a> {
             nodes.extend(service.node);
         }
 
-        let mut sentences = Vec::from_iter(self.stragglers());
+        let mut sentences = Vec::from_iter(self.describe_client_outage());
         // The worst states sort last.
         for (cause, (slots, mut nodes)) in groups.into_iter().rev().take(ITEMS_MAX) {
             nodes.sort_unstable();
             nodes.dedup();
             let state = state_name(cause.access);
             let reason = reason(&cause, &nodes, names);
-            sentences.push(format!("{state} ({}): {reason}.", the_slots(&slots)));
+            sentences.push(format!("{state} ({}): {reason}.", slots_phrase(&slots)));
         }
         sentences
     }
 
     /// Returns a sentence for each master that accepts doomed writes, and each side of a partition.
     #[must_use]
-    pub fn divisions(&self, names: &Names) -> Vec<String> {
+    pub fn describe_partitions(&self, names: &DisplayNames) -> Vec<String> {
         let mut sentences = Vec::new();
-        for period in self.doomed.iter().take(ITEMS_MAX) {
+        for period in self.doomed_writes.iter().take(ITEMS_MAX) {
             sentences.push(format!(
                 "Writes doomed ({}): any that {} accepts never reach its successor {}.",
-                the_slots(&period.slots),
-                names.of_node(period.node),
-                names.of_node(period.successor)
+                slots_phrase(&period.slots),
+                names.name(period.node),
+                names.name(period.successor)
             ));
         }
 
@@ -273,21 +281,21 @@ impl<'a> ServiceMoment<'a> {
 }
 
 /// Returns a clause for each state other than "served", from the worst to the mildest.
-fn outage_clauses(cursor: &ServiceCursor<'_>, names: &Names) -> Vec<String> {
+fn outage_clauses(cursor: &ServiceCursor<'_>, names: &DisplayNames) -> Vec<String> {
     #[derive(PartialEq, Eq, PartialOrd, Ord)]
-    enum Outage {
+    enum OutageKind {
         Down,
         Refused,
-        Held,
+        WritesPaused,
     }
 
-    let mut groups: BTreeMap<(Outage, bool), (SlotSet, Vec<NodeNo>)> = BTreeMap::new();
+    let mut groups: BTreeMap<(OutageKind, bool), (SlotSet, Vec<NodeNo>)> = BTreeMap::new();
     for &OwnedRun { first, last, owner: service } in cursor.slots().runs() {
         let outage = match service.access {
             Access::Served => continue,
-            Access::WritesPostponed(_) => Outage::Held,
-            Access::WritesRefused(_) => Outage::Refused,
-            Access::Down(_) => Outage::Down,
+            Access::WritesPostponed(_) => OutageKind::WritesPaused,
+            Access::WritesRefused(_) => OutageKind::Refused,
+            Access::Down(_) => OutageKind::Down,
         };
         let is_served_elsewhere = service.served_by.is_some();
         let (slots, serving_nodes) = groups.entry((outage, is_served_elsewhere)).or_default();
@@ -298,10 +306,10 @@ fn outage_clauses(cursor: &ServiceCursor<'_>, names: &Names) -> Vec<String> {
     let mut clauses = Vec::new();
     for ((outage, _), (slots, mut serving_nodes)) in groups {
         let mut clause = match outage {
-            Outage::Down if slots.len() == SLOTS => "no slots are served".to_owned(),
-            Outage::Down => format!("{} not served", slots_are(&slots)),
-            Outage::Refused => format!("writes to {} are refused", the_slots(&slots)),
-            Outage::Held => format!("writes to {} are held", the_slots(&slots)),
+            OutageKind::Down if slots.len() == SLOTS => "no slots are served".to_owned(),
+            OutageKind::Down => format!("{} not served", slots_with_verb(&slots)),
+            OutageKind::Refused => format!("writes to {} are refused", slots_phrase(&slots)),
+            OutageKind::WritesPaused => format!("writes to {} are held", slots_phrase(&slots)),
         };
         if !serving_nodes.is_empty() {
             serving_nodes.sort_unstable();
@@ -313,6 +321,6 @@ fn outage_clauses(cursor: &ServiceCursor<'_>, names: &Names) -> Vec<String> {
     clauses
 }
 
-fn slots_are(slots: &SlotSet) -> String {
-    format!("{} {}", the_slots(slots), if slots.len() == 1 { "is" } else { "are" })
+fn slots_with_verb(slots: &SlotSet) -> String {
+    format!("{} {}", slots_phrase(slots), if slots.len() == 1 { "is" } else { "are" })
 }

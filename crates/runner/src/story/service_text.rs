@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::story::narration::{Names, duration, slots, the_slots};
+use crate::story::narration::{DisplayNames, duration, slots, slots_phrase};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{
     Access, DownReason, Downtime, OutageCause, PauseReason, ServiceHistory, ServiceRecord,
@@ -39,9 +39,9 @@ pub fn summary(history: &ServiceHistory) -> String {
 
     let time = duration(longest.time);
     if history.is_partial() {
-        return format!("Not served for at least {time}: {}.", the_slots(&longest.slots));
+        return format!("Not served for at least {time}: {}.", slots_phrase(&longest.slots));
     }
-    if is_only_held(&downtime) {
+    if is_only_paused(&downtime) {
         let ongoing = ongoing_note(&downtime, longest.time);
         let up_to = if groups.len() > 1 { "up to " } else { "" };
         let slots = slots(&downtime.slots());
@@ -58,10 +58,10 @@ pub fn summary(history: &ServiceHistory) -> String {
 /// Returns a sentence for each cause of downtime, each master that accepted doomed writes, and each
 /// side of a partition.
 #[must_use]
-pub fn details(record: &ServiceRecord, names: &Names) -> Vec<String> {
+pub fn details(record: &ServiceRecord, names: &DisplayNames) -> Vec<String> {
     let mut sentences = causes(&record.clients.downtime(), names);
-    sentences.extend(shortened(doomed_writes(record, names), "failovers with doomed writes"));
-    sentences.extend(shortened(sides(record, names), "sides of partitions"));
+    sentences.extend(truncate_list(doomed_writes(record, names), "failovers with doomed writes"));
+    sentences.extend(truncate_list(sides(record, names), "sides of partitions"));
     if record.clients.is_partial() {
         sentences
             .push("Outages may be missing: a server could not be tested with GET and SET.".into());
@@ -70,16 +70,16 @@ pub fn details(record: &ServiceRecord, names: &Names) -> Vec<String> {
 }
 
 /// Returns a sentence for each cause of downtime.
-pub(super) fn causes(downtime: &Downtime, names: &Names) -> Vec<String> {
+pub(super) fn causes(downtime: &Downtime, names: &DisplayNames) -> Vec<String> {
     let mut causes = downtime.by_cause();
     causes.retain(|cause| cause.downtime.is_ongoing() || cause.downtime.total() >= LONG_STALL);
-    let causes = causes.iter().map(|outage| cause(outage, names)).collect();
-    shortened(causes, "causes")
+    let causes = causes.iter().map(|outage| describe_cause(outage, names)).collect();
+    truncate_list(causes, "causes")
 }
 
 /// Returns true if reads always succeeded, and writes were only delayed.
 #[must_use]
-pub fn is_only_held(downtime: &Downtime) -> bool {
+pub fn is_only_paused(downtime: &Downtime) -> bool {
     downtime
         .periods()
         .iter()
@@ -88,7 +88,7 @@ pub fn is_only_held(downtime: &Downtime) -> bool {
 
 /// Describes the outages of one cause.
 #[must_use]
-pub fn cause(cause: &OutageCause, names: &Names) -> String {
+pub fn describe_cause(cause: &OutageCause, names: &DisplayNames) -> String {
     let OutageCause { service, nodes, downtime, .. } = cause;
     let groups = downtime.by_slots();
     let longest = groups.first().map_or(Span::ZERO, |group| group.time);
@@ -109,10 +109,10 @@ pub fn cause(cause: &OutageCause, names: &Names) -> String {
     };
 
     let state = state_name(service.access);
-    let slots = the_slots(&downtime.slots());
+    let slots = slots_phrase(&downtime.slots());
     let reason = reason(service, nodes, names);
     let text = format!("{state} for {up_to}{time}{ongoing} ({slots}): {reason}.");
-    match effect_of_switching(downtime, longest, up_to, names) {
+    match describe_master_switch(downtime, longest, up_to, names) {
         Some(effect) => format!("{text} {effect}"),
         None => text,
     }
@@ -120,11 +120,11 @@ pub fn cause(cause: &OutageCause, names: &Names) -> String {
 
 /// Describes the outage for a client that switched masters, if it was clearly below
 /// `longest_outage`.
-fn effect_of_switching(
+fn describe_master_switch(
     downtime: &Downtime,
     longest_outage: Span,
     time_prefix: &str,
-    names: &Names,
+    names: &DisplayNames,
 ) -> Option<String> {
     let masters: BTreeSet<NodeNo> =
         downtime.periods().iter().filter_map(|period| period.service.served_by).collect();
@@ -145,12 +145,12 @@ fn effect_of_switching(
 
 /// Returns the reason for a slot's state as a clause in the past tense, with `nodes` as its subject.
 #[must_use]
-pub fn reason(service: &SlotService, nodes: &[NodeNo], names: &Names) -> String {
-    let who = if nodes.is_empty() { "the target".to_owned() } else { names.list(nodes) };
+pub fn reason(service: &SlotService, nodes: &[NodeNo], names: &DisplayNames) -> String {
+    let subject = if nodes.is_empty() { "the target".to_owned() } else { names.list(nodes) };
     let was = if nodes.len() > 1 { "were" } else { "was" };
     let mut text = match service.access.cause() {
-        Some(cause) => obstacle_clause(cause, &who, was),
-        None => format!("{who} accepted reads and writes"),
+        Some(cause) => obstacle_clause(cause, &subject, was),
+        None => format!("{subject} accepted reads and writes"),
     };
 
     match service.setting() {
@@ -161,17 +161,17 @@ pub fn reason(service: &SlotService, nodes: &[NodeNo], names: &Names) -> String 
         None => {}
     }
     if let Some(source) = service.ask_source {
-        text = format!("{} replied ASK for keys that it lacked, and {text}", names.of_node(source));
+        text = format!("{} replied ASK for keys that it lacked, and {text}", names.name(source));
     }
     if let Some(other) = service.served_by {
-        text += &format!("; clients that switched to {} were served", names.of_node(other));
+        text += &format!("; clients that switched to {} were served", names.name(other));
     }
     text
 }
 
-/// Describes an obstacle as a clause with the subject `who`, which agrees with the verb `was`.
+/// Describes an obstacle as a clause with the subject `subject`, which agrees with the verb `was`.
 #[must_use]
-pub fn obstacle_clause(cause: UnavailableCause, who: &str, was: &str) -> String {
+pub fn obstacle_clause(cause: UnavailableCause, subject: &str, was: &str) -> String {
     let predicate = match cause {
         UnavailableCause::Unclaimed => return "no master claimed ownership".to_owned(),
         UnavailableCause::Pause(PauseReason::Failover) => "paused writes for a manual failover",
@@ -206,7 +206,7 @@ pub fn obstacle_clause(cause: UnavailableCause, who: &str, was: &str) -> String 
         UnavailableCause::Stopped => &format!("{was} down"),
         UnavailableCause::Unreachable => &format!("{was} cut off from the clients"),
     };
-    format!("{who} {predicate}")
+    format!("{subject} {predicate}")
 }
 
 /// Says how much of the `total` downtime reaches the end of the run. The result may be empty.
@@ -227,7 +227,7 @@ fn slot_times(downtime: &Downtime, ends_with_run: bool) -> String {
     let mut parts = Vec::new();
     for (index, group) in groups.iter().enumerate().take(GROUPS_MAX) {
         let is_rest = affected == SLOTS && index > 0 && index + 1 == groups.len();
-        let slots = if is_rest { "all others".to_owned() } else { the_slots(&group.slots) };
+        let slots = if is_rest { "all others".to_owned() } else { slots_phrase(&group.slots) };
         let mut part = format!("{slots} for {}", duration(group.time));
         if group.is_ongoing && ends_with_run {
             let own =
@@ -246,7 +246,7 @@ fn slot_times(downtime: &Downtime, ends_with_run: bool) -> String {
 }
 
 /// Returns a sentence for each master whose writes never reached its successor, longest first.
-fn doomed_writes(record: &ServiceRecord, names: &Names) -> Vec<String> {
+fn doomed_writes(record: &ServiceRecord, names: &DisplayNames) -> Vec<String> {
     let mut totals: BTreeMap<(NodeNo, NodeNo), (Span, SlotSet)> = BTreeMap::new();
     for period in &record.stale_periods {
         let (time, slots) = totals.entry((period.node, period.successor)).or_default();
@@ -261,16 +261,16 @@ fn doomed_writes(record: &ServiceRecord, names: &Names) -> Vec<String> {
         sentences.push(format!(
             "Writes doomed for {} ({}): any that {} accepted never reached its successor {}.",
             duration(*time),
-            the_slots(slots),
-            names.of_node(node),
-            names.of_node(successor)
+            slots_phrase(slots),
+            names.name(node),
+            names.name(successor)
         ));
     }
     sentences
 }
 
 /// Describes each side, longest first. The times of a side that formed repeatedly are added up.
-fn sides(record: &ServiceRecord, names: &Names) -> Vec<String> {
+fn sides(record: &ServiceRecord, names: &DisplayNames) -> Vec<String> {
     let mut histories: BTreeMap<&[NodeNo], Vec<&ServiceHistory>> = BTreeMap::new();
     for side in &record.sides {
         histories.entry(&side.nodes).or_default().push(&side.history);
@@ -303,16 +303,16 @@ pub(super) fn state_name(access: Access) -> &'static str {
     }
 }
 
-pub(super) fn side_name(nodes: &[NodeNo], names: &Names) -> String {
+pub(super) fn side_name(nodes: &[NodeNo], names: &DisplayNames) -> String {
     match nodes {
         [first, others @ ..] if others.len() > 2 => {
-            format!("{} and {} others", names.of_node(*first), others.len())
+            format!("{} and {} others", names.name(*first), others.len())
         }
         _ => names.list(nodes),
     }
 }
 
-fn shortened(mut sentences: Vec<String>, plural: &str) -> Vec<String> {
+fn truncate_list(mut sentences: Vec<String>, plural: &str) -> Vec<String> {
     if sentences.len() > ITEMS_MAX + 1 {
         let omitted = sentences.split_off(ITEMS_MAX).len();
         sentences.push(format!("{omitted} more {plural} are in `sim timeline --format json`."));

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use crate::story::Act;
+use crate::story::EventKind;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, World};
 use sim_store::time::{Span, Time};
@@ -18,15 +18,15 @@ const GRACE_PERIOD: Span = Span::secs(1);
 const PERIOD: Span = Span::millis(100);
 
 /// The node that now occupies a peer's old address, if any.
-type AtOldAddress = Option<NodeNo>;
+type AddressOccupant = Option<NodeNo>;
 
 /// Scans node tables for stale peer addresses.
 #[derive(Debug, Default)]
 pub(super) struct AddressWatch {
     /// The initial address of each node.
-    first: Vec<SocketAddr>,
+    initial_addresses: Vec<SocketAddr>,
     /// The address history of each node that has moved.
-    former: BTreeMap<NodeNo, BTreeSet<SocketAddr>>,
+    former_addresses: BTreeMap<NodeNo, BTreeSet<SocketAddr>>,
     /// The stale addresses, keyed by `(node, peer)`.
     stale: BTreeMap<(NodeNo, NodeNo), StaleAddress>,
     last_scan: Time,
@@ -35,32 +35,32 @@ pub(super) struct AddressWatch {
 #[derive(Debug)]
 struct StaleAddress {
     since: Time,
-    occupant: AtOldAddress,
+    occupant: AddressOccupant,
     is_reported: bool,
 }
 
 impl AddressWatch {
     pub(super) fn new(first: impl Iterator<Item = SocketAddr>) -> AddressWatch {
-        AddressWatch { first: first.collect(), ..AddressWatch::default() }
+        AddressWatch { initial_addresses: first.collect(), ..AddressWatch::default() }
     }
 
     /// Records the addresses of a node that is being moved.
-    pub(super) fn note(&mut self, act: &Act) {
-        if let Act::Fault(Fault::Move(node, to)) = act {
-            let first = self.first.get(node.index()).copied();
-            self.former.entry(*node).or_default().extend(first.into_iter().chain([*to]));
+    pub(super) fn record_move(&mut self, kind: &EventKind) {
+        if let EventKind::Fault(Fault::Move(node, to)) = kind {
+            let first = self.initial_addresses.get(node.index()).copied();
+            self.former_addresses.entry(*node).or_default().extend(first.into_iter().chain([*to]));
         }
     }
 
     /// Returns true if any node has been moved.
     pub(super) fn is_needed(&self) -> bool {
-        !self.former.is_empty()
+        !self.former_addresses.is_empty()
     }
 
     /// Scans the node tables and returns an event for each newly confirmed stale address.
     ///
     /// An address is confirmed as stale once a node has kept it for `GRACE_PERIOD`.
-    pub(super) fn scan(&mut self, world: &World) -> Vec<Act> {
+    pub(super) fn scan(&mut self, world: &World) -> Vec<EventKind> {
         let now = world.now();
         if !self.is_needed() || now < self.last_scan + PERIOD {
             return Vec::new();
@@ -69,9 +69,9 @@ impl AddressWatch {
 
         let nodes = (0..world.node_count() as u32).map(NodeNo);
         let running: Vec<NodeNo> = nodes.filter(|&node| world.node(node).is_some()).collect();
-        let mut confirmed: BTreeMap<(NodeNo, AtOldAddress), Vec<NodeNo>> = BTreeMap::new();
+        let mut confirmed: BTreeMap<(NodeNo, AddressOccupant), Vec<NodeNo>> = BTreeMap::new();
         for &node in &running {
-            for (&peer, old_addresses) in &self.former {
+            for (&peer, old_addresses) in &self.former_addresses {
                 if peer == node {
                     continue;
                 }
@@ -99,7 +99,7 @@ impl AddressWatch {
 
         confirmed
             .into_iter()
-            .map(|((node, occupant), peers)| Act::Astray { node, about: peers, there: occupant })
+            .map(|((node, occupant), peers)| EventKind::StaleAddresses { node, peers, occupant })
             .collect()
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use smallvec::{SmallVec, smallvec};
 
 use crate::story::causes::is_repair;
-use crate::sweep::event::{MeasuredAction, NodeChange};
+use crate::sweep::event::{MeasuredAction, MeasuredNodeChange};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::observe::Fault;
 use sim_engine::world::{RecordPayload, View};
@@ -16,34 +16,34 @@ use sim_store::resp::Args;
 
 /// A change that may start or stop a measurement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Measurable {
+pub(super) enum MeasurableChange {
     /// An external action, with its target node if it has one.
     Action(MeasuredAction, Option<NodeNo>),
     /// A state change on a node, with the peer that it concerns, if any.
-    NodeChange(NodeChange, NodeNo, Option<NodeIx>),
+    NodeChange(MeasuredNodeChange, NodeNo, Option<NodeIx>),
     /// Any other change. It can still complete an event that depends on all nodes.
     Other,
 }
 
-pub(super) type Changes = SmallVec<[Measurable; 2]>;
+pub(super) type Changes = SmallVec<[MeasurableChange; 2]>;
 
 /// The packet loss, in parts per thousand, that blocks a path like a cut.
 pub(super) const TOTAL_LOSS: u16 = 1_000;
 
 /// The paths that drop every packet.
 #[derive(Debug, Default)]
-pub(super) struct DeadPaths(BTreeSet<(Site, Site)>);
+pub(super) struct BlackholedPaths(BTreeSet<(Site, Site)>);
 
-impl DeadPaths {
+impl BlackholedPaths {
     /// Applies a record, and returns a change if it begins or ends a total loss of packets.
-    pub(super) fn apply(&mut self, what: &RecordPayload<'_>) -> Option<Measurable> {
+    pub(super) fn apply(&mut self, what: &RecordPayload<'_>) -> Option<MeasurableChange> {
         let RecordPayload::Fault(&Fault::Loss(from, to, loss)) = *what else { return None };
         if loss == TOTAL_LOSS {
             self.0.insert((from, to));
-            return Some(Measurable::Action(MeasuredAction::Partition, None));
+            return Some(MeasurableChange::Action(MeasuredAction::Partition, None));
         }
         let was_dead = self.0.remove(&(from, to));
-        was_dead.then_some(Measurable::Action(MeasuredAction::Heal, None))
+        was_dead.then_some(MeasurableChange::Action(MeasuredAction::Heal, None))
     }
 }
 
@@ -55,21 +55,21 @@ pub(super) fn changes(before: &View, what: &RecordPayload<'_>) -> Changes {
         RecordPayload::Fault(&Fault::PowerOff(node)) if !before.node(node).is_running() => {
             Changes::new()
         }
-        RecordPayload::Fault(fault) => of_fault(fault),
+        RecordPayload::Fault(fault) => fault_changes(fault),
         RecordPayload::Started { node, .. } => {
-            smallvec![Measurable::Action(MeasuredAction::Restart, Some(node))]
+            smallvec![MeasurableChange::Action(MeasuredAction::Restart, Some(node))]
         }
         RecordPayload::Crashed { node } => {
             let node = Some(node);
             smallvec![
-                Measurable::Action(MeasuredAction::Segfault, node),
-                Measurable::Action(MeasuredAction::Crash, node)
+                MeasurableChange::Action(MeasuredAction::Segfault, node),
+                MeasurableChange::Action(MeasuredAction::Crash, node)
             ]
         }
-        RecordPayload::Exited { .. } => smallvec![Measurable::Other],
-        RecordPayload::Notice { node, notice } => of_notice(before, node, notice),
+        RecordPayload::Exited { .. } => smallvec![MeasurableChange::Other],
+        RecordPayload::Notice { node, notice } => notice_changes(before, node, notice),
         RecordPayload::Command { args, .. } if is_meet(args) => {
-            smallvec![Measurable::Action(MeasuredAction::Meet, None)]
+            smallvec![MeasurableChange::Action(MeasuredAction::Meet, None)]
         }
         _ => Changes::new(),
     }
@@ -106,8 +106,8 @@ pub(super) fn is_disruptive(fault: &Fault) -> bool {
 }
 
 /// Returns the measurable actions that a fault counts as. A kill also counts as a crash.
-fn of_fault(fault: &Fault) -> Changes {
-    let action = |action, node| Measurable::Action(action, Some(node));
+fn fault_changes(fault: &Fault) -> Changes {
+    let action = |action, node| MeasurableChange::Action(action, Some(node));
     match *fault {
         Fault::Kill(node) => {
             smallvec![action(MeasuredAction::Kill, node), action(MeasuredAction::Crash, node)]
@@ -117,10 +117,10 @@ fn of_fault(fault: &Fault) -> Changes {
         Fault::Pause(node) => smallvec![action(MeasuredAction::Pause, node)],
         Fault::Resume(node) => smallvec![action(MeasuredAction::Resume, node)],
         Fault::Partition(_) | Fault::Cut(..) => {
-            smallvec![Measurable::Action(MeasuredAction::Partition, None)]
+            smallvec![MeasurableChange::Action(MeasuredAction::Partition, None)]
         }
         Fault::Heal | Fault::Mend(_) | Fault::Release(..) => {
-            smallvec![Measurable::Action(MeasuredAction::Heal, None)]
+            smallvec![MeasurableChange::Action(MeasuredAction::Heal, None)]
         }
         // These faults are either not measured, or are detected through a later record such as
         // `Crashed`.
@@ -145,26 +145,32 @@ fn of_fault(fault: &Fault) -> Changes {
 }
 
 /// Returns the measurable changes in a notice from `node`. `before` is the view that precedes it.
-fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
-    let change = |change, about| Measurable::NodeChange(change, node, about);
+fn notice_changes(before: &View, node: NodeNo, notice: Notice) -> Changes {
+    let change = |change, about| MeasurableChange::NodeChange(change, node, about);
     match notice {
-        Notice::Pfail { peer, .. } => smallvec![change(NodeChange::Pfail, Some(peer))],
+        Notice::Pfail { peer, .. } => smallvec![change(MeasuredNodeChange::Pfail, Some(peer))],
         // If a peer is marked as FAIL without being flagged as PFAIL first, report both changes.
         Notice::Fail { peer, .. } if !before.node(node).suspects(peer) => {
-            smallvec![change(NodeChange::Pfail, Some(peer)), change(NodeChange::Fail, Some(peer))]
+            smallvec![
+                change(MeasuredNodeChange::Pfail, Some(peer)),
+                change(MeasuredNodeChange::Fail, Some(peer))
+            ]
         }
-        Notice::Fail { peer, .. } => smallvec![change(NodeChange::Fail, Some(peer))],
-        Notice::FailCleared(about) => smallvec![change(NodeChange::Cleared, Some(about))],
+        Notice::Fail { peer, .. } => smallvec![change(MeasuredNodeChange::Fail, Some(peer))],
+        Notice::FailCleared(about) => smallvec![change(MeasuredNodeChange::Cleared, Some(about))],
         Notice::State { ok, .. } => {
-            smallvec![change(if ok { NodeChange::Ok } else { NodeChange::Down }, None)]
+            smallvec![change(
+                if ok { MeasuredNodeChange::Ok } else { MeasuredNodeChange::Down },
+                None
+            )]
         }
-        Notice::Election { .. } => smallvec![change(NodeChange::Election, None)],
-        Notice::Promoted { .. } => smallvec![change(NodeChange::Promotion, None)],
+        Notice::Election { .. } => smallvec![change(MeasuredNodeChange::Election, None)],
+        Notice::Promoted { .. } => smallvec![change(MeasuredNodeChange::Promotion, None)],
         Notice::AdminCommandReceived(_) => {
-            smallvec![Measurable::Action(MeasuredAction::Command, None)]
+            smallvec![MeasurableChange::Action(MeasuredAction::Command, None)]
         }
         Notice::OwnId(_) | Notice::NodeAdded(_) | Notice::Forgotten(_) => {
-            smallvec![Measurable::Other]
+            smallvec![MeasurableChange::Other]
         }
         _ => Changes::new(),
     }
@@ -174,7 +180,7 @@ fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
 /// always pass. So does the victim, since it never flags itself.
 pub(super) fn is_in_effect(
     view: &View,
-    change: NodeChange,
+    change: MeasuredNodeChange,
     node: NodeNo,
     victim: Option<NodeNo>,
 ) -> bool {
@@ -186,22 +192,22 @@ pub(super) fn is_in_effect(
 
     let victim_id = victim.and_then(|victim| view.node(victim).id());
     match change {
-        NodeChange::Pfail => {
+        MeasuredNodeChange::Pfail => {
             victim_id.is_some_and(|id| node_view.suspects(id) || node_view.marks_failed(id))
         }
-        NodeChange::Fail => victim_id.is_some_and(|id| node_view.marks_failed(id)),
-        NodeChange::Cleared => !victim_id.is_some_and(|id| node_view.marks_failed(id)),
-        NodeChange::Ok => node_view.state_ok(),
-        NodeChange::Down => !node_view.state_ok(),
+        MeasuredNodeChange::Fail => victim_id.is_some_and(|id| node_view.marks_failed(id)),
+        MeasuredNodeChange::Cleared => !victim_id.is_some_and(|id| node_view.marks_failed(id)),
+        MeasuredNodeChange::Ok => node_view.state_ok(),
+        MeasuredNodeChange::Down => !node_view.state_ok(),
         // Elections and promotions involve a single node, so they are never checked across all
         // nodes.
-        NodeChange::Election | NodeChange::Promotion => false,
+        MeasuredNodeChange::Election | MeasuredNodeChange::Promotion => false,
     }
 }
 
 /// Returns true if the node knows every running node and has no handshake in progress. Always true
 /// for a node that is down.
-pub(super) fn knows_all(view: &View, node: NodeNo) -> bool {
+pub(super) fn knows_all_nodes(view: &View, node: NodeNo) -> bool {
     !view.node(node).is_responsive() || view.knows_all(node)
 }
 

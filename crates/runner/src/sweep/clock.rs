@@ -5,9 +5,11 @@
 
 use crate::story::causes::silent_since;
 use crate::story::quorum::Quorum;
-use crate::sweep::change::{DeadPaths, Measurable, changes, disruptions, is_in_effect, knows_all};
-use crate::sweep::event::{Event, MeasuredAction, NodeChange, Who};
-use crate::sweep::measure::{TimedInterval, Victim};
+use crate::sweep::change::{
+    BlackholedPaths, MeasurableChange, changes, disruptions, is_in_effect, knows_all_nodes,
+};
+use crate::sweep::event::{Event, MeasuredAction, MeasuredNodeChange, NodeSelector};
+use crate::sweep::measure::{TimedInterval, VictimSelector};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
@@ -16,39 +18,39 @@ use sim_store::time::{Span, Time};
 
 /// An observer that drives the stopwatches of all measured intervals.
 #[derive(Debug)]
-pub(super) struct Clocks {
+pub(super) struct IntervalTimers {
     view: View,
-    dead_paths: DeadPaths,
-    clocks: Vec<Clock>,
+    blackholed_paths: BlackholedPaths,
+    timers: Vec<IntervalTimer>,
     needs_disruptions: bool,
 }
 
-impl Observer for Clocks {
+impl Observer for IntervalTimers {
     fn subscription(&self) -> Subscription {
         let commands = self.needs_disruptions
-            || self.clocks.iter().any(|clock| clock.is_about(MeasuredAction::Meet));
-        let views = self.clocks.iter().any(|clock| {
-            clock.is_about(MeasuredAction::Command) || clock.interval.to == Event::NextPing
+            || self.timers.iter().any(|timer| timer.uses_action(MeasuredAction::Meet));
+        let views = self.timers.iter().any(|timer| {
+            timer.uses_action(MeasuredAction::Command) || timer.interval.to == Event::NextPing
         });
         Subscription { commands, views, ..View::BRIEF_SUBSCRIPTION }
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
         let mut changes = changes(&self.view, &record.payload);
-        if let Some(change) = self.dead_paths.apply(&record.payload) {
+        if let Some(change) = self.blackholed_paths.apply(&record.payload) {
             changes.push(change);
         }
         self.view.apply(&record.payload);
         for change in changes {
-            for clock in &mut self.clocks {
-                clock.observe(change, &self.view, record.at);
+            for timer in &mut self.timers {
+                timer.observe(change, &self.view, record.at);
             }
         }
         if let RecordPayload::Notice { node, notice: Notice::Pfail { peer, reason } } =
             record.payload
         {
-            for clock in &mut self.clocks {
-                clock.observe_flag(node, peer, &self.view, silent_since(record.at, reason));
+            for timer in &mut self.timers {
+                timer.observe_flag(node, peer, &self.view, silent_since(record.at, reason));
             }
         }
 
@@ -57,23 +59,23 @@ impl Observer for Clocks {
         }
         // Any change can complete a `last` event, so the other clocks must not see these.
         for (action, node) in disruptions(&record.payload) {
-            for clock in self.clocks.iter_mut().filter(|clock| clock.is_about(action)) {
-                clock.observe(Measurable::Action(action, node), &self.view, record.at);
+            for timer in self.timers.iter_mut().filter(|timer| timer.uses_action(action)) {
+                timer.observe(MeasurableChange::Action(action, node), &self.view, record.at);
             }
         }
     }
 }
 
-impl Clocks {
-    pub(super) fn new(intervals: impl Iterator<Item = TimedInterval>) -> Clocks {
-        let clocks: Vec<Clock> = intervals.map(Clock::new).collect();
-        let needs_disruptions = clocks.iter().any(|clock| {
-            clock.is_about(MeasuredAction::Shutdown) || clock.is_about(MeasuredAction::Fault)
+impl IntervalTimers {
+    pub(super) fn new(intervals: impl Iterator<Item = TimedInterval>) -> IntervalTimers {
+        let timers: Vec<IntervalTimer> = intervals.map(IntervalTimer::new).collect();
+        let needs_disruptions = timers.iter().any(|timer| {
+            timer.uses_action(MeasuredAction::Shutdown) || timer.uses_action(MeasuredAction::Fault)
         });
-        Clocks {
+        IntervalTimers {
             view: View::default(),
-            dead_paths: DeadPaths::default(),
-            clocks,
+            blackholed_paths: BlackholedPaths::default(),
+            timers,
             needs_disruptions,
         }
     }
@@ -81,50 +83,53 @@ impl Clocks {
     /// Returns the duration measured by each stopwatch, or `None` for a stopwatch that never
     /// started or never stopped.
     pub(super) fn read(&self) -> Vec<Option<Span>> {
-        self.clocks.iter().map(Clock::read).collect()
+        self.timers.iter().map(IntervalTimer::read).collect()
     }
 }
 
 /// Measures the time between two events.
 #[derive(Debug)]
-struct Clock {
+struct IntervalTimer {
     interval: TimedInterval,
     victim: Option<NodeNo>,
     from: EventWatch,
     to: EventWatch,
-    begun: Option<Time>,
-    ended: Option<Time>,
+    started_at: Option<Time>,
+    ended_at: Option<Time>,
 }
 
-impl Clock {
-    fn new(interval: TimedInterval) -> Clock {
+impl IntervalTimer {
+    fn new(interval: TimedInterval) -> IntervalTimer {
         let victim = match interval.victim {
-            Victim::Node(node) => Some(node),
-            Victim::First(_) | Victim::Suspect => None,
+            VictimSelector::Node(node) => Some(node),
+            VictimSelector::First(_) | VictimSelector::FirstFlagged => None,
         };
-        Clock {
+        IntervalTimer {
             interval,
             victim,
             from: EventWatch::new(interval.from),
             to: EventWatch::new(interval.to),
-            begun: None,
-            ended: None,
+            started_at: None,
+            ended_at: None,
         }
     }
 
     /// Sets the victim if `change` identifies one and none is known yet.
-    fn look_for_victim(&mut self, change: Measurable, view: &View) {
+    fn identify_victim(&mut self, change: MeasurableChange, view: &View) {
         if self.victim.is_some() {
             return;
         }
 
         match (self.interval.victim, change) {
-            (Victim::First(wanted), Measurable::Action(action, target)) if action == wanted => {
+            (VictimSelector::First(wanted), MeasurableChange::Action(action, target))
+                if action == wanted =>
+            {
                 self.victim = target;
             }
-            (Victim::Suspect, Measurable::NodeChange(kind, _, Some(peer))) => {
-                let is_end_event = matches!(self.interval.to, Event::Turn(end, _) if end == kind);
-                if is_end_event && self.begun.is_some() {
+            (VictimSelector::FirstFlagged, MeasurableChange::NodeChange(kind, _, Some(peer))) => {
+                let is_end_event =
+                    matches!(self.interval.to, Event::NodeChange(end, _) if end == kind);
+                if is_end_event && self.started_at.is_some() {
                     self.victim = view.named(peer);
                 }
             }
@@ -134,35 +139,35 @@ impl Clock {
 
     /// Returns true if the change may start the measurement. If the measure names a victim, an
     /// action on any other node is ignored.
-    fn may_start(&self, change: Measurable) -> bool {
+    fn may_start(&self, change: MeasurableChange) -> bool {
         match (self.interval.victim, change) {
-            (Victim::Node(node), Measurable::Action(_, done)) => done == Some(node),
+            (VictimSelector::Node(node), MeasurableChange::Action(_, done)) => done == Some(node),
             _ => true,
         }
     }
 
     /// Starts or stops the stopwatch if `change` triggers one of its events.
-    fn observe(&mut self, change: Measurable, view: &View, at: Time) {
-        self.look_for_victim(change, view);
+    fn observe(&mut self, change: MeasurableChange, view: &View, at: Time) {
+        self.identify_victim(change, view);
 
         // A measurement starts only once, except that each CLUSTER MEET restarts it.
         let awaits_start =
-            self.begun.is_none() || self.from.event == Event::Deed(MeasuredAction::Meet);
+            self.started_at.is_none() || self.from.event == Event::Action(MeasuredAction::Meet);
         if awaits_start && self.may_start(change) {
             let starts = self.from.observe(change, view, self.victim);
             if starts {
-                self.begun = Some(at);
-                self.ended = None;
+                self.started_at = Some(at);
+                self.ended_at = None;
                 self.to = EventWatch::new(self.to.event);
                 return;
             }
         }
 
-        let is_running = self.begun.is_some() && self.ended.is_none();
+        let is_running = self.started_at.is_some() && self.ended_at.is_none();
         if is_running {
             let stops = self.to.observe(change, view, self.victim);
             if stops {
-                self.ended = Some(at);
+                self.ended_at = Some(at);
             }
         }
     }
@@ -170,33 +175,33 @@ impl Clock {
     /// Stops a wait for the next ping at `pinged_at`, if the flag that `node` has set completes a
     /// quorum.
     fn observe_flag(&mut self, node: NodeNo, about: NodeIx, view: &View, pinged_at: Time) {
-        let Some(begun) = self.begun else { return };
-        if self.interval.to != Event::NextPing || self.ended.is_some() {
+        let Some(begun) = self.started_at else { return };
+        if self.interval.to != Event::NextPing || self.ended_at.is_some() {
             return;
         }
         let is_victim = match self.victim {
             Some(victim) => view.node(victim).id() == Some(about),
-            None => self.interval.victim == Victim::Suspect,
+            None => self.interval.victim == VictimSelector::FirstFlagged,
         };
         if is_victim && Quorum::is_completed_by(node, about, view) {
             // A ping that was already pending involves no wait.
-            self.ended = Some(pinged_at.max(begun));
+            self.ended_at = Some(pinged_at.max(begun));
         }
     }
 
     fn read(&self) -> Option<Span> {
-        Some(self.ended?.since(self.begun?))
+        Some(self.ended_at?.since(self.started_at?))
     }
 
-    fn is_about(&self, action: MeasuredAction) -> bool {
-        [self.interval.from, self.interval.to].contains(&Event::Deed(action))
-            || self.interval.victim == Victim::First(action)
+    fn uses_action(&self, action: MeasuredAction) -> bool {
+        [self.interval.from, self.interval.to].contains(&Event::Action(action))
+            || self.interval.victim == VictimSelector::First(action)
     }
 }
 
 /// Returns true if `change` is the wanted action. A restart or resume only counts for the victim.
-fn is_action(change: Measurable, wanted: MeasuredAction, victim: Option<NodeNo>) -> bool {
-    let Measurable::Action(action, target) = change else { return false };
+fn is_action(change: MeasurableChange, wanted: MeasuredAction, victim: Option<NodeNo>) -> bool {
+    let MeasurableChange::Action(action, target) = change else { return false };
     let is_recovery = matches!(action, MeasuredAction::Restart | MeasuredAction::Resume);
     if is_recovery && target.is_some() && target != victim {
         return false;
@@ -207,12 +212,12 @@ fn is_action(change: Measurable, wanted: MeasuredAction, victim: Option<NodeNo>)
 /// Returns the node on which `change` occurred, if it is of the wanted kind. A change of a peer's
 /// flags only counts if that peer is the victim.
 fn changed_node(
-    change: Measurable,
-    wanted: NodeChange,
+    change: MeasurableChange,
+    wanted: MeasuredNodeChange,
     view: &View,
     victim: Option<NodeNo>,
 ) -> Option<NodeNo> {
-    let Measurable::NodeChange(kind, node, peer) = change else { return None };
+    let MeasurableChange::NodeChange(kind, node, peer) = change else { return None };
     if kind != wanted {
         return None;
     }
@@ -243,19 +248,19 @@ impl EventWatch {
     }
 
     /// Returns true if `change` triggers the watched event.
-    fn observe(&mut self, change: Measurable, view: &View, victim: Option<NodeNo>) -> bool {
+    fn observe(&mut self, change: MeasurableChange, view: &View, victim: Option<NodeNo>) -> bool {
         match self.event {
-            Event::Deed(action) => is_action(change, action, victim),
-            // This event is only recognised afterwards, by `Clock::observe_flag`.
+            Event::Action(action) => is_action(change, action, victim),
+            // This event is only recognised afterwards, by `IntervalTimer::observe_flag`.
             Event::NextPing => false,
-            Event::Known => self.holds_on_all(view, |node| knows_all(view, node)),
-            Event::Turn(kind, selector) => {
+            Event::AllNodesKnown => self.holds_on_all(view, |node| knows_all_nodes(view, node)),
+            Event::NodeChange(kind, selector) => {
                 let changed = changed_node(change, kind, view, victim);
                 match selector {
-                    Who::First => changed.is_some(),
-                    Who::Node(node) => changed == Some(node),
-                    Who::Victim => changed.is_some() && changed == victim,
-                    Who::Last => {
+                    NodeSelector::First => changed.is_some(),
+                    NodeSelector::Node(node) => changed == Some(node),
+                    NodeSelector::Victim => changed.is_some() && changed == victim,
+                    NodeSelector::Last => {
                         // Once one node has changed, any change can complete the event, such as
                         // the exit of the last node that lags behind.
                         if changed.is_some() {

@@ -4,7 +4,7 @@
 use crate::runner::failed_step::FailedStep;
 use crate::runner::record::{Record, RecordEvent, Sink, SinkHooks};
 use crate::sweep::measure::BadMeasure;
-use crate::sweep::service::ServedTime;
+use crate::sweep::service::AvailabilityTracker;
 use sim_engine::workload::{Counter, WorkloadSummary};
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::stats::Stats;
@@ -32,7 +32,7 @@ pub enum Total {
     /// The downtime in seconds, summed over all slots.
     SlotSeconds,
     /// The fraction of time during which all slots were served.
-    Up,
+    Availability,
     /// The number of bus packets sent.
     Packets,
     /// The number of bus bytes sent.
@@ -50,7 +50,7 @@ pub const TOTALS: [(&str, Total); 8] = [
     ("stranded-keys", Total::StrandedKeys),
     ("failovers", Total::Failovers),
     ("slot-seconds", Total::SlotSeconds),
-    ("up", Total::Up),
+    ("up", Total::Availability),
     ("packets", Total::Packets),
     ("bytes", Total::Bytes),
 ];
@@ -88,7 +88,7 @@ impl Count {
     /// not a count.
     pub(super) fn parse(text: &str, plan: &Plan) -> Result<Option<Count>, BadMeasure> {
         if text.split(' ').next() == Some("workload") {
-            return Count::parse_workload_figure(text, plan).map(Some);
+            return Count::parse_workload_counter(text, plan).map(Some);
         }
 
         let Some(&(_, total)) = TOTALS.iter().find(|(name, _)| *name == text) else {
@@ -104,16 +104,16 @@ impl Count {
     }
 
     /// Parses `workload NAME FIGURE`.
-    fn parse_workload_figure(text: &str, plan: &Plan) -> Result<Count, BadMeasure> {
+    fn parse_workload_counter(text: &str, plan: &Plan) -> Result<Count, BadMeasure> {
         let mut arguments = text.split(' ').skip(1);
         let name = arguments.next().unwrap_or_default();
-        let figure_name = arguments.next().unwrap_or_default();
+        let counter_name = arguments.next().unwrap_or_default();
 
-        let Some(&(_, counter)) = Counter::ALL.iter().find(|(known, _)| *known == figure_name)
+        let Some(&(_, counter)) = Counter::ALL.iter().find(|(known, _)| *known == counter_name)
         else {
-            let figures = Counter::ALL.map(|(known, _)| known).join(", ");
+            let counters = Counter::ALL.map(|(known, _)| known).join(", ");
             let message = format!("`{text}`: expected a workload figure");
-            let hint = format!("for example `workload shop lost`; available figures: {figures}");
+            let hint = format!("for example `workload shop lost`; available figures: {counters}");
             return Err(BadMeasure { message, hint });
         };
 
@@ -129,22 +129,22 @@ impl Count {
 
     pub(super) fn unit(&self) -> Unit {
         match self {
-            Count::Total(Total::Up) => Unit::Share,
+            Count::Total(Total::Availability) => Unit::Share,
             _ => Unit::Number,
         }
     }
 
     /// Returns true if this count requires tracking the served slots throughout the run.
     pub(super) fn needs_service(&self) -> bool {
-        matches!(self, Count::Total(Total::SlotSeconds | Total::Up))
+        matches!(self, Count::Total(Total::SlotSeconds | Total::Availability))
     }
 
     /// Returns the final value of this count.
     pub(super) fn read(
         &self,
-        writes: &WriteCounts,
+        writes: &WorkloadSummaries,
         data: &DataRecord,
-        service: &ServedTime,
+        service: &AvailabilityTracker,
         stats: &Stats,
     ) -> Option<u64> {
         let workloads = &writes.summaries;
@@ -154,7 +154,7 @@ impl Count {
             }
             Count::Total(Total::Failovers) => Some(service.failovers()),
             Count::Total(Total::SlotSeconds) => service.slot_seconds(stats.time),
-            Count::Total(Total::Up) => service.up(stats.time),
+            Count::Total(Total::Availability) => service.availability_ppm(stats.time),
             Count::Total(Total::Packets) => Some(stats.packets()),
             Count::Total(Total::Bytes) => Some(stats.bytes),
             Count::Total(Total::LostKeys) => data.lost_keys(),
@@ -169,13 +169,13 @@ impl Count {
 
 /// A sink that collects the summaries of a run's workloads.
 #[derive(Debug, Default)]
-pub struct WriteCounts {
+pub struct WorkloadSummaries {
     summaries: Vec<WorkloadSummary>,
     /// The run only looks for failed steps if this is set.
     pub failed_steps: Option<Vec<FailedStep>>,
 }
 
-impl Sink for WriteCounts {
+impl Sink for WorkloadSummaries {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let RecordEvent::Workload(outcome) = &record.what {
             self.summaries.push(outcome.summary.clone());
@@ -188,7 +188,7 @@ impl Sink for WriteCounts {
     }
 }
 
-impl SinkHooks for WriteCounts {
+impl SinkHooks for WorkloadSummaries {
     fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
         self.failed_steps.as_mut()
     }

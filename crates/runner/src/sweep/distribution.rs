@@ -47,26 +47,26 @@ impl Distribution {
         self.percentile(100)
     }
 
-    /// Returns the smallest value that at least `per_cent` percent of the values do not exceed.
-    /// Returns `None` if there are no values, or if `per_cent` is greater than 100.
+    /// Returns the smallest value that at least `percent` percent of the values do not exceed.
+    /// Returns `None` if there are no values, or if `percent` is greater than 100.
     #[must_use]
-    pub fn percentile(&self, per_cent: usize) -> Option<Span> {
-        if per_cent > 100 {
+    pub fn percentile(&self, percent: usize) -> Option<Span> {
+        if percent > 100 {
             return None;
         }
-        nearest_rank(&self.sorted, per_cent)
+        nearest_rank(&self.sorted, percent)
     }
 }
 
 /// Returns a percentile of sorted values by the nearest-rank method, or `None` if there are none.
 ///
 /// # Panics
-/// Panics if `per_cent` is greater than 100.
+/// Panics if `percent` is greater than 100.
 #[must_use]
-pub fn nearest_rank<T: Copy>(sorted: &[T], per_cent: usize) -> Option<T> {
-    assert!(per_cent <= 100, "percentile must be at most 100");
+pub fn nearest_rank<T: Copy>(sorted: &[T], percent: usize) -> Option<T> {
+    assert!(percent <= 100, "percentile must be at most 100");
     // Split the multiplication to avoid overflow.
-    let rank = sorted.len() / 100 * per_cent + (sorted.len() % 100 * per_cent).div_ceil(100);
+    let rank = sorted.len() / 100 * percent + (sorted.len() % 100 * percent).div_ceil(100);
     sorted.get(rank.max(1) - 1).copied()
 }
 
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn percentile_is_an_observed_value() {
         let ten: Distribution = [7, 3, 9, 1, 5, 10, 2, 8, 4, 6].into_iter().map(Span).collect();
-        let at = |per_cent| ten.percentile(per_cent).unwrap().0;
+        let at = |percent| ten.percentile(percent).unwrap().0;
         assert_eq!([0, 50, 90, 99, 100].map(at), [1, 5, 9, 10, 10]);
         assert_eq!(nearest_rank(&[1, 2], 99), Some(2));
         assert_eq!(

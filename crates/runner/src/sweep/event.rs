@@ -9,11 +9,11 @@ use sim_scenario::roster::NodeDirectory;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Event {
     /// An external action on the cluster.
-    Deed(MeasuredAction),
+    Action(MeasuredAction),
     /// A state change on one or all nodes.
-    Turn(NodeChange, Who),
+    NodeChange(MeasuredNodeChange, NodeSelector),
     /// Every running node knows every other, and no handshake is in progress.
-    Known,
+    AllNodesKnown,
     /// The timer starts that later completes a quorum of PFAIL flags on the victim.
     NextPing,
 }
@@ -60,7 +60,7 @@ impl MeasuredAction {
 
 /// A state change on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NodeChange {
+pub enum MeasuredNodeChange {
     /// The node flags the victim as PFAIL, or marks it as FAIL without a prior PFAIL.
     Pfail,
     /// The node marks the victim as FAIL.
@@ -79,7 +79,7 @@ pub enum NodeChange {
 
 /// Selects the node on which a state change is observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Who {
+pub enum NodeSelector {
     /// The first node on which the change occurs.
     First,
     /// The last running node on which the change occurs.
@@ -108,26 +108,26 @@ pub const ACTIONS: [(&str, MeasuredAction); 13] = [
 ];
 
 /// The keyword for each state change, with its default node selector.
-pub const NODE_CHANGES: [(&str, NodeChange, Who); 7] = [
-    ("pfail", NodeChange::Pfail, Who::First),
-    ("fail", NodeChange::Fail, Who::First),
-    ("cleared", NodeChange::Cleared, Who::Last),
-    ("ok", NodeChange::Ok, Who::Last),
-    ("down", NodeChange::Down, Who::First),
-    ("election", NodeChange::Election, Who::First),
-    ("promotion", NodeChange::Promotion, Who::First),
+pub const NODE_CHANGES: [(&str, MeasuredNodeChange, NodeSelector); 7] = [
+    ("pfail", MeasuredNodeChange::Pfail, NodeSelector::First),
+    ("fail", MeasuredNodeChange::Fail, NodeSelector::First),
+    ("cleared", MeasuredNodeChange::Cleared, NodeSelector::Last),
+    ("ok", MeasuredNodeChange::Ok, NodeSelector::Last),
+    ("down", MeasuredNodeChange::Down, NodeSelector::First),
+    ("election", MeasuredNodeChange::Election, NodeSelector::First),
+    ("promotion", MeasuredNodeChange::Promotion, NodeSelector::First),
 ];
 
-/// The keyword for [`Event::Known`].
-pub const KNOWN: &str = "known";
+/// The keyword for [`Event::AllNodesKnown`].
+pub const KNOWN_KEYWORD: &str = "known";
 
 /// The keyword for [`Event::NextPing`].
-pub const NEXT_PING: &str = "next-ping";
+pub const NEXT_PING_KEYWORD: &str = "next-ping";
 
 /// Returns all keywords that an event can start with.
-pub fn words() -> impl Iterator<Item = &'static str> + Clone {
+pub fn keywords() -> impl Iterator<Item = &'static str> + Clone {
     let changes = NODE_CHANGES.iter().map(|(word, ..)| *word);
-    ACTIONS.iter().map(|(word, _)| *word).chain(changes).chain([KNOWN, NEXT_PING])
+    ACTIONS.iter().map(|(word, _)| *word).chain(changes).chain([KNOWN_KEYWORD, NEXT_PING_KEYWORD])
 }
 
 impl Event {
@@ -145,18 +145,18 @@ impl Event {
             } else {
                 parse_selector(text, &arguments, directory)?
             };
-            if !change.allows(selector) {
+            if !change.allows_selector(selector) {
                 let message = format!("`{text}`: invalid node selector for `{keyword}`");
-                return Err(BadMeasure { message, hint: change.choices(keyword) });
+                return Err(BadMeasure { message, hint: change.selector_choices(keyword) });
             }
-            return Ok(Event::Turn(change, selector));
+            return Ok(Event::NodeChange(change, selector));
         }
 
         // All other events are a single word.
         let event = match ACTIONS.iter().find(|(word, _)| *word == keyword) {
-            Some(&(_, action)) => Event::Deed(action),
-            None if keyword == KNOWN => Event::Known,
-            None if keyword == NEXT_PING => Event::NextPing,
+            Some(&(_, action)) => Event::Action(action),
+            None if keyword == KNOWN_KEYWORD => Event::AllNodesKnown,
+            None if keyword == NEXT_PING_KEYWORD => Event::NextPing,
             None => return Err(BadMeasure::unknown_event(keyword)),
         };
         if !arguments.is_empty() {
@@ -200,12 +200,12 @@ fn parse_selector(
     text: &str,
     words: &[&str],
     directory: &NodeDirectory,
-) -> Result<Who, BadMeasure> {
+) -> Result<NodeSelector, BadMeasure> {
     match words {
-        ["first"] => Ok(Who::First),
-        ["last"] => Ok(Who::Last),
-        ["self"] => Ok(Who::Victim),
-        ["by", name] => node(text, name, directory).map(Who::Node),
+        ["first"] => Ok(NodeSelector::First),
+        ["last"] => Ok(NodeSelector::Last),
+        ["self"] => Ok(NodeSelector::Victim),
+        ["by", name] => node(text, name, directory).map(NodeSelector::Node),
         _ => {
             let message = format!("`{text}`: invalid node selector");
             let hint = "one of: `first`, `last`, `self`, `by NODE`".to_owned();
@@ -214,26 +214,37 @@ fn parse_selector(
     }
 }
 
-impl NodeChange {
+impl MeasuredNodeChange {
     /// Returns true if the selector makes sense for this change. Elections and promotions involve a
     /// single node, and the victim never flags itself.
-    fn allows(self, who: Who) -> bool {
-        match who {
-            Who::First | Who::Node(_) => true,
-            Who::Last => !matches!(self, NodeChange::Election | NodeChange::Promotion),
-            Who::Victim => matches!(self, NodeChange::Ok | NodeChange::Down),
+    fn allows_selector(self, selector: NodeSelector) -> bool {
+        match selector {
+            NodeSelector::First | NodeSelector::Node(_) => true,
+            NodeSelector::Last => {
+                !matches!(self, MeasuredNodeChange::Election | MeasuredNodeChange::Promotion)
+            }
+            NodeSelector::Victim => {
+                matches!(self, MeasuredNodeChange::Ok | MeasuredNodeChange::Down)
+            }
         }
     }
 
-    fn choices(self, word: &str) -> String {
-        let all = [("first", Who::First), ("last", Who::Last), ("self", Who::Victim)];
-        let allowed = all.iter().filter(|(_, who)| self.allows(*who));
+    fn selector_choices(self, word: &str) -> String {
+        let all = [
+            ("first", NodeSelector::First),
+            ("last", NodeSelector::Last),
+            ("self", NodeSelector::Victim),
+        ];
+        let allowed = all.iter().filter(|(_, selector)| self.allows_selector(*selector));
         let listed: Vec<String> = allowed.map(|(name, _)| format!("`{word} {name}`")).collect();
         format!("one of: {}, `{word} by NODE`", listed.join(", "))
     }
 
     /// Returns true if the change concerns a node's view of the victim.
     pub(crate) fn is_about_victim(self) -> bool {
-        matches!(self, NodeChange::Pfail | NodeChange::Fail | NodeChange::Cleared)
+        matches!(
+            self,
+            MeasuredNodeChange::Pfail | MeasuredNodeChange::Fail | MeasuredNodeChange::Cleared
+        )
     }
 }

@@ -1,9 +1,9 @@
 //! Combines the observers that take the measurements of a run.
 
-use crate::sweep::clock::Clocks;
-use crate::sweep::count::{Count, Total, WriteCounts};
+use crate::sweep::clock::IntervalTimers;
+use crate::sweep::count::{Count, Total, WorkloadSummaries};
 use crate::sweep::measure::{Measure, Quantity};
-use crate::sweep::service::ServedTime;
+use crate::sweep::service::AvailabilityTracker;
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::stats::Stats;
 use sim_engine::world::{Observer, Subscription, WorldRecord};
@@ -12,18 +12,18 @@ use sim_store::time::Span;
 
 /// The stopwatches and counters of a run.
 #[derive(Debug)]
-pub struct Instruments {
-    clocks: Clocks,
+pub struct RunMeasurements {
+    timers: IntervalTimers,
     /// `None` if all measures are durations.
-    service: Option<ServedTime>,
+    service: Option<AvailabilityTracker>,
     counts_keys: bool,
     /// The record of data, which the caller provides once the run has ended.
     pub data: DataRecord,
 }
 
-impl Instruments {
+impl RunMeasurements {
     /// Creates the observers that `measures` need.
-    pub fn new(measures: &[Measure]) -> Instruments {
+    pub fn new(measures: &[Measure]) -> RunMeasurements {
         let mut intervals = Vec::new();
         let mut counts = Vec::new();
         for measure in measures {
@@ -37,9 +37,13 @@ impl Instruments {
         let counts_keys = counts
             .iter()
             .any(|count| matches!(count, Count::Total(Total::LostKeys | Total::StrandedKeys)));
-        Instruments {
-            clocks: Clocks::new(intervals.into_iter()),
-            service: if counts.is_empty() { None } else { Some(ServedTime::new(tracks_slots)) },
+        RunMeasurements {
+            timers: IntervalTimers::new(intervals.into_iter()),
+            service: if counts.is_empty() {
+                None
+            } else {
+                Some(AvailabilityTracker::new(tracks_slots))
+            },
             counts_keys,
             data: DataRecord::default(),
         }
@@ -49,11 +53,11 @@ impl Instruments {
     pub fn read(
         &mut self,
         measures: &[Measure],
-        writes: &WriteCounts,
+        writes: &WorkloadSummaries,
         stats: &Stats,
     ) -> Vec<Option<u64>> {
         // There is one stopwatch for each timed measure, in the same order.
-        let mut times = self.clocks.read().into_iter();
+        let mut times = self.timers.read().into_iter();
         let service = self.service.as_ref();
 
         let mut values = Vec::with_capacity(measures.len());
@@ -70,11 +74,11 @@ impl Instruments {
     }
 }
 
-impl Observer for Instruments {
+impl Observer for RunMeasurements {
     fn subscription(&self) -> Subscription {
         match &self.service {
-            Some(service) => self.clocks.subscription().union(service.subscription()),
-            None => self.clocks.subscription(),
+            Some(service) => self.timers.subscription().union(service.subscription()),
+            None => self.timers.subscription(),
         }
     }
 
@@ -83,7 +87,7 @@ impl Observer for Instruments {
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
-        self.clocks.record(record, ids);
+        self.timers.record(record, ids);
         if let Some(service) = &mut self.service {
             service.record(record, ids);
         }

@@ -2,7 +2,7 @@
 //! specified by a predefined name or as `FROM -> TO`.
 
 use crate::sweep::count::{self, Count, Unit};
-use crate::sweep::event::{self, Event, MeasuredAction, Who};
+use crate::sweep::event::{self, Event, MeasuredAction, NodeSelector};
 use crate::sweep::script::{MeasuredScript, missing_action_error};
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
@@ -36,22 +36,22 @@ pub struct TimedInterval {
     /// The event that ends the measurement.
     pub to: Event,
     /// The node whose failure is being measured.
-    pub victim: Victim,
+    pub victim: VictimSelector,
 }
 
 /// Selects the node that `pfail`, `fail` and `cleared` events refer to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Victim {
+pub enum VictimSelector {
     /// The first node targeted by this action.
     First(MeasuredAction),
     /// A specific node.
     Node(NodeNo),
     /// The first node that a peer flags as failing, or stops flagging, after the start event.
-    Suspect,
+    FirstFlagged,
 }
 
 /// The predefined measures and their expansions.
-pub const NAMED: [(&str, &str); 10] = [
+pub const PREDEFINED: [(&str, &str); 10] = [
     ("pfail", "crash -> pfail first"),
     ("fail-first", "crash -> fail first"),
     ("fail-last", "crash -> fail last"),
@@ -61,7 +61,7 @@ pub const NAMED: [(&str, &str); 10] = [
     ("rejoin", "restart -> cleared last"),
     ("restart-ok", "restart -> ok self"),
     ("known", "meet -> known"),
-    (event::NEXT_PING, "crash -> next-ping"),
+    (event::NEXT_PING_KEYWORD, "crash -> next-ping"),
 ];
 
 /// The error for an invalid measure.
@@ -76,18 +76,18 @@ pub struct BadMeasure {
 
 impl BadMeasure {
     fn unknown(name: &str) -> BadMeasure {
-        let names = NAMED.iter().map(|(name, _)| *name).chain(count::names());
-        let mut bad = BadMeasure::not_one_of("measure", name, &names.collect::<Vec<_>>());
+        let names = PREDEFINED.iter().map(|(name, _)| *name).chain(count::names());
+        let mut bad = BadMeasure::invalid_choice("measure", name, &names.collect::<Vec<_>>());
         bad.hint += ", or `FROM -> TO`";
         bad
     }
 
     pub(crate) fn unknown_event(word: &str) -> BadMeasure {
-        BadMeasure::not_one_of("event", word, &event::words().collect::<Vec<_>>())
+        BadMeasure::invalid_choice("event", word, &event::keywords().collect::<Vec<_>>())
     }
 
     /// Reports an action that the script lacks, and suggests another way to time the event `to`.
-    fn impossible(name: &str, missing: MeasuredAction, to: &str, plan: &Plan) -> BadMeasure {
+    fn missing_action(name: &str, missing: MeasuredAction, to: &str, plan: &Plan) -> BadMeasure {
         let (problem, fix) = missing_action_error(missing);
         let message = format!("`{name}`: {problem} in this scenario");
 
@@ -103,7 +103,7 @@ impl BadMeasure {
         BadMeasure { message, hint }
     }
 
-    fn not_one_of(what: &str, word: &str, all: &[&str]) -> BadMeasure {
+    fn invalid_choice(what: &str, word: &str, all: &[&str]) -> BadMeasure {
         let near = suggest::nearest(word, all.iter().copied());
         let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
         let hint = format!("{near}expected one of: {}", all.join(", "));
@@ -122,7 +122,7 @@ impl Measure {
     /// Returns an error if the measure is unknown or can never occur in the scenario.
     pub fn parse(text: &str, plan: &Plan) -> Result<Measure, BadMeasure> {
         let name = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let named = NAMED.iter().find(|(known, _)| *known == name);
+        let named = PREDEFINED.iter().find(|(known, _)| *known == name);
         let spelled = named.map_or(name.as_str(), |(_, spelled)| *spelled);
         if let Some(count) = Count::parse(&name, plan)? {
             return Ok(Measure { name, quantity: Quantity::Count(count) });
@@ -132,7 +132,7 @@ impl Measure {
         };
         let interval = TimedInterval::parse(from.trim(), to.trim(), plan)?;
         if let Some(action) = interval.missing_action(plan) {
-            return Err(BadMeasure::impossible(&name, action, to.trim(), plan));
+            return Err(BadMeasure::missing_action(&name, action, to.trim(), plan));
         }
         Ok(Measure { name, quantity: Quantity::Time(interval) })
     }
@@ -179,7 +179,8 @@ impl Measure {
     #[must_use]
     pub fn all_of(plan: &Plan) -> Vec<Measure> {
         let has_crash = MeasuredScript { plan }.contains(MeasuredAction::Crash);
-        let named = of_any_backend().filter(|(_, spelled)| has_crash || !is_about_failure(spelled));
+        let named =
+            portable_measures().filter(|(_, spelled)| has_crash || !is_about_failure(spelled));
         named.filter_map(|(name, _)| Measure::parse(name, plan).ok()).collect()
     }
 
@@ -187,14 +188,14 @@ impl Measure {
     /// fault, and are spelled out so that each name shows its start.
     #[doc(hidden)]
     #[must_use]
-    pub fn of_other_fault(plan: &Plan) -> Vec<Measure> {
+    pub fn for_other_fault(plan: &Plan) -> Vec<Measure> {
         let fault = MeasuredScript { plan }.main_fault();
         let Some(fault) = fault.filter(|&fault| fault != MeasuredAction::Crash) else {
             return Vec::new();
         };
 
         let mut measures = Vec::new();
-        for (_, spelled) in of_any_backend().filter(|(_, spelled)| is_about_failure(spelled)) {
+        for (_, spelled) in portable_measures().filter(|(_, spelled)| is_about_failure(spelled)) {
             let text = spelled.replace(MeasuredAction::Crash.keyword(), fault.keyword());
             measures.extend(Measure::parse(&text, plan));
         }
@@ -204,10 +205,10 @@ impl Measure {
     /// Returns the wait for the next ping after the scenario's main fault, if it has one.
     #[doc(hidden)]
     #[must_use]
-    pub fn of_next_ping(plan: &Plan) -> Option<Measure> {
+    pub fn for_next_ping(plan: &Plan) -> Option<Measure> {
         let text = match (MeasuredScript { plan }).main_fault()? {
-            MeasuredAction::Crash => event::NEXT_PING.to_owned(),
-            fault => format!("{} -> {}", fault.keyword(), event::NEXT_PING),
+            MeasuredAction::Crash => event::NEXT_PING_KEYWORD.to_owned(),
+            fault => format!("{} -> {}", fault.keyword(), event::NEXT_PING_KEYWORD),
         };
         Measure::parse(&text, plan).ok()
     }
@@ -223,34 +224,34 @@ impl Measure {
 }
 
 /// Returns the predefined measures that can also be taken on real servers.
-fn of_any_backend() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
-    NAMED.iter().filter(|(name, _)| *name != event::NEXT_PING)
+fn portable_measures() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
+    PREDEFINED.iter().filter(|(name, _)| *name != event::NEXT_PING_KEYWORD)
 }
 
 /// Returns true if the definition of a predefined measure concerns a failure or the recovery from it.
 fn is_about_failure(spelled: &str) -> bool {
-    !spelled.ends_with(event::KNOWN)
+    !spelled.ends_with(event::KNOWN_KEYWORD)
 }
 
 /// Returns the victim of an interval whose start event names no node.
-fn implied_victim(start: Event, plan: &Plan) -> Victim {
+fn implied_victim(start: Event, plan: &Plan) -> VictimSelector {
     use MeasuredAction::{Crash, Kill, Pause, Restart, Resume, Segfault, Shutdown, Stop};
     match start {
-        Event::Deed(fault @ (Crash | Kill | Segfault | Stop | Shutdown | Pause)) => {
-            Victim::First(fault)
+        Event::Action(fault @ (Crash | Kill | Segfault | Stop | Shutdown | Pause)) => {
+            VictimSelector::First(fault)
         }
         // A recovery concerns the victim of the fault that it ends.
-        Event::Deed(Resume) => Victim::First(Pause),
-        Event::Deed(Restart) => Victim::First(MeasuredScript { plan }.exit()),
-        _ if MeasuredScript { plan }.contains(Crash) => Victim::First(Crash),
-        _ => Victim::Suspect,
+        Event::Action(Resume) => VictimSelector::First(Pause),
+        Event::Action(Restart) => VictimSelector::First(MeasuredScript { plan }.exit_action()),
+        _ if MeasuredScript { plan }.contains(Crash) => VictimSelector::First(Crash),
+        _ => VictimSelector::FirstFlagged,
     }
 }
 
 impl TimedInterval {
     fn parse(from: &str, to: &str, plan: &Plan) -> Result<TimedInterval, BadMeasure> {
         let to = Event::parse(to, &plan.roster)?;
-        if from == event::NEXT_PING {
+        if from == event::NEXT_PING_KEYWORD {
             let message = format!("`{from}` cannot start a measurement");
             return Err(BadMeasure { message, hint: format!("measure `crash -> {from}`") });
         }
@@ -262,7 +263,7 @@ impl TimedInterval {
         {
             let node = event::node(from, node.trim(), &plan.roster)?;
             let from = Event::parse(word, &plan.roster)?;
-            return Ok(TimedInterval { from, to, victim: Victim::Node(node) });
+            return Ok(TimedInterval { from, to, victim: VictimSelector::Node(node) });
         }
 
         let from = Event::parse(from, &plan.roster)?;
@@ -279,19 +280,19 @@ impl TimedInterval {
 
     fn required_action(&self, event: Event) -> Option<MeasuredAction> {
         match event {
-            Event::Deed(action) => Some(action),
-            Event::Turn(change, selector) => {
-                let needs_victim = change.is_about_victim() || selector == Who::Victim;
+            Event::Action(action) => Some(action),
+            Event::NodeChange(change, selector) => {
+                let needs_victim = change.is_about_victim() || selector == NodeSelector::Victim;
                 match self.victim {
-                    Victim::First(action) if needs_victim => Some(action),
+                    VictimSelector::First(action) if needs_victim => Some(action),
                     _ => None,
                 }
             }
             Event::NextPing => match self.victim {
-                Victim::First(action) => Some(action),
-                Victim::Node(_) | Victim::Suspect => None,
+                VictimSelector::First(action) => Some(action),
+                VictimSelector::Node(_) | VictimSelector::FirstFlagged => None,
             },
-            Event::Known => None,
+            Event::AllNodesKnown => None,
         }
     }
 }

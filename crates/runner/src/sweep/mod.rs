@@ -27,15 +27,17 @@ use std::rc::Rc;
 pub use crate::sweep::count::{Count, TOTALS, Total, Unit};
 pub use crate::sweep::distribution::{Distribution, nearest_rank};
 pub use crate::sweep::event::Event;
-pub use crate::sweep::measure::{BadMeasure, Measure, NAMED, Quantity, TimedInterval, Victim};
-pub use crate::sweep::parallel::{NoThreads, in_parallel};
+pub use crate::sweep::measure::{
+    BadMeasure, Measure, PREDEFINED, Quantity, TimedInterval, VictimSelector,
+};
+pub use crate::sweep::parallel::{NoThreads, run_in_parallel};
 pub use crate::sweep::seeds::{BadSeeds, Seeds};
 
-use crate::runner::failed_step::FailureTally;
+use crate::runner::failed_step::FailedStepStats;
 use crate::runner::record::Ending;
 use crate::runner::{self, Options, Pacer};
-pub use crate::sweep::count::WriteCounts;
-pub use crate::sweep::instruments::Instruments;
+pub use crate::sweep::count::WorkloadSummaries;
+pub use crate::sweep::instruments::RunMeasurements;
 use sim_engine::stage::Simulation;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
@@ -80,7 +82,7 @@ pub struct Results {
 }
 
 /// The virtual time between checks for cancellation.
-const CANCEL_CHECK: Span = Span::secs(10);
+const CANCEL_CHECK_INTERVAL: Span = Span::secs(10);
 
 #[warn(missing_docs)]
 impl Sweep<'_> {
@@ -98,10 +100,10 @@ impl Sweep<'_> {
         self.run_until(seed, true)
     }
 
-    /// Runs the scenario with one seed. If `ends_at_rest` is true, the run may stop early once the
+    /// Runs the scenario with one seed. If `stops_when_quiescent` is true, the run may stop early once the
     /// cluster is quiescent.
-    fn run_until(&self, seed: Seed, ends_at_rest: bool) -> Run {
-        self.run_paced(seed, ends_at_rest, None, None)
+    fn run_until(&self, seed: Seed, stops_when_quiescent: bool) -> Run {
+        self.run_paced(seed, stops_when_quiescent, None, None)
     }
 
     /// Runs the scenario with one seed. Returns `None` if `should_continue` returns false before the run
@@ -110,18 +112,18 @@ impl Sweep<'_> {
         &self,
         seed: Seed,
         should_continue: &dyn Fn() -> bool,
-        tally: Option<&FailureTally>,
+        stats: Option<&FailedStepStats>,
     ) -> Option<Run> {
-        let mut next_check = Time::ZERO + CANCEL_CHECK;
+        let mut next_check = Time::ZERO + CANCEL_CHECK_INTERVAL;
         let mut pacer = |simulation: &mut Simulation| {
             if simulation.now() < next_check {
                 return ControlFlow::Continue(());
             }
-            next_check = simulation.now() + CANCEL_CHECK;
+            next_check = simulation.now() + CANCEL_CHECK_INTERVAL;
             if should_continue() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
 
-        let run = self.run_paced(seed, true, Some(&mut pacer), tally);
+        let run = self.run_paced(seed, true, Some(&mut pacer), stats);
         if run.ending == Ending::CANCELLED { None } else { Some(run) }
     }
 
@@ -131,7 +133,7 @@ impl Sweep<'_> {
         seed: Seed,
         may_end_early: bool,
         pacer: Option<Pacer<'_>>,
-        tally: Option<&FailureTally>,
+        stats: Option<&FailedStepStats>,
     ) -> Run {
         // Counts cover the whole run, so they rule out an early end.
         let has_counts = self.measures.iter().any(|measure| measure.unit() != Unit::Time);
@@ -142,18 +144,18 @@ impl Sweep<'_> {
             ..Options::default()
         };
 
-        let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
-        let observer = Box::new(Rc::clone(&instruments));
-        let mut writes = WriteCounts::default();
-        writes.failed_steps = tally.map(|_| Vec::new());
+        let measurements = Rc::new(RefCell::new(RunMeasurements::new(self.measures)));
+        let observer = Box::new(Rc::clone(&measurements));
+        let mut writes = WorkloadSummaries::default();
+        writes.failed_steps = stats.map(|_| Vec::new());
         let finished = runner::run_paced(self.plan, &options, &mut writes, Some(observer), pacer);
 
         let summary = finished.summary;
-        if let Some(tally) = tally.filter(|_| summary.ending != Ending::CANCELLED) {
-            tally.add_run(seed, writes.failed_steps.take().unwrap_or_default());
+        if let Some(stats) = stats.filter(|_| summary.ending != Ending::CANCELLED) {
+            stats.add_run(seed, writes.failed_steps.take().unwrap_or_default());
         }
-        instruments.borrow_mut().data = finished.world.data_record();
-        let values = instruments.borrow_mut().read(self.measures, &writes, &summary.stats);
+        measurements.borrow_mut().data = finished.world.data_record();
+        let values = measurements.borrow_mut().read(self.measures, &writes, &summary.stats);
         Run { seed, ending: summary.ending, failure: summary.failure.map(Box::new), values }
     }
 
@@ -180,23 +182,23 @@ impl Sweep<'_> {
         should_continue: &(dyn Fn() -> bool + Sync),
         done: &(dyn Fn() + Sync),
     ) -> Result<Results, NoThreads> {
-        self.run_tallied(threads, should_continue, done, None)
+        self.run_counting_failures(threads, should_continue, done, None)
     }
 
-    /// Like [`Sweep::run_while`], and adds the failed steps of each run to `tally`.
+    /// Like [`Sweep::run_while`], and adds the failed steps of each run to `stats`.
     #[doc(hidden)]
-    pub fn run_tallied(
+    pub fn run_counting_failures(
         &self,
         threads: NonZeroUsize,
         should_continue: &(dyn Fn() -> bool + Sync),
         done: &(dyn Fn() + Sync),
-        tally: Option<&FailureTally>,
+        stats: Option<&FailedStepStats>,
     ) -> Result<Results, NoThreads> {
-        let runs = in_parallel::<Run, NoThreads>(self.seeds.count(), threads, &|index| {
+        let runs = run_in_parallel::<Run, NoThreads>(self.seeds.count(), threads, &|index| {
             if !should_continue() {
                 return Ok(None);
             }
-            let run = self.run_unless_cancelled(self.seeds.at(index), should_continue, tally);
+            let run = self.run_unless_cancelled(self.seeds.at(index), should_continue, stats);
             if run.is_some() {
                 done();
             }

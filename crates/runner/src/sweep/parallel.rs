@@ -16,7 +16,7 @@ pub struct NoThreads {
 ///
 /// # Errors
 /// Returns the error of the lowest index that fails. No further runs start after an error.
-pub fn in_parallel<T: Send, E: Send + From<NoThreads>>(
+pub fn run_in_parallel<T: Send, E: Send + From<NoThreads>>(
     count: usize,
     threads: NonZeroUsize,
     run: &(dyn Fn(usize) -> Result<Option<T>, E> + Sync),
@@ -70,8 +70,8 @@ mod tests {
     fn first_error_is_returned_with_any_number_of_threads() {
         let run = |index| if index < 40 { Ok(Some(index)) } else { Err(FailedAt(Some(index))) };
         for threads in (1..=4).filter_map(NonZeroUsize::new) {
-            assert_eq!(in_parallel(40, threads, &run), Ok((0..40).collect()));
-            assert_eq!(in_parallel(100, threads, &run), Err(FailedAt(Some(40))));
+            assert_eq!(run_in_parallel(40, threads, &run), Ok((0..40).collect()));
+            assert_eq!(run_in_parallel(100, threads, &run), Err(FailedAt(Some(40))));
         }
     }
 }

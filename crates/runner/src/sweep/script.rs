@@ -46,7 +46,7 @@ pub(super) struct MeasuredScript<'a> {
 }
 
 /// Words that identify a command that changes the cluster.
-const CHANGES: [&str; 20] = [
+const ADMIN_KEYWORDS: [&str; 20] = [
     "meet",
     "create",
     "add-node",
@@ -101,7 +101,7 @@ impl MeasuredScript<'_> {
     }
 
     /// Returns the action whose victim a `restart` event refers to.
-    pub(super) fn exit(&self) -> MeasuredAction {
+    pub(super) fn exit_action(&self) -> MeasuredAction {
         use MeasuredAction::{Crash, Shutdown, Stop};
 
         if self.contains(Crash) {
@@ -119,7 +119,7 @@ impl MeasuredScript<'_> {
     pub(super) fn contains(&self, action: MeasuredAction) -> bool {
         let steps = &self.plan.steps;
         if action == MeasuredAction::Restart {
-            let exit = self.exit();
+            let exit = self.exit_action();
             let Some(first) = steps.iter().position(|step| performs(step, exit)) else {
                 return false;
             };
@@ -201,7 +201,7 @@ fn performs(step: &PlannedStep, action: MeasuredAction) -> bool {
                 matches!(step.step, Step::Command(_)) && mentions(step, &["segfault"])
             }
             MeasuredAction::Meet => mentions(step, &["meet", "create", "add-node"]),
-            MeasuredAction::Command => mentions(step, &CHANGES),
+            MeasuredAction::Command => mentions(step, &ADMIN_KEYWORDS),
             MeasuredAction::Shutdown => step.step.performs(Operation::Stop),
             _ => false,
         },
@@ -239,7 +239,7 @@ fn fault_is(fault: &Fault, action: MeasuredAction) -> bool {
 fn mentions(step: &PlannedStep, words: &[&str]) -> bool {
     let (sent, typed) = match &step.step {
         Step::Command(Command::RedisCli(cli)) => (cli.words.clone(), &cli.stdin[..]),
-        Step::Send(inquiry) => (inquiry.command_at(0).collect(), &[][..]),
+        Step::Send(query) => (query.command_at(0).collect(), &[][..]),
         _ => return false,
     };
     let lines = typed.iter().flat_map(|line| line.text.split_whitespace());

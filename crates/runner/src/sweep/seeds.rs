@@ -30,13 +30,13 @@ impl Seeds {
     pub fn new(range: RangeInclusive<u64>) -> Result<Seeds, BadSeeds> {
         let (first, last) = range.into_inner();
         if first > last {
-            return bad(
+            return invalid_seeds(
                 format!("{first} is greater than {last}"),
                 format!("did you mean `{last}..{first}`?"),
             );
         }
         if last - first >= Seeds::COUNT_MAX {
-            return bad("too many seeds", format!("at most {}", Seeds::COUNT_MAX));
+            return invalid_seeds("too many seeds", format!("at most {}", Seeds::COUNT_MAX));
         }
         Ok(Seeds { first, last })
     }
@@ -88,21 +88,25 @@ impl From<Seed> for Seeds {
     }
 }
 
-fn bad<T>(problem: impl Into<String>, hint: impl Into<String>) -> Result<T, BadSeeds> {
+fn invalid_seeds<T>(problem: impl Into<String>, hint: impl Into<String>) -> Result<T, BadSeeds> {
     Err(BadSeeds { problem: problem.into(), hint: hint.into() })
 }
 
-fn number(text: &str) -> Result<u64, BadSeeds> {
+fn parse_seed(text: &str) -> Result<u64, BadSeeds> {
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     match text.parse() {
         Ok(number) if is_number => Ok(number),
-        _ if is_number => {
-            bad(format!("`{text}` is too large"), format!("the largest seed is {}", u64::MAX))
-        }
+        _ if is_number => invalid_seeds(
+            format!("`{text}` is too large"),
+            format!("the largest seed is {}", u64::MAX),
+        ),
         _ if text.is_empty() => {
-            bad("a seed is missing", "expected an inclusive range such as `0..999`")
+            invalid_seeds("a seed is missing", "expected an inclusive range such as `0..999`")
         }
-        _ => bad(format!("`{text}` is not a seed"), "expected an inclusive range such as `0..999`"),
+        _ => invalid_seeds(
+            format!("`{text}` is not a seed"),
+            "expected an inclusive range such as `0..999`",
+        ),
     }
 }
 
@@ -111,7 +115,7 @@ impl FromStr for Seeds {
 
     fn from_str(text: &str) -> Result<Seeds, BadSeeds> {
         let (first, last) = text.split_once("..").unwrap_or((text, text));
-        Seeds::new(number(first)?..=number(last)?)
+        Seeds::new(parse_seed(first)?..=parse_seed(last)?)
     }
 }
 

@@ -7,15 +7,15 @@ use sim_store::id::Ids;
 use sim_store::time::Time;
 
 #[derive(Debug)]
-pub(super) struct ServedTime {
+pub(super) struct AvailabilityTracker {
     /// `None` if only failovers are counted.
     log: Option<ServiceLog>,
     failovers: u64,
 }
 
-impl ServedTime {
-    pub(super) fn new(tracks_slots: bool) -> ServedTime {
-        ServedTime { log: tracks_slots.then(ServiceLog::default), failovers: 0 }
+impl AvailabilityTracker {
+    pub(super) fn new(tracks_slots: bool) -> AvailabilityTracker {
+        AvailabilityTracker { log: tracks_slots.then(ServiceLog::default), failovers: 0 }
     }
 
     pub(super) fn failovers(&self) -> u64 {
@@ -36,7 +36,7 @@ impl ServedTime {
     }
 
     /// Returns the fraction of time during which all slots were served, in parts per million.
-    pub(super) fn up(&self, end: Time) -> Option<u64> {
+    pub(super) fn availability_ppm(&self, end: Time) -> Option<u64> {
         let history = self.history(end)?;
         let all = u128::from(end.since(history.start()).as_micros());
         let served = all - u128::from(history.downtime().total().as_micros());
@@ -44,7 +44,7 @@ impl ServedTime {
     }
 }
 
-impl Observer for ServedTime {
+impl Observer for AvailabilityTracker {
     fn subscription(&self) -> Subscription {
         self.log.as_ref().map_or(View::BRIEF_SUBSCRIPTION, Observer::subscription)
     }

@@ -169,8 +169,8 @@ fn shard_without_master_and_replica_stays_down_until_the_master_returns() {
     cluster.world.start(NodeNo(3)).unwrap();
     cluster.run(Span::secs(14));
     assert!(!cluster.serves(3), "trap 15.14");
-    let why = "Currently unable to failover: Disconnected from master for longer than allowed.";
-    assert!(cluster.logged_at(3, down, why).is_some());
+    let reason = "Currently unable to failover: Disconnected from master for longer than allowed.";
+    assert!(cluster.logged_at(3, down, reason).is_some());
     cluster.world.start(NodeNo(0)).unwrap();
     cluster.run(Span::secs(12));
     assert!(cluster.serves(0));

@@ -123,7 +123,7 @@ impl Experiment<'_> {
     fn can_observe(&self, measure: &Measure) -> bool {
         // The commands of the real redis-cli are not recorded.
         let needs_commands = matches!(measure.quantity, Quantity::Time(interval)
-            if interval.from == Event::Deed(MeasuredAction::Meet));
+            if interval.from == Event::Action(MeasuredAction::Meet));
         let is_wall_clock = self.real.backend.kind() == BackendKind::WallClock;
         unobservable(measure, self.plan).is_none() && !(needs_commands && is_wall_clock)
     }

@@ -20,7 +20,7 @@ use sim_engine::world::disk::DurationModel;
 use sim_engine::world::stats::Stats;
 use sim_runner::runner::record::{Ending, Summary};
 use sim_runner::runner::{self, LiveLogs, Options, WorldView};
-use sim_runner::sweep::{Instruments, Measure, WriteCounts, in_parallel};
+use sim_runner::sweep::{Measure, RunMeasurements, WorkloadSummaries, run_in_parallel};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_store::rng::{RngPurpose, Seed};
@@ -114,7 +114,7 @@ impl<'a> Sample<'a> {
         protocol: &Protocol<'_>,
         on_real_run_done: &(dyn Fn() + Sync),
     ) -> Result<Vec<SampledRun>, VerifyError> {
-        in_parallel(self.runs, self.threads, &|index| {
+        run_in_parallel(self.runs, self.threads, &|index| {
             let seed = self.seed(index);
             let keep = self.keep.map(|keep| run_directory(keep, index));
 
@@ -158,10 +158,10 @@ impl Protocol<'_> {
 
     fn on_model(&self, seed: Seed) -> SampledRun {
         let plan = self.plan_for(seed);
-        let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
+        let measurements = Rc::new(RefCell::new(RunMeasurements::new(self.measures)));
         let options = Options { judged: self.invariant.is_some(), ..with_logs(seed) };
         let mut collector = Collector::default();
-        let observer = Box::new(Rc::clone(&instruments));
+        let observer = Box::new(Rc::clone(&measurements));
         let finished = runner::run_watched(&plan, &options, &mut collector, Some(observer));
 
         let mut violations = finished.report.iter().flat_map(|report| report.violations());
@@ -169,7 +169,7 @@ impl Protocol<'_> {
 
         let end = FinalState::of(&plan, &WorldView(&finished.world));
         let script = ScriptResult::of(&finished.summary, finished.began);
-        let observed = self.observed(script, collector, &mut instruments.borrow_mut(), &end);
+        let observed = self.observed(script, collector, &mut measurements.borrow_mut(), &end);
         SampledRun { is_violation, ..observed }
     }
 
@@ -186,8 +186,8 @@ impl Protocol<'_> {
             .map_err(|error| VerifyError::VirtualTime { seed, error })?;
 
         let final_state = FinalState::of(&plan, &finished.view());
-        let mut instruments = Instruments::new(self.measures);
-        finished.trace.replay(&plan, &mut instruments);
+        let mut measurements = RunMeasurements::new(self.measures);
+        finished.trace.replay(&plan, &mut measurements);
 
         if let Some(keep) = keep {
             for node in plan.roster.all() {
@@ -203,7 +203,7 @@ impl Protocol<'_> {
         // failure.
         let ending = finished.script_ending;
         let script = ScriptResult { ending, ..ScriptResult::of(&finished.summary, finished.began) };
-        Ok(self.observed(script, collector, &mut instruments, &final_state))
+        Ok(self.observed(script, collector, &mut measurements, &final_state))
     }
 
     /// Starts the servers of `cluster`, and runs the script on them in wall-clock time.
@@ -242,11 +242,11 @@ impl Protocol<'_> {
         // Stop the servers, and take the measures from the trace.
         drop(cluster);
         let trace = poller.finish();
-        let mut instruments = Instruments::new(self.measures);
-        trace.replay(self.plan, &mut instruments);
+        let mut measurements = RunMeasurements::new(self.measures);
+        trace.replay(self.plan, &mut measurements);
 
         let script = ScriptResult { ending, failure: failure.as_ref(), began: None, took };
-        Ok(self.observed(script, collector, &mut instruments, &final_state))
+        Ok(self.observed(script, collector, &mut measurements, &final_state))
     }
 
     /// Assembles the evidence of a finished run.
@@ -254,7 +254,7 @@ impl Protocol<'_> {
         &self,
         script: ScriptResult<'_>,
         mut collector: Collector,
-        instruments: &mut Instruments,
+        measurements: &mut RunMeasurements,
         final_state: &FinalState,
     ) -> SampledRun {
         if let Some(began) = script.began {
@@ -265,7 +265,11 @@ impl Protocol<'_> {
             ending: script.ending,
             failure: script.failure.map(|diagnostic| describe_failure(self.plan, diagnostic)),
             // All measures are durations, so the counters are not needed.
-            times: instruments.read(self.measures, &WriteCounts::default(), &Stats::default()),
+            times: measurements.read(
+                self.measures,
+                &WorkloadSummaries::default(),
+                &Stats::default(),
+            ),
             outages: std::mem::take(&mut collector.outages),
             said: collector.into_lines(final_state),
         };

@@ -12,8 +12,8 @@ use sim_engine::world::observe::{
     Fault, Observer, RecordPayload, ServiceUpdate, Subscription, WorldRecord,
 };
 use sim_node::effect::{LinkId, Notice};
-use sim_runner::story::Act;
-use sim_runner::story::observed::ObservedStory;
+use sim_runner::story::EventKind;
+use sim_runner::story::observed::ObservedTrace;
 use sim_scenario::plan::Plan;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Span, Time, Wall};
@@ -25,9 +25,9 @@ impl Trace {
     }
 
     /// Adds the events of the run to a story.
-    pub fn add_to(&self, plan: &Plan, story: &mut ObservedStory<'_>) {
-        story.data = self.data_record();
-        events::read(plan, self, StoryEvents { story, is_in_script: false });
+    pub fn add_to(&self, plan: &Plan, trace: &mut ObservedTrace<'_>) {
+        trace.data = self.data_record();
+        events::read(plan, self, StoryEvents { story: trace, is_in_script: false });
     }
 }
 
@@ -100,15 +100,15 @@ impl<O: DerefMut<Target: Observer>> EventSink for ObserverRecords<O> {
         self.record(RecordPayload::Service(node, update), ids);
     }
 
-    fn push(&mut self, act: Act, _: bool, ids: &Ids) {
-        if let Some(what) = act.payload() {
+    fn push(&mut self, kind: EventKind, _: bool, ids: &Ids) {
+        if let Some(what) = kind.payload() {
             self.record(what, ids);
         }
     }
 }
 
 struct StoryEvents<'s, 'p> {
-    story: &'s mut ObservedStory<'p>,
+    story: &'s mut ObservedTrace<'p>,
     is_in_script: bool,
 }
 
@@ -119,20 +119,22 @@ impl EventSink for StoryEvents<'_, '_> {
     }
 
     fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, _: &Ids) {
-        self.story.service(node, update);
+        self.story.push_service_change(node, update);
     }
 
-    fn push(&mut self, act: Act, is_initial_state: bool, ids: &Ids) {
+    fn push(&mut self, kind: EventKind, is_initial_state: bool, ids: &Ids) {
         // A timeline begins with the first action, and setting up the cluster does not count.
-        let is_action =
-            matches!(act, Act::Fault(_) | Act::Notice(_, Notice::AdminCommandReceived(_)));
+        let is_action = matches!(
+            kind,
+            EventKind::Fault(_) | EventKind::Notice(_, Notice::AdminCommandReceived(_))
+        );
         if is_action && !self.is_in_script {
             return;
         }
 
         let is_only_for_checker = matches!(
-            act,
-            Act::Notice(
+            kind,
+            EventKind::Notice(
                 _,
                 Notice::AdminCommandSucceeded(_)
                     | Notice::MasterLink { .. }
@@ -142,7 +144,7 @@ impl EventSink for StoryEvents<'_, '_> {
             )
         );
         if !is_only_for_checker {
-            self.story.push(act, is_initial_state, ids);
+            self.story.push(kind, is_initial_state, ids);
         }
     }
 }

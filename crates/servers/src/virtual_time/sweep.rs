@@ -5,12 +5,12 @@ use std::num::NonZeroUsize;
 use crate::virtual_time::{RunError, Servers, run};
 use sim_runner::runner::Options;
 use sim_runner::runner::cancellation::CancellationToken;
-use sim_runner::runner::failed_step::FailureTally;
+use sim_runner::runner::failed_step::FailedStepStats;
 use sim_runner::runner::record::Ending;
-use sim_runner::sweep::event::NodeChange;
+use sim_runner::sweep::event::MeasuredNodeChange;
 use sim_runner::sweep::{
-    Count, Event, Instruments, Measure, NoThreads, Quantity, Results, Run, Sweep, Total,
-    WriteCounts, in_parallel,
+    Count, Event, Measure, NoThreads, Quantity, Results, Run, RunMeasurements, Sweep, Total,
+    WorkloadSummaries, run_in_parallel,
 };
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
@@ -39,7 +39,7 @@ pub fn unobservable(measure: &Measure, plan: &Plan) -> Option<&'static str> {
         Quantity::Time(interval) => {
             let needs_elections = [interval.from, interval.to]
                 .iter()
-                .any(|event| matches!(event, Event::Turn(NodeChange::Election, _)));
+                .any(|event| matches!(event, Event::NodeChange(MeasuredNodeChange::Election, _)));
             let is_quiet = plan.nodes.iter().any(|node| node.config.loglevel > Level::Notice);
             if needs_elections && is_quiet {
                 Some("elections are read from the log, which needs `loglevel notice`")
@@ -61,10 +61,10 @@ pub fn sweep(
     token: &CancellationToken,
     done: &(dyn Fn() + Sync),
 ) -> Result<Results, SweepError> {
-    tallied_sweep(sweep, servers, threads, token, done, &FailureTally::default())
+    tallied_sweep(sweep, servers, threads, token, done, &FailedStepStats::default())
 }
 
-/// Like [`sweep`], and adds the failed steps of each run to `tally`.
+/// Like [`sweep`], and adds the failed steps of each run to `stats`.
 ///
 /// # Errors
 /// Fails like [`sweep`].
@@ -74,10 +74,10 @@ pub fn tallied_sweep(
     threads: NonZeroUsize,
     token: &CancellationToken,
     done: &(dyn Fn() + Sync),
-    tally: &FailureTally,
+    stats: &FailedStepStats,
 ) -> Result<Results, SweepError> {
-    let runs = in_parallel(sweep.seeds.count(), threads, &|index| {
-        let run = measure_seed(sweep, servers, sweep.seeds.at(index), token, tally)?;
+    let runs = run_in_parallel(sweep.seeds.count(), threads, &|index| {
+        let run = measure_seed(sweep, servers, sweep.seeds.at(index), token, stats)?;
         if run.is_some() {
             done();
         }
@@ -92,13 +92,13 @@ fn measure_seed(
     servers: &Servers,
     seed: Seed,
     token: &CancellationToken,
-    tally: &FailureTally,
+    stats: &FailedStepStats,
 ) -> Result<Option<Run>, SweepError> {
     if token.is_cancelled() {
         return Ok(None);
     }
 
-    let mut writes = WriteCounts::default();
+    let mut writes = WorkloadSummaries::default();
     writes.failed_steps = Some(Vec::new());
     let options = Options { seed: Some(seed), ..Options::default() };
     let finished = token
@@ -110,12 +110,12 @@ fn measure_seed(
         return Ok(None);
     }
 
-    tally.add_run(seed, writes.failed_steps.take().unwrap_or_default());
+    stats.add_run(seed, writes.failed_steps.take().unwrap_or_default());
 
-    let mut instruments = Instruments::new(sweep.measures);
-    finished.trace.replay(sweep.plan, &mut instruments);
-    instruments.data = finished.trace.data_record();
-    let values = instruments.read(sweep.measures, &writes, &summary.stats);
+    let mut measurements = RunMeasurements::new(sweep.measures);
+    finished.trace.replay(sweep.plan, &mut measurements);
+    measurements.data = finished.trace.data_record();
+    let values = measurements.read(sweep.measures, &writes, &summary.stats);
 
     let failure = summary.failure.clone().map(Box::new);
     Ok(Some(Run { seed, ending: summary.ending, failure, values }))

@@ -8,7 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_engine::world::Fault;
 use sim_engine::world::data::DataRecord;
-use sim_runner::runner::record::Outcome;
+use sim_runner::runner::record::WorkloadOutcome;
 use sim_store::resp::Args;
 use sim_store::time::{Span, Time};
 
@@ -47,7 +47,7 @@ pub enum TraceEvent {
     /// A node replies again after it was blocked for this long, for example in MIGRATE.
     Stalled(NodeNo, Span),
     /// A workload was stopped and audited.
-    Workload(Box<Outcome>),
+    Workload(Box<WorkloadOutcome>),
     /// A node's treatment of clients has changed. This is only observed on virtual time.
     Service(NodeNo, ObservedService),
     /// The keys were read back after the run.

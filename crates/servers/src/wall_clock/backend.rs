@@ -99,7 +99,7 @@ impl<'a, 's> RealRun<'a, 's> {
 
         match self.error.take() {
             Some(error) => Err(error),
-            None => Ok(self.script.ending(self.plan, result)),
+            None => Ok(self.script.run_outcome(self.plan, result)),
         }
     }
 
@@ -190,8 +190,8 @@ impl<'a, 's> RealRun<'a, 's> {
     /// Runs the event loop until `is_done` returns true.
     fn run_until(&mut self, is_done: impl Fn(&mut Self) -> bool) -> RunResult {
         while !is_done(self) {
-            if !self.tick(self.script.horizon)? {
-                return Err(Halt::TimeUp);
+            if !self.tick(self.script.time_limit)? {
+                return Err(Halt::TimeLimit);
             }
         }
         Ok(())
@@ -375,7 +375,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         Ok(Some(audit.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))))
     }
 
-    fn can_count(&self, counter: Counter) -> bool {
+    fn supports_counter(&self, counter: Counter) -> bool {
         can_be_counted(counter)
     }
 }

@@ -76,7 +76,7 @@ fn add(
     }
 
     let new = load::load_quietly(path, &text, &[version_key(builds.new.version())])?;
-    print_warnings(&new, &ScenarioWarnings::on_servers(&new));
+    print_warnings(&new, &ScenarioWarnings::for_real_servers(&new));
     let baseline = load::load_quietly(path, &text, &[version_key(builds.baseline.version())])?;
     match refusal(&new, &builds.new).or_else(|| refusal(&baseline, &builds.baseline)) {
         Some(reason) => suite.skipped.push((id, reason)),

@@ -112,7 +112,7 @@ impl FaultReport<'_> {
         for verdict in &with_findings {
             let label = format!("{}: ", verdict.run.fault.name());
             let text = format!("{}.", Escaped(&findings(verdict).join("; ")));
-            write!(out, "{}", width().hanging(&label, &text))?;
+            write!(out, "{}", width().wrap_hanging(&label, &text))?;
         }
 
         let Some(kept) = self.kept else { return Ok(()) };

@@ -9,8 +9,8 @@ use crate::page::narration::series::participants;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::Coverage;
-use sim_runner::story::Act;
-use sim_runner::story::narrator::{Action, Explanation, milestones};
+use sim_runner::story::EventKind;
+use sim_runner::story::narrator::{Explanation, SummaryAction, milestones};
 use sim_runner::story::timeline::{MasterCount, RowContent};
 
 impl CaptionWriter<'_> {
@@ -22,16 +22,16 @@ impl CaptionWriter<'_> {
             .iter()
             .all(|event| matches!(event.what, Kind::Suspect { silent: Some(_), .. }))
             && self.nodes.iter().all(|&other| self.run.timeout(other, self.at) == timeout);
-        self.headline(&RowContent::Suspects {
+        self.headline(&RowContent::PfailSet {
             pairs: self.pairs(),
-            allowed: is_timeout.then_some(timeout),
+            node_timeout: is_timeout.then_some(timeout),
         });
 
         let state = self.state.node(node);
         let quorum = state.quorum;
         if self.nodes.len() > 1 {
             let mut masters = self.nodes.to_vec();
-            masters.retain(|&node| self.state.node(node).quorum.counts_itself);
+            masters.retain(|&node| self.state.node(node).quorum.counts_own_flag);
             self.explain(Explanation::CountedSuspicions(&masters, quorum));
         } else if let Some(MasterCount { count, needed, .. }) = self.tally()
             && count >= needed
@@ -54,7 +54,7 @@ impl CaptionWriter<'_> {
     }
 
     pub(super) fn pfail_cleared(&mut self) {
-        self.headline(&RowContent::Relieved { pairs: self.pairs() });
+        self.headline(&RowContent::PfailCleared { pairs: self.pairs() });
         self.state_rule();
     }
 
@@ -64,11 +64,11 @@ impl CaptionWriter<'_> {
             return self.state_rule();
         };
         let node = self.nodes[0];
-        self.headline(&RowContent::Tells {
+        self.headline(&RowContent::FailureReports {
             to: node,
-            by: self.senders(),
-            about: self.peers.to_vec(),
-            tally,
+            reporters: self.senders(),
+            peers: self.peers.to_vec(),
+            count: tally,
         });
 
         let MasterCount { count, needed, .. } = tally;
@@ -105,7 +105,7 @@ impl CaptionWriter<'_> {
             FailBasis::Quorum => Explanation::QuorumReached { node, reporters, masters },
             FailBasis::Message if !senders.is_empty() => Explanation::FailBroadcastBy(&senders),
             FailBasis::Inherited => Explanation::FailInherited,
-            FailBasis::OtherId => Explanation::FailForOtherId,
+            FailBasis::OtherId => Explanation::FailOnIdMismatch,
             FailBasis::Message | FailBasis::Unknown => Explanation::UnknownCause,
         });
         if !senders.is_empty() {
@@ -127,15 +127,15 @@ impl CaptionWriter<'_> {
         let has_slots = !self.state.node(node).slots_of(|owner| owner == peer).is_empty();
         if has_slots && self.run.source.selected.has(node) {
             let timeout = self.run.timeout(node, self.at).span();
-            self.explain(Explanation::FailHeldFor(timeout + timeout));
+            self.explain(Explanation::FailHoldTime(timeout + timeout));
         }
     }
 
     pub(super) fn serving(&mut self) {
         if self.nodes.iter().all(|&node| self.state.node(node).times_ok > 1) {
-            self.headline(&RowContent::Serves(self.nodes.to_vec()));
+            self.headline(&RowContent::ClusterOk(self.nodes.to_vec()));
         } else {
-            self.headline(&RowContent::Begins(self.nodes.to_vec()));
+            self.headline(&RowContent::FirstOk(self.nodes.to_vec()));
         }
         self.explain(Explanation::SlotsCovered(self.nodes));
     }
@@ -157,17 +157,18 @@ impl CaptionWriter<'_> {
                 .iter()
                 .all(|event| self.coverage(event).is_some_and(|other| read_alike(reason, other)))
         {
-            let content = RowContent::Refuses(distinct(refusing.nodes), reason);
-            return self.run.sentence(&self.run.narrator.event(&content));
+            let content = RowContent::ClusterDown(distinct(refusing.nodes), reason);
+            return self.run.sentence(&self.run.narrator.describe_event(&content));
         }
-        self.run
-            .sentence(&Action::RefuseClients.describe(&refusing, &self.run.source.timeline.names))
+        self.run.sentence(
+            &SummaryAction::RefuseClients.describe(&refusing, &self.run.source.timeline.names),
+        )
     }
 
     /// Returns the recorded reason for the cluster state `fail`.
     fn coverage(&self, event: &PageEvent) -> Option<Coverage> {
         match *self.run.act(event)? {
-            Act::Notice(_, Notice::State { reason, .. })
+            EventKind::Notice(_, Notice::State { reason, .. })
                 if !matches!(reason, Coverage::Served { .. }) =>
             {
                 Some(reason)
@@ -188,7 +189,7 @@ impl CaptionWriter<'_> {
         let mut tallies = self.peers.iter().map(|&peer| MasterCount {
             count: state.report_count(peer),
             needed: state.quorum.needed,
-            with_itself: state.counts_own_flag(peer),
+            includes_self: state.counts_own_flag(peer),
         });
         let first = tallies.next()?;
         tallies.all(|other| other == first).then_some(first)

@@ -15,8 +15,8 @@ use sim_engine::workload::WriteLossCause;
 use sim_engine::world::Fault;
 use sim_node::effect::Exit;
 use sim_runner::server_log;
-use sim_runner::story::Act;
-use sim_runner::story::narrator::{self, Explanation, Participants, Status, milestones};
+use sim_runner::story::EventKind;
+use sim_runner::story::narrator::{self, Explanation, Participants, StatusMessage, milestones};
 use sim_runner::story::timeline::{RowContent, StartKind, StopCause};
 use sim_store::time::Span;
 
@@ -81,7 +81,7 @@ impl CaptionWriter<'_> {
             Kind::Fault { ref text } => {
                 self.caption.what = self.run.sentence(text);
                 if let Some(row) = self.run.row(self.first)
-                    && let RowContent::Disturbed(faults) = &row.plot
+                    && let RowContent::Fault(faults) = &row.content
                 {
                     self.caption.label = milestones::network_label(faults);
                 }
@@ -108,7 +108,7 @@ impl CaptionWriter<'_> {
                 self.remark(&self.state.service.causes.join(" "));
             }
             Kind::Writable { since } => {
-                self.caption.what = self.run.narrator.status(Status::Writable);
+                self.caption.what = self.run.narrator.describe_status(StatusMessage::Writable);
                 self.explain(Explanation::WorkloadsBlockedFor(Span(self.first.at - since)));
             }
             Kind::Missing(_) => self.losses(narrator::missing_writes, milestones::WRITES_MISSING),
@@ -119,7 +119,7 @@ impl CaptionWriter<'_> {
     }
 
     fn headline(&mut self, content: &RowContent) {
-        self.caption.what = self.run.sentence(&self.run.narrator.event(content));
+        self.caption.what = self.run.sentence(&self.run.narrator.describe_event(content));
         self.caption.label = milestones::label(content);
     }
 
@@ -134,7 +134,7 @@ impl CaptionWriter<'_> {
         let row =
             self.run.row(self.first).expect("only commands and faults with a row become steps");
         self.caption.what = self.run.sentence(&row.text);
-        self.caption.label = milestones::label(&row.plot);
+        self.caption.label = milestones::label(&row.content);
     }
 
     /// Appends to the explanation, unless that would repeat it.
@@ -154,7 +154,7 @@ impl CaptionWriter<'_> {
     }
 
     fn state_rule(&mut self) {
-        if let Some(rule) = action_of(&self.first.what).and_then(narrator::Action::rule) {
+        if let Some(rule) = action_of(&self.first.what).and_then(narrator::SummaryAction::rule) {
             self.remark(rule);
         }
     }
@@ -184,12 +184,12 @@ impl CaptionWriter<'_> {
 
     fn stopped(&mut self) {
         let cause = match self.run.act(self.first) {
-            Some(Act::Fault(Fault::Pause(_))) => StopCause::Paused,
-            Some(Act::Fault(Fault::PowerOff(_))) => StopCause::PowerLost,
-            Some(Act::Crashed(_)) => StopCause::Crashed,
-            Some(Act::Ended(_, None)) => StopCause::Killed,
-            Some(Act::Ended(_, Some(Exit::Shutdown))) => StopCause::ShutDown,
-            Some(Act::Ended(_, Some(Exit::Crash))) => StopCause::Aborted,
+            Some(EventKind::Fault(Fault::Pause(_))) => StopCause::Paused,
+            Some(EventKind::Fault(Fault::PowerOff(_))) => StopCause::PowerLost,
+            Some(EventKind::Crashed(_)) => StopCause::Crashed,
+            Some(EventKind::Exited(_, None)) => StopCause::Killed,
+            Some(EventKind::Exited(_, Some(Exit::Shutdown))) => StopCause::ShutDown,
+            Some(EventKind::Exited(_, Some(Exit::Crash))) => StopCause::Aborted,
             _ => StopCause::Failed,
         };
 
@@ -203,18 +203,18 @@ impl CaptionWriter<'_> {
                 state.slots_of(|owner| are_shown && owner == node && state.master.is_none()),
             ));
         }
-        self.headline(&RowContent::Gone(cause, stopped));
+        self.headline(&RowContent::ProcessDown(cause, stopped));
     }
 
     fn started(&mut self) {
         let kind = match self.run.act(self.first) {
-            Some(Act::Fault(Fault::Resume(_))) => StartKind::Resumed,
+            Some(EventKind::Fault(Fault::Resume(_))) => StartKind::Resumed,
             _ if self.nodes.iter().all(|&node| self.state.node(node).starts > 1) => {
                 StartKind::Restarted
             }
             _ => StartKind::Started,
         };
-        self.headline(&RowContent::Back(kind, self.nodes.to_vec()));
+        self.headline(&RowContent::ProcessUp(kind, self.nodes.to_vec()));
 
         match kind {
             _ if !self.run.source.story.plan.roster.is_member(self.nodes[0]) => {}
@@ -249,7 +249,7 @@ impl CaptionWriter<'_> {
         for event in self.events {
             if let Kind::Lost { dropped_by: Some(node), .. } = event.what {
                 let node = NodeNo(node);
-                self.explain(Explanation::LastCopyGone {
+                self.explain(Explanation::LastCopyLost {
                     node,
                     is_up: self.state.node(node).is_up(),
                 });

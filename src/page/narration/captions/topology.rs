@@ -7,7 +7,7 @@ use crate::page::narration::replay::ranges;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::wire::packet::Epoch;
-use sim_runner::story::Act;
+use sim_runner::story::EventKind;
 use sim_runner::story::narrator::Explanation;
 use sim_runner::story::timeline::RowContent;
 use sim_store::slot::SlotSet;
@@ -22,38 +22,38 @@ impl CaptionWriter<'_> {
             }
             Kind::TooOld { age, allowed, .. } => {
                 let age = Millis(age.unwrap_or(i64::MAX));
-                self.headline(&RowContent::TooOld { node, age, allowed: Millis(allowed) });
+                self.headline(&RowContent::DataTooOld { node, age, max_age: Millis(allowed) });
                 self.state_rule();
             }
             Kind::Election { epoch, .. } => {
-                self.headline(&RowContent::Asks(node, Epoch(epoch)));
+                self.headline(&RowContent::VotesRequested(node, Epoch(epoch)));
                 self.explain(Explanation::VotesNeeded(self.state.node(node).quorum));
                 self.note_missed();
             }
             Kind::Vote { to, epoch, .. } => self.votes(NodeNo(to), epoch),
             Kind::Denied { to, .. } => self.denial(node, NodeNo(to)),
             Kind::Expired { votes, needed, .. } => {
-                self.headline(&RowContent::GivesUp { nodes: vec![node], votes, needed });
+                self.headline(&RowContent::ElectionExpired { nodes: vec![node], votes, needed });
                 self.state_rule();
             }
             Kind::Promoted { over, epoch, ref voters, unexplained, .. } => {
                 self.promotion(NodeNo(over), Epoch(epoch), voters, unexplained);
             }
             Kind::Yields { to, .. } => {
-                self.headline(&RowContent::Yields(node, NodeNo(to)));
+                self.headline(&RowContent::WritesPaused(node, NodeNo(to)));
                 self.explain(Explanation::WritesPaused);
             }
 
             Kind::Role { master: Some(master), cause, .. } => self.role(NodeNo(master), cause),
             Kind::Migrated { from, to, .. } => {
                 let [from, to] = [from, to].map(NodeNo);
-                self.headline(&RowContent::Migrates { node, from, to });
+                self.headline(&RowContent::ReplicaMigrated { node, from, to });
                 self.explain(Explanation::SpareReplica { from, to });
             }
-            Kind::MovesAtOnce { from, to, slots, begins, .. } => {
+            Kind::MovesAtOnce { from, to, slots, begins: is_start, .. } => {
                 let [from, to] = [from, to].map(NodeNo);
-                self.headline(&RowContent::MovesAtOnce { from, to, slots, begins });
-                self.explain(if begins {
+                self.headline(&RowContent::AtomicMigration { from, to, slots, is_start });
+                self.explain(if is_start {
                     Explanation::AtomicMigrationFrom(from)
                 } else {
                     Explanation::MigrationFailed
@@ -66,14 +66,14 @@ impl CaptionWriter<'_> {
 
     fn candidacy(&mut self, delay: Millis, rank: u32, is_manual: Option<bool>) {
         let node = self.nodes[0];
-        let story = self.run.source.story;
-        if let Some(moved) = self.first.source.and_then(|event| story.rescheduling(event)) {
+        let trace = self.run.source.story;
+        if let Some(moved) = self.first.source.and_then(|event| trace.rescheduling(event)) {
             self.caption.what =
-                self.run.sentence(&self.run.narrator.election_moved(node, moved, delay));
+                self.run.sentence(&self.run.narrator.election_rescheduled(node, moved, delay));
             return self.state_rule();
         }
 
-        self.headline(&RowContent::Waits { node, delay, rank });
+        self.headline(&RowContent::ElectionScheduled { node, delay, rank });
         if let Some(master) = self.state.node(node).master {
             self.explain(Explanation::ElectionDelay {
                 master,
@@ -88,7 +88,7 @@ impl CaptionWriter<'_> {
         if self.peers.len() == 1 {
             let from = distinct(self.state.votes[&(to.0, epoch)].iter().copied());
             let needed = self.state.node(to).quorum.needed;
-            self.headline(&RowContent::Votes { to, epoch: Epoch(epoch), from, needed });
+            self.headline(&RowContent::VotesGranted { to, epoch: Epoch(epoch), from, needed });
         } else {
             self.summary_headline();
         }
@@ -98,15 +98,15 @@ impl CaptionWriter<'_> {
 
     fn denial(&mut self, node: NodeNo, to: NodeNo) {
         match self.run.act(self.first) {
-            Some(&Act::Notice(_, Notice::VoteRefused { epoch, reason, .. }))
+            Some(&EventKind::Notice(_, Notice::VoteRefused { epoch, reason, .. }))
                 if self.peers.len() == 1 =>
             {
-                self.headline(&RowContent::Denies {
+                self.headline(&RowContent::VotesDenied {
                     to,
                     epoch,
                     from: vec![node],
-                    why: reason,
-                    rival: None,
+                    reason,
+                    voted_for: None,
                 });
             }
             _ => self.summary_headline(),
@@ -126,12 +126,12 @@ impl CaptionWriter<'_> {
         let node = self.nodes[0];
         let slots =
             Box::new(self.state.node(node).slots_of(|owner| owner == node || owner == old_master));
-        let elected = is_unexplained || !voters.is_empty();
-        self.headline(&RowContent::Wins { node, slots, epoch, elected });
+        let is_elected = is_unexplained || !voters.is_empty();
+        self.headline(&RowContent::Promoted { node, slots, epoch, is_elected });
 
         if is_unexplained {
             self.explain(Explanation::NoVotesLogged);
-        } else if elected {
+        } else if is_elected {
             self.explain(Explanation::ElectedBy(&distinct(voters.iter().copied().map(NodeNo))));
         } else {
             self.state_rule();
@@ -139,7 +139,7 @@ impl CaptionWriter<'_> {
     }
 
     fn role(&mut self, master: NodeNo, cause: Option<RoleCause>) {
-        self.headline(&RowContent::Follows(self.nodes.to_vec(), master));
+        self.headline(&RowContent::MasterChanged(self.nodes.to_vec(), master));
         if matches!(cause, Some(RoleCause::Claim)) && self.run.source.selected.has(master) {
             self.explain(Explanation::ConfigEpoch(master, self.state.node(master).epoch));
         }
@@ -162,14 +162,14 @@ impl CaptionWriter<'_> {
                 source = None;
             }
         }
-        self.headline(&RowContent::Moves { from: source.map(NodeNo), to: Some(node), slots });
+        self.headline(&RowContent::SlotsMoved { from: source.map(NodeNo), to: Some(node), slots });
 
         self.explain(Explanation::OwnSlots(
             node,
             &self.state.node(node).slots_of(|owner| owner == node),
         ));
         if let Some(period) = self.run.handovers_in(self.first.at, self.at) {
-            self.explain(Explanation::HandoverGap(Span(period.longest_gap)));
+            self.explain(Explanation::HandoverDowntime(Span(period.longest_gap)));
         }
     }
 }

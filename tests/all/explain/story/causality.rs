@@ -11,7 +11,7 @@ use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 use sim_runner::story::why::{self, Answer, Question};
-use sim_runner::story::{Story, Timeline, moments};
+use sim_runner::story::{Timeline, Trace, captions};
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
@@ -27,49 +27,49 @@ fn options() -> Options {
     Options { judged: true, without_logs: true, ends_at_rest: true, ..Options::default() }
 }
 
-fn check_timeline(story: &Story<'_>, name: &str) {
-    let timeline = Timeline::of(story);
-    let report = TimelineReport { story, timeline: &timeline, from: None, to: None };
+fn check_timeline(trace: &Trace<'_>, name: &str) {
+    let timeline = Timeline::of(trace);
+    let report = TimelineReport { trace, timeline: &timeline, from: None, to: None };
     let json = plain(|out| report.json(out));
     let records = json.lines().map(|line| serde_json::from_str(line).unwrap());
     let rows: Vec<serde_json::Value> =
         records.filter(|row: &serde_json::Value| row["because"].is_array()).collect();
-    assert_eq!(rows.len(), timeline.lines.len(), "{name}");
-    assert_eq!(timeline.zero, why::zero(story), "{name}");
+    assert_eq!(rows.len(), timeline.rows.len(), "{name}");
+    assert_eq!(timeline.time_origin, why::time_origin(trace), "{name}");
 
-    for (row, line) in rows.iter().zip(&timeline.lines) {
+    for (row, line) in rows.iter().zip(&timeline.rows) {
         for cause in row["because"].as_array().unwrap() {
-            let cause = &timeline.lines[cause.as_u64().unwrap() as usize];
+            let cause = &timeline.rows[cause.as_u64().unwrap() as usize];
             assert!(cause.at <= line.at, "{name}: `{}` because `{}`", line.text, cause.text);
         }
     }
-    for moment in moments(story) {
-        assert!(moment.because.iter().all(|(at, _)| *at <= moment.at), "{name}: {moment:?}");
+    for moment in captions(trace) {
+        assert!(moment.cause.iter().all(|(at, _)| *at <= moment.at), "{name}: {moment:?}");
     }
 }
 
 fn check_chain(answer: &Answer, effect: Time, name: &str) {
-    assert!(answer.reasons.is_sorted_by_key(|reason| reason.at), "{name}: {answer:?}");
-    for (index, reason) in answer.reasons.iter().enumerate() {
-        assert!(reason.after.iter().all(|&cause| cause < index), "{name}: {answer:?}");
+    assert!(answer.chain.is_sorted_by_key(|reason| reason.at), "{name}: {answer:?}");
+    for (index, reason) in answer.chain.iter().enumerate() {
+        assert!(reason.causes.iter().all(|&cause| cause < index), "{name}: {answer:?}");
         assert!(reason.until <= effect, "{name}: after {effect:?}: {answer:?}");
     }
 }
 
-fn check_violation(story: &Story<'_>, violation: &Violation, name: &str) {
-    let answer = why::of_violation(story, violation);
+fn check_violation(trace: &Trace<'_>, violation: &Violation, name: &str) {
+    let answer = why::answer_violation(trace, violation);
     assert_eq!(answer.from, Some(violation.at), "{name}");
-    assert!(answer.zero <= violation.at, "{name}: {answer:?}");
+    assert!(answer.time_origin <= violation.at, "{name}: {answer:?}");
     check_chain(&answer, violation.at, name);
-    assert_eq!(answer.reasons.last().unwrap().until, violation.at, "{name}: {answer:?}");
+    assert_eq!(answer.chain.last().unwrap().until, violation.at, "{name}: {answer:?}");
 
     let is_unknown = answer.notes.iter().any(|note| note.contains("unknown"));
-    assert!(answer.reasons.len() > 1 || is_unknown, "{name}: {answer:?}");
+    assert!(answer.chain.len() > 1 || is_unknown, "{name}: {answer:?}");
 }
 
 /// Returns the time at which the first write to `key` is known to be lost.
-fn first_lost_write(story: &Story<'_>, key: Option<&str>) -> Option<Time> {
-    story.workloads.iter().find_map(|summary| {
+fn first_lost_write(trace: &Trace<'_>, key: Option<&str>) -> Option<Time> {
+    trace.workloads.iter().find_map(|summary| {
         let loss = summary.losses.iter().find(|loss| key.is_none_or(|key| loss.key == key))?;
         // An acknowledgement can still be in flight when its write is lost.
         let acknowledged = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
@@ -77,26 +77,28 @@ fn first_lost_write(story: &Story<'_>, key: Option<&str>) -> Option<Time> {
     })
 }
 
-fn check_suggested_questions(story: &Story<'_>, name: &str) {
-    for prompt in why::prompts(story) {
-        let question = Question::parse(&prompt.question, story.plan).unwrap();
+fn check_suggested_questions(trace: &Trace<'_>, name: &str) {
+    for prompt in why::suggested_questions(trace) {
+        let question = Question::parse(&prompt.question, trace.plan).unwrap();
         let recording = question.recording_options();
         let answer = if matches!(question, Question::Why(_) | Question::WhyNot(_)) {
-            let story = Story::with_options(story.plan, &options(), &recording, &mut Silence);
-            why::answer(&story, &question, None)
+            let trace = Trace::with_options(trace.plan, &options(), &recording, &mut Silence);
+            why::answer(&trace, &question, None)
         } else {
-            why::answer(story, &question, None)
+            why::answer(trace, &question, None)
         };
         let Ok(mut answer) = answer else { continue };
 
         let effect = match question {
-            Question::Lost(key) => first_lost_write(story, key.as_deref()).unwrap_or(prompt.at),
+            Question::LostWrite(key) => {
+                first_lost_write(trace, key.as_deref()).unwrap_or(prompt.at)
+            }
             Question::Why(_) => {
                 // The last row is the change itself, whose notice waits until nodes.conf is saved.
-                answer.reasons.pop();
-                answer.from.unwrap_or(story.ended)
+                answer.chain.pop();
+                answer.from.unwrap_or(trace.ended_at)
             }
-            _ => answer.from.or(answer.to).unwrap_or(story.ended),
+            _ => answer.from.or(answer.to).unwrap_or(trace.ended_at),
         };
         check_chain(&answer, effect, &format!("{name}: {}", prompt.question));
     }
@@ -108,17 +110,17 @@ fn check_generated(profile: &str, seed: u64) -> usize {
     let campaign = Campaign { profile: Profile::named(profile).unwrap(), ground: None };
     let text = replay::text(&campaign.plan(Seed(seed)));
     let plan = sim_scenario::load(&name, text.as_bytes(), &[]).unwrap();
-    let story = Story::of(&plan, &options(), &mut Silence);
+    let trace = Trace::of(&plan, &options(), &mut Silence);
 
-    check_timeline(&story, &name);
-    check_suggested_questions(&story, &name);
+    check_timeline(&trace, &name);
+    check_suggested_questions(&trace, &name);
 
     let checked = runner::run(&plan, &options(), &mut Silence).report.unwrap();
-    assert!(checked.violations().eq(&story.breaches), "{name}");
+    assert!(checked.violations().eq(&trace.violations), "{name}");
     for violation in checked.violations() {
-        check_violation(&story, violation, &name);
+        check_violation(&trace, violation, &name);
     }
-    story.breaches.len()
+    trace.violations.len()
 }
 
 #[test]
@@ -144,10 +146,10 @@ fn causes_precede_effects_in_many_generated_scenarios() {
 /// Returns the time of the first violation of durability, and the rows that explain it.
 fn explain_durability(plan: &Plan) -> (Time, String) {
     let options = Options { ends_at_rest: false, ..options() };
-    let story = Story::of(plan, &options, &mut Silence);
-    let violation = story.breaches.iter().find(|it| it.violates(Invariant::Durability)).unwrap();
-    check_violation(&story, violation, "durability");
-    let rows = why::of_violation(&story, violation).reasons.into_iter();
+    let trace = Trace::of(plan, &options, &mut Silence);
+    let violation = trace.violations.iter().find(|it| it.violates(Invariant::Durability)).unwrap();
+    check_violation(&trace, violation, "durability");
+    let rows = why::answer_violation(&trace, violation).chain.into_iter();
     (violation.at, rows.map(|row| row.text + "\n").collect())
 }
 
@@ -164,15 +166,15 @@ fn slots_taken_by_commands_lose_writes_after_the_commands() {
             "wait 5s",
         ];
         let plan = read(&format!("{CLUSTER}{WORKLOAD}"), &steps);
-        let story = Story::of(&plan, &Options::default(), &mut Silence);
-        let lost_after = story.workloads[0].events[0].at.since(story.began);
+        let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+        let lost_after = trace.workloads[0].events[0].at.since(trace.started_at);
         assert!((Span::secs(5)..Span::secs(7)).contains(&lost_after), "{before}: {lost_after}");
 
-        let answer = why::answer(&story, &Question::Lost(None), None).unwrap();
-        assert!(answer.reasons.iter().any(|row| row.text.contains("ADDSLOTS")), "{answer:?}");
+        let answer = why::answer(&trace, &Question::LostWrite(None), None).unwrap();
+        assert!(answer.chain.iter().any(|row| row.text.contains("ADDSLOTS")), "{answer:?}");
         if before.starts_with("wait") {
             let (at, rows) = explain_durability(&plan);
-            assert_eq!(at, story.began + lost_after);
+            assert_eq!(at, trace.started_at + lost_after);
             assert!(rows.contains("BUMPEPOCH"), "{rows}");
         }
     }
@@ -193,12 +195,12 @@ fn write_lost_in_a_failover_is_explained_by_the_election() {
 fn lost_write_is_not_explained_by_a_later_restart() {
     let steps = ["set b 1", "kill 7000 for 100ms", "wait 3s", "kill 7000 for 100ms", "wait 3s"];
     let plan = read(CLUSTER, &steps);
-    let question = Question::Lost(Some("b".to_owned()));
-    let story =
+    let question = Question::LostWrite(Some("b".to_owned()));
+    let trace =
         audited_story(&plan, &Options::default(), &question.recording_options(), &mut Silence);
-    let answer = why::answer(&story, &question, None).unwrap();
-    assert_eq!(answer.reasons.last().unwrap().text, "7000 restarts");
-    check_chain(&answer, answer.zero + Span::secs(1), "lost b");
+    let answer = why::answer(&trace, &question, None).unwrap();
+    assert_eq!(answer.chain.last().unwrap().text, "7000 restarts");
+    check_chain(&answer, answer.time_origin + Span::secs(1), "lost b");
 }
 
 #[test]
@@ -209,11 +211,11 @@ fn simultaneous_commands_each_explain_their_own_effect() {
         "wait 3s",
     ];
     let plan = read(CLUSTER, &steps);
-    let story = Story::of(&plan, &Options::default(), &mut Silence);
+    let trace = Trace::of(&plan, &Options::default(), &mut Silence);
     for node in ["7003", "7004"] {
         let question = Question::parse(&format!("why did {node} take over?"), &plan).unwrap();
-        let answer = why::answer(&story, &question, None).unwrap();
-        assert!(answer.reasons[0].text.contains(node), "{answer:?}");
+        let answer = why::answer(&trace, &question, None).unwrap();
+        assert!(answer.chain[0].text.contains(node), "{answer:?}");
     }
 }
 
@@ -221,6 +223,6 @@ fn simultaneous_commands_each_explain_their_own_effect() {
 fn writes_lost_after_the_workload_has_stopped_are_counted() {
     let steps = ["wait 2s", "stop workload w", "kill 7000 for 100ms", "wait 5s"];
     let plan = read(&format!("{CLUSTER}{WORKLOAD}"), &steps);
-    let story = Story::of(&plan, &Options::default(), &mut Silence);
-    assert!(!story.workloads[0].losses.is_empty());
+    let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+    assert!(!trace.workloads[0].losses.is_empty());
 }

@@ -21,7 +21,7 @@ use sim_runner::report::width::Width;
 use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, LiveLogs, Options};
 use sim_runner::story::why::{self, Question};
-use sim_runner::story::{Act, Causes, RecordingOptions, Story, Timeline};
+use sim_runner::story::{CausalGraph, EventKind, RecordingOptions, Timeline, Trace};
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Wall};
 
@@ -47,19 +47,19 @@ fn plain(print: impl FnOnce(&mut dyn std::io::Write) -> std::io::Result<()>) -> 
 
 fn timeline(name: &str) -> String {
     let plan = scenario(name);
-    let story = Story::of(&plan, &Options::default(), &mut Silence);
-    let timeline = Timeline::of(&story);
-    let report = TimelineReport { story: &story, timeline: &timeline, from: None, to: None };
+    let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+    let timeline = Timeline::of(&trace);
+    let report = TimelineReport { trace: &trace, timeline: &timeline, from: None, to: None };
     plain(|out| report.text(out))
 }
 
 fn answer(name: &str, question: &str) -> String {
     let plan = scenario(name);
     let parsed = Question::parse(question, &plan).unwrap();
-    let judged = matches!(parsed, Question::Broken(_));
+    let judged = matches!(parsed, Question::Violation(_));
     let options = Options { judged, ..Options::default() };
-    let story = Story::with_options(&plan, &options, &parsed.recording_options(), &mut Silence);
-    match why::answer(&story, &parsed, None) {
+    let trace = Trace::with_options(&plan, &options, &parsed.recording_options(), &mut Silence);
+    match why::answer(&trace, &parsed, None) {
         Ok(answer) => plain(|out| WhyReport { question, answer: &answer }.text(out)),
         Err(none) => panic!("{question}: {} {}", none.message, none.hint),
     }
@@ -113,9 +113,9 @@ fn recording_events_preserves_the_fingerprint() {
         let plan = scenario(name);
         let alone = runner::run(&plan, &Options::default(), &mut Silence).summary;
         let attention = Question::parse("cluster ok", &plan).unwrap().recording_options();
-        let attention = RecordingOptions { refusals: true, ..attention };
-        let story = Story::with_options(&plan, &Options::default(), &attention, &mut Silence);
-        assert_eq!(story.summary.fingerprint, alone.fingerprint, "{name}");
+        let attention = RecordingOptions { records_rejections: true, ..attention };
+        let trace = Trace::with_options(&plan, &Options::default(), &attention, &mut Silence);
+        assert_eq!(trace.summary.fingerprint, alone.fingerprint, "{name}");
     }
 }
 
@@ -154,30 +154,33 @@ fn explain_all(dirs: &[&str], stride: usize) -> usize {
     let explained = AtomicUsize::new(0);
     let scenarios = sample(3, shipped(dirs).into_iter().step_by(stride));
     let gaps = scenarios.into_par_iter().flat_map_iter(|(name, plan)| {
-        let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-        let story = Story::with_options(&plan, &Options::default(), &attention, &mut Silence);
-        let causes = Causes::of(&story);
+        let attention =
+            RecordingOptions { records_rejections: true, ..RecordingOptions::default() };
+        let trace = Trace::with_options(&plan, &Options::default(), &attention, &mut Silence);
+        let graph = CausalGraph::of(&trace);
         let mut gaps = Vec::new();
-        for (at, event) in story.turns.iter().enumerate().filter(|(_, event)| !event.is_found) {
-            let needs_cause = match &event.act {
-                Act::Notice(_, Notice::Fail { .. } | Notice::Promoted { .. }) => true,
-                Act::Notice(_, Notice::State { ok: false, .. }) => true,
-                Act::Refused(_, _, error) => error.starts_with("CLUSTERDOWN"),
+        for (at, event) in
+            trace.events.iter().enumerate().filter(|(_, event)| !event.is_loaded_state)
+        {
+            let needs_cause = match &event.kind {
+                EventKind::Notice(_, Notice::Fail { .. } | Notice::Promoted { .. }) => true,
+                EventKind::Notice(_, Notice::State { ok: false, .. }) => true,
+                EventKind::CommandRejected(_, _, error) => error.starts_with("CLUSTERDOWN"),
                 _ => false,
             };
             if needs_cause {
-                let gap = causes.gap(&story, at).map(|gap| &story.turns[gap]);
+                let gap = graph.find_gap(&trace, at).map(|gap| &trace.events[gap]);
                 gaps.extend(gap.map(|gap| format!("{name}: {event:?}\n    because of {gap:?}")));
                 explained.fetch_add(1, Ordering::Relaxed);
             }
         }
         // Writes lost in the same event share a cause, so check only one per event.
-        let losses = story.workloads.iter().flat_map(|clients| &clients.losses);
+        let losses = trace.workloads.iter().flat_map(|clients| &clients.losses);
         let losses: BTreeMap<usize, &WriteLoss> = losses.map(|loss| (loss.event, loss)).collect();
         for loss in losses.into_values() {
-            let asked = Question::Lost(Some(loss.key.clone()));
-            let answer = why::answer(&story, &asked, None).unwrap();
-            let is_explained = answer.reasons.len() > 1;
+            let asked = Question::LostWrite(Some(loss.key.clone()));
+            let answer = why::answer(&trace, &asked, None).unwrap();
+            let is_explained = answer.chain.len() > 1;
             gaps.extend((!is_explained).then(|| format!("{name}: {loss:?}: {answer:?}")));
             explained.fetch_add(1, Ordering::Relaxed);
         }
@@ -208,18 +211,21 @@ fn event_times_match_the_logs() {
         let plan = scenario(name);
         let mut logged = Logged::default();
         let options = Options { live_logs: LiveLogs::All, ..Options::default() };
-        let story = Story::of(&plan, &options, &mut logged);
+        let trace = Trace::of(&plan, &options, &mut logged);
         let compare = |words: &[&str], is_match: &dyn Fn(&Notice) -> bool| {
             let lines =
                 logged.0.iter().filter(|(.., text)| words.iter().any(|it| text.contains(it)));
             let lines: Vec<(u32, u64)> = lines.map(|(node, at, _)| (*node, at.0 / 1_000)).collect();
-            let events = story.turns.iter().filter(|event| !event.is_found).filter_map(|event| {
-                let at = plan.header.start + Span(event.at.0);
-                match &event.act {
-                    Act::Notice(node, notice) if is_match(notice) => Some((node.0, at.0 / 1_000)),
-                    _ => None,
-                }
-            });
+            let events =
+                trace.events.iter().filter(|event| !event.is_loaded_state).filter_map(|event| {
+                    let at = plan.header.start + Span(event.at.0);
+                    match &event.kind {
+                        EventKind::Notice(node, notice) if is_match(notice) => {
+                            Some((node.0, at.0 / 1_000))
+                        }
+                        _ => None,
+                    }
+                });
             let events: Vec<(u32, u64)> = events.collect();
             // The startup of a preformed cluster appears in the logs but not in the timeline.
             let first = events.first().map_or(0, |event| event.1);
@@ -290,11 +296,11 @@ fn partial_timeline_keeps_its_origin() {
 fn timeline_fits_the_terminal_width() {
     for name in sample(1, ["master_dies", "two_masters_die", "partition", "zone_failure"]) {
         let plan = scenario(name);
-        let story = Story::of(&plan, &Options::default(), &mut Silence);
-        let timeline = Timeline::of(&story);
-        let report = TimelineReport { story: &story, timeline: &timeline, from: None, to: None };
+        let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+        let timeline = Timeline::of(&trace);
+        let report = TimelineReport { trace: &trace, timeline: &timeline, from: None, to: None };
         for columns in [60, 80, 100] {
-            let text = plain(|out| report.text_within(Width::of_terminal(columns), out));
+            let text = plain(|out| report.write_wrapped(Width::of_terminal(columns), out));
             let longest = text.lines().max_by_key(|line| line.chars().count()).unwrap();
             assert!(longest.chars().count() <= columns, "{name}, {columns}: {longest}");
             let head = text
@@ -316,7 +322,7 @@ fn lost_writes_are_explained_when_an_expectation_ends_the_run() {
         common::three_masters(1_000, "")
     );
     let plan = redis_cluster_sim::load("test", text.as_bytes(), &[]).unwrap();
-    let story = Story::of(&plan, &Options::default(), &mut Silence);
-    assert!(story.summary.failure.is_some());
-    assert!(why::answer(&story, &why::Question::Lost(None), None).is_ok());
+    let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+    assert!(trace.summary.failure.is_some());
+    assert!(why::answer(&trace, &why::Question::LostWrite(None), None).is_ok());
 }

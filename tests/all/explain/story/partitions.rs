@@ -3,15 +3,15 @@
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_runner::story::timeline::RowContent;
-use sim_runner::story::{Story, Timeline};
+use sim_runner::story::{Timeline, Trace};
 
 use super::questions::plan;
 
 fn fault_rows(steps: &[&str]) -> Vec<String> {
     let plan = plan("", &[steps, &["wait 4s"]].concat());
-    let story = Story::of(&plan, &Options::default(), &mut Silence);
-    let rows = Timeline::of(&story).lines.into_iter();
-    rows.filter(|row| matches!(row.plot, RowContent::Disturbed(_))).map(|row| row.text).collect()
+    let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+    let rows = Timeline::of(&trace).rows.into_iter();
+    rows.filter(|row| matches!(row.content, RowContent::Fault(_))).map(|row| row.text).collect()
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_runner::story::why::{self, Question};
-use sim_runner::story::{Story, Timeline};
+use sim_runner::story::{Timeline, Trace};
 use sim_scenario::plan::Plan;
 
 use super::{plain, scenario as shipped, sim};
@@ -35,8 +35,8 @@ pub(super) fn ask(plan: &Plan, question: &str) -> String {
     let asked =
         Question::parse(question, plan).unwrap_or_else(|error| panic!("{}", error.render()));
     let options = Options { without_logs: true, ..Options::default() };
-    let story = Story::with_options(plan, &options, &asked.recording_options(), &mut Silence);
-    match why::answer(&story, &asked, None) {
+    let trace = Trace::with_options(plan, &options, &asked.recording_options(), &mut Silence);
+    match why::answer(&trace, &asked, None) {
         Ok(answer) => {
             let report = sim_runner::report::why::WhyReport { question, answer: &answer };
             let json = plain(|out| report.json(out));
@@ -163,18 +163,18 @@ fn moving_all_nodes_requires_cluster_meet() {
 fn a_single_node_that_has_moved_is_found_at_once() {
     let steps = ["wait 5s", "kill 7000", "move 7000 to 10.30.6.1", "start 7000", "wait 30s"];
     let plan = plan_of(WITHOUT_REPLICAS, &steps);
-    let story = Story::of(&plan, &Options::default(), &mut Silence);
-    let lines = Timeline::of(&story).lines;
+    let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+    let lines = Timeline::of(&trace).rows;
     assert!(lines.iter().all(|line| !line.text.contains("old address")), "{lines:?}");
 }
 
 /// Answers a question about the state `seconds` after the start of the timeline.
 fn why_at(plan: &Plan, question: &str, seconds: u64) -> String {
     let asked = Question::parse(question, plan).unwrap();
-    let story =
-        Story::with_options(plan, &Options::default(), &asked.recording_options(), &mut Silence);
-    let at = why::zero(&story) + sim_store::time::Span::secs(seconds);
-    let answer = why::answer(&story, &asked, Some(at)).unwrap();
+    let trace =
+        Trace::with_options(plan, &Options::default(), &asked.recording_options(), &mut Silence);
+    let at = why::time_origin(&trace) + sim_store::time::Span::secs(seconds);
+    let answer = why::answer(&trace, &asked, Some(at)).unwrap();
     let report = sim_runner::report::why::WhyReport { question, answer: &answer };
     Vec::from_iter(plain(|out| report.text(out)).split_whitespace()).join(" ")
 }
@@ -195,8 +195,8 @@ fn replica_at_its_masters_old_address_connects_to_itself() {
     let reason = "it now has the old address of its master 7000, and connects to itself";
     explains("", &steps, "not 7003 info master_link_status = up", reason);
     let plan = plan("", &steps);
-    let story = Story::of(&plan, &Options::default(), &mut Silence);
-    let lines = Timeline::of(&story).lines;
+    let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+    let lines = Timeline::of(&trace).rows;
     assert!(lines.iter().any(|line| line.text.contains("swapped addresses")), "{lines:?}");
 }
 
@@ -483,8 +483,8 @@ fn outages_have_the_figures_and_causes_of_the_timeline() {
         ],
     ) {
         let plan = plan(config, &[&["wait 2s"], steps, &["wait 6s"]].concat());
-        let story = Story::of(&plan, &Options::default(), &mut Silence);
-        let heading = sim_runner::story::service_text::summary(&story.service.clients);
+        let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+        let heading = sim_runner::story::service_text::summary(&trace.service.clients);
         let heading = heading.trim_end_matches('.');
         for question in [
             "why was there an outage?",
@@ -502,9 +502,9 @@ fn outages_have_the_figures_and_causes_of_the_timeline() {
             assert!(answer.contains(cause), "{question}: {answer}");
         }
 
-        let prompts = why::prompts(&story);
+        let prompts = why::suggested_questions(&trace);
         let prompt = prompts.iter().find(|prompt| prompt.question.contains("outage")).unwrap();
-        assert!(prompt.at >= why::zero(&story), "{steps:?}");
+        assert!(prompt.at >= why::time_origin(&trace), "{steps:?}");
     }
 }
 

@@ -463,7 +463,7 @@ fn every_measure_and_event_is_described() {
     for (name, _) in sweep::TOTALS {
         assert!(SWEEPS.contains(&format!("`{name}`")), "{name}");
     }
-    for word in sweep::event::words() {
+    for word in sweep::event::keywords() {
         assert!(SWEEPS.contains(&format!("`{word}`")), "{word}");
     }
 }

@@ -6,7 +6,7 @@ use sim_fuzz::profile::Profile;
 use sim_fuzz::trial;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::Story;
+use sim_runner::story::Trace;
 use sim_runner::story::narration::duration;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
@@ -95,7 +95,7 @@ fn the_fuzzer_agrees_with_the_timeline() {
         let plan = trial::load(&campaign.plan(Seed(seed))).unwrap();
         let harm = trial::judge(&plan).report.harm();
         let downtime =
-            Story::of(&plan, &Options::default(), &mut Silence).service.clients.downtime();
+            Trace::of(&plan, &Options::default(), &mut Silence).service.clients.downtime();
         if harm.is_down != downtime.is_ongoing() || harm.downtime != downtime.total() {
             wrong.push((seed, harm, downtime.total(), downtime.is_ongoing()));
         }

@@ -5,7 +5,7 @@ mod agreement;
 use sim_engine::service::{Downtime, ServiceRecord};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Ending, Silence};
-use sim_runner::story::Story;
+use sim_runner::story::Trace;
 
 use crate::support::project::{Finished, Project};
 
@@ -24,9 +24,9 @@ fn scenario(version: &str, node_timeout: u64, config: &str, steps: &[&str]) -> S
 fn record(text: &str) -> ServiceRecord {
     let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
-    let story = Story::of(&plan, &Options::default(), &mut Silence);
-    assert_eq!(story.summary.ending, Ending::Done, "{:?}", story.summary.failure);
-    story.service
+    let trace = Trace::of(&plan, &Options::default(), &mut Silence);
+    assert_eq!(trace.summary.ending, Ending::Done, "{:?}", trace.summary.failure);
+    trace.service
 }
 
 /// Describes the main cause of downtime, with its length in whole seconds.

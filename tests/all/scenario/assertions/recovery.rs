@@ -5,7 +5,7 @@ use redis_cluster_sim::{Cluster, Span};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{ProcessStatus, World};
 use sim_runner::runner::interpreter::ClusterView as _;
-use sim_runner::runner::{WorldView, would_answer};
+use sim_runner::runner::{WorldView, query_would_pass};
 use sim_scenario::hash_tag::hash_tag;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_scenario::plan::Plan;
@@ -89,7 +89,7 @@ fn unanswered_write(plan: &Plan, world: &World, masters: u32) -> Option<(NodeNo,
             let slot = Slot::new(*slots.end() as u16).unwrap();
             let command = ["set".to_owned(), hash_tag(slot).to_string(), "1".to_owned()];
             let write = ClientQuery::new(QueryTarget::Cluster(node), command.into());
-            if !would_answer(plan, &write, world) {
+            if !query_would_pass(plan, &write, world) {
                 return Some((node, slot));
             }
         }

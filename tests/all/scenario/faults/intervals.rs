@@ -182,7 +182,7 @@ proptest! {
 
         let intervals = without_flaps(&schedule);
         for now in 1..=2 * LONGEST {
-            session.pass(start + Span::millis(now));
+            session.advance_to(start + Span::millis(now));
             for node in 0..NODES {
                 for peer in (0..NODES).filter(|&peer| peer != node) {
                     prop_assert_eq!(

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::diagnosis::{Concern, Diagnosis, EvidenceGap, Problem, Symptom};
 use crate::report::diagnosis::{symptoms, wrapped};
 use crate::report::words::join_names;
-use sim_runner::story::narration::the_slots;
+use sim_runner::story::narration::slots_phrase;
 use sim_scenario::listing::EvidenceKind;
 use sim_scenario::units::plural;
 use sim_store::id::NodeId;
@@ -94,7 +94,7 @@ impl ConcernRecord {
                 Self::unquoted("log-warnings", text.to_owned(), Vec::new())
             }
             Concern::PartlyAssigned(slots) => {
-                let slots = the_slots(slots);
+                let slots = slots_phrase(slots);
                 let text =
                     format!("Only some listings have an owner for {slots}. {ASK_FOR_LISTINGS}");
                 Self::unquoted("contradiction", text, Vec::new())

@@ -395,7 +395,11 @@ pub fn outage_causes(diagnosis: &Diagnosis) -> Vec<String> {
 
 /// Writes a wrapped paragraph with `mark` as its hanging prefix.
 fn wrapped(out: &mut dyn Write, mark: &str, text: &str) -> io::Result<()> {
-    if text.is_empty() { Ok(()) } else { write!(out, "{}", Width::default().hanging(mark, text)) }
+    if text.is_empty() {
+        Ok(())
+    } else {
+        write!(out, "{}", Width::default().wrap_hanging(mark, text))
+    }
 }
 
 /// Writes a shell command, wrapping long lines with backslash continuations.

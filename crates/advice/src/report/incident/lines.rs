@@ -22,7 +22,7 @@ pub(super) fn text(analysis: &LogAnalysis, out: &mut dyn Write) -> io::Result<()
     let title = if analysis.incidents.is_empty() { "The logs show" } else { "The logs also show" };
     section(title, &problems, out)?;
     for trace in &analysis.stack_traces {
-        writeln!(out, "{}", Width::default().hanging("- ", &trace_text(trace)))?;
+        writeln!(out, "{}", Width::default().wrap_hanging("- ", &trace_text(trace)))?;
     }
 
     let unknown = &analysis.not_understood;
@@ -37,7 +37,7 @@ pub(super) fn text(analysis: &LogAnalysis, out: &mut dyn Write) -> io::Result<()
     for remark in remarks {
         let Some(example) = remark.lines.groups().first().copied() else { continue };
         let text = format!("{} See {}:{}.", remark.topic.meaning, example.file, example.line);
-        write!(out, "{}", Width::default().paragraph(&text))?;
+        write!(out, "{}", Width::default().wrap_paragraph(&text))?;
     }
     Ok(())
 }
@@ -47,7 +47,7 @@ fn section(title: &str, topics: &[&ExplainedLines], out: &mut dyn Write) -> io::
         writeln!(out, "{title}:\n")?;
     }
     for explained in topics {
-        write!(out, "{}", Width::default().hanging("- ", &meaning(explained)))?;
+        write!(out, "{}", Width::default().wrap_hanging("- ", &meaning(explained)))?;
         let limit = if explained.topic.name == "bug-report" { 1 } else { EXPLAINED_QUOTES };
         quotes(&explained.lines, limit, out)?;
     }
@@ -61,7 +61,7 @@ fn quotes(lines: &LineTally, limit: usize, out: &mut dyn Write) -> io::Result<()
         if group.count > 1 {
             write!(out, " ({} such lines)", group.count)?;
         }
-        write!(out, "\n{}", Width::default().hanging("     ", &short_ids(&group.text)))?;
+        write!(out, "\n{}", Width::default().wrap_hanging("     ", &short_ids(&group.text)))?;
         left -= group.count;
     }
     if left > 0 {
@@ -114,7 +114,7 @@ pub(super) fn tally_json(lines: &LineTally) -> Value {
             LogLevel::Warning => Some("warning"),
             LogLevel::Notice => Some("notice"),
             LogLevel::Verbose => Some("verbose"),
-            LogLevel::Unstated => None,
+            LogLevel::Unspecified => None,
         };
         json!({ "file": it.file, "line": it.line, "level": level, "text": it.text, "count": it.count })
     });

@@ -33,7 +33,7 @@ impl IncidentReport<'_> {
         let analysis = self.analysis;
         let width = Width::default();
         if analysis.is_all_clear() {
-            writeln!(out, "{}", width.paragraph(words::NOTHING_FOUND))?;
+            writeln!(out, "{}", width.wrap_paragraph(words::NOTHING_FOUND))?;
         }
         if analysis.incidents.len() > EXPLAINED_MAX {
             overview::text(&analysis.incidents, out)?;
@@ -51,7 +51,7 @@ impl IncidentReport<'_> {
             logs => writeln!(out, "Read {lines} in {}.", plural(logs, "log"))?,
         }
         for note in words::notes(analysis) {
-            write!(out, "{}", width.paragraph(&note))?;
+            write!(out, "{}", width.wrap_paragraph(&note))?;
         }
         Ok(())
     }
@@ -83,10 +83,10 @@ fn write_incident(number: usize, incident: &LoggedIncident, out: &mut dyn Write)
     let indent = " ".repeat(mark.len());
 
     let headline = format!("{}: {}", date_and_time(incident.at), words::cause(incident));
-    write!(out, "{}", width.hanging(&mark, &headline))?;
+    write!(out, "{}", width.wrap_hanging(&mark, &headline))?;
     for text in [words::outcome(incident), words::caveats(incident)] {
         if !text.is_empty() {
-            write!(out, "{}", width.hanging(&indent, &text))?;
+            write!(out, "{}", width.wrap_hanging(&indent, &text))?;
         }
     }
     writeln!(out)?;
@@ -94,7 +94,7 @@ fn write_incident(number: usize, incident: &LoggedIncident, out: &mut dyn Write)
     for LogQuote { at, file, line, log, text } in &incident.evidence {
         let source = if log == file { String::new() } else { format!(" ({log})") };
         writeln!(out, "{indent}{} {file}:{line}{source}", time(*at, "%H:%M:%S%.3f"))?;
-        write!(out, "{}", width.hanging(&format!("{indent}  "), &short_ids(text)))?;
+        write!(out, "{}", width.wrap_hanging(&format!("{indent}  "), &short_ids(text)))?;
     }
     writeln!(out)
 }

@@ -17,7 +17,7 @@ pub(super) fn text(incidents: &[LoggedIncident], out: &mut dyn Write) -> io::Res
         writeln!(out, "Next steps:\n")?;
     }
     for step in steps {
-        writeln!(out, "{}", Width::default().hanging("- ", &short_ids(&step)))?;
+        writeln!(out, "{}", Width::default().wrap_hanging("- ", &short_ids(&step)))?;
     }
     Ok(())
 }

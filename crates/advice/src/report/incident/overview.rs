@@ -19,7 +19,7 @@ pub(super) fn text(incidents: &[LoggedIncident], out: &mut dyn Write) -> io::Res
         incidents.len(),
         cause_counts(incidents)
     );
-    writeln!(out, "{}", Width::default().paragraph(&summary))?;
+    writeln!(out, "{}", Width::default().wrap_paragraph(&summary))?;
 
     let width = incidents.iter().map(|incident| outcome(incident).len()).max().unwrap_or(0);
     writeln!(out, "      {:19}  {:7}  {:width$}  node", "time", "cause", "outcome")?;

@@ -374,7 +374,7 @@ impl CaseColumns {
             line = line.replacen(NO, &format!("{MARKED}{NO}{MARKED:#}"), 1);
         }
 
-        let detail_lines = out.width.minus(indent).lines(details);
+        let detail_lines = out.width.minus(indent).wrap_lines(details);
         if let Some(first) = detail_lines.first() {
             line += first;
         }

@@ -66,7 +66,7 @@ impl WhatifReport<'_> {
         let highlighted = format!("does {MARKED}NOT{MARKED:#} recover");
         let answers = [self.answer];
         let verdict = pods::stall_sentence(self.answer) + &self.verdict() + &self.key_loss();
-        let verdict = width.paragraph(&assumptions::qualified(verdict, &answers));
+        let verdict = width.wrap_paragraph(&assumptions::qualified(verdict, &answers));
         writeln!(out, "{}", verdict.replacen("does NOT recover", &highlighted, 1))?;
         if matches!(self.answer.verdict, FaultOutcome::Recovers | FaultOutcome::Sometimes(_)) {
             self.write_table(out)?;

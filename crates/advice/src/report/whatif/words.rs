@@ -82,12 +82,12 @@ impl Write for WrappingWriter<'_> {
 
 /// Writes a wrapped paragraph without a label.
 pub(super) fn paragraph(out: &mut WrappingWriter<'_>, text: &str) -> io::Result<()> {
-    write!(out.out, "{}", out.width.paragraph(text))
+    write!(out.out, "{}", out.width.wrap_paragraph(text))
 }
 
 /// Writes a wrapped paragraph with `label` in the left margin.
 pub(super) fn wrapped(out: &mut WrappingWriter<'_>, label: &str, text: &str) -> io::Result<()> {
-    let text = out.width.hanging(&format!("{label:MARGIN$}"), text);
+    let text = out.width.wrap_hanging(&format!("{label:MARGIN$}"), text);
     match text.strip_prefix("Do ") {
         Some(rest) => write!(out.out, "{BOLD}Do{BOLD:#} {rest}"),
         None => write!(out.out, "{text}"),

@@ -9,7 +9,7 @@ use crate::report::layout::{COLUMNS, indented};
 use crate::report::shortened;
 use crate::report::survival::table::RowResult;
 use crate::report::survival::{ScriptReport, numbered_step};
-use sim_runner::story::narration::the_slots;
+use sim_runner::story::narration::slots_phrase;
 use sim_scenario::units::plural;
 use sim_store::time::Span;
 
@@ -71,7 +71,7 @@ impl<'a> ScriptReport<'a> {
             return longest_outage_reason(&campaign.script()?);
         }
 
-        let slots = the_slots(&end.ownerless);
+        let slots = slots_phrase(&end.ownerless);
         let names =
             Vec::from_iter(end.emptied.iter().map(|node| &base.topology.roster[node.index()].0));
         if names.is_empty() {

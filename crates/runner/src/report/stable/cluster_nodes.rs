@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::report::stable::Epochs;
+use crate::report::stable::EpochMode;
 use crate::report::stable::names::StableNames;
 use sim_store::id::NodeId;
 
@@ -42,7 +42,7 @@ impl<'a> ListingColumns<'a> {
         self.flags.split(',').any(|other| other == flag)
     }
 
-    fn stable(&self, epochs: Epochs) -> String {
+    fn to_stable_line(&self, epochs: EpochMode) -> String {
         let ListingColumns { prefix, flags, master, epoch, link, rest, .. } = self;
 
         // A node uses a random ID for a peer until their handshake completes.
@@ -52,7 +52,7 @@ impl<'a> ListingColumns<'a> {
         let address: Vec<&str> =
             self.address.split(',').take(2).filter(|part| !part.is_empty()).collect();
         let mut line = format!("{prefix}{id} {} {flags} {master}", address.join(","));
-        if epochs == Epochs::Kept {
+        if epochs == EpochMode::Kept {
             line += &format!(" epoch={epoch}");
         }
 
@@ -64,17 +64,17 @@ impl<'a> ListingColumns<'a> {
     }
 }
 
-pub(super) fn rewrite(lines: &mut [String], names: &StableNames, epochs: Epochs) {
-    sort_listings(lines, names, &|entry| entry.stable(epochs));
+pub(super) fn rewrite(lines: &mut [String], names: &StableNames, epochs: EpochMode) {
+    sort_listings(lines, names, &|entry| entry.to_stable_line(epochs));
 }
 
 /// Sorts the listings and sets their ping times and omitted epochs to 0. A filter such as `cut` makes
 /// the lines unrecognisable, so this has to happen before it runs, with all columns in place.
-pub(super) fn prepare_for_pipe(output: &str, names: &StableNames, epochs: Epochs) -> String {
+pub(super) fn prepare_for_pipe(output: &str, names: &StableNames, epochs: EpochMode) -> String {
     let mut lines: Vec<String> = output.split('\n').map(str::to_owned).collect();
     sort_listings(&mut lines, names, &|entry| {
         let ListingColumns { prefix, id, address, flags, master, epoch, link, rest } = entry;
-        let epoch = if epochs == Epochs::Kept { epoch } else { "0" };
+        let epoch = if epochs == EpochMode::Kept { epoch } else { "0" };
         format!("{prefix}{id} {address} {flags} {master} 0 0 {epoch} {link}{rest}")
     });
     lines.join("\n")

@@ -1,12 +1,12 @@
 //! The stable form of the lines with which `redis-cli --cluster fix` assigns uncovered slots. It
 //! prints one for each slot, in the order of a hash table.
 
-const COVERING: &str = ">>> Covering slot ";
+const COVERING_PREFIX: &str = ">>> Covering slot ";
 /// The start of the line that introduces each group of slots.
-const GROUP: &str = "The following uncovered slots have ";
+const GROUP_PREFIX: &str = "The following uncovered slots have ";
 
 /// A range of slots that were assigned in the same way.
-struct Covered<'a> {
+struct CoveredRange<'a> {
     first: u16,
     last: u16,
     /// The rest of the line, such as `with 127.0.0.1:7000`.
@@ -15,20 +15,20 @@ struct Covered<'a> {
     moves: Vec<&'a str>,
 }
 
-impl Covered<'_> {
-    fn parse(line: &str) -> Option<Covered<'_>> {
-        let (slot, target) = line.strip_prefix(COVERING)?.split_once(' ')?;
+impl CoveredRange<'_> {
+    fn parse(line: &str) -> Option<CoveredRange<'_>> {
+        let (slot, target) = line.strip_prefix(COVERING_PREFIX)?.split_once(' ')?;
         let slot = slot.parse().ok()?;
-        Some(Covered { first: slot, last: slot, target, moves: Vec::new() })
+        Some(CoveredRange { first: slot, last: slot, target, moves: Vec::new() })
     }
 }
 
 pub(super) fn rewrite<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut rewritten = Vec::new();
-    let mut batch: Vec<Covered<'_>> = Vec::new();
+    let mut batch: Vec<CoveredRange<'_>> = Vec::new();
     let mut is_random = false;
     for line in lines.flat_map(split_after_prompt) {
-        if let Some(covered) = Covered::parse(line) {
+        if let Some(covered) = CoveredRange::parse(line) {
             batch.push(covered);
             continue;
         }
@@ -40,7 +40,7 @@ pub(super) fn rewrite<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<String> {
         }
 
         write_ranges(std::mem::take(&mut batch), is_random, &mut rewritten);
-        if let Some(group) = line.strip_prefix(GROUP) {
+        if let Some(group) = line.strip_prefix(GROUP_PREFIX) {
             is_random = group.starts_with("no keys");
         }
         rewritten.push(line.to_owned());
@@ -51,7 +51,7 @@ pub(super) fn rewrite<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<String> {
 
 /// Splits off the first slot, which shares the prompt's line if the answer is not echoed.
 fn split_after_prompt(line: &str) -> Vec<&str> {
-    match line.find(COVERING) {
+    match line.find(COVERING_PREFIX) {
         Some(start) if line.starts_with("Fix these slots ") => {
             vec![line[..start].trim_end(), &line[start..]]
         }
@@ -60,7 +60,7 @@ fn split_after_prompt(line: &str) -> Vec<&str> {
 }
 
 /// Merges slots into ranges. `is_random` is true if redis-cli picked their masters at random.
-fn write_ranges(mut slots: Vec<Covered<'_>>, is_random: bool, out: &mut Vec<String>) {
+fn write_ranges(mut slots: Vec<CoveredRange<'_>>, is_random: bool, out: &mut Vec<String>) {
     // redis-cli picks another master every second, which scatters the slots over thousands of ranges.
     if is_random && slots.iter().any(|slot| slot.target != slots[0].target) {
         for slot in &mut slots {
@@ -69,7 +69,7 @@ fn write_ranges(mut slots: Vec<Covered<'_>>, is_random: bool, out: &mut Vec<Stri
     }
     slots.sort_by_key(|slot| slot.first);
 
-    let mut ranges: Vec<Covered<'_>> = Vec::new();
+    let mut ranges: Vec<CoveredRange<'_>> = Vec::new();
     for slot in slots {
         if let Some(range) = ranges.last_mut()
             && range.target == slot.target
@@ -83,9 +83,9 @@ fn write_ranges(mut slots: Vec<Covered<'_>>, is_random: bool, out: &mut Vec<Stri
         }
     }
 
-    for Covered { first, last, target, mut moves } in ranges {
+    for CoveredRange { first, last, target, mut moves } in ranges {
         if first == last {
-            out.push(format!("{COVERING}{first} {target}"));
+            out.push(format!("{COVERING_PREFIX}{first} {target}"));
         } else {
             out.push(format!(">>> Covering slots {first}-{last} {target}"));
         }

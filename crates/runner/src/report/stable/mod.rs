@@ -30,24 +30,24 @@ const EPOCH_LINES: [&str; 3] =
 
 /// The treatment of config epochs and the current epoch, which `[test] omit-epochs` selects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Epochs {
+pub(super) enum EpochMode {
     Kept,
     Omitted,
 }
 
-impl Epochs {
-    pub(super) fn of(plan: &Plan) -> Epochs {
-        if plan.test.omits_epochs { Epochs::Omitted } else { Epochs::Kept }
+impl EpochMode {
+    pub(super) fn of(plan: &Plan) -> EpochMode {
+        if plan.test.omits_epochs { EpochMode::Omitted } else { EpochMode::Kept }
     }
 }
 
 /// Rewrites the program output in a transcript.
-pub(super) fn rewrite(transcript: &str, names: &StableNames, epochs: Epochs) -> String {
+pub(super) fn rewrite(transcript: &str, names: &StableNames, epochs: EpochMode) -> String {
     let mut lines: Vec<String> = transcript.lines().map(str::to_owned).collect();
     lines.retain(|line| !is_reply_time(line));
     cluster_nodes::rewrite(&mut lines, names, epochs);
     cluster_info::drop_statistics(&mut lines);
-    if epochs == Epochs::Omitted {
+    if epochs == EpochMode::Omitted {
         lines.retain(|line| !EPOCH_LINES.iter().any(|start| line.starts_with(start)));
     }
     let lines = cluster_manager::rewrite(lines);

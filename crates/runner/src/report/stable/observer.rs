@@ -1,6 +1,6 @@
 //! The stable form of output from a run that is still in progress.
 
-use crate::report::stable::{self, Epochs, StableNames};
+use crate::report::stable::{self, EpochMode, StableNames};
 use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
 use sim_scenario::plan::Plan;
@@ -12,7 +12,7 @@ use sim_store::id::Ids;
 pub struct StableOutput {
     roster: NodeDirectory,
     names: StableNames,
-    epochs: Epochs,
+    epochs: EpochMode,
 }
 
 impl StableOutput {
@@ -25,7 +25,7 @@ impl StableOutput {
                 names.add(&plan.roster, node, id);
             }
         }
-        StableOutput { roster: plan.roster.clone(), names, epochs: Epochs::of(plan) }
+        StableOutput { roster: plan.roster.clone(), names, epochs: EpochMode::of(plan) }
     }
 
     /// Returns the stable form of a program's output.

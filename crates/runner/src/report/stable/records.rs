@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use crate::report::stable::{Epochs, StableNames, cluster_nodes};
+use crate::report::stable::{EpochMode, StableNames, cluster_nodes};
 use crate::runner::record::{Record, RecordEvent, Sink, SinkHooks, StepDuration};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WorkloadSummary;
@@ -38,10 +38,11 @@ impl Sink for StableRecords<'_> {
             RecordEvent::Note(text) if self.is_backend_note(text) => {
                 return ControlFlow::Continue(());
             }
-            RecordEvent::Step(_, took) => {
+            RecordEvent::Step(_, duration) => {
                 // Whether a wait was already over is a matter of timing, but a skipped step is not.
-                let skip_reason = if took.is_skipped() { took.already.take() } else { None };
-                *took = StepDuration { already: skip_reason, ..StepDuration::default() };
+                let skip_reason =
+                    if duration.is_skipped() { duration.already.take() } else { None };
+                *duration = StepDuration { already: skip_reason, ..StepDuration::default() };
             }
             RecordEvent::Pod(event) => event.text = mask_durations(&event.text),
             // A line without a role is printed without its process ID and date.
@@ -72,7 +73,8 @@ impl SinkHooks for StableRecords<'_> {
     fn pipe_input(&mut self, output: &[u8]) -> Option<Vec<u8>> {
         let output = str::from_utf8(output).ok()?;
         Some(
-            cluster_nodes::prepare_for_pipe(output, self.names, Epochs::of(self.plan)).into_bytes(),
+            cluster_nodes::prepare_for_pipe(output, self.names, EpochMode::of(self.plan))
+                .into_bytes(),
         )
     }
 }

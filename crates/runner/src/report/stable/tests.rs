@@ -1,7 +1,7 @@
 use super::*;
 
 fn stable(text: &str) -> String {
-    rewrite(text, &StableNames::default(), Epochs::Kept)
+    rewrite(text, &StableNames::default(), EpochMode::Kept)
 }
 
 #[test]

@@ -21,7 +21,7 @@ use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
-pub use crate::report::sweep::varied::{VariedCase, VariedReport};
+pub use crate::report::sweep::varied::{SettingSweep, SweepComparisonReport};
 
 /// The maximum number of failed seeds to list. The remainder are only counted.
 const LISTED_MAX: usize = 12;
@@ -45,9 +45,9 @@ impl SweepReport<'_> {
         if !self.title.is_empty() {
             writeln!(out, "{}", Escaped(self.title))?;
         }
-        writeln!(out, "{}, {}", runs_of(self.seeds), units(&self.results.measures))?;
+        writeln!(out, "{}, {}", describe_runs(self.seeds), units(&self.results.measures))?;
         writeln!(out)?;
-        let mut rows = vec![head("")];
+        let mut rows = vec![header_row("")];
         for (index, measure) in self.results.measures.iter().enumerate() {
             rows.push(row(&measure.name, self.results, index));
         }
@@ -81,14 +81,14 @@ impl SweepReport<'_> {
                 .filter(|run| run.ending == ending)
                 .map(|run| run.seed)
                 .collect();
-            writeln!(out, "{}: {}", ending.word(), listed(&seeds))?;
+            writeln!(out, "{}: {}", ending.word(), format_seed_list(&seeds))?;
         }
         Ok(())
     }
 
     /// Writes CSV, with times in microseconds.
     pub fn csv(&self, out: &mut dyn Write) -> io::Result<()> {
-        csv_head(self.results, None, out)?;
+        write_csv_header(self.results, None, out)?;
         csv_rows(self.results, None, out)
     }
 
@@ -107,7 +107,7 @@ fn write_table(rows: &[Vec<String>], out: &mut dyn Write) -> io::Result<()> {
 }
 
 /// Returns the table's header row.
-fn head(title: &str) -> Vec<String> {
+fn header_row(title: &str) -> Vec<String> {
     let names = STATISTICS.map(|(name, _)| name);
     [title].into_iter().chain(names).chain(["n"]).map(str::to_owned).collect()
 }
@@ -118,8 +118,8 @@ fn row(name: &str, results: &Results, index: usize) -> Vec<String> {
     let unit = results.measures[index].unit();
 
     let mut cells = vec![name.to_owned()];
-    for (_, per_cent) in STATISTICS {
-        let value = values.percentile(per_cent);
+    for (_, percent) in STATISTICS {
+        let value = values.percentile(percent);
         cells.push(value.map_or_else(|| "-".to_owned(), |value| format_value(value, unit)));
     }
     if values.count() == results.runs.len() {
@@ -140,7 +140,11 @@ fn are_all_times(measures: &[Measure]) -> bool {
 }
 
 /// Writes the CSV header, which starts with the key of the varied setting, if any.
-fn csv_head(results: &Results, varied: Option<&str>, out: &mut dyn Write) -> io::Result<()> {
+fn write_csv_header(
+    results: &Results,
+    varied: Option<&str>,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let measures = results.measures.iter().map(|measure| measure.name.as_str());
     csv::write_row(out, varied.into_iter().chain(["row", "seed", "ending"]).chain(measures))
 }
@@ -152,8 +156,8 @@ fn csv_rows(results: &Results, varied: Option<&str>, out: &mut dyn Write) -> io:
         (0..results.measures.len()).map(|index| results.distribution(index)).collect();
     let counts = samples.iter().map(|sample| Some(sample.count() as u64));
     csv_row(out, varied, ["n", "", ""], counts)?;
-    for (name, per_cent) in STATISTICS {
-        let values = samples.iter().map(|sample| sample.percentile(per_cent).map(Span::as_micros));
+    for (name, percent) in STATISTICS {
+        let values = samples.iter().map(|sample| sample.percentile(percent).map(Span::as_micros));
         csv_row(out, varied, [name, "", ""], values)?;
     }
 
@@ -249,9 +253,9 @@ impl<'a> SweepLineKind<'a> {
         // A time has its unit in the keys, as in `median_us`. Other measures have a `unit` field.
         let is_time = measure.unit() == Unit::Time;
         let mut statistics = serde_json::Map::new();
-        for (name, per_cent) in STATISTICS {
+        for (name, percent) in STATISTICS {
             let key = if is_time { format!("{name}_us") } else { name.to_owned() };
-            let value = distribution.percentile(per_cent).map(Span::as_micros);
+            let value = distribution.percentile(percent).map(Span::as_micros);
             statistics.insert(key, Json::from(value));
         }
 
@@ -298,7 +302,7 @@ fn csv_row(
 }
 
 /// Describes a seed range, such as `100 runs, seeds 0 to 99`.
-fn runs_of(seeds: Seeds) -> String {
+fn describe_runs(seeds: Seeds) -> String {
     let Seed(first) = seeds.first();
     let Seed(last) = seeds.last();
     match seeds.count() {
@@ -307,7 +311,7 @@ fn runs_of(seeds: Seeds) -> String {
     }
 }
 
-fn listed(seeds: &[Seed]) -> String {
+fn format_seed_list(seeds: &[Seed]) -> String {
     let shown: Vec<String> = seeds.iter().take(LISTED_MAX).map(|seed| seed.0.to_string()).collect();
     let rest = seeds.len().saturating_sub(LISTED_MAX);
     let word = if seeds.len() == 1 { "run, seed" } else { "runs, seeds" };

@@ -5,27 +5,28 @@ use std::io::{self, Write};
 #[cfg(feature = "plots")]
 use crate::report::sweep::plot;
 use crate::report::sweep::{
-    SweepLineKind, csv_head, csv_rows, head, json_lines, line, row, runs_of, units, write_table,
+    SweepLineKind, csv_rows, describe_runs, header_row, json_lines, line, row, units,
+    write_csv_header, write_table,
 };
 use crate::sweep::{Results, Seeds};
 use sim_scenario::visible::Escaped;
 
 /// One value of the setting and the sweep results for that value.
-pub type VariedCase = (String, Results);
+pub type SettingSweep = (String, Results);
 
 /// A report that compares sweeps across the values of one setting.
 #[derive(Debug, Clone, Copy)]
-pub struct VariedReport<'a> {
+pub struct SweepComparisonReport<'a> {
     /// The scenario's title, which may be empty.
     pub title: &'a str,
     pub seeds: Seeds,
     /// The name of the varied setting.
     pub key: &'a str,
     /// The sweeps, in the order in which their values were given. All have the same measures.
-    pub cases: &'a [VariedCase],
+    pub cases: &'a [SettingSweep],
 }
 
-impl VariedReport<'_> {
+impl SweepComparisonReport<'_> {
     /// Writes one table per measure, with a row for each value of the setting.
     pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
         let Some((_, first_case)) = self.cases.first() else { return Ok(()) };
@@ -34,12 +35,12 @@ impl VariedReport<'_> {
             writeln!(out, "{}", Escaped(self.title))?;
         }
         let units = units(measures);
-        writeln!(out, "For each {}: {}, {units}", self.key, runs_of(self.seeds))?;
+        writeln!(out, "For each {}: {}, {units}", self.key, describe_runs(self.seeds))?;
 
         // One table with blank rows keeps the columns of all measures aligned.
         let mut rows = Vec::new();
         for (index, measure) in measures.iter().enumerate() {
-            let header = head(&measure.name);
+            let header = header_row(&measure.name);
             rows.push(vec![String::new(); header.len()]);
             rows.push(header);
             rows.extend(self.cases.iter().map(|(value, results)| row(value, results, index)));
@@ -63,7 +64,7 @@ impl VariedReport<'_> {
     /// Writes CSV, with the setting's value in the first column.
     pub fn csv(&self, out: &mut dyn Write) -> io::Result<()> {
         let Some((_, first)) = self.cases.first() else { return Ok(()) };
-        csv_head(first, Some(self.key), out)?;
+        write_csv_header(first, Some(self.key), out)?;
         self.cases.iter().try_for_each(|(value, results)| csv_rows(results, Some(value), out))
     }
 

@@ -3,14 +3,14 @@
 use anstyle::{AnsiColor, Style};
 
 use crate::report::width::Width;
-use crate::story::timeline::{Activity, Cell, Line, NodeSymbol, Shard, Timeline};
+use crate::story::timeline::{Cell, CellLabel, NodeSymbol, Shard, Timeline, TimelineRow};
 use sim_engine::network::NodeNo;
 
 /// The maximum number of nodes that get their own column.
-const SINGLE_MAX: usize = 8;
+const NODE_COLUMNS_MAX: usize = 8;
 const WIDTH_MIN: usize = 5;
 /// The minimum width reserved for a row's description.
-const TEXT_MIN: usize = 24;
+const TEXT_WIDTH_MIN: usize = 24;
 
 /// A column for one node, or a shared column for all remaining masters or replicas.
 #[derive(Debug)]
@@ -21,15 +21,19 @@ pub(super) struct TimelineColumn {
     pub(super) width: usize,
 }
 
-/// Returns as many columns as will fit in `room`, leaving space for the descriptions.
-pub(super) fn columns(timeline: &Timeline, lines: &[&Line], room: Width) -> Vec<TimelineColumn> {
-    for single_max in (1..=SINGLE_MAX).rev() {
-        let columns = lay_out(single_max, timeline, lines);
-        if total_width(&columns) + TEXT_MIN <= room.columns() {
+/// Returns as many columns as will fit in `available_width`, leaving space for the descriptions.
+pub(super) fn columns(
+    timeline: &Timeline,
+    rows: &[&TimelineRow],
+    available_width: Width,
+) -> Vec<TimelineColumn> {
+    for single_max in (1..=NODE_COLUMNS_MAX).rev() {
+        let columns = lay_out(single_max, timeline, rows);
+        if total_width(&columns) + TEXT_WIDTH_MIN <= available_width.columns() {
             return columns;
         }
     }
-    lay_out(0, timeline, lines)
+    lay_out(0, timeline, rows)
 }
 
 /// Returns the total width of the columns, including separators.
@@ -38,8 +42,12 @@ pub(super) fn total_width(columns: &[TimelineColumn]) -> usize {
 }
 
 /// Lays out the columns. At most `node_columns_max` nodes get their own column. In a larger
-/// cluster, only the shards that appear in `lines` are eligible.
-fn lay_out(node_columns_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
+/// cluster, only the shards that appear in `rows` are eligible.
+fn lay_out(
+    node_columns_max: usize,
+    timeline: &Timeline,
+    rows: &[&TimelineRow],
+) -> Vec<TimelineColumn> {
     let node_count: usize = timeline.shards.iter().map(shard_size).sum();
 
     // A shard gets columns for all of its nodes or for none.
@@ -48,7 +56,7 @@ fn lay_out(node_columns_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec
     let mut other_replicas = Vec::new();
     for shard in &timeline.shards {
         let is_eligible =
-            node_count <= node_columns_max || lines.iter().any(|line| line.involves(shard));
+            node_count <= node_columns_max || rows.iter().any(|row| row.involves(shard));
         if is_eligible && columns.len() + shard_size(shard) <= node_columns_max {
             columns.extend(shard_columns(timeline, shard));
         } else {
@@ -66,7 +74,7 @@ fn lay_out(node_columns_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec
     }
 
     for column in &mut columns {
-        column.widen_to_fit(lines);
+        column.widen_to_fit(rows);
     }
     columns
 }
@@ -79,7 +87,7 @@ fn shard_size(shard: &Shard) -> usize {
 fn shard_columns(timeline: &Timeline, shard: &Shard) -> impl Iterator<Item = TimelineColumn> {
     let nodes = std::iter::once(&shard.master).chain(&shard.replicas);
     nodes.enumerate().map(|(index, &node)| TimelineColumn {
-        title: timeline.names.of_node(node).to_owned(),
+        title: timeline.names.name(node).to_owned(),
         is_replica: index > 0,
         nodes: vec![node],
         width: WIDTH_MIN,
@@ -95,24 +103,24 @@ impl TimelineColumn {
     ///
     /// A shared column shows the most significant state among its nodes. If only some of the
     /// running nodes are in that state, the cell includes their count.
-    pub(super) fn text(&self, line: &Line) -> (String, Style) {
-        const GONE: Cell = Cell::Sign(NodeSymbol::Gone);
-        let cells = self.nodes.iter().filter_map(|node| line.cells.get(node.index()).copied());
-        let most_significant = cells.clone().max().unwrap_or(GONE);
+    pub(super) fn text(&self, row: &TimelineRow) -> (String, Style) {
+        const DOWN_CELL: Cell = Cell::Symbol(NodeSymbol::Down);
+        let cells = self.nodes.iter().filter_map(|node| row.cells.get(node.index()).copied());
+        let most_significant = cells.clone().max().unwrap_or(DOWN_CELL);
 
         let mut label = text(most_significant);
         let matching = cells.clone().filter(|&cell| text(cell) == label).count();
-        let running = cells.filter(|&cell| cell != GONE).count();
+        let running = cells.filter(|&cell| cell != DOWN_CELL).count();
         if running > 0 && matching != running {
             label = format!("{matching} {label}");
         }
         (label, style(most_significant))
     }
 
-    fn widen_to_fit(&mut self, lines: &[&Line]) {
+    fn widen_to_fit(&mut self, rows: &[&TimelineRow]) {
         self.width = self.width.max(self.title.len());
-        for line in lines {
-            let (text, _) = self.text(line);
+        for row in rows {
+            let (text, _) = self.text(row);
             self.width = self.width.max(text.len());
         }
     }
@@ -120,8 +128,8 @@ impl TimelineColumn {
 
 fn text(cell: Cell) -> String {
     match cell {
-        Cell::Sign(sign) => sign.text().to_owned(),
-        Cell::Word(word) => word.text(),
+        Cell::Symbol(sign) => sign.text().to_owned(),
+        Cell::Label(word) => word.text(),
     }
 }
 
@@ -129,21 +137,24 @@ fn text(cell: Cell) -> String {
 /// some terminal themes. No information is conveyed by colour alone.
 fn style(cell: Cell) -> Style {
     match cell {
-        Cell::Sign(NodeSymbol::Suspects) | Cell::Word(Activity::Pfail | Activity::Reports(..)) => {
+        Cell::Symbol(NodeSymbol::SeesPfail)
+        | Cell::Label(CellLabel::Pfail | CellLabel::Reports(..)) => {
             AnsiColor::Black.on(AnsiColor::Yellow)
         }
-        Cell::Sign(NodeSymbol::HasFailed) | Cell::Word(Activity::Fail) => {
+        Cell::Symbol(NodeSymbol::SeesFail) | Cell::Label(CellLabel::Fail) => {
             AnsiColor::BrightWhite.on(AnsiColor::Red)
         }
-        Cell::Word(
-            Activity::Waits
-            | Activity::Asks
-            | Activity::Votes
-            | Activity::No
-            | Activity::Wins
-            | Activity::Lost,
+        Cell::Label(
+            CellLabel::ElectionScheduled
+            | CellLabel::VotesRequested
+            | CellLabel::Votes
+            | CellLabel::Refusal
+            | CellLabel::Promoted
+            | CellLabel::ElectionLost,
         ) => AnsiColor::BrightWhite.on(AnsiColor::Blue),
-        Cell::Sign(NodeSymbol::Refuses) | Cell::Word(Activity::Down) => Style::new().invert(),
+        Cell::Symbol(NodeSymbol::ClusterDown) | Cell::Label(CellLabel::ClusterDown) => {
+            Style::new().invert()
+        }
         _ => Style::new(),
     }
 }

@@ -6,20 +6,20 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use crate::report::data_loss::DataJson;
-use crate::report::json::{VERSION, clock};
+use crate::report::json::{VERSION, format_timestamp};
 use crate::report::phases::PhaseRecord;
 use crate::report::service_json::ServiceJson;
 use crate::report::stats::fingerprint;
 use crate::report::timeline::TimelineReport;
 use crate::report::write_json_line;
-use crate::story::Causes;
+use crate::story::CausalGraph;
 use crate::story::phases::Outage;
-use crate::story::timeline::{Cell, Line, NodeSymbol};
+use crate::story::timeline::{Cell, NodeSymbol, TimelineRow};
 use sim_store::time::Span;
 
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
-enum Object<'a> {
+enum TimelineRecord<'a> {
     Timeline {
         v: u32,
         title: &'a str,
@@ -67,11 +67,11 @@ struct OutageRecord {
 /// Returns the JSON name of a node's status.
 fn status_name(sign: NodeSymbol) -> &'static str {
     match sign {
-        NodeSymbol::Gone => "gone",
-        NodeSymbol::Well => "well",
-        NodeSymbol::Suspects => "suspects",
-        NodeSymbol::HasFailed => "has-failed",
-        NodeSymbol::Refuses => "refuses",
+        NodeSymbol::Down => "gone",
+        NodeSymbol::Healthy => "well",
+        NodeSymbol::SeesPfail => "suspects",
+        NodeSymbol::SeesFail => "has-failed",
+        NodeSymbol::ClusterDown => "refuses",
     }
 }
 
@@ -81,21 +81,22 @@ impl TimelineReport<'_> {
         write_json_line(out, &self.json_header())?;
 
         // Real servers do not expose the causes of events.
-        let lines = self.lines();
+        let rows = self.rows();
         let mut causes = Vec::new();
-        if !self.story.is_real() {
-            let row_events: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
-            causes = Causes::of(self.story).links(&row_events);
+        if !self.trace.is_real() {
+            let row_events: Vec<&[usize]> =
+                rows.iter().map(|row| row.described_events.as_slice()).collect();
+            causes = CausalGraph::of(self.trace).row_causes(&row_events);
         }
 
         let mut causes = causes.into_iter();
-        for line in lines {
-            write_json_line(out, &self.json_row(line, causes.next()))?;
+        for row in rows {
+            write_json_line(out, &self.json_row(row, causes.next()))?;
         }
         Ok(())
     }
 
-    fn json_header(&self) -> Object<'_> {
+    fn json_header(&self) -> TimelineRecord<'_> {
         let mut not_served = Vec::new();
         for outage in &self.timeline.outages {
             let ranges = outage.slots.runs().map(|(first, last)| (first.number(), last.number()));
@@ -106,53 +107,53 @@ impl TimelineReport<'_> {
             });
         }
 
-        let plan = self.story.plan;
-        let is_real = self.story.is_real();
-        let zero_us = self.timeline.zero.0;
-        Object::Timeline {
+        let plan = self.trace.plan;
+        let is_real = self.trace.is_real();
+        let zero_us = self.timeline.time_origin.0;
+        TimelineRecord::Timeline {
             v: VERSION,
             title: &plan.header.title,
             seed: plan.header.seed.0,
             seed_text: plan.header.seed.0.to_string(),
-            servers: is_real.then(|| self.story.servers()),
-            fingerprint: is_real.then(|| fingerprint(self.story.summary.fingerprint)),
+            servers: is_real.then(|| self.trace.servers()),
+            fingerprint: is_real.then(|| fingerprint(self.trace.summary.fingerprint)),
             zero_us,
-            zero_clock: clock(plan.header.start + Span(zero_us)),
+            zero_clock: format_timestamp(plan.header.start + Span(zero_us)),
             nodes: plan.roster.names(),
-            data: Box::new(DataJson::new(&self.story.data, plan)),
+            data: Box::new(DataJson::new(&self.trace.data, plan)),
             not_served,
-            service: Box::new(ServiceJson::new(&self.story.service, plan)),
-            phases: PhaseRecord::all(&Outage::all(self.story), &self.timeline.names),
+            service: Box::new(ServiceJson::new(&self.trace.service, plan)),
+            phases: PhaseRecord::all(&Outage::all(self.trace), &self.timeline.names),
         }
     }
 
-    fn json_row<'l>(&self, line: &'l Line, causes: Option<Vec<usize>>) -> Object<'l> {
+    fn json_row<'l>(&self, row: &'l TimelineRow, causes: Option<Vec<usize>>) -> TimelineRecord<'l> {
         // Each node's cell shows either an activity or a status.
-        let plan = self.story.plan;
+        let plan = self.trace.plan;
         let mut activities = BTreeMap::new();
         let mut statuses = BTreeMap::new();
-        for (node, cell) in plan.roster.all().zip(&line.cells) {
+        for (node, cell) in plan.roster.all().zip(&row.cells) {
             match *cell {
-                Cell::Word(activity) => {
+                Cell::Label(activity) => {
                     activities.insert(plan.name(node), activity.text());
                 }
-                Cell::Sign(status) => {
+                Cell::Symbol(status) => {
                     statuses.insert(plan.name(node), status_name(status));
                 }
             }
         }
 
-        Object::Turn {
+        TimelineRecord::Turn {
             v: VERSION,
-            at_us: line.at.0,
-            until_us: line.until.0,
-            what: line.plot.kind(),
-            text: &line.text,
+            at_us: row.at.0,
+            until_us: row.until.0,
+            what: row.content.kind(),
+            text: &row.text,
             because: causes,
-            log: line.plot.log(),
+            log: row.content.log(),
             does: activities,
             believes: statuses,
-            slots_served: line.served,
+            slots_served: row.served_slots,
         }
     }
 }

@@ -7,11 +7,11 @@ use std::io::{self, Write};
 
 use crate::report::timeline::{TimelineReport, seconds};
 use crate::report::width::Width;
-use crate::report::xml::Escaped;
-use crate::story::narration::{Names, the_slots};
+use crate::report::xml::XmlEscaped;
+use crate::story::narration::{DisplayNames, slots_phrase};
 use crate::story::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
 use crate::story::timeline::Shard;
-use crate::story::{Moment, moments};
+use crate::story::{PlaybackCaption, captions};
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::NodeRole;
 use sim_store::time::{Span, Time};
@@ -80,16 +80,16 @@ impl Fill {
 
 /// The state of a lane at one instant.
 #[derive(PartialEq, Eq)]
-struct LaneState {
+struct LaneAppearance {
     fill: Fill,
     label: String,
     /// The label for segments that are too narrow for the full one.
     short_label: &'static str,
 }
 
-impl LaneState {
-    fn new(fill: Fill, label: impl Into<String>, short_label: &'static str) -> LaneState {
-        LaneState { fill, label: label.into(), short_label }
+impl LaneAppearance {
+    fn new(fill: Fill, label: impl Into<String>, short_label: &'static str) -> LaneAppearance {
+        LaneAppearance { fill, label: label.into(), short_label }
     }
 }
 
@@ -98,7 +98,7 @@ struct LaneSegment {
     /// The distance from the start of the time axis, in pixels.
     start: u64,
     width: u64,
-    state: LaneState,
+    state: LaneAppearance,
 }
 
 enum LaneSubject<'t> {
@@ -140,8 +140,8 @@ impl TimelineReport<'_> {
         let axis = TimeAxis { from, length: duration_us, left: MARGIN + label_width + 2 * MARGIN };
         self.sample(&mut lanes, axis);
 
-        let mut key_events = moments(self.story);
-        key_events.retain(|moment| moment.name.is_some() && (from..=to).contains(&moment.at));
+        let mut key_events = captions(self.trace);
+        key_events.retain(|caption| caption.name.is_some() && (from..=to).contains(&caption.at));
         let numbered = &key_events[..key_events.len().min(EVENTS_MAX)];
 
         // The body is buffered, because the opening tag needs the final height.
@@ -163,40 +163,40 @@ impl TimelineReport<'_> {
     }
 
     fn draw_title(&self, out: &mut dyn Write) -> io::Result<()> {
-        let header = &self.story.plan.header;
-        let servers = self.story.servers();
-        let subtitle = format!("{servers}, seed {}{}", header.seed.0, self.timeout());
+        let header = &self.trace.plan.header;
+        let servers = self.trace.servers();
+        let subtitle = format!("{servers}, seed {}{}", header.seed.0, self.format_node_timeout());
         text(out, MARGIN, 28, "title", &header.title)?;
         text(out, MARGIN, 47, "faint", &subtitle)
     }
 
     /// Returns the requested time range. The default covers all events, plus a margin.
     fn window(&self) -> (Time, Time) {
-        let zero = self.timeline.zero;
-        let last = self.timeline.lines.iter().map(|line| line.until).max();
-        let last = self.to.or(last).unwrap_or(self.story.ended);
+        let zero = self.timeline.time_origin;
+        let last = self.timeline.rows.iter().map(|line| line.until).max();
+        let last = self.to.or(last).unwrap_or(self.trace.ended_at);
         let margin = last.0.saturating_sub(self.from.unwrap_or(zero).0) / 12;
 
         // The margins do not extend beyond the run.
-        let earliest = self.story.began.min(zero);
+        let earliest = self.trace.started_at.min(zero);
         let default_from = Time(zero.0.saturating_sub(margin)).max(earliest);
-        let default_to = (last + Span(margin)).min(self.story.ended);
+        let default_to = (last + Span(margin)).min(self.trace.ended_at);
         (self.from.unwrap_or(default_from), self.to.unwrap_or(default_to))
     }
 
     /// Returns an empty lane for each shard, followed by one for each of its nodes.
     fn lanes(&self) -> Vec<Lane<'_>> {
-        let mut playback = Playback::of(self.story);
-        playback.go_to(self.timeline.zero);
+        let mut playback = Playback::of(self.trace);
+        playback.seek(self.timeline.time_origin);
 
         let mut lanes = Vec::new();
         for shard in &self.timeline.shards {
             let owned = playback.own_slots(shard.master);
-            let label = if owned.is_empty() { "no slots".to_owned() } else { the_slots(&owned) };
+            let label = if owned.is_empty() { "no slots".to_owned() } else { slots_phrase(&owned) };
             lanes.push(Lane { subject: LaneSubject::Shard(shard), label, segments: Vec::new() });
 
             for &node in [&shard.master].into_iter().chain(&shard.replicas) {
-                let label = self.timeline.names.of_node(node).to_owned();
+                let label = self.timeline.names.name(node).to_owned();
                 lanes.push(Lane { subject: LaneSubject::Node(node), label, segments: Vec::new() });
             }
         }
@@ -204,17 +204,21 @@ impl TimelineReport<'_> {
     }
 
     fn sample(&self, lanes: &mut [Lane<'_>], axis: TimeAxis) {
-        let mut playback = Playback::of(self.story);
+        let mut playback = Playback::of(self.trace);
         for pixel in 0..PLOT_WIDTH {
-            playback.go_to(axis.time(pixel));
+            playback.seek(axis.time(pixel));
             for lane in lanes.iter_mut() {
-                let state = match lane.subject {
+                let appearance = match lane.subject {
                     LaneSubject::Shard(shard) => shard_state(playback.service(shard)),
                     LaneSubject::Node(node) => node_state(&playback, node, &self.timeline.names),
                 };
                 match lane.segments.last_mut() {
-                    Some(last) if last.state == state => last.width += 1,
-                    _ => lane.segments.push(LaneSegment { start: pixel, width: 1, state }),
+                    Some(last) if last.state == appearance => last.width += 1,
+                    _ => lane.segments.push(LaneSegment {
+                        start: pixel,
+                        width: 1,
+                        state: appearance,
+                    }),
                 }
             }
         }
@@ -225,7 +229,7 @@ impl TimelineReport<'_> {
         let steps = (3..16).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
         let step = steps.into_iter().find(|step| axis.length / step < 10).unwrap_or(axis.length);
 
-        let zero = self.timeline.zero;
+        let zero = self.timeline.time_origin;
         let first = axis.from.0.saturating_sub(zero.0).div_ceil(step);
         let ticks = (first..).map(|count| zero + Span(count * step));
         for at in ticks.take_while(|at| at.0 <= axis.from.0 + axis.length) {
@@ -242,7 +246,7 @@ impl TimelineReport<'_> {
     fn draw_captions(
         &self,
         out: &mut dyn Write,
-        numbered: &[Moment],
+        numbered: &[PlaybackCaption],
         event_count: usize,
         top: u64,
     ) -> io::Result<u64> {
@@ -253,9 +257,9 @@ impl TimelineReport<'_> {
         let mut y = top;
         for (event, number) in numbered.iter().zip(1..) {
             marker(out, MARKER_X, y - 4, number)?;
-            let time = format!("{} s", seconds(event.at, self.timeline.zero));
+            let time = format!("{} s", seconds(event.at, self.timeline.time_origin));
             text(out, TIME_X, y, "faint", &time)?;
-            for line in Width::of_terminal(100).lines(&event.text) {
+            for line in Width::of_terminal(100).wrap_lines(&event.text) {
                 text(out, TEXT_X, y, "", &line)?;
                 y += LINE_HEIGHT;
             }
@@ -280,47 +284,49 @@ fn write_document(out: &mut dyn Write, width: u64, height: u64, body: &[u8]) -> 
     writeln!(out, "</svg>")
 }
 
-fn shard_state(service: ShardService) -> LaneState {
+fn shard_state(service: ShardService) -> LaneAppearance {
     let (fill, label) = match service {
         ShardService::NoSlots => (Fill::OK, "unused"),
         ShardService::Served => (Fill::SERVED, "served"),
-        ShardService::Held => (Fill::UNSERVED, "writes held"),
+        ShardService::WritesPaused => (Fill::UNSERVED, "writes held"),
         ShardService::Refused => (Fill::UNSERVED, "refused"),
-        ShardService::NoAnswer => (Fill::UNSERVED, "no reply"),
+        ShardService::NoReply => (Fill::UNSERVED, "no reply"),
     };
-    LaneState::new(fill, label, "")
+    LaneAppearance::new(fill, label, "")
 }
 
 /// Returns the fill, label and short label of a node's lane at the playback's current time.
-fn node_state(playback: &Playback<'_>, node: NodeNo, names: &Names) -> LaneState {
+fn node_state(playback: &Playback<'_>, node: NodeNo, names: &DisplayNames) -> LaneAppearance {
     if let Some(reason) = playback.down_reason(node) {
-        return LaneState::new(Fill::DOWN, reason, "down");
+        return LaneAppearance::new(Fill::DOWN, reason, "down");
     }
-    if let Some(progress) = playback.candidacy(node) {
+    if let Some(progress) = playback.election_progress(node) {
         let label = match progress {
-            ElectionProgress::Waits(_) => "election delay",
-            ElectionProgress::Asks { .. } => "requests votes",
+            ElectionProgress::Scheduled(_) => "election delay",
+            ElectionProgress::RequestedVotes { .. } => "requests votes",
         };
-        return LaneState::new(Fill::ELECTION, label, "election");
+        return LaneAppearance::new(Fill::ELECTION, label, "election");
     }
 
     let role = if playback.node(node).role() == NodeRole::Master { "master" } else { "replica" };
     let unhealthy = playback.unhealthy_peers(node);
-    let Some(&worst) = unhealthy.values().max() else { return LaneState::new(Fill::OK, role, "") };
+    let Some(&worst) = unhealthy.values().max() else {
+        return LaneAppearance::new(Fill::OK, role, "");
+    };
 
     // Only the peers in the worst state are named.
     let worst_peers: Vec<NodeNo> =
         unhealthy.iter().filter(|&(_, &health)| health == worst).map(|(&peer, _)| peer).collect();
     let peers = names.list(&worst_peers);
     match worst {
-        PeerHealth::Silent => {
-            LaneState::new(Fill::SILENT, format!("{role}, no pong from {peers}"), role)
+        PeerHealth::PingUnanswered => {
+            LaneAppearance::new(Fill::SILENT, format!("{role}, no pong from {peers}"), role)
         }
         PeerHealth::Suspected => {
-            LaneState::new(Fill::PFAIL, format!("{role}, sees {peers} PFAIL"), "sees PFAIL")
+            LaneAppearance::new(Fill::PFAIL, format!("{role}, sees {peers} PFAIL"), "sees PFAIL")
         }
         PeerHealth::Failed => {
-            LaneState::new(Fill::FAIL, format!("{role}, sees {peers} FAIL"), "sees FAIL")
+            LaneAppearance::new(Fill::FAIL, format!("{role}, sees {peers} FAIL"), "sees FAIL")
         }
     }
 }
@@ -353,7 +359,7 @@ fn draw_lanes(
 fn draw_segment(out: &mut dyn Write, segment: &LaneSegment, x: u64, y: u64) -> io::Result<()> {
     const LABEL_PADDING: u64 = 6;
 
-    let LaneState { fill, label, short_label } = &segment.state;
+    let LaneAppearance { fill, label, short_label } = &segment.state;
     let size = format!(r#"width="{}" height="{}""#, segment.width, LANE_HEIGHT - 2);
     writeln!(out, r#"<rect x="{x}" y="{y}" {size} fill="{}"/>"#, fill.colour)?;
 
@@ -370,7 +376,7 @@ fn draw_segment(out: &mut dyn Write, segment: &LaneSegment, x: u64, y: u64) -> i
 /// apart.
 fn draw_markers(
     out: &mut dyn Write,
-    events: &[Moment],
+    events: &[PlaybackCaption],
     axis: TimeAxis,
     top: u64,
     bottom: u64,
@@ -421,7 +427,7 @@ fn text(out: &mut dyn Write, x: u64, y: u64, class: &str, text: &str) -> io::Res
         return Ok(());
     }
     let class = if class.is_empty() { String::new() } else { format!(r#" class="{class}""#) };
-    writeln!(out, r#"<text x="{x}" y="{y}"{class}>{}</text>"#, Escaped(text))
+    writeln!(out, r#"<text x="{x}" y="{y}"{class}>{}</text>"#, XmlEscaped(text))
 }
 
 fn width(text: &str) -> u64 {

@@ -15,7 +15,7 @@ use sim_store::time::{Span, Time};
 pub const ALWAYS_PERIOD: Span = PERIOD;
 
 #[derive(Clone)]
-struct StandingCheck {
+struct AlwaysCheck {
     condition: Condition,
     text: String,
     span: ByteSpan,
@@ -23,12 +23,12 @@ struct StandingCheck {
 
 /// The `expect always` steps that the script has passed.
 #[derive(Clone, Default)]
-pub(crate) struct StandingChecks {
-    checks: Vec<StandingCheck>,
+pub(crate) struct AlwaysChecks {
+    checks: Vec<AlwaysCheck>,
     last_checked: Time,
 }
 
-impl StandingChecks {
+impl AlwaysChecks {
     pub(crate) fn is_empty(&self) -> bool {
         self.checks.is_empty()
     }
@@ -37,7 +37,7 @@ impl StandingChecks {
         self.checks.iter().map(|check| &check.condition)
     }
 
-    pub(super) fn due(&self) -> Time {
+    pub(super) fn next_check_time(&self) -> Time {
         if self.is_empty() { NEVER } else { self.last_checked + ALWAYS_PERIOD }
     }
 }
@@ -46,40 +46,40 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn expect_always(&mut self, condition: &Condition, text: &str) -> RunResult {
         let script = self.script_mut();
         let span = script.span.clone();
-        script.standing.checks.push(StandingCheck {
+        script.always_checks.checks.push(AlwaysCheck {
             condition: condition.clone(),
             text: text.to_owned(),
             span,
         });
-        self.run_standing_checks()
+        self.run_always_checks()
     }
 
     /// Fails at the first `expect always` step that does not hold now.
-    pub(super) fn run_standing_checks(&mut self) -> RunResult {
+    pub(super) fn run_always_checks(&mut self) -> RunResult {
         let now = self.now();
-        self.script_mut().standing.last_checked = now;
+        self.script_mut().always_checks.last_checked = now;
 
-        for index in 0..self.script().standing.checks.len() {
-            let condition = &self.script().standing.checks[index].condition;
+        for index in 0..self.script().always_checks.checks.len() {
+            let condition = &self.script().always_checks.checks[index].condition;
             let mut watched = WatchedCondition::new(self.plan(), condition);
             if watched.holds(&*self.view()) {
                 continue;
             }
-            let observed = watched.found(&*self.view());
+            let observed = watched.observed_state(&*self.view());
 
             // A live session continues after a failure, which must not recur in every later step.
-            let failed = self.script_mut().standing.checks.remove(index);
+            let failed = self.script_mut().always_checks.checks.remove(index);
             let message =
                 format!("this expectation does not hold at +{}", human_readable(Span(now.0)));
-            let failure = Diagnostic::new(message, failed.span, observed.found);
+            let failure = Diagnostic::new(message, failed.span, observed.description);
             return Err(Halt::Failed(Ending::Unexpected, failure));
         }
         Ok(())
     }
 
     /// Reports the `expect always` steps as met, at the end of the script.
-    pub(super) fn end_standing_checks(&mut self) -> RunResult {
-        for check in std::mem::take(&mut self.script_mut().standing.checks) {
+    pub(super) fn end_always_checks(&mut self) -> RunResult {
+        for check in std::mem::take(&mut self.script_mut().always_checks.checks) {
             self.emit(RecordEvent::Met(check.text))?;
         }
         Ok(())

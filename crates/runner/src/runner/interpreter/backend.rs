@@ -2,7 +2,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{
-    CliProgress, ClusterView, Observed, Patience, QueryVerdict, ScriptState, WaitGoal,
+    CliProgress, ClusterView, QueryVerdict, ReplyTimeout, ScriptState, StateAtFailure, WaitGoal,
 };
 use crate::runner::record::{RecordEvent, Sink};
 use sim_engine::invariants::Invariant;
@@ -21,17 +21,17 @@ use sim_store::time::{Span, Time};
 #[derive(Debug, Clone, Copy)]
 pub enum ScriptEvent<'a> {
     /// The step with this index is about to run. This is emitted before waiting for its `at` time.
-    Reached(usize),
+    StepReached(usize),
     Starting,
     /// redis-cli is about to run in the foreground.
     RedisCli(&'a RedisCli),
     /// An action or wait step has succeeded.
     Completed(&'a PlannedStep),
     /// A step has ended, successfully or not.
-    Left,
+    StepEnded,
     /// A fault's `for` duration has expired. The backend must stop holding the messages that match
     /// these filters.
-    Undone(&'a [MessageFilter]),
+    FaultExpired(&'a [MessageFilter]),
 }
 
 /// The nodes, network and clock on which a scenario runs. `'p` is the lifetime of the plan.
@@ -51,7 +51,7 @@ pub trait Backend<'p> {
 
     /// Like [`Backend::sink`], but returns `None` if the sink discards records. Callers can then skip
     /// building expensive ones.
-    fn reading_sink(&mut self) -> Option<&mut dyn Sink> {
+    fn active_sink(&mut self) -> Option<&mut dyn Sink> {
         self.sink().filter(|sink| sink.reads())
     }
 
@@ -132,12 +132,12 @@ pub trait Backend<'p> {
     }
     /// Returns a hint for a failed expectation. This hint takes precedence over the condition's
     /// default hint.
-    fn explain_unmet(&self) -> Option<String> {
+    fn failed_expectation_hint(&self) -> Option<String> {
         None
     }
     /// Executes `expect invariants`, which fails unless the backend has a checker.
     fn expect_invariants(&mut self, _which: &[Invariant], _text: &str) -> RunResult {
-        self.script().untested("this backend cannot check invariants")
+        self.script().fail_as_unverifiable("this backend cannot check invariants")
     }
 
     /// Returns the current time and the network paths that are currently cut.
@@ -150,25 +150,25 @@ pub trait Backend<'p> {
     fn inject(&mut self, faults: &[Fault]) -> RunResult {
         faults.iter().try_for_each(|fault| {
             let result = self.apply(fault);
-            self.script().accept(self.plan(), fault.nodes().first().copied(), result)
+            self.script().check_fault_result(self.plan(), fault.nodes().first().copied(), result)
         })
     }
     /// Announces a pattern, so that the backend can check later that it had an effect. `group_of`
     /// assigns each node to a partition, or is empty if the pattern always cuts the same paths.
     fn track_pattern(&mut self, _pattern: &FaultPattern, _group_of: Vec<usize>) {}
     /// Returns true if a hold is active and has not caught its message yet.
-    fn is_waiting_to_hold(&self, _filter: MessageFilter) -> bool {
+    fn has_pending_hold(&self, _filter: MessageFilter) -> bool {
         false
     }
     /// Starts a node as soon as its current process has exited.
     fn start_when_down(&mut self, node: NodeNo);
     /// Begins a step that needs control of a node's machine: `reboot`, `restart … at` or `upgrade`.
-    fn change_machine(&mut self, _step: &Step, _stays_down: bool) -> RunResult {
-        self.script().impossible("unsupported step", "this step only works in the simulator")
+    fn begin_machine_step(&mut self, _step: &Step, _stays_down: bool) -> RunResult {
+        self.script().fail_as_invalid("unsupported step", "this step only works in the simulator")
     }
     /// Executes an `upgrade` step. Real servers need its text, which selects a program.
     fn upgrade(&mut self, step: &PlannedStep) -> RunResult {
-        self.change_machine(&step.step, false)
+        self.begin_machine_step(&step.step, false)
     }
     /// Returns true while a `reboot`, `restart … at` or `upgrade` step is still shutting the node
     /// down.
@@ -186,7 +186,7 @@ pub trait Backend<'p> {
     /// Replaces a stopped node's nodes.conf.
     fn write_nodes_conf(&mut self, _node: NodeNo, _text: String) {}
     /// Returns true if a crash point is armed on the node.
-    fn is_armed(&self, _node: NodeNo) -> bool {
+    fn has_crash_point(&self, _node: NodeNo) -> bool {
         false
     }
 
@@ -195,10 +195,10 @@ pub trait Backend<'p> {
     fn transport(&mut self) -> &mut dyn Transport;
     /// Executes a read-only query on a copy of the run. Returns `None` if the query has to be sent
     /// in the run itself, where it takes time.
-    fn probe_copy(
+    fn query_on_copy(
         &mut self,
         _query: &ClientQuery,
-        _: Patience,
+        _: ReplyTimeout,
         _step_end: Time,
     ) -> Option<RunResult<QueryVerdict>> {
         None
@@ -217,7 +217,7 @@ pub trait Backend<'p> {
         self.background_is_running() == Some(true)
     }
     /// Describes what the background redis-cli is waiting for.
-    fn describe_background(&self) -> Observed {
+    fn describe_background(&self) -> StateAtFailure {
         "redis-cli is still running".into()
     }
     /// Reports the exit of the background redis-cli and sets [`ScriptState::output`].
@@ -232,13 +232,13 @@ pub trait Backend<'p> {
     /// Audits the writes of a workload.
     fn workload_summary(&mut self, name: &str) -> RunResult<Option<WorkloadSummary>>;
     /// Returns true if the sink reads the records. Otherwise, stopped workloads are not audited.
-    fn has_reader(&self) -> bool {
+    fn has_active_sink(&self) -> bool {
         true
     }
     /// Returns true if this backend can report the given workload statistic. Expectations about
     /// unsupported statistics are reported as skipped. All others are evaluated against
     /// [`Backend::workload_summary`].
-    fn can_count(&self, _figure: Counter) -> bool {
+    fn supports_counter(&self, _figure: Counter) -> bool {
         true
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct StepClient {
     password: Option<String>,
     connections: BTreeMap<SocketAddr, ClientNo>,
     owners: BTreeMap<Slot, SocketAddr>,
-    call: Option<PendingCommand>,
+    pending: Option<PendingCommand>,
 }
 
 /// A command that has not received its final reply.
@@ -39,7 +39,7 @@ struct PendingCommand {
     command: Args,
     to: SocketAddr,
     asking: bool,
-    tries: u32,
+    attempts: u32,
     stage: StepClientStage,
     /// The event that triggered the pending retry, for causal tracing.
     reason: EventId,
@@ -95,16 +95,20 @@ pub enum NoReply {
 }
 
 impl StepClient {
-    pub(crate) fn new(home: SocketAddr, follows: bool, password: Option<String>) -> StepClient {
+    pub(crate) fn new(
+        seed_address: SocketAddr,
+        follows: bool,
+        password: Option<String>,
+    ) -> StepClient {
         StepClient {
-            seed_address: home,
+            seed_address,
             follows_redirects: follows,
             retries_refusals: true,
-            last_address: home,
+            last_address: seed_address,
             password,
             connections: BTreeMap::new(),
             owners: BTreeMap::new(),
-            call: None,
+            pending: None,
         }
     }
 
@@ -121,7 +125,8 @@ impl StepClient {
 
         let stage = StepClientStage::Backoff(net.now());
         let reason = net.current_cause();
-        self.call = Some(PendingCommand { command, to, asking: false, tries: 0, stage, reason });
+        self.pending =
+            Some(PendingCommand { command, to, asking: false, attempts: 0, stage, reason });
         self.send_or_connect(net);
     }
 
@@ -131,12 +136,12 @@ impl StepClient {
 
     /// Returns the address that the pending command has been sent to, or is about to be.
     pub(super) fn pending_address(&self) -> Option<SocketAddr> {
-        Some(self.call.as_ref()?.to)
+        Some(self.pending.as_ref()?.to)
     }
 
     /// Returns the time of the pending retry, if any.
-    pub(crate) fn wakes_at(&self) -> Option<Time> {
-        match self.call.as_ref()?.stage {
+    pub(crate) fn retry_time(&self) -> Option<Time> {
+        match self.pending.as_ref()?.stage {
             StepClientStage::Backoff(until) => Some(until),
             _ => None,
         }
@@ -146,7 +151,7 @@ impl StepClient {
     pub(crate) fn advance(&mut self, net: &mut dyn Transport) -> Option<Result<Reply, NoReply>> {
         // `net.take(client)?` returns from this function once the connection has no more events.
         loop {
-            let call = self.call.as_mut()?;
+            let call = self.pending.as_mut()?;
             match call.stage {
                 StepClientStage::Backoff(until) => {
                     if net.now() < until {
@@ -191,7 +196,7 @@ impl StepClient {
 
     /// Sends AUTH on a new connection, or the command itself if there is no password.
     fn on_connected(&mut self, net: &mut dyn Transport, client: ClientNo) {
-        let Some(call) = &mut self.call else { return };
+        let Some(call) = &mut self.pending else { return };
         self.connections.insert(call.to, client);
 
         if let Some(password) = &self.password {
@@ -207,20 +212,20 @@ impl StepClient {
             net.close(client);
         }
         if let Some(PendingCommand { stage: StepClientStage::Connecting(client), .. }) =
-            self.call.take()
+            self.pending.take()
         {
             net.close(client);
         }
     }
 
     fn end(&mut self, result: Result<Reply, NoReply>) -> Option<Result<Reply, NoReply>> {
-        self.last_address = self.call.take()?.to;
+        self.last_address = self.pending.take()?.to;
         Some(result)
     }
 
     /// Sends the command, connecting first if necessary.
     fn send_or_connect(&mut self, net: &mut dyn Transport) {
-        let Some(call) = &mut self.call else { return };
+        let Some(call) = &mut self.pending else { return };
         let Some(&client) = self.connections.get(&call.to) else {
             call.stage = StepClientStage::Connecting(net.connect(call.to));
             return;
@@ -239,11 +244,11 @@ impl StepClient {
     /// Handles a refused connection by retrying the command on the seed node, which may know the
     /// slot's new owner. Returns an error if the command cannot be retried.
     fn retry_after_refusal(&mut self, net: &dyn Transport) -> Option<NoReply> {
-        let call = self.call.as_mut()?;
+        let call = self.pending.as_mut()?;
         let closed = call.to;
         self.owners.retain(|_, owner| *owner != closed);
-        call.tries += 1;
-        if !self.retries_refusals || closed == self.seed_address || call.tries > MAX_ATTEMPTS {
+        call.attempts += 1;
+        if !self.retries_refusals || closed == self.seed_address || call.attempts > MAX_ATTEMPTS {
             return Some(NoReply::Refused);
         }
         call.reason = net.current_cause();
@@ -254,7 +259,7 @@ impl StepClient {
     }
 
     fn on_connection_lost(&mut self) -> Option<Result<Reply, NoReply>> {
-        let closed = self.call.as_ref()?.to;
+        let closed = self.pending.as_ref()?.to;
         self.connections.remove(&closed);
         self.owners.retain(|_, owner| *owner != closed);
         self.end(Err(NoReply::Lost))
@@ -262,15 +267,15 @@ impl StepClient {
 
     /// Handles MOVED, ASK and TRYAGAIN. Returns true if the command is being retried.
     fn follow_redirection(&mut self, net: &mut dyn Transport, reply: &Reply) -> bool {
-        let Some(call) = &mut self.call else { return false };
-        if !self.follows_redirects || call.tries >= MAX_ATTEMPTS {
+        let Some(call) = &mut self.pending else { return false };
+        if !self.follows_redirects || call.attempts >= MAX_ATTEMPTS {
             return false;
         }
         let Some(redirection) = reply.error().and_then(RetryInstruction::parse) else {
             return false;
         };
 
-        call.tries += 1;
+        call.attempts += 1;
         match redirection {
             RetryInstruction::Moved { slot, owner } => {
                 self.owners.insert(slot, owner);

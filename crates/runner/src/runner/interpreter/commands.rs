@@ -15,17 +15,17 @@ use sim_scenario::step::{CatFile, CliRunMode, Command, RedisCli};
 
 impl dyn Backend<'_> + '_ {
     /// Echoes a command at the prompt and runs it. `text` is the step as written.
-    pub(super) fn command(&mut self, command: &Command, text: &str) -> RunResult {
+    pub(super) fn run_command(&mut self, command: &Command, text: &str) -> RunResult {
         if let Command::RedisCli(cli) = command {
-            if let Some(moved) = self.follow_moves(cli) {
-                return self.command(&Command::RedisCli(moved), text);
+            if let Some(moved) = self.with_current_addresses(cli) {
+                return self.run_command(&Command::RedisCli(moved), text);
             }
             if let Some(error) = self.container_error(cli) {
                 return self.fail_to_start(cli, &error);
             }
             // A bare Redis command, such as `GET a`, is first given a node to connect to.
-            if let Some(connected) = self.connect_direct(cli) {
-                return self.run_in_turn(connected, text);
+            if let Some(connected) = self.clis_for_bare_command(cli) {
+                return self.run_sequentially(connected, text);
             }
             self.notify(ScriptEvent::RedisCli(cli))?;
         }
@@ -41,7 +41,7 @@ impl dyn Backend<'_> + '_ {
             Command::RedisCli(cli) => {
                 self.announce_cli(cli, None);
                 self.watch_pods(cli, false);
-                self.watch_failover_of(cli);
+                self.watch_cli_failover(cli);
                 self.run_redis_cli(&self.with_password(cli))
             }
             Command::Version => self.print(Channel::Stdout, &self.server_version()),
@@ -58,7 +58,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Returns the invocation with the current addresses of the nodes that it names, if it names any.
-    pub(super) fn follow_moves(&self, cli: &RedisCli) -> Option<RedisCli> {
+    pub(super) fn with_current_addresses(&self, cli: &RedisCli) -> Option<RedisCli> {
         cli.with_current_addresses(&self.plan().roster, |node| self.view().address(node))
     }
 
@@ -76,7 +76,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     pub(super) fn announce_cli(&mut self, cli: &RedisCli, delayed_step: Option<&str>) {
-        if self.reading_sink().is_none() {
+        if self.active_sink().is_none() {
             return;
         }
         let target = self.target_of(cli);
@@ -86,7 +86,7 @@ impl dyn Backend<'_> + '_ {
             target,
             delayed_step: delayed_step.map(str::to_owned),
         };
-        if let Some(sink) = self.reading_sink() {
+        if let Some(sink) = self.active_sink() {
             sink.hooks().cli_started(&start);
         }
     }
@@ -112,10 +112,10 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Runs each redis-cli, and keeps the output of all of them for `expect output`.
-    fn run_in_turn(&mut self, invocations: Vec<RedisCli>, text: &str) -> RunResult {
+    fn run_sequentially(&mut self, invocations: Vec<RedisCli>, text: &str) -> RunResult {
         let mut outputs = Vec::new();
         for cli in invocations {
-            self.command(&Command::RedisCli(cli), text)?;
+            self.run_command(&Command::RedisCli(cli), text)?;
             let script = self.script();
             outputs.push(StoredOutput {
                 text: script.output.clone(),
@@ -127,7 +127,7 @@ impl dyn Backend<'_> + '_ {
         script.output = outputs.iter().map(|output| output.text.as_str()).collect();
         // A pipeline can hide an error, so the output alone does not show it.
         if let Some(failed) =
-            outputs.iter().find(|output| output.checked().unexpected_error().is_some())
+            outputs.iter().find(|output| output.as_checked().unexpected_error().is_some())
         {
             script.output_source = failed.source.clone();
         }
@@ -140,7 +140,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Returns a redis-cli for each target of a bare Redis command (one without `redis-cli`).
-    pub(super) fn connect_direct(&self, cli: &RedisCli) -> Option<Vec<RedisCli>> {
+    pub(super) fn clis_for_bare_command(&self, cli: &RedisCli) -> Option<Vec<RedisCli>> {
         let CliRunMode::Direct(named) = cli.mode else { return None };
         let mut nodes =
             cli.targets.as_ref().map_or_else(Vec::new, |target| self.target_nodes(target));

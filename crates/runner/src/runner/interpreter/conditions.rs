@@ -8,7 +8,7 @@ mod health;
 mod obstacles;
 
 pub(super) use health::is_cut_from_majority;
-pub(crate) use health::{Redirects, Serving, Unserved, is_unserved, long_pause};
+pub(crate) use health::{RedirectScope, ServingTopology, UnservedReason, is_unserved, long_pause};
 
 use crate::runner::interpreter::output_check::CheckedOutput;
 use crate::runner::interpreter::truth::Truth;
@@ -26,7 +26,7 @@ pub(crate) struct WatchedCondition<'a> {
     plan: &'a Plan,
     pub(super) condition: &'a Condition,
     output: CheckedOutput<'a>,
-    reader: Reader,
+    mode: EvaluationMode,
     /// The node that failed the condition last time. Checking it first usually avoids a scan of the
     /// whole cluster.
     last_failed: NodeNo,
@@ -36,7 +36,7 @@ pub(crate) struct WatchedCondition<'a> {
 
 /// Determines the value of a condition on a node that cannot answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Reader {
+enum EvaluationMode {
     /// A step needs evidence, so the condition is unanswered.
     Step,
     /// An explanation of the run reads the memory of a frozen process, and takes every statement
@@ -46,12 +46,12 @@ enum Reader {
 
 impl<'a> WatchedCondition<'a> {
     pub(crate) fn new(plan: &'a Plan, condition: &'a Condition) -> WatchedCondition<'a> {
-        let output = CheckedOutput::of_text("");
+        let output = CheckedOutput::from_text("");
         WatchedCondition {
             plan,
             condition,
             output,
-            reader: Reader::Step,
+            mode: EvaluationMode::Step,
             last_failed: NodeNo(0),
             last_unserved: None,
         }
@@ -62,9 +62,9 @@ impl<'a> WatchedCondition<'a> {
         WatchedCondition { output, ..self }
     }
 
-    /// Selects [`Reader::Observer`], for which no condition is unanswered.
+    /// Selects [`EvaluationMode::Observer`], for which no condition is unanswered.
     pub(crate) fn for_observer(self) -> WatchedCondition<'a> {
-        WatchedCondition { reader: Reader::Observer, ..self }
+        WatchedCondition { mode: EvaluationMode::Observer, ..self }
     }
 
     /// Returns true if the condition is known to hold.
@@ -86,7 +86,7 @@ impl<'a> WatchedCondition<'a> {
         match condition {
             // Compound conditions.
             Condition::Not(inner) => match self.evaluate(view, inner) {
-                Truth::Unanswered if self.reader == Reader::Observer => Truth::True,
+                Truth::Unknown if self.mode == EvaluationMode::Observer => Truth::True,
                 value => !value,
             },
             Condition::EachRunning(per_node) => {
@@ -101,19 +101,21 @@ impl<'a> WatchedCondition<'a> {
             // Conditions on the whole cluster.
             Condition::Cluster(state) => {
                 let expects_ok = *state == ClusterInfoState::Ok;
-                self.on_all(view, |_, is_ok| is_ok == expects_ok)
+                self.evaluate_on_all(view, |_, is_ok| is_ok == expects_ok)
             }
             Condition::Healthy => {
-                let is_ok = self.on_all(view, |_, is_ok| is_ok) == Truth::True;
+                let is_ok = self.evaluate_on_all(view, |_, is_ok| is_ok) == Truth::True;
                 if !is_ok {
                     return Truth::False;
                 }
-                self.slots_are_served(view, Redirects::OfAllNodes)
+                self.slots_are_served(view, RedirectScope::AllNodes)
             }
-            Condition::Served => self.slots_are_served(view, Redirects::OfServingMasters),
+            Condition::Served => self.slots_are_served(view, RedirectScope::ServingMasters),
             // No instant shows this, so only `wait until` accepts it. See `settling`.
-            Condition::Settled => Truth::Unanswered,
-            Condition::EpochsDiffer => self.on_all(view, |node, _| epochs_differ(view, node)),
+            Condition::Settled => Truth::Unknown,
+            Condition::EpochsDiffer => {
+                self.evaluate_on_all(view, |node, _| epochs_differ(view, node))
+            }
             Condition::NodesAgree => self.slot_maps_agree(view),
             Condition::SlotOwner(slot, owner) => self.all_see_owner(view, *slot, *slot, *owner),
             Condition::RangeOwner(first, last, owner) => {
@@ -122,28 +124,33 @@ impl<'a> WatchedCondition<'a> {
 
             // Conditions on one node.
             Condition::Running(node, running) => Truth::from(view.is_up(*node) == *running),
-            Condition::State(node, state) => self.on_node(view, *node, || {
+            Condition::State(node, state) => self.evaluate_on_node(view, *node, || {
                 Some(view.state_ok(*node)? == (*state == ClusterInfoState::Ok))
             }),
-            Condition::SlotCount(node, comparison, count) => self.on_node(view, *node, || {
-                Some(comparison.holds(view.myself(*node)?.slot_count.into(), *count))
-            }),
-            Condition::KnownNodes(node, count) => {
-                self.on_node(view, *node, || Some(view.known_nodes(*node)? as u64 == *count))
+            Condition::SlotCount(node, comparison, count) => {
+                self.evaluate_on_node(view, *node, || {
+                    Some(comparison.holds(view.myself(*node)?.slot_count.into(), *count))
+                })
             }
+            Condition::KnownNodes(node, count) => self
+                .evaluate_on_node(view, *node, || Some(view.known_nodes(*node)? as u64 == *count)),
             Condition::PeerStatus(node, subject, status) => {
-                self.on_node(view, *node, || sees(view, *node, *subject, *status))
+                self.evaluate_on_node(view, *node, || {
+                    peer_has_status(view, *node, *subject, *status)
+                })
             }
-            Condition::Field(node, field, comparison, operand) => self.on_node(view, *node, || {
-                let info = view.info(*node)?;
-                let operand_value = match operand {
-                    FieldOperand::Number(value) => *value,
-                    FieldOperand::Field(other) => number(&info, other),
-                };
-                Some(comparison.holds(number(&info, field), operand_value))
-            }),
+            Condition::Field(node, field, comparison, operand) => {
+                self.evaluate_on_node(view, *node, || {
+                    let info = view.info(*node)?;
+                    let operand_value = match operand {
+                        FieldOperand::Number(value) => *value,
+                        FieldOperand::Field(other) => numeric_info_field(&info, other),
+                    };
+                    Some(comparison.holds(numeric_info_field(&info, field), operand_value))
+                })
+            }
             Condition::Key(node, key, expected) => {
-                self.on_node(view, *node, || has_value(view, *node, key, expected))
+                self.evaluate_on_node(view, *node, || has_value(view, *node, key, expected))
             }
 
             Condition::Output(text) => self.output.contains(text),
@@ -153,38 +160,38 @@ impl<'a> WatchedCondition<'a> {
     fn slots_are_served<V: ClusterView + ?Sized>(
         &mut self,
         view: &V,
-        redirects: Redirects,
+        redirects: RedirectScope,
     ) -> Truth {
         if self.last_unserved.is_some_and(|slot| is_unserved(self.plan, view, slot)) {
             return Truth::False;
         }
-        let unserved = Unserved::find(self.plan, view, redirects);
-        self.last_unserved = unserved.and_then(Unserved::slot);
+        let unserved = UnservedReason::find(self.plan, view, redirects);
+        self.last_unserved = unserved.and_then(UnservedReason::slot);
         Truth::from(unserved.is_none())
     }
 
     /// Evaluates a condition on one node. `holds` returns `None` if the node has no answer.
-    fn on_node<V: ClusterView + ?Sized>(
+    fn evaluate_on_node<V: ClusterView + ?Sized>(
         &self,
         view: &V,
         node: NodeNo,
         holds: impl FnOnce() -> Option<bool>,
     ) -> Truth {
-        if self.reader == Reader::Step && is_frozen(view.status(node)) {
-            return Truth::Unanswered;
+        if self.mode == EvaluationMode::Step && is_frozen(view.status(node)) {
+            return Truth::Unknown;
         }
-        holds().map_or(Truth::Unanswered, Truth::from)
+        holds().map_or(Truth::Unknown, Truth::from)
     }
 
     /// Checks that all running members have the same slot map as the first one.
     fn slot_maps_agree<V: ClusterView + ?Sized>(&mut self, view: &V) -> Truth {
         let first = self.plan.roster.members().find(|&node| is_active(self.plan, view, node));
         let Some(first) = first.filter(|&node| view.state_ok(node).is_some()) else {
-            return Truth::Unanswered;
+            return Truth::Unknown;
         };
 
         let expected = view.slot_ranges(first);
-        self.on_all(view, |node, _| view.slot_ranges(node) == expected)
+        self.evaluate_on_all(view, |node, _| view.slot_ranges(node) == expected)
     }
 
     /// Checks that all running members assign a range of slots to `owner`, where `None` means
@@ -198,10 +205,10 @@ impl<'a> WatchedCondition<'a> {
     ) -> Truth {
         let id = owner.and_then(|owner| view.id(owner));
         if owner.is_some() && id.is_none() {
-            return self.on_all(view, |_, _| false);
+            return self.evaluate_on_all(view, |_, _| false);
         }
 
-        self.on_all(view, |node, _| {
+        self.evaluate_on_all(view, |node, _| {
             if view.owner(node, last) != id {
                 return false;
             }
@@ -216,7 +223,7 @@ impl<'a> WatchedCondition<'a> {
 
     /// Checks `holds` on every running cluster member. Its second argument is true if the node's
     /// cluster state is `ok`.
-    fn on_all<V: ClusterView + ?Sized>(
+    fn evaluate_on_all<V: ClusterView + ?Sized>(
         &mut self,
         view: &V,
         holds: impl Fn(NodeNo, bool) -> bool,
@@ -238,7 +245,7 @@ impl<'a> WatchedCondition<'a> {
                 return Truth::False;
             }
         }
-        if has_answer && is_complete { Truth::True } else { Truth::Unanswered }
+        if has_answer && is_complete { Truth::True } else { Truth::Unknown }
     }
 }
 
@@ -309,7 +316,7 @@ pub(super) fn was_removed<V: ClusterView + ?Sized>(plan: &Plan, view: &V, node: 
 
 /// Returns the subconditions of a compound condition. For `EachRunning`, nodes that are not running are
 /// skipped.
-fn parts<'v, 'c: 'v>(
+fn subconditions<'v, 'c: 'v>(
     plan: &'v Plan,
     view: &'v dyn ClusterView,
     condition: &'c Condition,
@@ -328,7 +335,7 @@ fn parts<'v, 'c: 'v>(
 
 /// Returns true if `subject` has the given status in the node table of `node`, or `None` if that node
 /// has no table.
-fn sees<V: ClusterView + ?Sized>(
+fn peer_has_status<V: ClusterView + ?Sized>(
     view: &V,
     node: NodeNo,
     subject: NodeNo,
@@ -377,7 +384,7 @@ fn epochs_differ<V: ClusterView + ?Sized>(view: &V, node: NodeNo) -> bool {
 
 /// Returns a numeric CLUSTER INFO field. Redis omits message counters that are zero, so a missing
 /// field is 0 (§10.1).
-pub(super) fn number(info: &str, field: &Field) -> u64 {
+pub(super) fn numeric_info_field(info: &str, field: &Field) -> u64 {
     info_field(info, &field.0).and_then(|value| value.parse().ok()).unwrap_or(0)
 }
 
@@ -395,7 +402,7 @@ fn has_status(&PeerEntry { flags, is_connected, .. }: &PeerEntry, status: PeerSt
     }
 }
 
-pub(crate) fn status_word(status: ProcessStatus) -> &'static str {
+pub(crate) fn status_name(status: ProcessStatus) -> &'static str {
     match status {
         ProcessStatus::Down => "stopped",
         ProcessStatus::Starting => "starting",

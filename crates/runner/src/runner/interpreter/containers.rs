@@ -13,7 +13,7 @@ use sim_store::time::Span;
 pub(super) const EXEC_REFUSED: &str = "Error: container ";
 
 /// The part of a step that has an effect.
-pub(super) enum Selection {
+pub(super) enum ContainerSelection {
     Whole,
     /// Contains the step without the nodes that it leaves alone.
     Part(Box<PlannedStep>),
@@ -50,33 +50,33 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Leaves out the nodes that a command of Compose would not change.
-    pub(super) fn select_containers(&self, step: &PlannedStep) -> Selection {
-        let Step::Process(action, nodes) = &step.step else { return Selection::Whole };
+    pub(super) fn select_containers(&self, step: &PlannedStep) -> ContainerSelection {
+        let Step::Process(action, nodes) = &step.step else { return ContainerSelection::Whole };
         if !step.container_rules.is_some_and(|rules| rules.skips_unchanged) {
-            return Selection::Whole;
+            return ContainerSelection::Whole;
         }
-        let Some(required) = RequiredState::of(*action) else { return Selection::Whole };
+        let Some(required) = RequiredState::of(*action) else { return ContainerSelection::Whole };
 
         let mut selected = nodes.clone();
         selected.retain(|&node| required.includes(self.status(node)));
         if selected.len() == nodes.len() {
-            return Selection::Whole;
+            return ContainerSelection::Whole;
         }
 
         if selected.is_empty() {
-            let state = required.word();
+            let state = required.name();
             let reason = match nodes.len() {
                 1 => format!("the container is not {state}"),
                 _ => format!("none of these containers is {state}"),
             };
-            let already = Some(StepDuration::skip_note(&reason));
-            let took = StepDuration { time: Span::ZERO, already };
-            return Selection::Nothing(RecordEvent::Step(step.text.clone(), took));
+            let remark = Some(StepDuration::skip_note(&reason));
+            let duration = StepDuration { time: Span::ZERO, already: remark };
+            return ContainerSelection::Nothing(RecordEvent::Step(step.text.clone(), duration));
         }
 
         let part = TimedStep { duration: step.duration, ..Step::Process(*action, selected).into() };
         let text = part.line(&self.plan().roster).unwrap_or_else(UnwritableStep::into_line);
-        Selection::Part(Box::new(PlannedStep { text, step: part.step, ..step.clone() }))
+        ContainerSelection::Part(Box::new(PlannedStep { text, step: part.step, ..step.clone() }))
     }
 }
 
@@ -115,7 +115,7 @@ impl RequiredState {
         }
     }
 
-    fn word(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             RequiredState::Stopped => "stopped",
             RequiredState::Running | RequiredState::RunningOrPaused => "running",

@@ -1,7 +1,7 @@
 //! The deadline of a step in a live session, and its repetition in a replay.
 //!
 //! A session has no time limit that could end a stuck step. Instead, each step gets a timer that
-//! checks its progress. When the deadline expires, that timer returns [`Halt::TimeUp`], so it ends
+//! checks its progress. When the deadline expires, that timer returns [`Halt::TimeLimit`], so it ends
 //! any step that advances the clock.
 //!
 //! A replay does not judge progress again. It ends the step after the recorded time, so a change to
@@ -20,9 +20,9 @@ use sim_store::time::{Span, Time};
 /// The time for which a step may make no progress. It is also the default `within` of `wait until`.
 pub const STEP_TIMEOUT: Span = Span::secs(300);
 /// A slow cluster raises the timeout to this many node timeouts, which covers a failover.
-const NODE_TIMEOUTS: u64 = 4;
+const MIN_NODE_TIMEOUTS: u64 = 4;
 /// A slow network raises the timeout to this many delays, which covers a redirected command.
-const NETWORK_DELAYS: u64 = 16;
+const MIN_NETWORK_DELAYS: u64 = 16;
 /// The longest that a step may take beyond the durations that it states. Any pending event might be
 /// the one that the step waits for, so without this bound, an unrelated `for 8000h` would keep a
 /// stuck step running for that long.
@@ -105,18 +105,18 @@ impl ScriptState {
         });
     }
 
-    /// Removes the deadline of a step that has run for `took`. Returns true if it had expired, and
+    /// Removes the deadline of a step that has run for `elapsed`. Returns true if it had expired, and
     /// in that case replaces the step's error by a timeout.
-    pub(crate) fn clear_deadline(&mut self, took: Span, outcome: &mut RunResult) -> bool {
+    pub(crate) fn clear_deadline(&mut self, elapsed: Span, outcome: &mut RunResult) -> bool {
         if !std::mem::take(&mut self.deadline).has_expired() {
             return false;
         }
         let awaited = match outcome {
             Err(Halt::Failed(_, failure)) => std::mem::take(&mut failure.label),
-            Err(Halt::TimeUp) => "the step has not ended".to_owned(),
+            Err(Halt::TimeLimit) => "the step has not ended".to_owned(),
             Ok(()) | Err(Halt::Cancelled) => return true,
         };
-        let message = format!("timed out after {}", human_readable(took));
+        let message = format!("timed out after {}", human_readable(elapsed));
         let failure = Diagnostic::new(message, self.span.clone(), awaited);
         *outcome = Err(Halt::Failed(Ending::InVain, failure));
         true
@@ -137,7 +137,7 @@ impl dyn Backend<'_> + '_ {
             }
         }
         self.script_mut().deadline = Deadline::Expired;
-        Err(Halt::TimeUp)
+        Err(Halt::TimeLimit)
     }
 
     /// Updates `watch`, and returns false if the step is stuck.
@@ -163,8 +163,8 @@ impl dyn Backend<'_> + '_ {
     fn step_timeout(&self) -> Span {
         let view = self.view();
         let node_timeouts = self.plan().roster.all().filter_map(|node| view.node_timeout(node));
-        let failover = node_timeouts.max().unwrap_or_default().times(NODE_TIMEOUTS);
-        let round_trips = self.script().faults.longest_delay().times(NETWORK_DELAYS);
+        let failover = node_timeouts.max().unwrap_or_default().times(MIN_NODE_TIMEOUTS);
+        let round_trips = self.script().faults.longest_delay().times(MIN_NETWORK_DELAYS);
         STEP_TIMEOUT.max(failover).max(round_trips)
     }
 
@@ -175,7 +175,7 @@ impl dyn Backend<'_> + '_ {
         describe: impl FnOnce(&Self) -> String,
     ) -> RunResult<T> {
         match outcome {
-            Err(Halt::TimeUp) if self.script().deadline.has_expired() => {
+            Err(Halt::TimeLimit) if self.script().deadline.has_expired() => {
                 let span = self.script().span.clone();
                 Err(Halt::Failed(Ending::Limit, Diagnostic::new("timed out", span, describe(self))))
             }

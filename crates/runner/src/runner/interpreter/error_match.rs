@@ -11,9 +11,9 @@ pub(super) enum ErrorMatch {
     /// The text is absent, or is only a fragment, such as a digit of an address.
     Accidental,
     /// The text is one word of the message, which could also be meant as a value.
-    Word,
+    SingleWord,
     /// The text has the error code, several words of the message, or all of it.
-    Named,
+    Explicit,
 }
 
 impl ErrorMatch {
@@ -23,7 +23,7 @@ impl ErrorMatch {
             return ErrorMatch::Accidental;
         }
         if expected == message(error) {
-            return ErrorMatch::Named;
+            return ErrorMatch::Explicit;
         }
         let places = error.match_indices(expected).map(|(start, _)| start..start + expected.len());
         places.map(|place| ErrorMatch::at(error, place)).max().unwrap_or(ErrorMatch::Accidental)
@@ -38,7 +38,7 @@ impl ErrorMatch {
     fn at(error: &str, place: Range<usize>) -> ErrorMatch {
         let text = &error[place.clone()];
         if text.contains(' ') {
-            return ErrorMatch::Named;
+            return ErrorMatch::Explicit;
         }
 
         // The colon of an address is a boundary itself, so `:7002` is a whole port.
@@ -52,9 +52,9 @@ impl ErrorMatch {
         // An error can quote another one, as in `ERR Target instance replied with error: BUSYKEY`.
         let word = text.trim_matches(|c: char| !c.is_alphanumeric());
         if is_code(word) || word.eq_ignore_ascii_case("error") {
-            return ErrorMatch::Named;
+            return ErrorMatch::Explicit;
         }
-        ErrorMatch::Word
+        ErrorMatch::SingleWord
     }
 }
 
@@ -92,7 +92,7 @@ pub(super) fn name_of_error(error: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::ErrorMatch::{Accidental, Named, Word};
+    use super::ErrorMatch::{Accidental, Explicit, SingleWord};
     use super::*;
 
     const MOVED: &str = "MOVED 12182 127.0.0.1:7002";
@@ -100,11 +100,11 @@ mod tests {
     #[test]
     fn only_a_code_or_several_words_name_an_error() {
         for (expected, grade) in [
-            ("MOVED", Named),
-            ("12182 127.0.0.1", Named),
-            ("7002", Word),
-            (":7002", Word),
-            ("127.0.0.1:", Word),
+            ("MOVED", Explicit),
+            ("12182 127.0.0.1", Explicit),
+            ("7002", SingleWord),
+            (":7002", SingleWord),
+            ("127.0.0.1:", SingleWord),
             (":700", Accidental),
             ("1:", Accidental),
             (":", Accidental),
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn wildcards_name_no_error() {
-        assert_eq!(ErrorMatch::of_pattern(MOVED, "MOVED *"), Named);
+        assert_eq!(ErrorMatch::of_pattern(MOVED, "MOVED *"), Explicit);
         assert_eq!(ErrorMatch::of_pattern(MOVED, "?*"), Accidental);
         assert_eq!(ErrorMatch::of_pattern(MOVED, "*[0-9]*"), Accidental);
     }

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::runner::interpreter::active_faults::{FaultId, Setting, Target};
-use crate::runner::interpreter::{Already, Backend, ScriptEvent};
+use crate::runner::interpreter::active_faults::{FaultId, FaultSetting, FaultedProperty};
+use crate::runner::interpreter::{Backend, ScriptEvent, StepRemark};
 use crate::runner::record::{Ending, StepDuration};
 use crate::runner::{Halt, RunResult};
 use sim_engine::stage::NEVER;
@@ -20,24 +20,25 @@ pub(super) const ALREADY_CUT: &str = "all these paths are already cut";
 
 impl dyn Backend<'_> + '_ {
     /// Applies a fault, or fails the current step.
-    pub(crate) fn must_apply(&mut self, fault: &Fault) -> RunResult {
+    pub(crate) fn apply_or_fail(&mut self, fault: &Fault) -> RunResult {
         let result = self.apply(fault);
-        self.script().accept(self.plan(), fault.nodes().first().copied(), result)
+        self.script().check_fault_result(self.plan(), fault.nodes().first().copied(), result)
     }
 
     /// Applies a fault that does not come from a step. It overlaps with timed faults like a step
     /// without `for`, but is allowed to have no effect.
     pub(crate) fn apply_permanently(&mut self, fault: &Fault) -> Result<(), FaultError> {
         let faults = std::slice::from_ref(fault);
-        self.forget_ended_pauses(faults);
+        self.remove_ended_pauses(faults);
         // If a timed fault has put the same setting in place, only its end needs to change.
-        let covered_until = Setting::of(fault).and_then(|setting| self.covered_until(setting));
+        let covered_until =
+            FaultSetting::of(fault).and_then(|setting| self.redundant_until(setting));
         let only_prolongs = covered_until.is_some_and(|until| until != NEVER);
         if !only_prolongs {
             self.apply(fault)?;
         }
-        self.forget_repaired(fault);
-        self.note_aftereffects(faults);
+        self.remove_repaired_faults(fault);
+        self.record_lasting_effects(faults);
 
         // Register the setting without an end, so that the expiry of another fault keeps it.
         let id = self.script_mut().faults.new_id();
@@ -60,16 +61,16 @@ impl dyn Backend<'_> + '_ {
 
     /// Injects the faults of a step, which are all of the same kind, and schedules their end.
     /// Returns `None` if they were injected, or a note that explains why the step was skipped.
-    pub(super) fn start_faults(&mut self, step: &PlannedStep) -> RunResult<Already> {
+    pub(super) fn start_faults(&mut self, step: &PlannedStep) -> RunResult<StepRemark> {
         let faults = step.step.faults();
         let settings = self.settings_of(&faults);
-        let ends_at = step.duration.map_or(NEVER, |lasts| self.now() + lasts);
-        self.forget_ended_pauses(&faults);
+        let ends_at = step.duration.map_or(NEVER, |duration| self.now() + duration);
+        self.remove_ended_pauses(&faults);
 
         // The step is redundant if active faults keep all of its settings in place for as long.
         // `None` is the minimum as soon as one setting is not in place at all.
         let covered_until =
-            settings.iter().map(|&setting| self.covered_until(setting)).min().flatten();
+            settings.iter().map(|&setting| self.redundant_until(setting)).min().flatten();
         let has_effect = covered_until.is_none_or(|covered| covered < ends_at);
         if has_effect {
             self.check_repair_has_effect(&faults)?;
@@ -77,18 +78,18 @@ impl dyn Backend<'_> + '_ {
         } else {
             match self.reject_redundant(&faults) {
                 // A timed fault inside a longer one is an ordinary overlap, not a mistake.
-                Err(Halt::Failed(Ending::Impossible, why)) if covered_until != Some(NEVER) => {
-                    return Ok(Some(StepDuration::skip_note(&why.label)));
+                Err(Halt::Failed(Ending::Impossible, reason)) if covered_until != Some(NEVER) => {
+                    return Ok(Some(StepDuration::skip_note(&reason.label)));
                 }
                 outcome => outcome?,
             }
         }
 
-        self.note_aftereffects(&faults);
+        self.record_lasting_effects(&faults);
         let active_faults = &mut self.script_mut().faults;
         let id = active_faults.new_id();
         for setting in settings {
-            if let Setting::Pause(node, _) = setting
+            if let FaultSetting::Pause(node, _) = setting
                 && step.container_rules.is_some()
             {
                 active_faults.frozen.insert(node);
@@ -112,13 +113,15 @@ impl dyn Backend<'_> + '_ {
                 continue;
             };
             match fallback {
-                Setting::Cut(from, to, _) => reopened_paths.push((from, to)),
-                Setting::Hold(filter, _) => released_holds.push(filter),
-                Setting::Pause(node, _) => repairs.push(Fault::Resume(node)),
-                Setting::Delay(from, to, delay) => repairs.push(Fault::Delay(from, to, delay)),
-                Setting::Loss(from, to, loss) => repairs.push(Fault::Loss(from, to, loss)),
-                Setting::Disk(node, sync_time) => repairs.push(Fault::SlowDisk(node, sync_time)),
-                Setting::Drift(node, drift) => repairs.push(Fault::Drift(node, drift)),
+                FaultSetting::Cut(from, to, _) => reopened_paths.push((from, to)),
+                FaultSetting::Hold(filter, _) => released_holds.push(filter),
+                FaultSetting::Pause(node, _) => repairs.push(Fault::Resume(node)),
+                FaultSetting::Delay(from, to, delay) => repairs.push(Fault::Delay(from, to, delay)),
+                FaultSetting::Loss(from, to, loss) => repairs.push(Fault::Loss(from, to, loss)),
+                FaultSetting::Disk(node, sync_time) => {
+                    repairs.push(Fault::SlowDisk(node, sync_time))
+                }
+                FaultSetting::Drift(node, drift) => repairs.push(Fault::Drift(node, drift)),
             }
         }
         if !reopened_paths.is_empty() {
@@ -136,60 +139,61 @@ impl dyn Backend<'_> + '_ {
             // This fails only if a paused process has been resumed or killed in the meantime.
             let _ = self.apply(repair);
         }
-        self.note_aftereffects(&repairs);
-        self.notify(ScriptEvent::Undone(&released_holds))
+        self.record_lasting_effects(&repairs);
+        self.notify(ScriptEvent::FaultExpired(&released_holds))
     }
 
-    fn note_aftereffects(&mut self, faults: &[Fault]) {
+    fn record_lasting_effects(&mut self, faults: &[Fault]) {
         let now = self.now();
         for fault in faults {
-            self.script_mut().faults.note_aftereffects(fault, now);
+            self.script_mut().faults.record_lasting_effects(fault, now);
         }
     }
 
     /// Returns the network without its cuts, so that a new fault claims all of its paths.
-    pub(super) fn intact_network(&self) -> NetworkBaseline {
+    pub(super) fn network_without_cuts(&self) -> NetworkBaseline {
         let nodes = self.plan().nodes.len() as u32;
         NetworkBaseline { start: self.now(), nodes, cut: BTreeSet::new() }
     }
 
-    fn settings_of(&self, faults: &[Fault]) -> Vec<Setting> {
+    fn settings_of(&self, faults: &[Fault]) -> Vec<FaultSetting> {
         let mut settings = Vec::new();
         for fault in faults {
             match fault {
                 Fault::Partition(groups) => {
-                    for (from, to) in self.intact_network().paths_between(groups) {
-                        settings.push(Setting::Cut(from.into(), to.into(), true));
+                    for (from, to) in self.network_without_cuts().paths_between(groups) {
+                        settings.push(FaultSetting::Cut(from.into(), to.into(), true));
                     }
                 }
                 Fault::Cut(paths) => {
-                    settings.extend(paths.iter().map(|&(from, to)| Setting::Cut(from, to, true)));
+                    settings
+                        .extend(paths.iter().map(|&(from, to)| FaultSetting::Cut(from, to, true)));
                 }
-                _ => settings.extend(Setting::of(fault)),
+                _ => settings.extend(FaultSetting::of(fault)),
             }
         }
         settings
     }
 
     /// Returns the time up to which the active faults make a setting redundant, if they do.
-    fn covered_until(&self, setting: Setting) -> Option<Time> {
+    fn redundant_until(&self, setting: FaultSetting) -> Option<Time> {
         // A hold that has caught its message does not catch the next one.
-        if let Setting::Hold(filter, _) = setting
-            && !self.is_waiting_to_hold(filter)
+        if let FaultSetting::Hold(filter, _) = setting
+            && !self.has_pending_hold(filter)
         {
             return None;
         }
-        self.script().faults.lasts_until(setting)
+        self.script().faults.active_until(setting)
     }
 
     /// Fails a step that changes nothing. For the faults of a node, the backend gives the reason.
     fn reject_redundant(&mut self, faults: &[Fault]) -> RunResult {
         match faults {
             [Fault::Partition(_) | Fault::Cut(_), ..] => {
-                self.script().impossible(NO_EFFECT, ALREADY_CUT)
+                self.script().fail_as_invalid(NO_EFFECT, ALREADY_CUT)
             }
             [Fault::Delay(..) | Fault::Loss(..), ..] => {
-                self.script().impossible(NO_EFFECT, "these paths already have this setting")
+                self.script().fail_as_invalid(NO_EFFECT, "these paths already have this setting")
             }
             _ => self.inject(faults),
         }
@@ -199,15 +203,17 @@ impl dyn Backend<'_> + '_ {
         let active = &self.script().faults;
         match faults {
             [Fault::Heal] => {
-                let has_cut = active.targets().any(|target| matches!(target, Target::Cut(..)));
+                let has_cut =
+                    active.targets().any(|property| matches!(property, FaultedProperty::Cut(..)));
                 if !has_cut {
-                    return self.script().impossible(NO_EFFECT, "nothing is cut");
+                    return self.script().fail_as_invalid(NO_EFFECT, "nothing is cut");
                 }
             }
             [Fault::Mend(paths)] => {
-                let has_cut = paths.iter().any(|&(from, to)| active.affects(Target::Cut(from, to)));
+                let has_cut =
+                    paths.iter().any(|&(from, to)| active.affects(FaultedProperty::Cut(from, to)));
                 if !has_cut {
-                    return self.script().impossible(NO_EFFECT, "none of these paths is cut");
+                    return self.script().fail_as_invalid(NO_EFFECT, "none of these paths is cut");
                 }
             }
             _ => {}
@@ -219,8 +225,9 @@ impl dyn Backend<'_> + '_ {
     fn inject_changes(&mut self, faults: &[Fault], ends_at: Time) -> RunResult {
         let mut must_have_effect = Vec::new();
         for fault in faults {
-            let setting = Setting::of(fault);
-            let is_in_place = setting.is_some_and(|setting| self.covered_until(setting).is_some());
+            let setting = FaultSetting::of(fault);
+            let is_in_place =
+                setting.is_some_and(|setting| self.redundant_until(setting).is_some());
             if is_in_place {
                 continue;
             }
@@ -229,9 +236,9 @@ impl dyn Backend<'_> + '_ {
             // fault only suspends it, so it can still have its effect later.
             let suspends_slow_disk = ends_at != NEVER
                 && matches!(*fault, Fault::SlowDisk(node, _)
-                    if self.script().faults.affects(Target::Disk(node)));
+                    if self.script().faults.affects(FaultedProperty::Disk(node)));
             if suspends_slow_disk {
-                self.must_apply(fault)?;
+                self.apply_or_fail(fault)?;
             } else {
                 must_have_effect.push(fault.clone());
             }
@@ -240,49 +247,53 @@ impl dyn Backend<'_> + '_ {
         // `heal` takes effect even if it then reports that a partition blocked nothing.
         let outcome = self.inject(&must_have_effect);
         for fault in faults {
-            self.forget_repaired(fault);
+            self.remove_repaired_faults(fault);
         }
         outcome
     }
 
     /// Removes the faults that an explicit repair ends, so that their timers have no effect.
-    fn forget_repaired(&mut self, repair: &Fault) {
+    fn remove_repaired_faults(&mut self, repair: &Fault) {
         let active = &self.script().faults;
         let mut ended = Vec::new();
         match *repair {
             Fault::Heal => {
-                ended.extend(active.targets().filter(|target| matches!(target, Target::Cut(..))));
+                ended.extend(
+                    active
+                        .targets()
+                        .filter(|property| matches!(property, FaultedProperty::Cut(..))),
+                );
             }
             Fault::Mend(ref paths) => {
-                ended.extend(paths.iter().map(|&(from, to)| Target::Cut(from, to)));
+                ended.extend(paths.iter().map(|&(from, to)| FaultedProperty::Cut(from, to)));
             }
             Fault::Release(from, to) => {
-                for target in active.targets() {
-                    let Target::Hold(filter) = target else { continue };
+                for property in active.targets() {
+                    let FaultedProperty::Hold(filter) = property else { continue };
                     let (sender, receiver, _) = filter;
                     // A hold that has not caught its message yet stays active.
-                    if sender == from && receiver == to && !self.is_waiting_to_hold(filter) {
-                        ended.push(target);
+                    if sender == from && receiver == to && !self.has_pending_hold(filter) {
+                        ended.push(property);
                     }
                 }
             }
             _ => return,
         }
 
-        for target in ended {
-            self.script_mut().faults.clear(target);
+        for property in ended {
+            self.script_mut().faults.clear(property);
         }
     }
 
     /// Removes the earlier pauses of the nodes that are about to be paused, if they have ended.
     /// Many steps can resume or kill a process, so its status decides.
-    fn forget_ended_pauses(&mut self, faults: &[Fault]) {
+    fn remove_ended_pauses(&mut self, faults: &[Fault]) {
         for fault in faults {
             if let Fault::Pause(node) = *fault
                 && !matches!(self.status(node), ProcessStatus::Paused | ProcessStatus::Crashing)
             {
                 let active = &mut self.script_mut().faults;
-                active.clear(Target::Pause(node));
+                active.clear(FaultedProperty::Pause(node));
                 active.frozen.remove(&node);
             }
         }

@@ -3,7 +3,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::error_match::ErrorMatch;
-use crate::runner::interpreter::{Already, Backend, replies};
+use crate::runner::interpreter::{Backend, StepRemark, replies};
 use crate::runner::record::RecordEvent;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ClientEvent, ClientNo};
@@ -15,14 +15,14 @@ use sim_store::time::Span;
 pub(super) struct Subscriber {
     node: NodeNo,
     client: ClientNo,
-    received: Vec<Received>,
+    received: Vec<SubscriberReply>,
     /// True until the reply to AUTH has arrived.
     is_authenticating: bool,
 }
 
 /// A reply to a subscriber, with its elements separated by spaces.
 #[derive(Debug, Clone)]
-enum Received {
+enum SubscriberReply {
     Message {
         text: String,
         payload: String,
@@ -35,46 +35,48 @@ enum Received {
     Error(String),
 }
 
-impl Received {
-    fn new(reply: &Reply) -> Received {
+impl SubscriberReply {
+    fn new(reply: &Reply) -> SubscriberReply {
         let lines = replies::text(reply);
         let text = lines.replace('\n', " ");
         if reply.error().is_some() {
-            return Received::Error(text);
+            return SubscriberReply::Error(text);
         }
         let header_lines = match lines.lines().next() {
             Some("message" | "smessage") => 2,
             Some("pmessage") => 3,
             _ => {
                 let channel = lines.lines().nth(1).unwrap_or_default().to_owned();
-                return Received::Confirmation { text, channel };
+                return SubscriberReply::Confirmation { text, channel };
             }
         };
         let payload = lines.lines().skip(header_lines).collect::<Vec<_>>().join(" ");
-        Received::Message { text, payload }
+        SubscriberReply::Message { text, payload }
     }
 
     fn text(&self) -> &str {
-        let (Received::Message { text, .. }
-        | Received::Confirmation { text, .. }
-        | Received::Error(text)) = self;
+        let (SubscriberReply::Message { text, .. }
+        | SubscriberReply::Confirmation { text, .. }
+        | SubscriberReply::Error(text)) = self;
         text
     }
 
     fn matches(&self, expected: &str) -> bool {
         match self {
-            Received::Message { text, payload } => {
+            SubscriberReply::Message { text, payload } => {
                 payload.contains(expected)
                     || text.split(' ').any(|word| word == expected)
                     || (expected.contains(' ') && text.contains(expected))
             }
-            Received::Confirmation { text, channel } => {
+            SubscriberReply::Confirmation { text, channel } => {
                 let asks_for_confirmation =
                     expected.contains("subscribe") || expected.contains(' ');
                 let is_echo = channel.contains(expected.trim()) && !text.starts_with(expected);
                 asks_for_confirmation && !is_echo && text.contains(expected)
             }
-            Received::Error(error) => ErrorMatch::of(error, expected) == ErrorMatch::Named,
+            SubscriberReply::Error(error) => {
+                ErrorMatch::of(error, expected) == ErrorMatch::Explicit
+            }
         }
     }
 }
@@ -111,12 +113,12 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         text: &str,
         within: Option<Span>,
-    ) -> RunResult<Already> {
+    ) -> RunResult<StepRemark> {
         let (begin, deadline) = self.begin_wait(within);
         let mut missing = None;
         let outcome = self.advance_until(deadline, &mut |run| {
             run.poll_listeners();
-            missing = run.first_listener_without(text);
+            missing = run.find_listener_missing(text);
             missing.is_none()
         });
         self.end_wait(begin, outcome, &|_| missing.clone().unwrap_or_default().into())?;
@@ -126,20 +128,20 @@ impl dyn Backend<'_> + '_ {
     /// Executes `expect listeners heard TEXT`.
     pub(super) fn expect_message(&mut self, message: &str, text: &str) -> RunResult {
         self.poll_listeners();
-        match self.first_listener_without(message) {
+        match self.find_listener_missing(message) {
             None => self.emit(RecordEvent::Met(text.to_owned())),
-            Some(found) => self.script().unexpected("this expectation is not met", found),
+            Some(found) => self.script().fail_expectation("this expectation is not met", found),
         }
     }
 
     /// Returns the name and last message of the first listener that has not received `text`.
-    fn first_listener_without(&self, text: &str) -> Option<String> {
+    fn find_listener_missing(&self, text: &str) -> Option<String> {
         if self.script().listeners.is_empty() {
             return Some("no client is listening".to_owned());
         }
         for listener in &self.script().listeners {
             if !listener.received.iter().any(|message| message.matches(text)) {
-                let last = listener.received.last().map_or("nothing", Received::text);
+                let last = listener.received.last().map_or("nothing", SubscriberReply::text);
                 return Some(format!("{}: {last}", self.plan().name(listener.node)));
             }
         }
@@ -155,7 +157,7 @@ impl dyn Backend<'_> + '_ {
                 if listener.is_authenticating {
                     listener.is_authenticating = false;
                 } else {
-                    listener.received.push(Received::new(&reply));
+                    listener.received.push(SubscriberReply::new(&reply));
                 }
             }
         }

@@ -23,17 +23,17 @@ impl MachineSteps<'_> {
     pub fn begin_restart_at(self, node: NodeNo, to: SocketAddr, stays_down: bool) -> RunResult {
         if self.machines.address(node) == to {
             let label = "the node already has this address";
-            return self.script.impossible("this step has no effect", label);
+            return self.script.fail_as_invalid("this step has no effect", label);
         }
         let address_check = self.machines.check_address(node, to);
-        self.script.accept(self.plan, Some(node), address_check)?;
+        self.script.check_fault_result(self.plan, Some(node), address_check)?;
 
         let mut after_exit = vec![(Span::ZERO, Fault::Move(node, to))];
         if !stays_down {
             after_exit.push((Span::ZERO, Fault::Start(node)));
         }
         let result = self.actions.stop(self.machines, node, after_exit);
-        self.script.accept(self.plan, Some(node), result)
+        self.script.check_fault_result(self.plan, Some(node), result)
     }
 
     /// Begins shutting down the machines that are still powered on.
@@ -41,12 +41,16 @@ impl MachineSteps<'_> {
         let mut powered = nodes.to_vec();
         powered.retain(|&node| self.machines.has_power(node));
         if powered.is_empty() {
-            return self.script.accept(self.plan, nodes.first().copied(), Err(FaultError::NoPower));
+            return self.script.check_fault_result(
+                self.plan,
+                nodes.first().copied(),
+                Err(FaultError::NoPower),
+            );
         }
 
         for node in powered {
             let result = self.actions.shut_down(self.machines, node);
-            self.script.accept(self.plan, Some(node), result)?;
+            self.script.check_fault_result(self.plan, Some(node), result)?;
         }
         Ok(())
     }

@@ -49,33 +49,34 @@ pub use backend::{Backend, ScriptEvent};
 pub use client::NoReply;
 pub use commands::run_pipeline;
 pub(crate) use conditions::{
-    Redirects, Serving, Unserved, WatchedCondition, is_unserved, long_pause, status_word,
+    RedirectScope, ServingTopology, UnservedReason, WatchedCondition, is_unserved, long_pause,
+    status_name,
 };
 pub use deadline::{CliProgress, STEP_TIMEOUT};
 pub use machines::MachineSteps;
 pub use names::resolve;
-pub(crate) use names::{in_shard, resolve_in};
+pub(crate) use names::{find_in_shard, resolve_in};
 pub(crate) use outcomes::{
-    FORGET_BAN, LAST_SLOT_CURE, SETSLOT_ON_REPLICA, short_name, unknown_node_in,
+    FORGET_BLACKLIST_TTL, LAST_SLOT_HINT, SETSLOT_ON_REPLICA, short_name, unknown_node_in,
 };
 pub(crate) use output_check::CheckedOutput;
-pub use queries::{InquiryResult, Patience, QueryVerdict, Redirections};
-pub use reasons::Observed;
-pub(crate) use settling::{ListingSample, SettlingWatch};
+pub use queries::{QueryResult, QueryVerdict, RedirectPolicy, ReplyTimeout};
+pub use reasons::StateAtFailure;
+pub(crate) use settling::{ListingSample, SettleDetector};
 pub(crate) use terminals::AwaitedCli;
 pub use terminals::{TerminalHost, Terminals, unread_input_hint};
 pub(crate) use truth::Truth;
 pub(crate) use view::peers;
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
-pub use warnings::Doubt;
-pub(crate) use warnings::{ENDS_UNDETECTED, RunNote};
+pub use warnings::PendingWarning;
+pub(crate) use warnings::{RunNote, UNDETECTED_FAULT_WARNING};
 
 use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration, StepProgress};
 use crate::runner::{Halt, RunResult};
-use active_faults::ActiveFaults;
-use always::StandingChecks;
-use containers::Selection;
+use active_faults::FaultStacks;
+use always::AlwaysChecks;
+use containers::ContainerSelection;
 use deadline::Deadline;
 use listeners::Subscriber;
 use outcomes::Outcomes;
@@ -93,22 +94,22 @@ use sim_scenario::template::BoundValue;
 use sim_scenario::units::{human_readable, is_supported_date};
 use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::time::{Span, Time, Wall};
-use timers::Timers;
+use timers::TimerQueue;
 use warnings::Warnings;
 
 /// The time after which a step that waits for a process or a reply is presumed to be stuck.
-const STUCK_AFTER: Span = Span::secs(60);
+const STUCK_STEP_TIMEOUT: Span = Span::secs(60);
 
 /// A remark that the transcript shows in place of a step's duration, such as why a wait returned
 /// immediately, or why a fault was skipped.
-type Already = Option<String>;
+type StepRemark = Option<String>;
 
 /// The number of the first step of `script.inserted`, which is beyond that of any other step.
 const FIRST_INSERTED_NUMBER: u64 = 1 << 31;
 
 /// The state of an action that has just begun.
-enum Progress {
-    Done(Already),
+enum ActionProgress {
+    Done(StepRemark),
     EndsAt(Time),
     AwaitsProcesses,
     AwaitsPods,
@@ -123,22 +124,22 @@ pub struct ScriptState {
     pub output: String,
     output_source: OutputSource,
     /// The latest time at which the run can end.
-    pub horizon: Time,
+    pub time_limit: Time,
     /// The stop time that the user requested, if any.
-    until: Option<Time>,
+    stop_time: Option<Time>,
     /// How far the replay of a recorded session is behind it, or `None` in any other script.
     replay_delay: Option<Span>,
     pub(crate) deadline: Deadline,
     failed_assertions: FailedAssertions,
     /// True while a foreground command owns the terminal. Output from other programs is buffered
     /// during this time.
-    pub(crate) terminal_is_taken: bool,
-    pub(crate) timers: Timers,
-    pub(crate) standing: StandingChecks,
-    faults: ActiveFaults,
-    pub(crate) names: BTreeMap<String, BoundValue>,
+    pub(crate) is_terminal_busy: bool,
+    pub(crate) timers: TimerQueue,
+    pub(crate) always_checks: AlwaysChecks,
+    faults: FaultStacks,
+    pub(crate) variables: BTreeMap<String, BoundValue>,
     /// The random number generator for selectors such as `any master`.
-    choices: SmallRngStream,
+    selector_rng: SmallRngStream,
     listeners: Vec<Subscriber>,
     pods: pods::PodHistory,
     /// The index of the latest step that has started, and its start time.
@@ -146,7 +147,7 @@ pub struct ScriptState {
     /// The value of `REDISCLI_AUTH`.
     pub(crate) password: Option<String>,
     /// The state of a `wait until cluster settles` that has failed, from which a replay can go on.
-    pub(crate) failed_settling: Option<SettlingWatch>,
+    pub(crate) failed_settle_wait: Option<SettleDetector>,
     outcomes: Outcomes,
     warnings: Warnings,
 }
@@ -163,29 +164,29 @@ impl ScriptState {
     /// Creates the initial state. The run stops at `until` or at the plan's limit, whichever is
     /// earlier.
     #[must_use]
-    pub fn new(plan: &Plan, seed: Seed, until: Option<Time>) -> ScriptState {
+    pub fn new(plan: &Plan, seed: Seed, stop_time: Option<Time>) -> ScriptState {
         let limit = Time::ZERO + plan.header.limit;
         ScriptState {
             seed,
             span: 0..0,
             output: String::new(),
             output_source: OutputSource::Missing,
-            horizon: until.map_or(limit, |until| until.min(limit)),
-            until,
+            time_limit: stop_time.map_or(limit, |until| until.min(limit)),
+            stop_time,
             replay_delay: None,
             deadline: Deadline::None,
             failed_assertions: FailedAssertions::EndRun,
-            terminal_is_taken: false,
-            timers: Timers::default(),
-            standing: StandingChecks::default(),
-            faults: ActiveFaults::default(),
-            names: BTreeMap::new(),
-            choices: seed.small_stream(RngPurpose::Workload, 0, 0),
+            is_terminal_busy: false,
+            timers: TimerQueue::default(),
+            always_checks: AlwaysChecks::default(),
+            faults: FaultStacks::default(),
+            variables: BTreeMap::new(),
+            selector_rng: seed.small_stream(RngPurpose::Workload, 0, 0),
             listeners: Vec::new(),
             pods: pods::PodHistory::default(),
             current_step: None,
             password: None,
-            failed_settling: None,
+            failed_settle_wait: None,
             outcomes: Outcomes::default(),
             warnings: Warnings::default(),
         }
@@ -196,7 +197,7 @@ impl ScriptState {
     pub(crate) fn fork(&self, plan: &Plan) -> ScriptState {
         ScriptState {
             span: self.span.clone(),
-            horizon: NEVER,
+            time_limit: NEVER,
             timers: self.timers.clone(),
             faults: self.faults.clone(),
             pods: self.pods.clone(),
@@ -212,15 +213,15 @@ impl ScriptState {
             output: self.output.clone(),
             output_source: self.output_source.clone(),
             timers: self.timers.clone(),
-            standing: self.standing.clone(),
+            always_checks: self.always_checks.clone(),
             faults: self.faults.clone(),
-            names: self.names.clone(),
-            choices: self.choices.clone(),
+            variables: self.variables.clone(),
+            selector_rng: self.selector_rng.clone(),
             listeners: self.listeners.clone(),
             failed_assertions: self.failed_assertions.clone(),
             pods: self.pods.clone(),
             password: self.password.clone(),
-            failed_settling: None,
+            failed_settle_wait: None,
             outcomes: Outcomes::default(),
             warnings: Warnings::default(),
             ..*self
@@ -228,24 +229,24 @@ impl ScriptState {
     }
 
     /// Ends the run because the current step cannot be executed.
-    pub fn impossible<T>(&self, message: &str, label: impl Into<String>) -> RunResult<T> {
+    pub fn fail_as_invalid<T>(&self, message: &str, label: impl Into<String>) -> RunResult<T> {
         Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, self.span.clone(), label)))
     }
 
     /// Ends the run because the current step had an unexpected outcome.
-    fn unexpected<T>(&self, message: &str, label: String) -> RunResult<T> {
+    fn fail_expectation<T>(&self, message: &str, label: String) -> RunResult<T> {
         Err(Halt::Failed(Ending::Unexpected, Diagnostic::new(message, self.span.clone(), label)))
     }
 
     /// Ends the run because the current expectation cannot be evaluated. Unlike an impossible step,
     /// it also fails a script that is not strict.
-    pub(crate) fn untested(&self, reason: &str) -> RunResult {
-        self.unexpected("this expectation was not tested", reason.to_owned())
+    pub(crate) fn fail_as_unverifiable(&self, reason: &str) -> RunResult {
+        self.fail_expectation("this expectation was not tested", reason.to_owned())
     }
 
     /// Fails the current step if a fault was rejected. Only faults that target a node can be
     /// rejected.
-    pub fn accept(
+    pub fn check_fault_result(
         &self,
         plan: &Plan,
         node: Option<NodeNo>,
@@ -253,7 +254,7 @@ impl ScriptState {
     ) -> RunResult {
         let (Some(node), Err(error)) = (node, result) else { return Ok(()) };
         let message = format!("cannot apply this fault to node {}", plan.name(node));
-        self.impossible(&message, error.to_string())
+        self.fail_as_invalid(&message, error.to_string())
     }
 
     /// Fails the current step if a jump would move a clock outside the range of supported dates.
@@ -262,23 +263,23 @@ impl ScriptState {
             return Ok(());
         }
         let label = "the date must be between the years 1970 and 2099";
-        self.impossible("the clock would be out of range", label)
+        self.fail_as_invalid("the clock would be out of range", label)
     }
 
     /// Returns true if the user requested the run's end time. Reaching that time is then not a
     /// failure.
-    pub(crate) fn stops_on_request(&self) -> bool {
-        self.until == Some(self.horizon) && !self.deadline.has_expired()
+    pub(crate) fn has_requested_stop(&self) -> bool {
+        self.stop_time == Some(self.time_limit) && !self.deadline.has_expired()
     }
 
     #[must_use]
-    pub fn ending(&self, plan: &Plan, result: RunResult) -> (Ending, Option<Diagnostic>) {
+    pub fn run_outcome(&self, plan: &Plan, result: RunResult) -> (Ending, Option<Diagnostic>) {
         match result {
             Ok(()) => (Ending::Done, None),
             Err(Halt::Failed(ending, diagnostic)) => (ending, Some(diagnostic)),
             Err(Halt::Cancelled) => (Ending::Unheard, None),
-            Err(Halt::TimeUp) if self.stops_on_request() => (Ending::Stopped, None),
-            Err(Halt::TimeUp) => (Ending::Limit, Some(self.limit_reached(plan))),
+            Err(Halt::TimeLimit) if self.has_requested_stop() => (Ending::Stopped, None),
+            Err(Halt::TimeLimit) => (Ending::Limit, Some(self.limit_reached(plan))),
         }
     }
 
@@ -316,7 +317,7 @@ impl ScriptState {
             Step::Expect(_) | Step::ExpectReply(_) if step.duration.is_some() => false,
             // Only a longer run can show whether a condition will hold; see `FailedAssertion`.
             _ if step.step.is_assertion() => true,
-            _ => self.horizon.since(began) >= STUCK_AFTER,
+            _ => self.time_limit.since(began) >= STUCK_STEP_TIMEOUT,
         }
     }
 }
@@ -375,60 +376,60 @@ impl dyn Backend<'_> + '_ {
     /// Executes the step at `index` of the script. `number` seeds its random choices.
     pub(crate) fn run_step(&mut self, index: usize, number: u64, step: &PlannedStep) -> RunResult {
         self.script_mut().span = step.span.clone();
-        self.notify(ScriptEvent::Reached(index))?;
+        self.notify(ScriptEvent::StepReached(index))?;
         if let Some(at) = step.at {
             self.wait_for_date(self.script().replay_time(at))?;
         }
         self.begin_replayed_step(index, step);
 
         self.script_mut().current_step = Some((index, self.now()));
-        self.announce(step, StepProgress::Begins(index));
+        self.report_step_progress(step, StepProgress::Started(index));
         let outcome = if step.has_runtime_placeholders {
-            self.resolved(number, step).and_then(|step| self.reviewed_step(number, &step))
+            self.resolve_step(number, step).and_then(|step| self.step_with_review(number, &step))
         } else {
-            self.reviewed_step(number, step)
+            self.step_with_review(number, step)
         };
         let outcome = self.end_interrupted_step(index, step, outcome);
         self.end_replayed_step(index, step);
-        self.notify(ScriptEvent::Left)?;
+        self.notify(ScriptEvent::StepEnded)?;
         self.skip_if_impossible(outcome, &step.text)?;
-        self.announce(step, StepProgress::Ends);
+        self.report_step_progress(step, StepProgress::Finished);
         Ok(())
     }
 
-    fn announce(&mut self, step: &PlannedStep, progress: StepProgress) {
+    fn report_step_progress(&mut self, step: &PlannedStep, progress: StepProgress) {
         let now = self.now();
         if let Some(sink) = self.sink() {
             sink.hooks().step_progress(now, step, progress);
         }
     }
 
-    fn reviewed_step(&mut self, number: u64, step: &PlannedStep) -> RunResult {
+    fn step_with_review(&mut self, number: u64, step: &PlannedStep) -> RunResult {
         let begin = self.now();
-        let has_effect = !matches!(self.select_containers(step), Selection::Nothing(_));
+        let has_effect = !matches!(self.select_containers(step), ContainerSelection::Nothing(_));
         self.step(number, step)?;
         if has_effect || step.after.is_some() {
             self.review_step(step, begin);
         }
-        self.run_standing_checks()
+        self.run_always_checks()
     }
 
     /// Stops the workloads, and fails if a step with `after` is still pending.
     pub fn end_script(&mut self) -> RunResult {
         self.review_end();
         self.end_workloads()?;
-        self.end_standing_checks()?;
+        self.end_always_checks()?;
         self.check_no_step_is_pending()
     }
 
     /// Skips a step that cannot be executed, unless the script is in strict mode.
     fn skip_if_impossible(&mut self, outcome: RunResult, text: &str) -> RunResult {
         match outcome {
-            Err(Halt::Failed(Ending::Impossible, why)) if !self.plan().strict => {
-                let already = Some(StepDuration::skip_note(&why.label));
+            Err(Halt::Failed(Ending::Impossible, reason)) if !self.plan().strict => {
+                let remark = Some(StepDuration::skip_note(&reason.label));
                 self.emit(RecordEvent::Step(
                     text.to_owned(),
-                    StepDuration { time: Span::ZERO, already },
+                    StepDuration { time: Span::ZERO, already: remark },
                 ))
             }
             other => other,
@@ -438,7 +439,7 @@ impl dyn Backend<'_> + '_ {
     fn wait_for_date(&mut self, at: Time) -> RunResult {
         if at < self.now() && self.has_virtual_time() {
             let label = format!("the time is already +{}", human_readable(Span(self.now().0)));
-            return self.script().impossible("this step is scheduled in the past", label);
+            return self.script().fail_as_invalid("this step is scheduled in the past", label);
         }
         self.advance(at)
     }
@@ -451,11 +452,11 @@ impl dyn Backend<'_> + '_ {
         if let Some(after) = step.after {
             self.schedule_step(after, number, step);
         } else {
-            self.watch_failover_in(&step.step);
+            self.watch_step_failover(&step.step);
             match self.select_containers(step) {
-                Selection::Whole => self.execute(number, step)?,
-                Selection::Part(part) => self.execute(number, &part)?,
-                Selection::Nothing(report) => self.emit(report)?,
+                ContainerSelection::Whole => self.execute(number, step)?,
+                ContainerSelection::Part(part) => self.execute(number, &part)?,
+                ContainerSelection::Nothing(report) => self.emit(report)?,
             }
         }
         self.record_outcome(step);
@@ -472,17 +473,17 @@ impl dyn Backend<'_> + '_ {
             Step::Command(command) => return self.run_in_foreground(command, text),
             Step::Note(note) => return self.emit(RecordEvent::Note(note.clone())),
             Step::AskQuestion => return self.show_lesson_question(),
-            Step::Let(name, value) => return self.bind(name, value, text),
+            Step::Let(name, value) => return self.bind_variable(name, value, text),
             Step::StopWorkload(name) => return self.stop_and_report_workload(name, text),
             Step::Expect(condition) => {
                 return match step.duration {
-                    Some(period) => self.expect_throughout(condition, period, text),
+                    Some(period) => self.expect_for_duration(condition, period, text),
                     None => self.expect(condition, text),
                 };
             }
             Step::ExpectReply(query) => {
                 return match step.duration {
-                    Some(period) => self.expect_reply_throughout(query, period, text),
+                    Some(period) => self.expect_reply_for_duration(query, period, text),
                     None => self.expect_reply(query, text),
                 };
             }
@@ -504,10 +505,10 @@ impl dyn Backend<'_> + '_ {
             | Step::RestartAt(..)
             | Step::Upgrade(..)
             | Step::Pods(_) => match self.begin_action(number, step)? {
-                Progress::Done(note) => skip_reason = note,
-                Progress::EndsAt(end) => self.advance(end)?,
-                Progress::AwaitsProcesses => self.wait_for_job(step)?,
-                Progress::AwaitsPods => self.wait_for_pods(Some(step))?,
+                ActionProgress::Done(note) => skip_reason = note,
+                ActionProgress::EndsAt(end) => self.advance(end)?,
+                ActionProgress::AwaitsProcesses => self.wait_for_job(step)?,
+                ActionProgress::AwaitsPods => self.wait_for_pods(Some(step))?,
             },
 
             // Waits. `skip_reason` explains why one has returned immediately.
@@ -515,9 +516,7 @@ impl dyn Backend<'_> + '_ {
                 let mut stream = self.script().seed.stream(RngPurpose::Script, number, 0);
                 self.advance(begin + stream.span(range.low, range.high))?;
             }
-            Step::WaitUntil(..) if step.is_auto_wait() => {
-                skip_reason = self.wait_automatically()?
-            }
+            Step::WaitUntil(..) if step.is_auto_wait() => skip_reason = self.auto_wait()?,
             Step::WaitUntil(condition, within) => {
                 skip_reason = self.wait_until(condition, *within)?
             }
@@ -533,8 +532,8 @@ impl dyn Backend<'_> + '_ {
         }
 
         self.notify(ScriptEvent::Completed(step))?;
-        let took = StepDuration { time: self.now().elapsed_since(begin), already: skip_reason };
-        self.emit(RecordEvent::Step(step.text.clone(), took))?;
+        let duration = StepDuration { time: self.now().elapsed_since(begin), already: skip_reason };
+        self.emit(RecordEvent::Step(step.text.clone(), duration))?;
         if let Step::Log(nodes) = &step.step {
             self.show_logs(nodes)?;
         }
@@ -543,30 +542,30 @@ impl dyn Backend<'_> + '_ {
 
     /// Begins a fault or another action without advancing the clock. The script and the timer of
     /// `after` both call this, but only the script waits for the action to complete.
-    fn begin_action(&mut self, number: u64, step: &PlannedStep) -> RunResult<Progress> {
+    fn begin_action(&mut self, number: u64, step: &PlannedStep) -> RunResult<ActionProgress> {
         self.check_targets_are_running(step)?;
         match &step.step {
             Step::StartWorkload(name) => {
                 self.start_workload(name);
-                Ok(Progress::Done(None))
+                Ok(ActionProgress::Done(None))
             }
             Step::Pattern(pattern) => {
-                self.start_pattern(number, step, pattern).map(Progress::EndsAt)
+                self.start_pattern(number, step, pattern).map(ActionProgress::EndsAt)
             }
             Step::Faults(_) | Step::Process(ProcessAction::Pause, _) => {
-                self.start_faults(step).map(Progress::Done)
+                self.start_faults(step).map(ActionProgress::Done)
             }
             Step::Process(..) | Step::RestartAt(..) | Step::Upgrade(..) => {
                 self.begin_process_step(step)?;
-                Ok(Progress::AwaitsProcesses)
+                Ok(ActionProgress::AwaitsProcesses)
             }
             Step::Pods(pods) => self.begin_pods(step, pods),
-            _ => self.script().impossible("this step cannot be delayed", "remove `after`"),
+            _ => self.script().fail_as_invalid("this step cannot be delayed", "remove `after`"),
         }
     }
 
     /// Runs a later part of `step`, and attributes a failure to it rather than to the current step.
-    fn on_behalf_of(
+    fn with_step_context(
         &mut self,
         step: &PlannedStep,
         action: impl FnOnce(&mut Self) -> RunResult,
@@ -583,9 +582,9 @@ impl dyn Backend<'_> + '_ {
 
     /// Runs a command while the output of other programs is held back.
     fn run_in_foreground(&mut self, command: &Command, text: &str) -> RunResult {
-        self.script_mut().terminal_is_taken = true;
-        let outcome = self.command(command, text);
-        self.script_mut().terminal_is_taken = false;
+        self.script_mut().is_terminal_busy = true;
+        let outcome = self.run_command(command, text);
+        self.script_mut().is_terminal_busy = false;
         outcome
     }
 

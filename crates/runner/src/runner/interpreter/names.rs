@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::runner::RunResult;
-use crate::runner::interpreter::conditions::number;
+use crate::runner::interpreter::conditions::numeric_info_field;
 use crate::runner::interpreter::{Backend, ClusterView, PeerEntry};
 use crate::runner::record::{RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
@@ -22,19 +22,24 @@ use sim_store::slot::Slot;
 
 impl dyn Backend<'_> + '_ {
     /// Executes a step such as `let victim = any master` or `let epoch = cluster_my_epoch of 7000`.
-    pub(super) fn bind(&mut self, name: &str, expression: &LetValue, text: &str) -> RunResult {
+    pub(super) fn bind_variable(
+        &mut self,
+        name: &str,
+        expression: &LetValue,
+        text: &str,
+    ) -> RunResult {
         let value = match expression {
             LetValue::Node(selector) => BoundValue::Node(self.choose_node(*selector)?),
             LetValue::Id(id) => BoundValue::Id(*id),
             LetValue::Number(node, field) => {
                 let Some(info) = self.view().info(*node) else {
                     let label = format!("{} is not running", self.plan().name(*node));
-                    return self.script().impossible("cannot read this value", label);
+                    return self.script().fail_as_invalid("cannot read this value", label);
                 };
-                BoundValue::Number(number(&info, field))
+                BoundValue::Number(numeric_info_field(&info, field))
             }
         };
-        self.script_mut().names.insert(name.to_owned(), value);
+        self.script_mut().variables.insert(name.to_owned(), value);
 
         let shown = match value {
             BoundValue::Node(node) => self.plan().name(node),
@@ -48,33 +53,39 @@ impl dyn Backend<'_> + '_ {
     fn choose_node(&mut self, selector: Selector) -> RunResult<NodeNo> {
         let found = select(self.plan(), &*self.view(), selector);
         if found.is_empty() {
-            return self
-                .script()
-                .impossible("no node matches this selector", "only running nodes are considered");
+            return self.script().fail_as_invalid(
+                "no node matches this selector",
+                "only running nodes are considered",
+            );
         }
-        let index = self.script_mut().choices.below(u32::try_from(found.len()).unwrap_or(u32::MAX));
+        let index =
+            self.script_mut().selector_rng.below(u32::try_from(found.len()).unwrap_or(u32::MAX));
         Ok(found[index as usize])
     }
 
     /// Returns the step with its variables replaced by their current values. `number` seeds its
     /// random choices.
-    pub(crate) fn resolved(&self, number: u64, planned: &PlannedStep) -> RunResult<PlannedStep> {
+    pub(crate) fn resolve_step(
+        &self,
+        number: u64,
+        planned: &PlannedStep,
+    ) -> RunResult<PlannedStep> {
         let script = self.script();
         let resolved =
-            resolve_in(self.plan(), planned, &script.names, &*self.view(), script.seed, number);
-        resolved.or_else(|why| self.script().impossible(&why.message, why.label))
+            resolve_in(self.plan(), planned, &script.variables, &*self.view(), script.seed, number);
+        resolved.or_else(|reason| self.script().fail_as_invalid(&reason.message, reason.label))
     }
 
     /// Returns the nodes that the count of a delayed step would select now.
-    pub(super) fn choose_ahead(&self, number: u64, step: &PlannedStep) -> Vec<NodeNo> {
+    pub(super) fn preselect_nodes(&self, number: u64, step: &PlannedStep) -> Vec<NodeNo> {
         let Some(wanted) = count_of(step) else { return Vec::new() };
         let candidates = select(self.plan(), &*self.view(), wanted.selector);
-        draw(candidates, wanted.count, self.script().seed, number)
+        choose_random(candidates, wanted.count, self.script().seed, number)
     }
 
     /// Replaces the count of a delayed step that is due. The earlier choice stays if it is still
     /// valid, because stored snapshots depend on it.
-    pub(super) fn confirm_choice(
+    pub(super) fn resolve_preselected(
         &self,
         number: u64,
         step: &PlannedStep,
@@ -83,10 +94,10 @@ impl dyn Backend<'_> + '_ {
         let Some(wanted) = count_of(step) else { return Ok(step.clone()) };
         let candidates = select(self.plan(), &*self.view(), wanted.selector);
         if chosen.len() < wanted.count || chosen.iter().any(|node| !candidates.contains(node)) {
-            return self.resolved(number, step);
+            return self.resolve_step(number, step);
         }
         let text = wanted.replace(&step.text, chosen, &self.plan().roster);
-        self.resolved(number, &PlannedStep { text, ..step.clone() })
+        self.resolve_step(number, &PlannedStep { text, ..step.clone() })
     }
 }
 
@@ -95,8 +106,13 @@ fn count_of(step: &PlannedStep) -> Option<NodeCount> {
 }
 
 /// Keeps a random selection of at most `count` nodes.
-fn draw(mut nodes: Vec<NodeNo>, count: usize, seed: Seed, step_number: u64) -> Vec<NodeNo> {
-    // Stream 0 belongs to `ScriptState::choices`.
+fn choose_random(
+    mut nodes: Vec<NodeNo>,
+    count: usize,
+    seed: Seed,
+    step_number: u64,
+) -> Vec<NodeNo> {
+    // Stream 0 belongs to `ScriptState::selector_rng`.
     let mut rng = seed.small_stream(RngPurpose::Workload, 0, step_number + 1);
     while nodes.len() > count {
         nodes.remove(rng.below(nodes.len() as u32) as usize);
@@ -120,7 +136,9 @@ fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo
         Selector::MasterOf(replica) => {
             plan.roster.members().filter(|&node| is_replica_of(view, replica, node)).collect()
         }
-        Selector::InShard(role, slot) => in_shard(plan, view, role, slot).into_iter().collect(),
+        Selector::InShard(role, slot) => {
+            find_in_shard(plan, view, role, slot).into_iter().collect()
+        }
     }
 }
 
@@ -145,7 +163,7 @@ fn is_replica_of(view: &dyn ClusterView, replica: NodeNo, master: NodeNo) -> boo
 ///
 /// Nodes disagree during a failover, so the claim with the highest config epoch wins. A master that
 /// is down keeps its slots until it is replaced.
-pub(crate) fn in_shard(
+pub(crate) fn find_in_shard(
     plan: &Plan,
     view: &dyn ClusterView,
     role: ShardRole,
@@ -181,7 +199,7 @@ pub(crate) fn resolve_in(
     step_number: u64,
 ) -> Result<PlannedStep, Diagnostic> {
     let locate = &|node| (view.id(node), view.address(node).port());
-    let placeholders = PlaceholderScope { plan, step: planned, names, locate };
+    let placeholders = PlaceholderValues { plan, step: planned, names, locate };
     let text = template::expand(&planned.text, |name| placeholders.value(name)).text;
     let Some(wanted) = NodeCount::find(&text) else { return resolve(plan, planned, names, locate) };
     if planned.after.is_some() {
@@ -194,7 +212,7 @@ pub(crate) fn resolve_in(
         return Err(Diagnostic::new("too few nodes match this count", planned.span.clone(), label));
     }
 
-    let nodes = draw(nodes, wanted.count, seed, step_number);
+    let nodes = choose_random(nodes, wanted.count, seed, step_number);
     let text = wanted.replace(&text, &nodes, &plan.roster);
     resolve(plan, &PlannedStep { text, ..planned.clone() }, names, locate)
 }
@@ -210,7 +228,7 @@ pub fn resolve(
     names: &BTreeMap<String, BoundValue>,
     locate: &dyn Fn(NodeNo) -> (Option<NodeId>, u16),
 ) -> Result<PlannedStep, Diagnostic> {
-    let placeholders = PlaceholderScope { plan, step: planned, names, locate };
+    let placeholders = PlaceholderValues { plan, step: planned, names, locate };
     placeholders.check_ids_are_known()?;
 
     let expanded = template::expand(&planned.text, |name| placeholders.value(name));
@@ -235,14 +253,14 @@ pub fn resolve(
 }
 
 /// The values that the placeholders of a step can refer to.
-struct PlaceholderScope<'a> {
+struct PlaceholderValues<'a> {
     plan: &'a Plan,
     step: &'a PlannedStep,
     names: &'a BTreeMap<String, BoundValue>,
     locate: &'a dyn Fn(NodeNo) -> (Option<NodeId>, u16),
 }
 
-impl PlaceholderScope<'_> {
+impl PlaceholderValues<'_> {
     /// Returns the replacement for a placeholder such as `victim.port`, given without its braces.
     fn value(&self, placeholder: &str) -> Option<String> {
         let directory = &self.plan.roster;

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use crate::runner::interpreter::error_match::{ErrorMatch, has_other_code, name_of_error};
 use crate::runner::interpreter::truth::Truth;
-use crate::runner::interpreter::warnings::Doubt;
+use crate::runner::interpreter::warnings::PendingWarning;
 use crate::runner::interpreter::{ScriptState, printed_errors};
 use sim_scenario::step::{InputLine, RedisCli};
 
@@ -52,7 +52,7 @@ impl StoredOutput {
         });
         let unfiltered = if piped.is_empty() { &shown } else { piped };
         let manager_error =
-            printed_errors::of_manager(&cli, unfiltered, exit_code).map(str::to_owned);
+            printed_errors::cluster_manager_error(&cli, unfiltered, exit_code).map(str::to_owned);
         let source = OutputSource::RedisCli(Box::new(CliOutput {
             cli,
             manager_error,
@@ -64,7 +64,7 @@ impl StoredOutput {
         StoredOutput { text: shown, source }
     }
 
-    pub(super) fn checked(&self) -> CheckedOutput<'_> {
+    pub(super) fn as_checked(&self) -> CheckedOutput<'_> {
         CheckedOutput { text: &self.text, source: &self.source }
     }
 }
@@ -78,7 +78,7 @@ pub(crate) struct CheckedOutput<'a> {
 
 /// The result of searching the output for a text.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Search<'a> {
+pub(super) enum OutputSearchResult<'a> {
     Found,
     /// The text names this error, or is one word of it.
     FoundInError(&'a str, ErrorMatch),
@@ -98,78 +98,85 @@ enum LineKind {
 }
 
 /// A line of the output, or a part of one that mixes errors with other replies.
-struct Line {
-    place: Range<usize>,
+struct OutputLine {
+    range: Range<usize>,
     kind: LineKind,
 }
 
 impl<'a> CheckedOutput<'a> {
-    pub(crate) fn of_text(text: &'a str) -> CheckedOutput<'a> {
+    pub(crate) fn from_text(text: &'a str) -> CheckedOutput<'a> {
         CheckedOutput { text, source: &OutputSource::Text }
     }
 
     pub(super) fn contains(self, expected: &str) -> Truth {
         match self.search(expected) {
-            Search::Found | Search::FoundInError(..) => Truth::True,
-            Search::Absent => Truth::False,
+            OutputSearchResult::Found | OutputSearchResult::FoundInError(..) => Truth::True,
+            OutputSearchResult::Absent => Truth::False,
             // A command that replies with OK can only fail to do so through an error.
-            Search::Failed(_) if expected == "OK" => Truth::False,
-            Search::Failed(_) if self.errors().all(|error| has_other_code(error, expected)) => {
+            OutputSearchResult::Failed(_) if expected == "OK" => Truth::False,
+            OutputSearchResult::Failed(_)
+                if self.errors().all(|error| has_other_code(error, expected)) =>
+            {
                 Truth::False
             }
-            Search::Failed(_) | Search::NoOutput => Truth::Unanswered,
+            OutputSearchResult::Failed(_) | OutputSearchResult::NoOutput => Truth::Unknown,
         }
     }
 
     /// Returns a reason to distrust a check for `expected` that has passed.
-    fn doubt(self, expected: &str) -> Option<Doubt> {
+    fn warning(self, expected: &str) -> Option<PendingWarning> {
         let error = match self.search(expected) {
-            Search::FoundInError(error, ErrorMatch::Word) if !self.expects_error() => error,
-            Search::Failed(error) => error,
+            OutputSearchResult::FoundInError(error, ErrorMatch::SingleWord)
+                if !self.expects_error() =>
+            {
+                error
+            }
+            OutputSearchResult::Failed(error) => error,
             // A filter such as `wc -l` prints a result even if its input is missing.
-            Search::Found if self.cli().is_some_and(|cli| !cli.filters.is_empty()) => {
+            OutputSearchResult::Found if self.cli().is_some_and(|cli| !cli.filters.is_empty()) => {
                 let Some(error) = self.unexpected_error() else {
-                    return self.doubt_about_match(expected);
+                    return self.match_warning(expected);
                 };
                 error
             }
-            Search::Found => {
-                return self
-                    .doubt_about_search(expected)
-                    .or_else(|| self.doubt_about_match(expected));
+            OutputSearchResult::Found => {
+                return self.search_warning(expected).or_else(|| self.match_warning(expected));
             }
-            Search::Absent => return self.doubt_about_search(expected),
+            OutputSearchResult::Absent => return self.search_warning(expected),
             _ => return None,
         };
-        Some(Doubt::about_error(error, &format!("expect output contains {}", name_of_error(error))))
+        Some(PendingWarning::error_reply(
+            error,
+            &format!("expect output contains {}", name_of_error(error)),
+        ))
     }
 
-    fn doubt_about_search(self, expected: &str) -> Option<Doubt> {
+    fn search_warning(self, expected: &str) -> Option<PendingWarning> {
         let cli = self.cli().filter(|cli| cli.stdin.is_empty())?;
-        Doubt::about_search(cli.command(), self.text, expected)
+        PendingWarning::weak_search(cli.command(), self.text, expected)
     }
 
     /// Returns a warning if only some nodes have printed the text, or only as part of a word.
-    fn doubt_about_match(self, expected: &str) -> Option<Doubt> {
+    fn match_warning(self, expected: &str) -> Option<PendingWarning> {
         let OutputSource::RedisCli(output) = self.source else {
-            return Doubt::about_fragment(self.text, expected);
+            return PendingWarning::fragment_match(self.text, expected);
         };
 
         // The text may also come from a later `log` step.
         if output.per_node.iter().any(|node| node.text.contains(expected)) {
-            return output.per_node.iter().map(StoredOutput::checked).find_map(|node| {
-                match node.search(expected) {
-                    Search::Found => node.doubt_about_match(expected),
+            return output.per_node.iter().map(StoredOutput::as_checked).find_map(
+                |node| match node.search(expected) {
+                    OutputSearchResult::Found => node.match_warning(expected),
                     _ if output.is_error_expected && node.unexpected_error().is_some() => None,
-                    _ => Some(Doubt::about_other_node(node.cli()?, expected)),
-                }
-            });
+                    _ => Some(PendingWarning::wrong_node(node.cli()?, expected)),
+                },
+            );
         }
 
         let lines = self.lines(&output.cli).into_iter();
         let printed = lines.filter(|line| !matches!(line.kind, LineKind::Echo(_)));
-        let printed: Vec<&str> = printed.map(|line| &self.text[line.place]).collect();
-        Doubt::about_fragment(&printed.join("\n"), expected)
+        let printed: Vec<&str> = printed.map(|line| &self.text[line.range]).collect();
+        PendingWarning::fragment_match(&printed.join("\n"), expected)
     }
 
     pub(super) fn cli(self) -> Option<&'a RedisCli> {
@@ -181,11 +188,11 @@ impl<'a> CheckedOutput<'a> {
         matches!(self.source, OutputSource::RedisCli(output) if output.is_error_expected)
     }
 
-    pub(super) fn search(self, expected: &str) -> Search<'a> {
+    pub(super) fn search(self, expected: &str) -> OutputSearchResult<'a> {
         let cli = match self.source {
-            OutputSource::Missing => return Search::NoOutput,
-            OutputSource::Text if self.text.contains(expected) => return Search::Found,
-            OutputSource::Text => return Search::Absent,
+            OutputSource::Missing => return OutputSearchResult::NoOutput,
+            OutputSource::Text if self.text.contains(expected) => return OutputSearchResult::Found,
+            OutputSource::Text => return OutputSearchResult::Absent,
             OutputSource::RedisCli(output) => &output.cli,
         };
 
@@ -194,40 +201,42 @@ impl<'a> CheckedOutput<'a> {
         for (start, _) in self.text.match_indices(expected) {
             // A match that spans lines is judged by the last one, so an echo can serve as an anchor.
             let end = start + expected.trim_end().len();
-            let index = lines.partition_point(|line| line.place.end < end);
+            let index = lines.partition_point(|line| line.range.end < end);
             let Some(line) = lines.get(index) else { continue };
-            let line_text = &self.text[line.place.clone()];
-            let grade = if start < line.place.start {
-                ErrorMatch::Named
+            let line_text = &self.text[line.range.clone()];
+            let error_match = if start < line.range.start {
+                ErrorMatch::Explicit
             } else {
                 ErrorMatch::of(line_text, expected)
             };
 
             let is_evidence = match line.kind {
                 LineKind::Reply => true,
-                LineKind::Redirection => grade != ErrorMatch::Accidental,
+                LineKind::Redirection => error_match != ErrorMatch::Accidental,
                 // A session's prompt is an address, which contains many short values.
                 LineKind::Echo(input) => {
                     start < input && (!cli.is_session() || expected.contains(['>', ':', '(']))
                 }
                 LineKind::Error => {
-                    match grade {
-                        ErrorMatch::Named => return Search::FoundInError(line_text, grade),
-                        ErrorMatch::Word => weak_match = Some(line_text),
+                    match error_match {
+                        ErrorMatch::Explicit => {
+                            return OutputSearchResult::FoundInError(line_text, error_match);
+                        }
+                        ErrorMatch::SingleWord => weak_match = Some(line_text),
                         ErrorMatch::Accidental => {}
                     }
                     false
                 }
             };
             if is_evidence {
-                return Search::Found;
+                return OutputSearchResult::Found;
             }
         }
 
         if let Some(error) = weak_match {
-            return Search::FoundInError(error, ErrorMatch::Word);
+            return OutputSearchResult::FoundInError(error, ErrorMatch::SingleWord);
         }
-        self.unexpected_error().map_or(Search::Absent, Search::Failed)
+        self.unexpected_error().map_or(OutputSearchResult::Absent, OutputSearchResult::Failed)
     }
 
     /// Returns redis-cli's first error, unless the script has asked for one.
@@ -263,7 +272,7 @@ impl<'a> CheckedOutput<'a> {
 
     /// Returns the last line of a redis-cli that has exited with an error instead of sending its
     /// commands, as it does for an unknown option.
-    pub(super) fn rejection(self) -> Option<&'a str> {
+    pub(super) fn usage_error(self) -> Option<&'a str> {
         let OutputSource::RedisCli(output) = self.source else { return None };
         let has_commands = !output.cli.command().is_empty() || !output.cli.stdin.is_empty();
         let last_line = self.text.lines().rfind(|line| !line.trim().is_empty());
@@ -276,14 +285,14 @@ impl<'a> CheckedOutput<'a> {
         if let OutputSource::RedisCli(output) = self.source {
             let lines = self.lines(&output.cli).into_iter();
             let shown = lines.filter(|line| line.kind == LineKind::Error);
-            errors.extend(shown.map(|line| &self.text[line.place]));
+            errors.extend(shown.map(|line| &self.text[line.range]));
             errors.extend(output.piped_error.as_deref());
         }
         errors.into_iter()
     }
 
     /// Returns each line that was typed into a session, with the first error of its reply.
-    pub(super) fn typed_lines(self) -> Vec<(&'a InputLine, Option<&'a str>)> {
+    pub(super) fn input_lines(self) -> Vec<(&'a InputLine, Option<&'a str>)> {
         // The output of a pipeline comes after all input, so it belongs to no single line.
         let Some(cli) = self.cli().filter(|cli| cli.is_session() && cli.filters.is_empty()) else {
             return Vec::new();
@@ -297,33 +306,33 @@ impl<'a> CheckedOutput<'a> {
             } else if line.kind == LineKind::Error
                 && let Some((_, error)) = typed.last_mut()
             {
-                error.get_or_insert(&self.text[line.place]);
+                error.get_or_insert(&self.text[line.range]);
             }
         }
         typed
     }
 
-    fn lines(self, cli: &RedisCli) -> Vec<Line> {
+    fn lines(self, cli: &RedisCli) -> Vec<OutputLine> {
         let is_session = cli.is_session();
         let mut inputs = cli.stdin.iter().peekable();
         let mut lines = Vec::new();
         let mut start = 0;
         for whole_line in self.text.split_inclusive('\n') {
             let text = whole_line.trim_end_matches(['\r', '\n']);
-            let place = start..start + text.len();
+            let range = start..start + text.len();
             start += whole_line.len();
 
             let input = inputs.next_if(|input| is_echo(text, &input.text, is_session));
             let kind = match input {
-                Some(input) => LineKind::Echo(place.end - input.text.len()),
-                None if is_session && text.ends_with("> ") => LineKind::Echo(place.end),
+                Some(input) => LineKind::Echo(range.end - input.text.len()),
+                None if is_session && text.ends_with("> ") => LineKind::Echo(range.end),
                 None if text.starts_with("-> Redirected to ") => LineKind::Redirection,
                 None => {
-                    lines.extend(split_at_errors(text, place.start));
+                    lines.extend(split_at_errors(text, range.start));
                     continue;
                 }
             };
-            lines.push(Line { place, kind });
+            lines.push(OutputLine { range, kind });
         }
         lines
     }
@@ -349,10 +358,10 @@ impl ScriptState {
 
     /// Notes that a check for `expected` has passed.
     pub(super) fn accept_output(&mut self, expected: &str) {
-        self.warn(self.checked_output().doubt(expected));
+        self.warn(self.checked_output().warning(expected));
 
         let found_error =
-            matches!(self.checked_output().search(expected), Search::FoundInError(..));
+            matches!(self.checked_output().search(expected), OutputSearchResult::FoundInError(..));
         if found_error && let OutputSource::RedisCli(output) = &mut self.output_source {
             output.is_error_expected = true;
         }
@@ -360,16 +369,16 @@ impl ScriptState {
 }
 
 /// Splits a line that starts at `offset` of the output into errors and regular replies.
-fn split_at_errors(text: &str, offset: usize) -> Vec<Line> {
+fn split_at_errors(text: &str, offset: usize) -> Vec<OutputLine> {
     let mut parts = Vec::new();
     let mut start = offset;
     for error in printed_errors::find(text) {
-        let place = offset + error.start..offset + error.end;
-        parts.push(Line { place: start..place.start, kind: LineKind::Reply });
-        start = place.end;
-        parts.push(Line { place, kind: LineKind::Error });
+        let range = offset + error.start..offset + error.end;
+        parts.push(OutputLine { range: start..range.start, kind: LineKind::Reply });
+        start = range.end;
+        parts.push(OutputLine { range, kind: LineKind::Error });
     }
-    parts.push(Line { place: start..offset + text.len(), kind: LineKind::Reply });
+    parts.push(OutputLine { range: start..offset + text.len(), kind: LineKind::Reply });
     parts
 }
 

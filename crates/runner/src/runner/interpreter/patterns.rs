@@ -5,7 +5,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
-use crate::runner::interpreter::active_faults::{FaultId, Setting, Target};
+use crate::runner::interpreter::active_faults::{FaultId, FaultSetting, FaultedProperty};
 use crate::runner::interpreter::faults::{ALREADY_CUT, NO_EFFECT};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -26,12 +26,12 @@ struct RunningPattern {
     faults: FaultPattern,
     text: String,
     /// The pattern's step, for as long as permanent cuts have hidden all of its changes.
-    hidden_step: Option<PlannedStep>,
+    masked_step: Option<PlannedStep>,
 }
 
 impl RunningPatterns {
     /// Returns the time of the next change.
-    pub(super) fn due(&self) -> Option<Time> {
+    pub(super) fn next_change_time(&self) -> Option<Time> {
         self.0.iter().filter_map(|pattern| pattern.faults.due()).min()
     }
 
@@ -43,7 +43,7 @@ impl RunningPatterns {
 
     /// Returns the next change and the index of its pattern.
     fn take_due(&mut self, now: Time) -> Option<(usize, Fault)> {
-        let due = self.due().filter(|&due| due <= now)?;
+        let due = self.next_change_time().filter(|&due| due <= now)?;
         let index = self.0.iter().position(|pattern| pattern.faults.due() == Some(due))?;
         let (_, fault) = self.0[index].faults.next()?;
         Some((index, fault))
@@ -67,7 +67,7 @@ impl dyn Backend<'_> + '_ {
     ) -> RunResult<Time> {
         let Some(GeneratedPattern { faults, group_of, end }) = self.generate(number, pattern)
         else {
-            return self.script().impossible(NO_EFFECT, "it cuts no path");
+            return self.script().fail_as_invalid(NO_EFFECT, "it cuts no path");
         };
         if faults.due().is_none() {
             return Ok(end);
@@ -76,10 +76,10 @@ impl dyn Backend<'_> + '_ {
         self.track_pattern(&faults, group_of);
         let script = self.script_mut();
         // Random cuts that happen to be hidden are no mistake in the script.
-        let hidden_step = (!matches!(pattern, Pattern::Random(_))).then(|| step.clone());
+        let masked_step = (!matches!(pattern, Pattern::Random(_))).then(|| step.clone());
         let id = script.faults.new_id();
         let text = step.text.clone();
-        script.timers.patterns.0.push(RunningPattern { id, faults, text, hidden_step });
+        script.timers.patterns.0.push(RunningPattern { id, faults, text, masked_step });
         self.run_due_patterns()?;
         Ok(end)
     }
@@ -93,14 +93,16 @@ impl dyn Backend<'_> + '_ {
 
             let patterns = &mut self.script_mut().timers.patterns.0;
             if has_effect {
-                patterns[index].hidden_step = None;
+                patterns[index].masked_step = None;
             }
             if patterns[index].faults.due().is_some() {
                 continue;
             }
             let finished = patterns.remove(index);
-            if let Some(step) = finished.hidden_step {
-                self.on_behalf_of(&step, |run| run.script().impossible(NO_EFFECT, ALREADY_CUT))?;
+            if let Some(step) = finished.masked_step {
+                self.with_step_context(&step, |run| {
+                    run.script().fail_as_invalid(NO_EFFECT, ALREADY_CUT)
+                })?;
             }
         }
         Ok(())
@@ -116,29 +118,29 @@ impl dyn Backend<'_> + '_ {
         // Other faults may cut the same paths, so keep only the paths whose state changes.
         let active = &mut self.script_mut().faults;
         for (from, to) in std::mem::take(paths) {
-            let target = Target::Cut(from, to);
-            let before = active.current(target);
+            let property = FaultedProperty::Cut(from, to);
+            let before = active.current(property);
             if is_cut {
                 // The pattern is generated lazily, so this cut may end at any time.
                 let guaranteed_until = now;
-                active.add(id, Setting::Cut(from, to, is_cut), guaranteed_until);
+                active.add(id, FaultSetting::Cut(from, to, is_cut), guaranteed_until);
             } else {
-                active.remove(id, target);
+                active.remove(id, property);
             }
-            if active.current(target) != before {
+            if active.current(property) != before {
                 paths.push((from, to));
             }
         }
 
         if !paths.is_empty() {
-            self.must_apply(&fault)?;
+            self.apply_or_fail(&fault)?;
         }
         Ok(())
     }
 
     /// Returns the faults of a pattern, or `None` if it has none.
     fn generate(&mut self, step_number: u64, pattern: &Pattern) -> Option<GeneratedPattern> {
-        let network = self.intact_network();
+        let network = self.network_without_cuts();
         match pattern {
             Pattern::Flap { groups, interval, duration } => {
                 let faults = Flap::new(&network, groups, *interval, *duration).ok()?.into();
@@ -155,7 +157,8 @@ impl dyn Backend<'_> + '_ {
                 })
             }
             Pattern::Swizzle { nodes, interval } => {
-                let schedule = swizzle(&network, nodes, *interval, &mut self.script_mut().choices);
+                let schedule =
+                    swizzle(&network, nodes, *interval, &mut self.script_mut().selector_rng);
                 // The step ends with the last change that a permanent cut does not hide.
                 let last_visible = schedule.iter().rfind(|(_, fault)| self.can_have_effect(fault));
                 let &(end, _) = last_visible.or(schedule.iter().next_back())?;
@@ -187,8 +190,8 @@ impl dyn Backend<'_> + '_ {
     fn can_have_effect(&self, fault: &Fault) -> bool {
         let (Fault::Cut(paths) | Fault::Mend(paths)) = fault else { return false };
         let active = &self.script().faults;
-        paths
-            .iter()
-            .any(|&(from, to)| active.lasts_until(Setting::Cut(from, to, true)) != Some(NEVER))
+        paths.iter().any(|&(from, to)| {
+            active.active_until(FaultSetting::Cut(from, to, true)) != Some(NEVER)
+        })
     }
 }

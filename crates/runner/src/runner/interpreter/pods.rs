@@ -11,7 +11,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use crate::runner::RunResult;
 use crate::runner::interpreter::names::is_master_with_slots;
 use crate::runner::interpreter::output_check::OutputSource;
-use crate::runner::interpreter::{Backend, Progress, status_word};
+use crate::runner::interpreter::{ActionProgress, Backend, status_name};
 use crate::runner::record::{PodChange, PodEvent, RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -25,15 +25,15 @@ use sim_scenario::units::plural;
 use sim_store::time::{Span, Time};
 
 /// The interval at which a terminating pod is checked.
-const POLL: Span = Span::millis(100);
+const POLL_INTERVAL: Span = Span::millis(100);
 /// The minimum time between SIGTERM and SIGKILL, even if the preStop hook used up the grace period.
 const MIN_GRACE: Span = Span::secs(2);
 /// The time until the controller learns that a container is running.
 const STATUS_DELAY: Span = Span::secs(1);
 /// Kubernetes waits for readiness forever. A run waits this many node timeouts, which allows for a
-/// failed election, but at least [`MIN_PATIENCE`].
-const TIMEOUTS_TO_STALL: u64 = 8;
-const MIN_PATIENCE: Span = Span::secs(60);
+/// failed election, but at least [`MIN_STALL_TIMEOUT`].
+const STALL_NODE_TIMEOUTS: u64 = 8;
+const MIN_STALL_TIMEOUT: Span = Span::secs(60);
 /// The interval at which `kubectl drain` retries a refused eviction.
 const EVICTION_RETRY: Span = Span::secs(5);
 
@@ -43,7 +43,7 @@ pub(super) struct PodHistory {
     /// The nodes that have been started during the run.
     started: BTreeSet<NodeNo>,
     /// The number of addresses that have been considered for new pods.
-    addresses: u32,
+    address_count: u32,
     /// Each replaced pod, with the address that it had before.
     replaced: Vec<(NodeNo, SocketAddr)>,
     /// The pods that have never passed their probe.
@@ -59,49 +59,54 @@ impl PodHistory {
 
 /// The replacement of one pod.
 #[derive(Clone)]
-pub(super) struct Replacement {
+pub(super) struct PodReplacement {
     node: NodeNo,
     /// The pods that a sequential step replaces after this one.
     queue: Vec<NodeNo>,
-    step_began: Time,
-    phase: Phase,
+    step_start: Time,
+    phase: ReplacementPhase,
     /// The end of the grace period, or of the wait for this pod or others to become ready.
     deadline: Time,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum ReplacementPhase {
     /// The pod is deleted as soon as the state of the other pods allows it.
     Deleting,
     /// The preStop hook is waiting for the node to become a replica.
-    Hook,
+    PreStopHook,
     Terminating,
     /// The controller has not created the new pod yet.
-    Uncreated,
+    AwaitingCreation,
     Gone,
     /// The new server is running, and has passed its probes since the given time.
     Probing(Option<Time>),
 }
 
-impl Replacement {
+impl PodReplacement {
     /// Returns true if `node` has been deleted and its new server has not started yet.
     pub(super) fn is_recreating(&self, node: NodeNo) -> bool {
-        self.node == node && !matches!(self.phase, Phase::Deleting | Phase::Probing(_))
+        self.node == node
+            && !matches!(self.phase, ReplacementPhase::Deleting | ReplacementPhase::Probing(_))
     }
 
     pub(super) fn has_deleted(&self, node: NodeNo) -> bool {
-        self.node == node && self.phase != Phase::Deleting
+        self.node == node && self.phase != ReplacementPhase::Deleting
     }
 
     /// Returns true if the replacement is waiting for other pods.
     pub(super) fn is_waiting(&self) -> bool {
-        matches!(self.phase, Phase::Deleting | Phase::Uncreated)
+        matches!(self.phase, ReplacementPhase::Deleting | ReplacementPhase::AwaitingCreation)
     }
 }
 
 impl dyn Backend<'_> + '_ {
     /// Deletes the first pod of a sequential step, or else all of its pods.
-    pub(super) fn begin_pods(&mut self, step: &PlannedStep, pods: &PodStep) -> RunResult<Progress> {
+    pub(super) fn begin_pods(
+        &mut self,
+        step: &PlannedStep,
+        pods: &PodStep,
+    ) -> RunResult<ActionProgress> {
         self.script_mut().begin_output(OutputSource::Text);
 
         // A deletion that names its pods implies that they exist.
@@ -111,18 +116,18 @@ impl dyn Backend<'_> + '_ {
         }
         if nodes.is_empty() {
             let reason = StepDuration::skip_note("none of its pods has been started");
-            return Ok(Progress::Done(Some(reason)));
+            return Ok(ActionProgress::Done(Some(reason)));
         }
 
         let now = self.now();
         if pods.options.is_sequential {
-            self.replace_in_turn(step, &nodes, now)?;
+            self.replace_sequentially(step, &nodes, now)?;
         } else {
             for node in nodes {
-                self.replace_in_turn(step, &[node], now)?;
+                self.replace_sequentially(step, &[node], now)?;
             }
         }
-        Ok(Progress::AwaitsPods)
+        Ok(ActionProgress::AwaitsPods)
     }
 
     /// Returns false for a node that has never run, such as one that is declared for a later scale-up.
@@ -148,34 +153,40 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Begins to replace `nodes`, each after the previous one is ready.
-    fn replace_in_turn(
+    fn replace_sequentially(
         &mut self,
         step: &PlannedStep,
         nodes: &[NodeNo],
-        step_began: Time,
+        step_start: Time,
     ) -> RunResult {
         let Some((&node, queue)) = nodes.split_first() else { return Ok(()) };
-        let deadline = self.now() + self.patience(node);
-        let pod = Replacement {
+        let deadline = self.now() + self.stall_timeout(node);
+        let pod = PodReplacement {
             node,
             queue: queue.to_vec(),
-            step_began,
-            phase: Phase::Deleting,
+            step_start,
+            phase: ReplacementPhase::Deleting,
             deadline,
         };
-        self.continue_pod(step, pod)
+        self.advance_replacement(step, pod)
     }
 
     /// Advances a replacement, and sets the timer for its next check.
-    pub(super) fn continue_pod(&mut self, step: &PlannedStep, pod: Replacement) -> RunResult {
+    pub(super) fn advance_replacement(
+        &mut self,
+        step: &PlannedStep,
+        pod: PodReplacement,
+    ) -> RunResult {
         let Step::Pods(pods) = &step.step else { return Ok(()) };
         match pod.phase {
-            Phase::Deleting => self.try_delete_pod(step, pods, pod),
-            Phase::Hook => self.poll_hook(step, &pods.options, pod),
-            Phase::Terminating => self.poll_termination(step, pod),
-            Phase::Uncreated => self.try_create_pod(step, pods, pod),
-            Phase::Gone => self.try_start_pod(step, &pods.options, pod),
-            Phase::Probing(passing_since) => self.poll_readiness(step, pods, pod, passing_since),
+            ReplacementPhase::Deleting => self.try_delete_pod(step, pods, pod),
+            ReplacementPhase::PreStopHook => self.poll_hook(step, &pods.options, pod),
+            ReplacementPhase::Terminating => self.poll_termination(step, pod),
+            ReplacementPhase::AwaitingCreation => self.try_create_pod(step, pods, pod),
+            ReplacementPhase::Gone => self.try_start_pod(step, &pods.options, pod),
+            ReplacementPhase::Probing(passing_since) => {
+                self.poll_readiness(step, pods, pod, passing_since)
+            }
         }
     }
 
@@ -185,26 +196,26 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         step: &PlannedStep,
         pod_step: &PodStep,
-        mut pod: Replacement,
+        mut pod: PodReplacement,
     ) -> RunResult {
         let now = self.now();
         let options = &pod_step.options;
         if self.script().timers.is_replacing(pod.node) {
             // Another step is replacing this pod, so its successor is deleted instead.
-            self.check_pod_at(now + POLL, step, pod);
+            self.check_pod_at(now + POLL_INTERVAL, step, pod);
             return Ok(());
         }
         if has_timed_out(&pod, options, now) {
             let text =
                 format!("is not evicted before the drain times out after {}", options.timeout);
-            return self.abandon(&pod, &text);
+            return self.abandon_replacement(&pod, &text);
         }
-        if let Some(obstacle) = self.deletion_obstacle(pod_step, pod.node) {
+        if let Some(obstacle) = self.deletion_blocker(pod_step, pod.node) {
             return self.postpone_deletion(step, pod_step, pod, &obstacle);
         }
 
         self.delete_pod(&mut pod, options)?;
-        self.check_pod_at(now + POLL, step, pod);
+        self.check_pod_at(now + POLL_INTERVAL, step, pod);
         Ok(())
     }
 
@@ -213,7 +224,7 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         step: &PlannedStep,
         options: &PodOptions,
-        mut pod: Replacement,
+        mut pod: PodReplacement,
     ) -> RunResult {
         let now = self.now();
         let is_finished = !options.awaits_failover || !self.has_slots(pod.node);
@@ -225,28 +236,29 @@ impl dyn Backend<'_> + '_ {
             self.terminate_pod(&mut pod);
         }
 
-        self.check_pod_at(now + POLL, step, pod);
+        self.check_pod_at(now + POLL_INTERVAL, step, pod);
         Ok(())
     }
 
     /// Waits for the server to exit, and kills it at the end of the grace period.
-    fn poll_termination(&mut self, step: &PlannedStep, mut pod: Replacement) -> RunResult {
+    fn poll_termination(&mut self, step: &PlannedStep, mut pod: PodReplacement) -> RunResult {
         let now = self.now();
         let node = pod.node;
         if self.status(node) == ProcessStatus::Down {
             // The pod's network goes away like a machine that is switched off. This only fails if
             // it is off already.
-            let _ = self.change_machine(&Step::Process(ProcessAction::Reboot, vec![node]), true);
-            pod.phase = Phase::Uncreated;
-            pod.deadline = now + self.patience(node);
-            return self.continue_pod(step, pod);
+            let _ =
+                self.begin_machine_step(&Step::Process(ProcessAction::Reboot, vec![node]), true);
+            pod.phase = ReplacementPhase::AwaitingCreation;
+            pod.deadline = now + self.stall_timeout(node);
+            return self.advance_replacement(step, pod);
         }
 
         if now >= pod.deadline {
             let text = self.add_pod_output(node, "has exceeded its grace period");
             self.kill_after_grace(node, text)?;
         }
-        self.check_pod_at(now + POLL, step, pod);
+        self.check_pod_at(now + POLL_INTERVAL, step, pod);
         Ok(())
     }
 
@@ -254,14 +266,14 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         step: &PlannedStep,
         pods: &PodStep,
-        mut pod: Replacement,
+        mut pod: PodReplacement,
     ) -> RunResult {
         let now = self.now();
-        if let Some(obstacle) = self.creation_obstacle(pods, pod.node) {
-            return self.postpone(step, pod, STATUS_DELAY, &obstacle);
+        if let Some(obstacle) = self.creation_blocker(pods, pod.node) {
+            return self.postpone_pod_check(step, pod, STATUS_DELAY, &obstacle);
         }
 
-        pod.phase = Phase::Gone;
+        pod.phase = ReplacementPhase::Gone;
         self.check_pod_at(now + pods.options.downtime, step, pod);
         Ok(())
     }
@@ -270,11 +282,11 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         step: &PlannedStep,
         options: &PodOptions,
-        mut pod: Replacement,
+        mut pod: PodReplacement,
     ) -> RunResult {
         let now = self.now();
         if self.is_shutting_down(pod.node) {
-            self.check_pod_at(now + POLL, step, pod);
+            self.check_pod_at(now + POLL_INTERVAL, step, pod);
             return Ok(());
         }
 
@@ -290,17 +302,17 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         step: &PlannedStep,
         pod_step: &PodStep,
-        mut pod: Replacement,
+        mut pod: PodReplacement,
         passing_since: Option<Time>,
     ) -> RunResult {
         let now = self.now();
         let options = &pod_step.options;
-        if let Err(reason) = self.probe(pod.node, options.readiness) {
+        if let Err(reason) = self.probe_readiness(pod.node, options.readiness) {
             if now >= pod.deadline {
-                return self.stall(pod_step, &pod, &reason);
+                return self.report_stall(pod_step, &pod, &reason);
             }
             // A failed probe restarts the `min_ready` period.
-            pod.phase = Phase::Probing(None);
+            pod.phase = ReplacementPhase::Probing(None);
             self.check_pod_at(now + options.probe_period, step, pod);
             return Ok(());
         }
@@ -308,22 +320,22 @@ impl dyn Backend<'_> + '_ {
         let passing_since = passing_since.unwrap_or(now);
         let ready_at = passing_since + options.min_ready;
         if now < ready_at {
-            pod.phase = Phase::Probing(Some(passing_since));
+            pod.phase = ReplacementPhase::Probing(Some(passing_since));
             let wait = options.probe_period.min(ready_at.since(now));
             self.check_pod_at(now + wait, step, pod);
             return Ok(());
         }
 
         self.report_pod(pod.node, PodChange::Ready, "is ready")?;
-        self.replace_in_turn(step, &pod.queue, pod.step_began)
+        self.replace_sequentially(step, &pod.queue, pod.step_start)
     }
 
-    fn check_pod_at(&mut self, time: Time, step: &PlannedStep, pod: Replacement) {
+    fn check_pod_at(&mut self, time: Time, step: &PlannedStep, pod: PodReplacement) {
         self.script_mut().timers.add_pod(time, step, pod);
     }
 
     /// Starts the grace period, with the preStop hook or else with SIGTERM.
-    fn delete_pod(&mut self, pod: &mut Replacement, options: &PodOptions) -> RunResult {
+    fn delete_pod(&mut self, pod: &mut PodReplacement, options: &PodOptions) -> RunResult {
         self.report_pod(pod.node, PodChange::Deleted, "is deleted")?;
         self.review_replacement(pod.node);
         pod.deadline = self.now() + options.grace;
@@ -331,7 +343,7 @@ impl dyn Backend<'_> + '_ {
         let has_hook = options.fails_over && options.grace > Span::ZERO;
         let is_hook_running = if has_hook { self.start_hook(pod.node)? } else { false };
         if is_hook_running {
-            pod.phase = Phase::Hook;
+            pod.phase = ReplacementPhase::PreStopHook;
         } else {
             self.terminate_pod(pod);
         }
@@ -339,73 +351,74 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Starts the wait for a new pod's readiness, and returns the time until the first probe.
-    fn begin_probing(&mut self, pod: &mut Replacement, options: &PodOptions) -> Span {
+    fn begin_probing(&mut self, pod: &mut PodReplacement, options: &PodOptions) -> Span {
         // A replica may load twice: its own files, and then its master's dataset.
         let startup = options.loading.times(2) + options.probe_delay + options.probe_period;
-        pod.deadline = self.now() + startup + self.patience(pod.node);
-        pod.phase = Phase::Probing(None);
+        pod.deadline = self.now() + startup + self.stall_timeout(pod.node);
+        pod.phase = ReplacementPhase::Probing(None);
 
         if options.readiness == Readiness::None {
             return STATUS_DELAY;
         }
         // The probe's timer is not aligned with the start of the container.
-        options.probe_delay + self.script_mut().choices.span(STATUS_DELAY, options.probe_period)
+        options.probe_delay
+            + self.script_mut().selector_rng.span(STATUS_DELAY, options.probe_period)
     }
 
-    fn patience(&self, node: NodeNo) -> Span {
+    fn stall_timeout(&self, node: NodeNo) -> Span {
         let timeout = self.view().node_timeout(node).unwrap_or_default();
-        timeout.times(TIMEOUTS_TO_STALL).max(MIN_PATIENCE)
+        timeout.times(STALL_NODE_TIMEOUTS).max(MIN_STALL_TIMEOUT)
     }
 
     fn postpone_deletion(
         &mut self,
         step: &PlannedStep,
         pods: &PodStep,
-        mut pod: Replacement,
+        mut pod: PodReplacement,
         obstacle: &str,
     ) -> RunResult {
         if pods.action != PodAction::Drain {
-            return self.postpone(step, pod, STATUS_DELAY, obstacle);
+            return self.postpone_pod_check(step, pod, STATUS_DELAY, obstacle);
         }
 
         // kubectl requests all evictions at once, and that of an unready pod may be granted.
-        let is_allowed = |&other: &NodeNo| self.deletion_obstacle(pods, other).is_none();
+        let is_allowed = |&other: &NodeNo| self.deletion_blocker(pods, other).is_none();
         let Some(index) = pod.queue.iter().position(is_allowed) else {
-            return self.postpone(step, pod, EVICTION_RETRY, obstacle);
+            return self.postpone_pod_check(step, pod, EVICTION_RETRY, obstacle);
         };
         std::mem::swap(&mut pod.node, &mut pod.queue[index]);
-        self.continue_pod(step, pod)
+        self.advance_replacement(step, pod)
     }
 
     /// Checks again after `wait`, unless there is no prospect that the obstacle goes away.
-    fn postpone(
+    fn postpone_pod_check(
         &mut self,
         step: &PlannedStep,
-        mut pod: Replacement,
+        mut pod: PodReplacement,
         wait: Span,
         obstacle: &str,
     ) -> RunResult {
         let now = self.now();
         if !self.script().timers.has_only_waiting_pods() {
-            pod.deadline = now + self.patience(pod.node);
+            pod.deadline = now + self.stall_timeout(pod.node);
         }
         if now >= pod.deadline {
-            return self.abandon(&pod, obstacle);
+            return self.abandon_replacement(&pod, obstacle);
         }
         self.check_pod_at(now + wait, step, pod);
         Ok(())
     }
 
-    fn abandon(&mut self, pod: &Replacement, text: &str) -> RunResult {
+    fn abandon_replacement(&mut self, pod: &PodReplacement, text: &str) -> RunResult {
         self.report_pod(pod.node, PodChange::Stalled { remaining: pod.queue.len() + 1 }, text)
     }
 
-    fn terminate_pod(&mut self, pod: &mut Replacement) {
+    fn terminate_pod(&mut self, pod: &mut PodReplacement) {
         self.script_mut().timers.cancel_restart(pod.node);
         // The server may be down already.
         let _ = self.apply(&Fault::Terminate(pod.node));
         pod.deadline = pod.deadline.max(self.now() + MIN_GRACE);
-        pod.phase = Phase::Terminating;
+        pod.phase = ReplacementPhase::Terminating;
     }
 
     fn has_slots(&self, node: NodeNo) -> bool {
@@ -505,8 +518,8 @@ impl dyn Backend<'_> + '_ {
         let plan = self.plan();
         let network = plan.header.pod_network.to_bits();
         loop {
-            self.script_mut().pods.addresses += 1;
-            let ip = Ipv4Addr::from_bits(network.wrapping_add(self.script().pods.addresses));
+            self.script_mut().pods.address_count += 1;
+            let ip = Ipv4Addr::from_bits(network.wrapping_add(self.script().pods.address_count));
 
             let moves = plan.steps.iter().flat_map(|planned| planned.step.moves());
             let mut reserved = plan.roster.addresses().chain(moves.map(|(_, to)| to));
@@ -517,7 +530,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Runs a readiness probe. The error is the reason for its failure.
-    fn probe(&self, node: NodeNo, readiness: Readiness) -> Result<(), String> {
+    fn probe_readiness(&self, node: NodeNo, readiness: Readiness) -> Result<(), String> {
         let view = self.view();
         let status = self.status(node);
         if readiness == Readiness::None && status != ProcessStatus::Down {
@@ -529,7 +542,7 @@ impl dyn Backend<'_> + '_ {
             return Err("it is loading".to_owned());
         }
         if status != ProcessStatus::Running {
-            return Err(format!("it is {}", status_word(status)));
+            return Err(format!("it is {}", status_name(status)));
         }
         if readiness == Readiness::Ping {
             return Ok(());
@@ -551,7 +564,7 @@ impl dyn Backend<'_> + '_ {
         Ok(())
     }
 
-    fn stall(&mut self, pods: &PodStep, pod: &Replacement, reason: &str) -> RunResult {
+    fn report_stall(&mut self, pods: &PodStep, pod: &PodReplacement, reason: &str) -> RunResult {
         self.script_mut().pods.stalled.push((pod.node, pods.options.readiness));
         let remaining = pod.queue.len();
         let mut text = format!("does not become ready ({reason})");
@@ -583,6 +596,6 @@ impl dyn Backend<'_> + '_ {
     }
 }
 
-fn has_timed_out(pod: &Replacement, options: &PodOptions, now: Time) -> bool {
-    options.timeout > Span::ZERO && now.since(pod.step_began) >= options.timeout
+fn has_timed_out(pod: &PodReplacement, options: &PodOptions, now: Time) -> bool {
+    options.timeout > Span::ZERO && now.since(pod.step_start) >= options.timeout
 }

@@ -5,7 +5,8 @@ use std::ops::Range;
 use sim_scenario::step::RedisCli;
 
 /// The starts of the lines with which redis-cli reports that it has no reply.
-const FAILURES: [&str; 4] = ["Could not connect to ", "Error: ", "[ERR] Node ", "[ERR] Sorry"];
+const FAILURE_PREFIXES: [&str; 4] =
+    ["Could not connect to ", "Error: ", "[ERR] Node ", "[ERR] Sorry"];
 
 const TERMINAL_TAG: &str = "(error) ";
 /// The starts of an error under `--csv` and `--json`, up to the opening quote.
@@ -50,7 +51,7 @@ const CODES: &[&str] = &[
 /// Returns the places of the errors in a line. CSV and JSON put a whole array on one line.
 pub(super) fn find(line: &str) -> Vec<Range<usize>> {
     let element = without_labels(line);
-    let is_error = FAILURES.iter().any(|start| line.starts_with(start))
+    let is_error = FAILURE_PREFIXES.iter().any(|start| line.starts_with(start))
         || element.starts_with(TERMINAL_TAG)
         || element.split_once(' ').is_some_and(|(word, _)| CODES.contains(&word));
     if is_error {
@@ -73,7 +74,11 @@ pub(super) fn find(line: &str) -> Vec<Range<usize>> {
 
 /// Returns the line that shows that a `--cluster` command has failed. `call` and `set-timeout` exit
 /// with 0 even if every node refuses them.
-pub(super) fn of_manager<'a>(cli: &RedisCli, output: &'a str, exit_code: u8) -> Option<&'a str> {
+pub(super) fn cluster_manager_error<'a>(
+    cli: &RedisCli,
+    output: &'a str,
+    exit_code: u8,
+) -> Option<&'a str> {
     let subcommand = cli.cluster_command()?;
     let mut lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
     if exit_code != 0 {

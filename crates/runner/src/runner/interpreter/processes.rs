@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use crate::runner::Halt;
 use crate::runner::RunResult;
-use crate::runner::interpreter::{Backend, status_word};
+use crate::runner::interpreter::{Backend, status_name};
 use crate::runner::record::Ending;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -27,7 +27,7 @@ pub(super) struct ProcessJob {
     pub(super) step: PlannedStep,
     tasks: VecDeque<(Task, NodeNo)>,
     /// The end of the grace period of the processes whose exit is awaited.
-    grace_ends: Time,
+    grace_deadline: Time,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,7 @@ enum Task {
 
 impl ProcessJob {
     fn new(step: &PlannedStep, tasks: VecDeque<(Task, NodeNo)>) -> ProcessJob {
-        ProcessJob { step: step.clone(), tasks, grace_ends: NEVER }
+        ProcessJob { step: step.clone(), tasks, grace_deadline: NEVER }
     }
 
     pub(super) fn awaits_exit(&self, node: NodeNo) -> bool {
@@ -59,15 +59,15 @@ impl ProcessJob {
 
     /// Returns the time at which the job sends SIGKILL, or `NEVER`.
     pub(super) fn kill_time(&self) -> Time {
-        if self.grace_ends == NEVER || self.exiting_nodes().next().is_none() {
+        if self.grace_deadline == NEVER || self.exiting_nodes().next().is_none() {
             return NEVER;
         }
-        self.grace_ends
+        self.grace_deadline
     }
 }
 
 /// Returns the time from SIGTERM to SIGKILL, if the step is Docker's `stop` or `restart`.
-fn grace_of(step: &PlannedStep) -> Option<Span> {
+fn grace_period(step: &PlannedStep) -> Option<Span> {
     step.container_rules?.grace
 }
 
@@ -88,7 +88,11 @@ impl dyn Backend<'_> + '_ {
         // The backend checks the first node before it changes anything.
         for &node in nodes.iter().skip(1) {
             if self.status(node) == ProcessStatus::Down {
-                return self.script().accept(self.plan(), Some(node), Err(FaultError::NotRunning));
+                return self.script().check_fault_result(
+                    self.plan(),
+                    Some(node),
+                    Err(FaultError::NotRunning),
+                );
             }
         }
         Ok(())
@@ -98,7 +102,7 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn begin_process_step(&mut self, step: &PlannedStep) -> RunResult {
         self.review_process_step(&step.step);
         let stays_down = step.duration.is_some();
-        let mut grace_ends = NEVER;
+        let mut grace_deadline = NEVER;
         let tasks = match &step.step {
             // All nodes are launched before the first wait, so that they start concurrently.
             Step::Process(ProcessAction::Start, nodes) => {
@@ -109,20 +113,20 @@ impl dyn Backend<'_> + '_ {
                 for_each_node(&[Task::Restart, Task::AwaitPorts], nodes)
             }
             Step::Process(ProcessAction::Reboot, nodes) => {
-                self.change_machine(&step.step, stays_down)?;
+                self.begin_machine_step(&step.step, stays_down)?;
                 self.cancel_tasks(&[Task::StartIfDown, Task::AwaitPorts], nodes);
                 for_each_node(&[Task::AwaitMachine], nodes)
             }
             &Step::RestartAt(node, _) => {
-                self.change_machine(&step.step, stays_down)?;
+                self.begin_machine_step(&step.step, stays_down)?;
                 self.script_mut().pods.add(node);
                 self.cancel_tasks(&[Task::StartIfDown, Task::AwaitPorts], &[node]);
                 let last_task = if stays_down { Task::AwaitMachine } else { Task::AwaitPorts };
                 for_each_node(&[last_task], &[node])
             }
-            Step::Process(ProcessAction::Stop, nodes) if grace_of(step).is_some() => {
+            Step::Process(ProcessAction::Stop, nodes) if grace_period(step).is_some() => {
                 for &node in nodes {
-                    grace_ends = self.request_exit(step, node)?;
+                    grace_deadline = self.request_exit(step, node)?;
                 }
                 self.cancel_tasks(&[Task::AwaitPorts], nodes);
                 for_each_node(&[Task::AwaitExit], nodes)
@@ -144,7 +148,7 @@ impl dyn Backend<'_> + '_ {
         if tasks.iter().any(|&(task, _)| task == Task::AwaitPorts) {
             self.keep_last_log_lines();
         }
-        self.continue_job(ProcessJob { grace_ends, ..ProcessJob::new(step, tasks) })?;
+        self.continue_job(ProcessJob { grace_deadline, ..ProcessJob::new(step, tasks) })?;
         self.schedule_restart(step);
         // A kill can be the exit that another job is waiting for.
         self.poll_processes()
@@ -186,7 +190,7 @@ impl dyn Backend<'_> + '_ {
         let name = self.plan().name(node);
         let awaits_start = task == Task::AwaitPorts && !self.is_shutting_down(node);
         let event = if awaits_start { "start" } else { "exit" };
-        format!("still waiting for {name} to {event}: it is {}", status_word(self.status(node)))
+        format!("still waiting for {name} to {event}: it is {}", status_name(self.status(node)))
     }
 
     /// Continues the steps that wait for a process. Call this after each event.
@@ -197,11 +201,11 @@ impl dyn Backend<'_> + '_ {
             job.tasks.retain(|&(task, node)| task != Task::AwaitExit || self.must_wait(task, node));
         }
         self.script_mut().timers.jobs = jobs;
-        self.start_timers_of_dead_nodes();
+        self.start_restart_timers();
 
         while let Some(index) = self.find_ready_job() {
             let job = self.script_mut().timers.jobs.remove(index);
-            self.on_behalf_of(&job.step.clone(), |run| run.continue_job(job))?;
+            self.with_step_context(&job.step.clone(), |run| run.continue_job(job))?;
         }
         Ok(())
     }
@@ -211,8 +215,8 @@ impl dyn Backend<'_> + '_ {
         let now = self.now();
         let mut overdue = Vec::new();
         for job in self.script_mut().timers.jobs.iter_mut().filter(|job| job.kill_time() <= now) {
-            job.grace_ends = NEVER;
-            let grace = grace_of(&job.step).expect("only a grace period sets a kill time");
+            job.grace_deadline = NEVER;
+            let grace = grace_period(&job.step).expect("only a grace period sets a kill time");
             overdue.extend(job.exiting_nodes().map(|node| (node, grace)));
         }
         if overdue.is_empty() {
@@ -230,7 +234,7 @@ impl dyn Backend<'_> + '_ {
             }
         }
         self.poll_processes()?;
-        self.run_standing_checks()
+        self.run_always_checks()
     }
 
     fn find_ready_job(&self) -> Option<usize> {
@@ -266,7 +270,7 @@ impl dyn Backend<'_> + '_ {
                 }
                 (Task::Restart, _) if self.is_shutting_down(node) => self.start_when_down(node),
                 (Task::Restart, _) | (Task::Start, ProcessStatus::Crashing) => {
-                    job.grace_ends = self.request_exit(&job.step, node)?;
+                    job.grace_deadline = self.request_exit(&job.step, node)?;
                     job.tasks.push_front((Task::StartIfDown, node));
                     job.tasks.push_front((Task::AwaitExit, node));
                 }
@@ -295,23 +299,23 @@ impl dyn Backend<'_> + '_ {
     /// Sends SIGTERM on behalf of `step`, and returns the end of the grace period, or `NEVER`.
     fn request_exit(&mut self, step: &PlannedStep, node: NodeNo) -> RunResult<Time> {
         let status = self.status(node);
-        let grace = grace_of(step);
+        let grace = grace_period(step);
         // Docker only resumes the containers that it has paused itself.
         let resumes =
             if grace.is_some() { self.is_frozen(node) } else { status == ProcessStatus::Paused };
 
         if status != ProcessStatus::Crashing {
-            self.must_apply(&Fault::Terminate(node))?;
+            self.apply_or_fail(&Fault::Terminate(node))?;
         }
         if resumes {
-            self.must_apply(&Fault::Resume(node))?;
+            self.apply_or_fail(&Fault::Resume(node))?;
         }
         Ok(grace.map_or(NEVER, |grace| self.now() + grace))
     }
 
     fn launch(&mut self, node: NodeNo) -> RunResult {
         self.review_start(node);
-        self.must_apply(&Fault::Start(node))?;
+        self.apply_or_fail(&Fault::Start(node))?;
         self.script_mut().pods.add(node);
         self.script_mut().timers.cancel_restart(node);
         Ok(())

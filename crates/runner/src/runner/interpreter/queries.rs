@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 
 use crate::runner::interpreter::client::{NoReply, StepClient};
-use crate::runner::interpreter::replies::{self, Round};
-use crate::runner::interpreter::warnings::Doubt;
-use crate::runner::interpreter::{Already, Backend, Observed, status_word};
+use crate::runner::interpreter::replies::{self, RoundResult};
+use crate::runner::interpreter::warnings::PendingWarning;
+use crate::runner::interpreter::{Backend, StateAtFailure, StepRemark, status_name};
 use crate::runner::record::RecordEvent;
 use crate::runner::{Halt, RunResult};
 use sim_engine::network::NodeNo;
@@ -43,7 +43,7 @@ const BLOCKING_COMMANDS: [&str; 13] = [
 
 /// How an expectation treats a node that does not reply at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Patience {
+pub enum ReplyTimeout {
     /// Waits briefly, and does not retry a refused connection.
     Probe,
     /// Waits and retries like an application's client.
@@ -51,38 +51,38 @@ pub enum Patience {
 }
 
 /// Either a pass, possibly with a warning, or a description of the unexpected reply.
-pub type QueryVerdict = Result<Option<Doubt>, String>;
+pub type QueryVerdict = Result<Option<PendingWarning>, String>;
 
 /// The result of checking a query's replies. The error describes the unexpected reply.
-pub type InquiryResult = Result<(), String>;
+pub type QueryResult = Result<(), String>;
 
 /// How a client handles MOVED, ASK and TRYAGAIN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Redirections {
+pub enum RedirectPolicy {
     Follow,
     Return,
 }
 
-struct Answer {
+struct QueryOutcome {
     verdict: QueryVerdict,
     /// The longest time that one command took, including its retries.
-    slowest: Span,
+    max_latency: Span,
 }
 
 impl dyn Backend<'_> + '_ {
     /// Executes a step such as `send on 7000 config set …`.
-    pub(super) fn send(&mut self, inquiry: &ClientQuery) -> RunResult {
-        match self.inquire(inquiry, NEVER)? {
+    pub(super) fn send(&mut self, query: &ClientQuery) -> RunResult {
+        match self.execute_query(query, NEVER)? {
             Ok(()) => Ok(()),
-            Err(found) => self.script().unexpected("the reply is an error", found),
+            Err(found) => self.script().fail_expectation("the reply is an error", found),
         }
     }
 
     /// Executes a step such as `expect on 7000 get key = "Hello"`.
-    pub(super) fn expect_reply(&mut self, inquiry: &ClientQuery, text: &str) -> RunResult {
-        match self.check_reply(inquiry, Patience::Client, self.now())? {
+    pub(super) fn expect_reply(&mut self, query: &ClientQuery, text: &str) -> RunResult {
+        match self.check_reply(query, ReplyTimeout::Client, self.now())? {
             Ok(()) => self.emit(RecordEvent::Met(text.to_owned())),
-            Err(found) => Err(self.unmet(Observed::found(&found))),
+            Err(found) => Err(self.expectation_error(StateAtFailure::description(&found))),
         }
     }
 
@@ -90,34 +90,38 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn check_reply(
         &mut self,
         query: &ClientQuery,
-        patience: Patience,
+        reply_timeout: ReplyTimeout,
         step_end: Time,
-    ) -> RunResult<InquiryResult> {
-        let on_copy =
-            if query.is_read_only() { self.probe_copy(query, patience, step_end) } else { None };
+    ) -> RunResult<QueryResult> {
+        let on_copy = if query.is_read_only() {
+            self.query_on_copy(query, reply_timeout, step_end)
+        } else {
+            None
+        };
         let verdict = match on_copy {
             Some(verdict) => verdict?,
-            None => self.send_probe(query, patience)?,
+            None => self.send_probe(query, reply_timeout)?,
         };
-        Ok(verdict.map(|doubt| self.script_mut().warn(doubt)))
+        Ok(verdict.map(|warning| self.script_mut().warn(warning)))
     }
 
     /// Sends an expectation's query in this run. A timeout is a negative verdict.
     pub(crate) fn send_probe(
         &mut self,
         query: &ClientQuery,
-        patience: Patience,
+        reply_timeout: ReplyTimeout,
     ) -> RunResult<QueryVerdict> {
-        let deadline = |sent_at| match patience {
-            Patience::Probe => sent_at + PROBE_TIMEOUT,
-            Patience::Client if query.is_read_only() => sent_at + READ_TIMEOUT,
-            Patience::Client => NEVER,
+        let deadline = |sent_at| match reply_timeout {
+            ReplyTimeout::Probe => sent_at + PROBE_TIMEOUT,
+            ReplyTimeout::Client if query.is_read_only() => sent_at + READ_TIMEOUT,
+            ReplyTimeout::Client => NEVER,
         };
-        match self.run_query(query, patience, &deadline) {
-            Ok(Answer { verdict, slowest }) => {
-                Ok(verdict.map(|doubt| doubt.or_else(|| late_reply(query, slowest))))
+        match self.run_query(query, reply_timeout, &deadline) {
+            Ok(QueryOutcome { verdict, max_latency }) => {
+                Ok(verdict
+                    .map(|warning| warning.or_else(|| late_reply_warning(query, max_latency))))
             }
-            Err(Halt::TimeUp) if self.now() < self.script().horizon => {
+            Err(Halt::TimeLimit) if self.now() < self.script().time_limit => {
                 Ok(Err(self.describe_no_reply(&query.target)))
             }
             Err(halt) => Err(halt),
@@ -132,16 +136,16 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         query: &ClientQuery,
         within: Option<Span>,
-    ) -> RunResult<Already> {
+    ) -> RunResult<StepRemark> {
         let (begin, step_deadline) = self.begin_wait(within);
         // The run's time limit may come before the step's own.
-        let give_up_at = step_deadline.min(self.script().horizon);
+        let give_up_at = step_deadline.min(self.script().time_limit);
 
         let mut last_mismatch = None;
         loop {
-            let verdict = match self.run_query(query, Patience::Client, &|_| step_deadline) {
-                Ok(answer) => answer.verdict.map(|doubt| self.script_mut().warn(doubt)),
-                Err(Halt::TimeUp) => break,
+            let verdict = match self.run_query(query, ReplyTimeout::Client, &|_| step_deadline) {
+                Ok(outcome) => outcome.verdict.map(|warning| self.script_mut().warn(warning)),
+                Err(Halt::TimeLimit) => break,
                 Err(halt) => return Err(halt),
             };
             match verdict {
@@ -159,11 +163,11 @@ impl dyn Backend<'_> + '_ {
         }
 
         let hit_run_limit = step_deadline > give_up_at;
-        if hit_run_limit && self.script().stops_on_request() {
-            return Err(Halt::TimeUp);
+        if hit_run_limit && self.script().has_requested_stop() {
+            return Err(Halt::TimeLimit);
         }
         let found = last_mismatch.unwrap_or_else(|| self.describe_no_reply(&query.target));
-        Err(self.timed_out(begin, hit_run_limit, Observed::found(&found)))
+        Err(self.timeout_error(begin, hit_run_limit, StateAtFailure::description(&found)))
     }
 
     /// Describes a missing reply. If one of the target nodes is not running, the description names
@@ -173,7 +177,7 @@ impl dyn Backend<'_> + '_ {
         let silent = nodes.iter().find(|&&node| self.status(node) != ProcessStatus::Running);
         match silent {
             Some(&node) => {
-                let status = status_word(self.status(node));
+                let status = status_name(self.status(node));
                 format!("no reply: {} is {status}", self.plan().name(node))
             }
             None => "no reply".to_owned(),
@@ -190,35 +194,35 @@ impl dyn Backend<'_> + '_ {
             return "no reply".to_owned();
         };
         let name = self.plan().name(node);
-        format!("no reply from {name}, which is {}", status_word(self.status(node)))
+        format!("no reply from {name}, which is {}", status_name(self.status(node)))
     }
 
     /// Runs a query the requested number of times. The inner error describes the first unexpected
-    /// reply. The outer error halts the run, and is `Halt::TimeUp` if the deadline is reached.
-    pub fn inquire(&mut self, inquiry: &ClientQuery, deadline: Time) -> RunResult<InquiryResult> {
-        Ok(self.run_query(inquiry, Patience::Client, &|_| deadline)?.verdict.map(drop))
+    /// reply. The outer error halts the run, and is `Halt::TimeLimit` if the deadline is reached.
+    pub fn execute_query(&mut self, query: &ClientQuery, deadline: Time) -> RunResult<QueryResult> {
+        Ok(self.run_query(query, ReplyTimeout::Client, &|_| deadline)?.verdict.map(drop))
     }
 
     /// Like `inquire`, but each command has its own timeout.
-    pub fn inquire_with_timeout(
+    pub fn execute_query_with_timeout(
         &mut self,
-        inquiry: &ClientQuery,
+        query: &ClientQuery,
         timeout: Span,
-    ) -> RunResult<InquiryResult> {
-        let answer = self.run_query(inquiry, Patience::Client, &|sent_at| sent_at + timeout)?;
-        Ok(answer.verdict.map(drop))
+    ) -> RunResult<QueryResult> {
+        let outcome = self.run_query(query, ReplyTimeout::Client, &|sent_at| sent_at + timeout)?;
+        Ok(outcome.verdict.map(drop))
     }
 
     fn run_query(
         &mut self,
         query: &ClientQuery,
-        patience: Patience,
+        reply_timeout: ReplyTimeout,
         reply_deadline: &dyn Fn(Time) -> Time,
-    ) -> RunResult<Answer> {
-        let mut slowest = Span::ZERO;
+    ) -> RunResult<QueryOutcome> {
+        let mut max_latency = Span::ZERO;
         let nodes = self.target_nodes(&query.target);
         if nodes.is_empty() {
-            return Ok(Answer { verdict: Err("no node is running".to_owned()), slowest });
+            return Ok(QueryOutcome { verdict: Err("no node is running".to_owned()), max_latency });
         }
 
         let follows_redirects =
@@ -226,7 +230,7 @@ impl dyn Backend<'_> + '_ {
         let mut clients = Vec::new();
         for &node in &nodes {
             let mut client = self.client_for(node, follows_redirects);
-            client.retries_refusals = patience == Patience::Client;
+            client.retries_refusals = reply_timeout == ReplyTimeout::Client;
             clients.push(client);
         }
 
@@ -245,17 +249,19 @@ impl dyn Backend<'_> + '_ {
                 }
                 let reply = outcome?;
                 let client = &clients[index];
-                slowest = slowest.max(self.now().elapsed_since(sent_at));
+                max_latency = max_latency.max(self.now().elapsed_since(sent_at));
 
                 // A probe blames the node that refused, which may be the target of a redirection.
                 let source = match reply {
-                    Err(_) if patience == Patience::Probe => self.node_at(client.last_address()),
+                    Err(_) if reply_timeout == ReplyTimeout::Probe => {
+                        self.node_at(client.last_address())
+                    }
                     _ => None,
                 };
                 let name = self.plan().name(source.unwrap_or(node));
-                if patience == Patience::Client
+                if reply_timeout == ReplyTimeout::Client
                     && let Ok(reply) = &reply
-                    && let Some(sink) = self.reading_sink()
+                    && let Some(sink) = self.active_sink()
                 {
                     sink.hooks().step_reply(&name, reply);
                 }
@@ -265,29 +271,29 @@ impl dyn Backend<'_> + '_ {
             // The first round that does not match decides, even if the query is negated.
             let result = replies::check_round(query, &replies, round);
             round += 1;
-            if round >= query.times || !matches!(result, Round::Match { .. }) {
-                break result.conclude(query);
+            if round >= query.times || !matches!(result, RoundResult::Match { .. }) {
+                break result.into_verdict(query);
             }
         };
 
         for client in &mut clients {
             client.close(self.transport());
         }
-        let verdict = verdict.map(|doubt| doubt.or_else(|| self.skipped_by_ping(query)));
-        Ok(Answer { verdict, slowest })
+        let verdict = verdict.map(|warning| warning.or_else(|| self.skipped_node_warning(query)));
+        Ok(QueryOutcome { verdict, max_latency })
     }
 
     /// Returns a warning if `on all ping` has left out a node, since finding one is its only use.
-    fn skipped_by_ping(&self, query: &ClientQuery) -> Option<Doubt> {
+    fn skipped_node_warning(&self, query: &ClientQuery) -> Option<PendingWarning> {
         let name = query.command_at(0).next()?;
         if query.target != QueryTarget::Running || !name.eq_ignore_ascii_case("ping") {
             return None;
         }
         let mut members = self.plan().roster.members();
         let node = members.find(|&node| self.status(node) != ProcessStatus::Running)?;
-        Some(Doubt {
+        Some(PendingWarning {
             message: "`on all` skips the nodes that are not running",
-            label: format!("{} is {}", self.plan().name(node), status_word(self.status(node))),
+            label: format!("{} is {}", self.plan().name(node), status_name(self.status(node))),
             hint: "write `expect all running`, or list the nodes".to_owned(),
         })
     }
@@ -320,15 +326,15 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Sends one command from a new client. Returns `Halt::TimeUp` if the deadline is reached.
+    /// Sends one command from a new client. Returns `Halt::TimeLimit` if the deadline is reached.
     pub(crate) fn request(
         &mut self,
         node: NodeNo,
-        redirections: Redirections,
+        policy: RedirectPolicy,
         command: Args,
         deadline: Time,
     ) -> RunResult<Result<Reply, NoReply>> {
-        let mut client = self.client_for(node, redirections == Redirections::Follow);
+        let mut client = self.client_for(node, policy == RedirectPolicy::Follow);
         let reply = self.call(&mut client, command, deadline);
         client.close(self.transport());
         reply
@@ -354,30 +360,30 @@ impl dyn Backend<'_> + '_ {
                 return Ok(result);
             }
 
-            let give_up_at = deadline.min(self.script().horizon);
-            let retry_at = client.wakes_at().unwrap_or(NEVER);
+            let give_up_at = deadline.min(self.script().time_limit);
+            let retry_at = client.retry_time().unwrap_or(NEVER);
             let outcome = self.tick(give_up_at.min(retry_at));
             let had_event = self.explain_expiry(outcome, |run| run.describe_pending(client))?;
             let has_timed_out = !had_event && give_up_at <= retry_at;
             if has_timed_out {
                 client.close(self.transport());
-                return Err(Halt::TimeUp);
+                return Err(Halt::TimeLimit);
             }
         }
     }
 }
 
 /// Returns a warning if a command was only answered after an outage.
-fn late_reply(query: &ClientQuery, took: Span) -> Option<Doubt> {
+fn late_reply_warning(query: &ClientQuery, duration: Span) -> Option<PendingWarning> {
     let name = query.command_at(0).next()?.to_ascii_lowercase();
     let may_block = BLOCKING_COMMANDS.contains(&name.as_str());
     let is_client_traffic = query.is_read_only() || query.key().is_some();
-    if took <= PROBE_TIMEOUT || may_block || !is_client_traffic {
+    if duration <= PROBE_TIMEOUT || may_block || !is_client_traffic {
         return None;
     }
-    Some(Doubt {
+    Some(PendingWarning {
         message: "this expectation does not hold now, only after a delay",
-        label: format!("the reply took {}", human_readable(took)),
+        label: format!("the reply took {}", human_readable(duration)),
         hint: "to accept the delay, write `wait until` instead of `expect`".to_owned(),
     })
 }

@@ -1,7 +1,7 @@
 //! Explanations for failed conditions: why a node reports `cluster_state:fail`, which failures are
 //! still undetected, and which bus ports are unreachable.
 
-use crate::runner::interpreter::victims::{Detection, Victim};
+use crate::runner::interpreter::victims::{Detection, UnreachableNode};
 use crate::runner::interpreter::view::{ClusterView, PeerEntry, peers};
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
@@ -15,35 +15,35 @@ use sim_store::rules::majority;
 use sim_store::slot::SLOTS;
 
 /// The maximum number of nodes to list by name.
-const NAMED_MAX: usize = 8;
+const NAMED_NODES_MAX: usize = 8;
 
 /// The state that was observed when a wait or expectation failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Observed {
+pub struct StateAtFailure {
     /// A short description of the state.
-    pub(crate) found: String,
+    pub(crate) description: String,
     /// A suggested fix.
     pub(crate) hint: Option<String>,
 }
 
-impl Observed {
+impl StateAtFailure {
     /// Creates a failed condition's label from a description of the state.
-    pub(crate) fn found(state: &str) -> Observed {
+    pub(crate) fn description(state: &str) -> StateAtFailure {
         format!("{FOUND_PREFIX}{state}").into()
     }
 }
 
-impl<T: Into<String>> From<T> for Observed {
-    fn from(found: T) -> Observed {
-        Observed { found: found.into(), hint: None }
+impl<T: Into<String>> From<T> for StateAtFailure {
+    fn from(found: T) -> StateAtFailure {
+        StateAtFailure { description: found.into(), hint: None }
     }
 }
 
 /// The reason why a node reports `cluster_state:fail` (§6.6).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum DownReason {
+pub(crate) enum ClusterDownReason {
     /// The node knows no other nodes.
-    Alone,
+    NoPeers,
     /// No slot has an owner in the node's view.
     NoSlots,
     /// The node is in a minority partition. Contains the number of reachable masters and the total
@@ -51,16 +51,20 @@ pub(crate) enum DownReason {
     Minority(usize, usize),
     /// Some masters have failed and have not been replaced. The fields are their names and their
     /// total slot count.
-    Failed(Vec<String>, u32),
+    FailedMasters(Vec<String>, u32),
     /// The number of slots without an owner.
-    Unassigned(u16),
+    UnassignedSlots(u16),
     /// The cluster has recovered, but the master is still waiting out its rejoin delay.
     RejoinDelay,
 }
 
-impl DownReason {
+impl ClusterDownReason {
     /// Returns the reason if this node reports `cluster_state:fail`.
-    pub(crate) fn of(plan: &Plan, view: &dyn ClusterView, node: NodeNo) -> Option<DownReason> {
+    pub(crate) fn of(
+        plan: &Plan,
+        view: &dyn ClusterView,
+        node: NodeNo,
+    ) -> Option<ClusterDownReason> {
         if view.state_ok(node) != Some(false) {
             return None;
         }
@@ -71,41 +75,45 @@ impl DownReason {
             ranges.iter().map(|(first, last, _)| last.number() - first.number() + 1).sum();
         if assigned_slots == 0 {
             let is_alone = view.known_nodes(node) == Some(1);
-            return Some(if is_alone { DownReason::Alone } else { DownReason::NoSlots });
+            return Some(if is_alone {
+                ClusterDownReason::NoPeers
+            } else {
+                ClusterDownReason::NoSlots
+            });
         }
 
         let masters: Vec<_> = owners.iter().filter(|peer| peer.flags.is_master()).collect();
         let reachable = masters.iter().filter(|peer| !peer.flags.is_failing()).count();
         if reachable < majority(masters.len()) {
-            return Some(DownReason::Minority(reachable, masters.len()));
+            return Some(ClusterDownReason::Minority(reachable, masters.len()));
         }
 
         let failed: Vec<_> = owners.iter().filter(|peer| peer.flags.any(Flags::FAIL)).collect();
         if !failed.is_empty() {
             let names = failed.iter().map(|peer| name_of(plan, view, peer.id)).collect();
             let slots = failed.iter().map(|peer| u32::from(peer.slot_count)).sum();
-            return Some(DownReason::Failed(names, slots));
+            return Some(ClusterDownReason::FailedMasters(names, slots));
         }
 
         if assigned_slots < SLOTS {
-            return Some(DownReason::Unassigned(SLOTS - assigned_slots));
+            return Some(ClusterDownReason::UnassignedSlots(SLOTS - assigned_slots));
         }
         // The node's view is healthy, which leaves only the delay after starting or rejoining.
-        Some(DownReason::RejoinDelay)
+        Some(ClusterDownReason::RejoinDelay)
     }
 
     /// Describes the reason. `is_plural` selects the plural form.
     pub(crate) fn describe(&self, is_plural: bool) -> String {
         match self {
-            DownReason::Alone if is_plural => "they do not know each other".to_owned(),
-            DownReason::Alone => "it knows no other node".to_owned(),
-            DownReason::NoSlots => "no slot is assigned to any node".to_owned(),
-            DownReason::Minority(reachable, masters) => {
+            ClusterDownReason::NoPeers if is_plural => "they do not know each other".to_owned(),
+            ClusterDownReason::NoPeers => "it knows no other node".to_owned(),
+            ClusterDownReason::NoSlots => "no slot is assigned to any node".to_owned(),
+            ClusterDownReason::Minority(reachable, masters) => {
                 format!(
                     "only {reachable} of {masters} masters are reachable, which is not a majority"
                 )
             }
-            DownReason::Failed(names, slots) => {
+            ClusterDownReason::FailedMasters(names, slots) => {
                 let have = if names.len() == 1 { "has" } else { "have" };
                 format!(
                     "{} {have} failed, and no other master has taken over {}",
@@ -113,24 +121,26 @@ impl DownReason {
                     units::plural(*slots as usize, "slot")
                 )
             }
-            DownReason::Unassigned(1) => "1 slot is unassigned".to_owned(),
-            DownReason::Unassigned(slots) => format!("{slots} slots are unassigned"),
-            DownReason::RejoinDelay => "a master waits briefly before it serves again".to_owned(),
+            ClusterDownReason::UnassignedSlots(1) => "1 slot is unassigned".to_owned(),
+            ClusterDownReason::UnassignedSlots(slots) => format!("{slots} slots are unassigned"),
+            ClusterDownReason::RejoinDelay => {
+                "a master waits briefly before it serves again".to_owned()
+            }
         }
     }
 
     /// Returns a suggested fix.
     pub(crate) fn hint(&self, plan: &Plan, view: &dyn ClusterView) -> Option<String> {
         match self {
-            DownReason::Alone => {
+            ClusterDownReason::NoPeers => {
                 let hint = "join them with `redis-cli --cluster create`, \
                             or set `formed = true` in `[cluster]`";
                 Some(hint.to_owned())
             }
-            DownReason::NoSlots | DownReason::Unassigned(_) => {
+            ClusterDownReason::NoSlots | ClusterDownReason::UnassignedSlots(_) => {
                 Some("`redis-cli --cluster fix` assigns slots that have no owner".to_owned())
             }
-            DownReason::Minority(..) | DownReason::Failed(..) => {
+            ClusterDownReason::Minority(..) | ClusterDownReason::FailedMasters(..) => {
                 let down: Vec<String> = plan
                     .roster
                     .members()
@@ -138,14 +148,14 @@ impl DownReason {
                     .map(|node| plan.name(node))
                     .collect();
                 if !down.is_empty() {
-                    return Some(format!("not running: {}", listed(&down)));
+                    return Some(format!("not running: {}", format_names(&down)));
                 }
                 if view.paths().impaired().any(|(.., path)| path.is_closed()) {
                     return Some("the network is partitioned; `heal` restores it".to_owned());
                 }
                 None
             }
-            DownReason::RejoinDelay => None,
+            ClusterDownReason::RejoinDelay => None,
         }
     }
 }
@@ -157,8 +167,8 @@ pub(super) fn name_of(plan: &Plan, view: &dyn ClusterView, id: NodeId) -> String
 }
 
 /// Joins the names, or returns only their count if there are too many.
-pub(crate) fn listed(names: &[String]) -> String {
-    if names.len() <= NAMED_MAX { names.join(", ") } else { format!("{} nodes", names.len()) }
+pub(crate) fn format_names(names: &[String]) -> String {
+    if names.len() <= NAMED_NODES_MAX { names.join(", ") } else { format!("{} nodes", names.len()) }
 }
 
 /// Returns a hint that explains how long failure detection takes.
@@ -170,15 +180,18 @@ pub(crate) fn detection_hint(view: &dyn ClusterView, node: NodeNo) -> Option<Str
 }
 
 /// Describes a node failure or partition that no node has detected yet, if there is one.
-pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> {
-    let mut unnoticed = Vec::new();
-    for victim in Victim::find_all(plan, view) {
-        if !view.is_up(victim.node) && victim.detection != Detection::Fail {
-            unnoticed.push(plan.name(victim.node));
+pub(crate) fn describe_undetected_fault(plan: &Plan, view: &dyn ClusterView) -> Option<String> {
+    let mut undetected_nodes = Vec::new();
+    for node in UnreachableNode::find_all(plan, view) {
+        if !view.is_up(node.node) && node.detection != Detection::Fail {
+            undetected_nodes.push(plan.name(node.node));
         }
     }
-    if !unnoticed.is_empty() {
-        return Some(format!("no node has marked {} as failed yet", listed(&unnoticed)));
+    if !undetected_nodes.is_empty() {
+        return Some(format!(
+            "no node has marked {} as failed yet",
+            format_names(&undetected_nodes)
+        ));
     }
 
     for (from, to, _) in view.paths().impaired().filter(|(.., path)| path.is_closed()) {
@@ -197,7 +210,7 @@ fn sees_as_healthy(view: &dyn ClusterView, node: NodeNo, peer: NodeNo) -> bool {
 }
 
 /// Explains why nodes cannot connect to each other after a CLUSTER MEET.
-pub(crate) fn why_not_connected(
+pub(crate) fn explain_not_connected(
     plan: &Plan,
     view: &dyn ClusterView,
     nodes: &[NodeNo],
@@ -218,7 +231,10 @@ pub(crate) fn why_not_connected(
 
         let name = plan.name(from);
         let ports = if unreachable.len() == 1 { "port" } else { "ports" };
-        return Some(format!("{name} cannot reach the bus {ports} of {}", listed(&unreachable)));
+        return Some(format!(
+            "{name} cannot reach the bus {ports} of {}",
+            format_names(&unreachable)
+        ));
     }
     None
 }

@@ -18,7 +18,7 @@ use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// How long a step that ended within the session's limit may continue past it in a replay.
-const OVERTIME: Span = Span::secs(300);
+const LIMIT_GRACE_PERIOD: Span = Span::secs(300);
 
 /// The treatment of an assertion that times out in a replay, as it did in the session.
 #[derive(Debug, Clone)]
@@ -57,13 +57,13 @@ impl ScriptState {
         // The limit of a session that ended during a step is a recorded time too.
         let mut limit = Time::ZERO + plan.header.limit;
         if let Some(next_step) = next_step.filter(|&time| time <= limit) {
-            limit = limit.max(next_step + OVERTIME);
+            limit = limit.max(next_step + LIMIT_GRACE_PERIOD);
         }
         self.replay_time(limit)
     }
 
     fn set_replay_horizon(&mut self, plan: &Plan, next_step: Option<Time>) {
-        self.horizon = self.replay_limit(plan, next_step).min(self.until.unwrap_or(NEVER));
+        self.time_limit = self.replay_limit(plan, next_step).min(self.stop_time.unwrap_or(NEVER));
     }
 }
 
@@ -98,12 +98,12 @@ impl dyn Backend<'_> + '_ {
         };
         let now = self.now();
         let script = self.script_mut();
-        let took = script.current_step.map_or(Span::ZERO, |(_, began)| now.since(began));
-        script.clear_deadline(took, &mut outcome);
+        let elapsed = script.current_step.map_or(Span::ZERO, |(_, began)| now.since(began));
+        script.clear_deadline(elapsed, &mut outcome);
         let Err(Halt::Failed(Ending::InVain, failure)) = outcome else { return outcome };
 
         let remark = match interruption {
-            Interruption::SessionEnd => format!("interrupted after {}", human_readable(took)),
+            Interruption::SessionEnd => format!("interrupted after {}", human_readable(elapsed)),
             Interruption::Timeout | Interruption::FailedAssertion => {
                 format!("{}: {}", failure.message, failure.label)
             }
@@ -114,8 +114,8 @@ impl dyn Backend<'_> + '_ {
             };
             first.get_or_insert(failure);
         }
-        let took = StepDuration { time: took, already: Some(remark) };
-        self.emit(RecordEvent::Step(step.text.clone(), took))
+        let elapsed = StepDuration { time: elapsed, already: Some(remark) };
+        self.emit(RecordEvent::Step(step.text.clone(), elapsed))
     }
 
     /// Delays the rest of the session if the step at `index` has ended late.
@@ -136,7 +136,7 @@ impl dyn Backend<'_> + '_ {
         let script = self.script_mut();
         script.replay_delay = Some(delay);
         script.set_replay_horizon(plan, None);
-        script.horizon = script.horizon.max(now);
+        script.time_limit = script.time_limit.max(now);
     }
 
     fn start_of_next_step(&self, index: usize) -> Option<Time> {

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use crate::runner::interpreter::error_match::{ErrorMatch, has_other_code, name_of_error};
 use crate::runner::interpreter::queries::QueryVerdict;
 use crate::runner::interpreter::truth::Truth;
-use crate::runner::interpreter::warnings::Doubt;
+use crate::runner::interpreter::warnings::PendingWarning;
 use sim_engine::admin::format;
 use sim_scenario::inquiry::{ClientQuery, ReplyCheck};
 use sim_scenario::suggest;
@@ -14,41 +14,41 @@ use sim_store::resp::Reply;
 use sim_store::text::glob;
 
 /// The maximum number of characters of a reply to show in a message.
-const SHOWN_MAX: usize = 300;
+const REPLY_CHARS_MAX: usize = 300;
 /// The number of replies to show when a negated query fails.
 const REPLIES_MAX: usize = 3;
 const NIL: &str = "(nil)";
 
 /// The result of one repetition of a query, before its negation is applied.
-pub(super) enum Round {
+pub(super) enum RoundResult {
     /// All replies pass the test. They are only described if the query is negated.
-    Match { found: String, doubt: Option<Doubt> },
+    Match { found: String, warning: Option<PendingWarning> },
     /// A reply fails the test. The doubt applies if the query is negated.
-    Mismatch { found: String, doubt: Option<Doubt> },
+    Mismatch { found: String, warning: Option<PendingWarning> },
     /// A reply is missing or cannot be tested, which also fails a negated query.
     Unanswered(String),
 }
 
-impl Round {
+impl RoundResult {
     /// Applies the query's negation.
-    pub(super) fn conclude(self, query: &ClientQuery) -> QueryVerdict {
+    pub(super) fn into_verdict(self, query: &ClientQuery) -> QueryVerdict {
         match self {
-            Round::Match { doubt, .. } if !query.negated => Ok(doubt),
-            Round::Mismatch { doubt, .. } if query.negated => Ok(doubt),
-            Round::Match { found, .. }
-            | Round::Mismatch { found, .. }
-            | Round::Unanswered(found) => Err(found),
+            RoundResult::Match { warning, .. } if !query.negated => Ok(warning),
+            RoundResult::Mismatch { warning, .. } if query.negated => Ok(warning),
+            RoundResult::Match { found, .. }
+            | RoundResult::Mismatch { found, .. }
+            | RoundResult::Unanswered(found) => Err(found),
         }
     }
 }
 
-fn partial_negation(query: &ClientQuery, found: &str) -> Doubt {
+fn partial_negation_warning(query: &ClientQuery, found: &str) -> PendingWarning {
     let for_every_reply = match query.check {
         ReplyCheck::Equal(_) => "`!=` without `not`",
         ReplyCheck::Contains(_) => "`contains TEXT = 0 times` without `not`",
         _ => "a step for each",
     };
-    Doubt {
+    PendingWarning {
         message: "`not` passes as soon as one of several replies fails the test",
         label: format!("decided by {found}"),
         hint: format!("to check every reply, write {for_every_reply}"),
@@ -66,74 +66,92 @@ struct CheckedText<'a> {
 
 impl CheckedText<'_> {
     fn describe(&self) -> String {
-        format!("{}: {}", self.node, shown(&self.text))
+        format!("{}: {}", self.node, abbreviate_reply(&self.text))
     }
 }
 
 /// Checks the replies to one repetition of the command.
-pub(super) fn check_round(query: &ClientQuery, replies: &[NamedReply], round: u64) -> Round {
+pub(super) fn check_round(query: &ClientQuery, replies: &[NamedReply], round: u64) -> RoundResult {
     let mut answers = Vec::new();
-    let mut doubt = None;
+    let mut warning = None;
     for (node, reply) in replies {
         let reply = match reply {
             Ok(reply) => reply,
-            Err(why) => return Round::Unanswered(format!("{node}: {why}")),
+            Err(reason) => return RoundResult::Unanswered(format!("{node}: {reason}")),
         };
         if let Some(error) = reply.error() {
-            match asks_for_error(query, error, round) {
+            match expected_error_match(query, error, round) {
                 ErrorMatch::Accidental if !is_about_other_error(query, error, round) => {
-                    return Round::Unanswered(format!("{node}: {}", shown(&text(reply))));
+                    return RoundResult::Unanswered(format!(
+                        "{node}: {}",
+                        abbreviate_reply(&text(reply))
+                    ));
                 }
-                ErrorMatch::Accidental | ErrorMatch::Word => {
+                ErrorMatch::Accidental | ErrorMatch::SingleWord => {
                     let better_check = format!("contains {}", name_of_error(error));
-                    let mut unnamed = Doubt::about_error(error, &better_check);
+                    let mut unnamed = PendingWarning::error_reply(error, &better_check);
                     if query.negated {
                         unnamed.hint += " without `not`";
                     }
-                    doubt = Some(unnamed);
+                    warning = Some(unnamed);
                 }
-                ErrorMatch::Named => {}
+                ErrorMatch::Explicit => {}
             }
         }
         match text_to_check(query, reply, node, round) {
             Ok(text) => answers.push(CheckedText { node, text }),
-            Err(why) => return Round::Unanswered(why),
+            Err(reason) => return RoundResult::Unanswered(reason),
         }
     }
 
     match find_failure(query, &answers, round) {
-        Some(Round::Mismatch { found, doubt: None }) => return Round::Mismatch { found, doubt },
+        Some(RoundResult::Mismatch { found, warning: None }) => {
+            return RoundResult::Mismatch { found, warning };
+        }
         Some(failure) => return failure,
         None => {}
     }
     let described = answers.iter().take(if query.negated { REPLIES_MAX } else { 0 });
     let found = described.map(CheckedText::describe).collect::<Vec<_>>().join("; ");
-    let doubt = doubt.or_else(|| doubtful_search(query, answers.first()?, round));
-    Round::Match { found, doubt: doubt.or_else(|| matched_fragment(query, &answers, round)) }
+    let warning = warning.or_else(|| weak_search_warning(query, answers.first()?, round));
+    RoundResult::Match {
+        found,
+        warning: warning.or_else(|| fragment_warning(query, &answers, round)),
+    }
 }
 
-fn matched_fragment(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) -> Option<Doubt> {
+fn fragment_warning(
+    query: &ClientQuery,
+    answers: &[CheckedText<'_>],
+    round: u64,
+) -> Option<PendingWarning> {
     let ReplyCheck::Contains(expected) = &query.check else { return None };
     let expected = expected.at(round);
-    answers.iter().find_map(|answer| Doubt::about_fragment(&answer.text, &expected))
+    answers.iter().find_map(|answer| PendingWarning::fragment_match(&answer.text, &expected))
 }
 
 /// Returns `None` if the answers pass the query's test.
-fn find_failure(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) -> Option<Round> {
+fn find_failure(
+    query: &ClientQuery,
+    answers: &[CheckedText<'_>],
+    round: u64,
+) -> Option<RoundResult> {
     let test = &query.check;
     if matches!(test, ReplyCheck::AllEqual | ReplyCheck::AllDistinct) {
         let found = match answers {
-            [only] => return Some(Round::Unanswered(format!("only {} is running", only.node))),
+            [only] => {
+                return Some(RoundResult::Unanswered(format!("only {} is running", only.node)));
+            }
             _ if *test == ReplyCheck::AllEqual => describe_difference(answers)?,
             _ => describe_duplicate(answers)?,
         };
-        return Some(Round::Mismatch { found, doubt: None });
+        return Some(RoundResult::Mismatch { found, warning: None });
     }
 
     let first_with =
         |value: Truth| answers.iter().find(|answer| evaluate(test, &answer.text, round) == value);
-    if let Some(answer) = first_with(Truth::Unanswered) {
-        return Some(Round::Unanswered(answer.describe()));
+    if let Some(answer) = first_with(Truth::Unknown) {
+        return Some(RoundResult::Unanswered(answer.describe()));
     }
     let mismatch = first_with(Truth::False)?;
     let found = mismatch.describe();
@@ -142,30 +160,36 @@ fn find_failure(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) ->
     // that exists.
     let skips_keys =
         query.times > 1 && matches!(test, ReplyCheck::Equal(value) if value.at(round) == NIL);
-    let doubt = if !query.negated {
+    let warning = if !query.negated {
         None
     } else if skips_keys || first_with(Truth::True).is_some() {
-        Some(partial_negation(query, &found))
+        Some(partial_negation_warning(query, &found))
     } else {
-        doubtful_search(query, mismatch, round)
+        weak_search_warning(query, mismatch, round)
     };
-    Some(Round::Mismatch { found, doubt })
+    Some(RoundResult::Mismatch { found, warning })
 }
 
-fn doubtful_search(query: &ClientQuery, answer: &CheckedText<'_>, round: u64) -> Option<Doubt> {
+fn weak_search_warning(
+    query: &ClientQuery,
+    answer: &CheckedText<'_>,
+    round: u64,
+) -> Option<PendingWarning> {
     let ReplyCheck::Contains(expected) = &query.check else { return None };
     let command: Vec<String> = query.command_at(round).collect();
-    Doubt::about_search(&command, &answer.text, &expected.at(round))
+    PendingWarning::weak_search(&command, &answer.text, &expected.at(round))
 }
 
 /// Returns how clearly a query asks for this error. One that tests for the absence of a text never
 /// does.
-fn asks_for_error(query: &ClientQuery, error: &str, round: u64) -> ErrorMatch {
+fn expected_error_match(query: &ClientQuery, error: &str, round: u64) -> ErrorMatch {
     if query.negated || query.field.is_some() {
         return ErrorMatch::Accidental;
     }
     match &query.check {
-        ReplyCheck::Equal(expected) if expected.at(round) == error.trim_end() => ErrorMatch::Named,
+        ReplyCheck::Equal(expected) if expected.at(round) == error.trim_end() => {
+            ErrorMatch::Explicit
+        }
         ReplyCheck::Contains(expected) | ReplyCheck::ContainsTimes(expected, ..) => {
             ErrorMatch::of(error, &expected.at(round))
         }
@@ -241,9 +265,9 @@ fn describe_duplicate(answers: &[CheckedText<'_>]) -> Option<String> {
 
 /// Returns the requested INFO field, or the whole reply if no field was requested. A missing field
 /// is an error.
-fn requested_part(inquiry: &ClientQuery, reply: &Reply, node: &str) -> Result<String, String> {
+fn requested_part(query: &ClientQuery, reply: &Reply, node: &str) -> Result<String, String> {
     let text = text(reply);
-    let Some(field) = &inquiry.field else { return Ok(text) };
+    let Some(field) = &query.field else { return Ok(text) };
 
     let fields = text.lines().filter_map(|line| line.split_once(':'));
     if let Some((_, value)) = fields.clone().find(|(name, _)| name == field) {
@@ -263,9 +287,9 @@ pub(crate) fn text(reply: &Reply) -> String {
 }
 
 /// Shortens a reply to a single line for an error message.
-fn shown(text: &str) -> String {
+fn abbreviate_reply(text: &str) -> String {
     let text = text.replace('\n', "\\n");
-    match text.char_indices().nth(SHOWN_MAX) {
+    match text.char_indices().nth(REPLY_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None if text.is_empty() => "an empty reply".to_owned(),
         None => text,
@@ -282,7 +306,7 @@ fn evaluate(test: &ReplyCheck, text: &str, n: u64) -> Truth {
         }
         ReplyCheck::Matches(pattern) => glob::matches(pattern.at(n).as_bytes(), text.as_bytes()),
         ReplyCheck::Number(comparison, number) => {
-            let Some(order) = compare_number(text, *number) else { return Truth::Unanswered };
+            let Some(order) = compare_number(text, *number) else { return Truth::Unknown };
             comparison.holds(order, Ordering::Equal)
         }
         ReplyCheck::NoError | ReplyCheck::AllEqual | ReplyCheck::AllDistinct => true,

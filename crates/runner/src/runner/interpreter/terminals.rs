@@ -10,10 +10,10 @@ mod prompts;
 
 use std::ops::ControlFlow;
 
-use crate::runner::interpreter::{Backend, Observed};
+use crate::runner::interpreter::{Backend, StateAtFailure};
 use crate::runner::record::{Ending, Job, Record, RecordEvent, Sink, StepDuration};
 use crate::runner::{Halt, RunResult};
-use failures::unanswered;
+use failures::unanswered_prompt_error;
 pub use failures::unread_input_hint;
 pub(crate) use failures::{PASSWORD_HINT, needless_password_hint};
 use sim_engine::admin::tools::{
@@ -33,16 +33,16 @@ use sim_scenario::step::{CliRunMode, InputLine, RedisCli};
 pub trait TerminalHost<'p>: Backend<'p> {
     fn terminals(&self) -> &Terminals;
     fn terminals_mut(&mut self) -> &mut Terminals;
-    fn tools(&self) -> &CliProcesses;
+    fn cli_processes(&self) -> &CliProcesses;
     /// Returns the redis-cli processes together with their transport.
-    fn tools_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport);
+    fn cli_processes_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport);
 
     /// Advances time until a process exits or waits for input.
-    fn run_tool(&mut self, tool: CliId) -> RunResult {
-        let horizon = self.script().horizon;
-        while self.tools().status(tool) == CliStatus::Running {
-            if !self.tick(horizon)? {
-                return Err(Halt::TimeUp);
+    fn run_cli(&mut self, tool: CliId) -> RunResult {
+        let deadline = self.script().time_limit;
+        while self.cli_processes().status(tool) == CliStatus::Running {
+            if !self.tick(deadline)? {
+                return Err(Halt::TimeLimit);
             }
         }
         Ok(())
@@ -52,11 +52,11 @@ pub trait TerminalHost<'p>: Backend<'p> {
         None
     }
     /// Returns a hint to show if the redis-cli that is about to start fails.
-    fn hint_for(&self, _cli: &RedisCli) -> Option<String> {
+    fn failure_hint_for(&self, _cli: &RedisCli) -> Option<String> {
         None
     }
-    /// Called when redis-cli has exited in the foreground. `hint` is the result of `hint_for`.
-    fn tool_exited(
+    /// Called when redis-cli has exited in the foreground. `hint` is the result of `failure_hint_for`.
+    fn on_cli_exit(
         &mut self,
         _cli: &RedisCli,
         _has_failed: bool,
@@ -78,7 +78,7 @@ pub struct Terminals {
     pub(crate) detached: Vec<Terminal>,
     detached_count: u32,
     /// True if the last program output did not end with a newline.
-    line_is_open: bool,
+    has_partial_line: bool,
     /// Timer records that are deferred until the current line of output ends.
     deferred: Vec<Record>,
 }
@@ -86,7 +86,7 @@ pub struct Terminals {
 /// A redis-cli process whose exit a step waits for.
 #[derive(Clone, Copy)]
 pub(crate) struct AwaitedCli {
-    pub(crate) tool: CliId,
+    pub(crate) id: CliId,
     /// The most commands that it can need. It sends more only in a loop that may never end.
     pub(crate) requests_max: u32,
 }
@@ -95,15 +95,15 @@ impl AwaitedCli {
     /// An upper bound on the commands for one of the user's, with AUTH, ASKING and redirections.
     const REQUESTS_PER_COMMAND: u32 = 16;
 
-    fn of(Terminal { tool, cli, .. }: &Terminal) -> AwaitedCli {
+    fn of(Terminal { cli_id, cli, .. }: &Terminal) -> AwaitedCli {
         if cli.is_cluster_manager() {
-            return AwaitedCli { tool: *tool, requests_max: u32::MAX };
+            return AwaitedCli { id: *cli_id, requests_max: u32::MAX };
         }
         // A negative count repeats the command forever.
         let repetitions: u32 = cli.option_value("-r").map_or(1, |text| text.parse().unwrap_or(0));
         let commands = repetitions.saturating_mul(cli.stdin.len().max(1) as u32);
         AwaitedCli {
-            tool: *tool,
+            id: *cli_id,
             requests_max: commands.saturating_mul(Self::REQUESTS_PER_COMMAND),
         }
     }
@@ -117,11 +117,11 @@ impl Terminals {
     /// Passes a record to the sink, followed by any deferred records if it completes a line.
     pub fn record(&mut self, sink: &mut dyn Sink, record: &Record) -> RunResult {
         if let RecordEvent::Output(_, _, text) = &record.what {
-            self.line_is_open = !text.ends_with('\n');
+            self.has_partial_line = !text.ends_with('\n');
         } else if !matches!(record.what, RecordEvent::Met(_)) {
-            self.line_is_open = false;
+            self.has_partial_line = false;
         }
-        pass_on(sink, record)?;
+        forward_record(sink, record)?;
         self.flush_deferred(sink)
     }
 
@@ -133,14 +133,14 @@ impl Terminals {
     }
 
     fn flush_deferred(&mut self, sink: &mut dyn Sink) -> RunResult {
-        if self.line_is_open {
+        if self.has_partial_line {
             return Ok(());
         }
-        self.deferred.drain(..).try_for_each(|record| pass_on(sink, &record))
+        self.deferred.drain(..).try_for_each(|record| forward_record(sink, &record))
     }
 }
 
-fn pass_on(sink: &mut dyn Sink, record: &Record) -> RunResult {
+fn forward_record(sink: &mut dyn Sink, record: &Record) -> RunResult {
     match sink.record(record) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => Err(Halt::Cancelled),
@@ -157,7 +157,7 @@ struct OutputPosition {
 /// The terminal of one redis-cli process.
 #[derive(Clone)]
 pub(crate) struct Terminal {
-    pub(crate) tool: CliId,
+    pub(crate) cli_id: CliId,
     /// The byte range of the step that started the process.
     span: ByteSpan,
     job: Job,
@@ -165,9 +165,9 @@ pub(crate) struct Terminal {
     expects_abort: bool,
     cli: RedisCli,
     /// The end of the output that has been read.
-    taken: OutputPosition,
+    read_position: OutputPosition,
     /// Output that has been read but not shown, because its line is incomplete.
-    held_back: Vec<(TextSource, String)>,
+    buffered: Vec<(TextSource, String)>,
     /// All output shown so far.
     output: String,
     /// The input of the pipeline, once the process has exited.
@@ -180,11 +180,11 @@ impl dyn TerminalHost<'_> + '_ {
     pub fn redis_cli(&mut self, cli: &RedisCli) -> RunResult {
         self.advance(self.now() + self.plan().header.cli_startup)?;
         // The hint describes the cluster as it is before the command runs.
-        let failure_hint = self.hint_for(cli);
+        let failure_hint = self.failure_hint_for(cli);
         let mut terminal = self.open_terminal(cli);
         let unread_line = self.interact(cli, &mut terminal)?;
 
-        let tool = terminal.tool;
+        let tool = terminal.cli_id;
         if cli.mode == CliRunMode::Background && unread_line.is_none() {
             if cli.is_session() {
                 // Close the input so that the session exits after its last command.
@@ -197,47 +197,50 @@ impl dyn TerminalHost<'_> + '_ {
 
         // Read the status first, because `conclude` releases the process.
         let has_failed = !matches!(
-            self.tools().status(tool),
+            self.cli_processes().status(tool),
             CliStatus::Exited(ExitCode(0)) | CliStatus::Interrupted
         );
-        self.conclude(terminal)?;
+        self.finish_cli(terminal)?;
         // Waiting does not make a node empty.
         let failure_hint = failure_hint.filter(|_| !self.script().output.contains("is not empty"));
         self.script_mut().set_failure_hint(failure_hint.clone());
         match unread_line {
             Some(line) => Err(self.unread_input_error(line, has_failed, failure_hint)),
-            None => self.tool_exited(cli, has_failed, failure_hint),
+            None => self.on_cli_exit(cli, has_failed, failure_hint),
         }
     }
 
     /// Returns whether the background redis-cli is still running, or `None` if there is none.
-    pub fn background_tool_is_running(&self) -> Option<bool> {
-        Some(self.tools().status(self.terminals().background.as_ref()?.tool) == CliStatus::Running)
+    pub fn is_background_cli_running(&self) -> Option<bool> {
+        Some(
+            self.cli_processes().status(self.terminals().background.as_ref()?.cli_id)
+                == CliStatus::Running,
+        )
     }
 
     /// Describes what the background redis-cli is waiting for.
-    pub fn describe_background_tool(&self) -> Observed {
+    pub fn describe_background_cli(&self) -> StateAtFailure {
         match &self.terminals().background {
-            Some(terminal) => self.awaited_by(terminal),
+            Some(terminal) => self.describe_cli_wait(terminal),
             None => "no redis-cli is running in the background".into(),
         }
     }
 
     /// Kills the redis-cli of a failed step, so that it cannot act during later steps.
-    pub(crate) fn kill_abandoned_tool(&mut self) {
+    pub(crate) fn kill_abandoned_cli(&mut self) {
         if let Some(tool) = self.terminals_mut().abandoned.take() {
-            let (processes, net) = self.tools_mut();
+            let (processes, net) = self.cli_processes_mut();
             processes.forget(net, tool);
         }
     }
 
     fn type_line(&mut self, tool: CliId, line: &str) {
-        let (processes, net) = self.tools_mut();
+        let (processes, net) = self.cli_processes_mut();
         processes.type_line(net, tool, line);
     }
 
     fn end_input(&mut self, tool: CliId) {
-        let (processes, net) = self.tools_mut();
+        let (processes, net) = self.cli_processes_mut();
         processes.end_input(net, tool);
     }
 
@@ -261,17 +264,17 @@ impl dyn TerminalHost<'_> + '_ {
             kill_after_requests,
             ..Invocation::default()
         };
-        let (processes, net) = self.tools_mut();
-        let tool = processes.start_at(net, site, invocation);
+        let (processes, net) = self.cli_processes_mut();
+        let cli_id = processes.start_at(net, site, invocation);
 
         Terminal {
-            tool,
+            cli_id,
             span: self.script().span.clone(),
             job: Job::Foreground,
             expects_abort: kill_after_requests.is_some(),
             cli: cli.clone(),
-            taken: OutputPosition::default(),
-            held_back: Vec::new(),
+            read_position: OutputPosition::default(),
+            buffered: Vec::new(),
             output: String::new(),
             piped: String::new(),
         }
@@ -288,14 +291,14 @@ impl dyn TerminalHost<'_> + '_ {
         let outcome = self.feed_input(cli, terminal);
         self.terminals_mut().foreground = None;
 
-        if let Err(Halt::Failed(..) | Halt::TimeUp) = outcome {
-            self.terminals_mut().abandoned = Some(terminal.tool);
+        if let Err(Halt::Failed(..) | Halt::TimeLimit) = outcome {
+            self.terminals_mut().abandoned = Some(terminal.cli_id);
             // Show the output so far even though the step has failed.
-            self.show(terminal)?;
+            self.show_output(terminal)?;
             self.end_pipe(terminal, ExitCode(0))?;
         }
         if self.script().deadline.has_expired() {
-            self.kill_abandoned_tool();
+            self.kill_abandoned_cli();
         }
         outcome
     }
@@ -307,39 +310,39 @@ impl dyn TerminalHost<'_> + '_ {
         cli: &'c RedisCli,
         terminal: &mut Terminal,
     ) -> RunResult<Option<&'c InputLine>> {
-        let tool = terminal.tool;
+        let tool = terminal.cli_id;
         let mut input = cli.stdin.iter().peekable();
         let mut last_typed = None;
 
         loop {
             let is_at_prompt =
-                matches!(self.tools().status(tool), CliStatus::WaitingForInput { .. });
+                matches!(self.cli_processes().status(tool), CliStatus::WaitingForInput { .. });
             if is_at_prompt && input.peek().is_some_and(|line| line.follows_auto_wait) {
                 self.settle_before_prompt(terminal)?;
             }
 
-            self.show(terminal)?;
-            match self.tools().status(tool) {
+            self.show_output(terminal)?;
+            match self.cli_processes().status(tool) {
                 CliStatus::Running => {
                     // The script moves on once a background job has read all of its input.
                     if cli.mode == CliRunMode::Background && input.peek().is_none() {
                         return Ok(None);
                     }
-                    if let Err(halt) = self.run_tool(tool) {
+                    if let Err(halt) = self.run_cli(tool) {
                         let pending_command = if cli.is_session() { last_typed } else { None };
                         return Err(self.explain_time_limit(halt, terminal, pending_command));
                     }
                 }
                 CliStatus::WaitingForInput { question } => {
                     if let Some(line) = input.next() {
-                        self.note_other_node(&question, line);
+                        self.note_prompt_mismatch(&question, line);
                         self.advance(self.now() + self.plan().header.typing_delay)?;
                         self.type_line(tool, &line.text);
                         last_typed = Some(line);
                     } else if cli.is_session() || cli.reads_argument() {
                         self.end_input(tool);
                     } else {
-                        return Err(unanswered(terminal, &question));
+                        return Err(unanswered_prompt_error(terminal, &question));
                     }
                 }
                 CliStatus::Exited(_) | CliStatus::Interrupted | CliStatus::Unsupported(_) => {
@@ -351,7 +354,7 @@ impl dyn TerminalHost<'_> + '_ {
                     };
                     let unread = input.clone().find(is_missed);
                     if unread.is_none() {
-                        input.for_each(|line| self.note_unread(line));
+                        input.for_each(|line| self.note_unread_input(line));
                     }
                     return Ok(unread);
                 }
@@ -364,43 +367,43 @@ impl dyn TerminalHost<'_> + '_ {
         self.show_whole_lines(terminal)?;
         let begin = self.now();
         let backend = self as &mut dyn Backend<'_>;
-        let already = if backend.plan().auto_wait {
-            backend.wait_automatically()?
+        let remark = if backend.plan().auto_wait {
+            backend.auto_wait()?
         } else {
             backend.wait_until_settled(None)?
         };
-        let took = StepDuration { time: self.now().elapsed_since(begin), already };
-        self.emit(RecordEvent::Step(auto_wait::WAIT.to_owned(), took))
+        let duration = StepDuration { time: self.now().elapsed_since(begin), already: remark };
+        self.emit(RecordEvent::Step(auto_wait::WAIT.to_owned(), duration))
     }
 
     /// Shows the output of the background redis-cli, unless another command owns the terminal.
     pub fn show_background(&mut self) -> RunResult {
-        if self.script().terminal_is_taken {
+        if self.script().is_terminal_busy {
             return Ok(());
         }
         let Some(mut terminal) = self.terminals_mut().background.take() else { return Ok(()) };
-        let outcome = self.show(&mut terminal);
+        let outcome = self.show_output(&mut terminal);
         self.terminals_mut().background = Some(terminal);
         outcome
     }
 
     /// Flushes all remaining background output at the end of the run.
-    pub fn show_rest_of_background(&mut self) {
+    pub fn flush_background_output(&mut self) {
         // Cancellation by the sink is not an error here, since the run is over anyway.
         if let Some(terminal) = self.terminals_mut().background.take() {
-            let _ = self.show_rest(terminal);
+            let _ = self.flush_output(terminal);
         }
         for terminal in std::mem::take(&mut self.terminals_mut().detached) {
-            let Ok(()) = self.show_rest(terminal) else { break };
+            let Ok(()) = self.flush_output(terminal) else { break };
         }
     }
 
-    fn show_rest(&mut self, mut terminal: Terminal) -> RunResult {
+    fn flush_output(&mut self, mut terminal: Terminal) -> RunResult {
         self.take_printed(&mut terminal);
-        self.print_held_back(&mut terminal, Vec::new())?;
+        self.print_buffered(&mut terminal, Vec::new())?;
         self.end_pipe(&mut terminal, ExitCode(0))?;
 
-        if let CliStatus::Exited(ExitCode(code)) = self.tools().status(terminal.tool) {
+        if let CliStatus::Exited(ExitCode(code)) = self.cli_processes().status(terminal.cli_id) {
             let Terminal { span, cli, output, piped, .. } = terminal;
             let now = self.now();
             self.script_mut().record_unawaited_cli(now, span, cli, output, &piped, code);
@@ -409,9 +412,9 @@ impl dyn TerminalHost<'_> + '_ {
     }
 
     /// Finishes the background redis-cli. Its output becomes the script's most recent output.
-    pub fn conclude_background(&mut self) -> RunResult {
+    pub fn finish_background_cli(&mut self) -> RunResult {
         self.show_background()?;
-        self.terminals_mut().background.take().map_or(Ok(()), |terminal| self.conclude(terminal))
+        self.terminals_mut().background.take().map_or(Ok(()), |terminal| self.finish_cli(terminal))
     }
 
     /// Starts redis-cli from a timer and sends all of its input at once.
@@ -420,16 +423,16 @@ impl dyn TerminalHost<'_> + '_ {
         let terminal = Terminal { job, ..self.open_terminal(cli) };
         self.terminals_mut().detached_count += 1;
         for line in &cli.stdin {
-            self.type_line(terminal.tool, &line.text);
+            self.type_line(terminal.cli_id, &line.text);
         }
-        self.end_input(terminal.tool);
+        self.end_input(terminal.cli_id);
         self.terminals_mut().detached.push(terminal);
     }
 
     /// Shows the output of timer-started processes that have exited.
     pub fn show_detached(&mut self) -> RunResult {
         // This runs after every event, so return early without allocating.
-        if self.script().terminal_is_taken {
+        if self.script().is_terminal_busy {
             return Ok(());
         }
         if self.terminals().detached.iter().all(|terminal| self.is_alive(terminal)) {
@@ -447,34 +450,35 @@ impl dyn TerminalHost<'_> + '_ {
     }
 
     fn is_alive(&self, terminal: &Terminal) -> bool {
-        self.tools().status(terminal.tool).is_alive()
+        self.cli_processes().status(terminal.cli_id).is_alive()
     }
 
     fn end_detached(&mut self, mut terminal: Terminal) -> RunResult {
-        self.show(&mut terminal)?;
-        self.conclude(terminal)
+        self.show_output(&mut terminal)?;
+        self.finish_cli(terminal)
     }
 
     /// Reports how a redis-cli process ended, and releases it.
-    fn conclude(&mut self, mut terminal: Terminal) -> RunResult {
+    fn finish_cli(&mut self, mut terminal: Terminal) -> RunResult {
         let mut exit_code = 0;
-        match self.tools().status(terminal.tool) {
+        match self.cli_processes().status(terminal.cli_id) {
             CliStatus::Exited(code) => {
                 exit_code = code.0;
                 let ExitCode(code) = self.end_pipe(&mut terminal, code)?;
                 self.emit(RecordEvent::Exited(terminal.job, code))?;
                 if terminal.expects_abort && self.plan().strict {
-                    return Err(self.never_aborted(&terminal));
+                    return Err(self.missed_abort_error(&terminal));
                 }
             }
             CliStatus::Interrupted => {
-                let requests = self.tools().requests(terminal.tool);
-                let last = self.tools().last_sent(terminal.tool).map(SentRequest::to_string);
+                let requests = self.cli_processes().requests(terminal.cli_id);
+                let last =
+                    self.cli_processes().last_sent(terminal.cli_id).map(SentRequest::to_string);
                 self.emit(RecordEvent::Aborted { requests, last: last.unwrap_or_default() })?;
             }
             CliStatus::WaitingForInput { question }
             | CliStatus::Unsupported(CliRunError::PromptAtEof(question)) => {
-                return Err(unanswered(&terminal, &question));
+                return Err(unanswered_prompt_error(&terminal, &question));
             }
             CliStatus::Unsupported(stuck) => {
                 let message = "redis-cli cannot continue";
@@ -493,8 +497,8 @@ impl dyn TerminalHost<'_> + '_ {
         } else {
             self.script_mut().set_cli_output(cli, output, &piped, exit_code);
         }
-        let (processes, net) = self.tools_mut();
-        processes.forget(net, terminal.tool);
+        let (processes, net) = self.cli_processes_mut();
+        processes.forget(net, terminal.cli_id);
         Ok(())
     }
 }

@@ -147,7 +147,7 @@ fn run(strict: bool, steps: &[&str]) -> (Vec<String>, u64, Option<(Ending, Strin
     };
     let interpreter: &mut dyn Backend<'_> = &mut fake;
     let result = interpreter.run_script().and_then(|()| interpreter.end_script());
-    let (ending, failure) = fake.script.ending(plan, result);
+    let (ending, failure) = fake.script.run_outcome(plan, result);
     let failed =
         failure.and_then(|failure| plan.steps.iter().position(|it| it.span == failure.span));
     (fake.applied, fake.now.0 / 1_000, failed.map(|index| (ending, format!("step {index}"))))

@@ -1,7 +1,7 @@
 //! The step `expect CONDITION for DURATION`.
 
-use crate::runner::interpreter::queries::{PERIOD, Patience};
-use crate::runner::interpreter::{Backend, Observed, WaitGoal, WatchedCondition};
+use crate::runner::interpreter::queries::{PERIOD, ReplyTimeout};
+use crate::runner::interpreter::{Backend, StateAtFailure, WaitGoal, WatchedCondition};
 use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::{Halt, RunResult};
 use sim_scenario::condition::Condition;
@@ -12,7 +12,7 @@ use sim_store::time::{Span, Time};
 
 impl dyn Backend<'_> + '_ {
     /// Advances time by `period`, and fails at the first instant at which the condition does not hold.
-    pub(super) fn expect_throughout(
+    pub(super) fn expect_for_duration(
         &mut self,
         condition: &Condition,
         period: Span,
@@ -20,16 +20,20 @@ impl dyn Backend<'_> + '_ {
     ) -> RunResult {
         let plan = self.plan();
         let begin = self.now();
-        let is_broken = self.wait_for(&mut WaitGoal::end_of(plan, condition), begin + period)?;
-        if is_broken {
-            let observed = WatchedCondition::new(plan, condition).found(&*self.view());
-            return Err(self.stopped_holding(self.now().elapsed_since(begin), period, observed));
+        let is_violated = self.wait_for(&mut WaitGoal::end_of(plan, condition), begin + period)?;
+        if is_violated {
+            let failure = WatchedCondition::new(plan, condition).observed_state(&*self.view());
+            return Err(self.condition_lapsed_error(
+                self.now().elapsed_since(begin),
+                period,
+                failure,
+            ));
         }
-        self.report_held(begin, text)
+        self.report_condition_held(begin, text)
     }
 
     /// Repeats a query for `period`, and fails at the first reply that is unexpected or late.
-    pub(super) fn expect_reply_throughout(
+    pub(super) fn expect_reply_for_duration(
         &mut self,
         query: &ClientQuery,
         period: Span,
@@ -39,15 +43,15 @@ impl dyn Backend<'_> + '_ {
         let end = begin + period;
         let mut held_for = Span::ZERO;
         loop {
-            if let Err(unexpected_reply) = self.check_reply(query, Patience::Probe, end)? {
-                return Err(self.stopped_holding(
+            if let Err(unexpected_reply) = self.check_reply(query, ReplyTimeout::Probe, end)? {
+                return Err(self.condition_lapsed_error(
                     held_for,
                     period,
-                    Observed::found(&unexpected_reply),
+                    StateAtFailure::description(&unexpected_reply),
                 ));
             }
             if self.now() >= end {
-                return self.report_held(begin, text);
+                return self.report_condition_held(begin, text);
             }
 
             // A read takes no time on a copy of the run. A fixed schedule makes all backends send
@@ -59,14 +63,14 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Unlike other assertions, this step appears in the transcript, because it takes time.
-    fn report_held(&mut self, begin: Time, text: &str) -> RunResult {
+    fn report_condition_held(&mut self, begin: Time, text: &str) -> RunResult {
         self.emit(RecordEvent::Step(text.to_owned(), self.now().elapsed_since(begin).into()))?;
         self.emit(RecordEvent::Met(text.to_owned()))
     }
 
-    fn stopped_holding(&self, held: Span, period: Span, observed: Observed) -> Halt {
+    fn condition_lapsed_error(&self, held: Span, period: Span, observed: StateAtFailure) -> Halt {
         if held == Span::ZERO {
-            return self.unmet(observed);
+            return self.expectation_error(observed);
         }
         let message = format!(
             "this expectation stopped holding after {} of {}, at +{}",
@@ -74,7 +78,7 @@ impl dyn Backend<'_> + '_ {
             human_readable(period),
             human_readable(Span(self.now().0))
         );
-        let failure = Diagnostic::new(message, self.script().span.clone(), observed.found);
+        let failure = Diagnostic::new(message, self.script().span.clone(), observed.description);
         Halt::Failed(Ending::Unexpected, failure)
     }
 }

@@ -9,11 +9,11 @@ use std::mem::replace;
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::active_faults::FaultId;
-use crate::runner::interpreter::containers::Selection;
+use crate::runner::interpreter::containers::ContainerSelection;
 use crate::runner::interpreter::patterns::RunningPatterns;
-use crate::runner::interpreter::pods::Replacement;
+use crate::runner::interpreter::pods::PodReplacement;
 use crate::runner::interpreter::processes::ProcessJob;
-use crate::runner::interpreter::{Backend, Progress, ScriptEvent, ScriptState};
+use crate::runner::interpreter::{ActionProgress, Backend, ScriptEvent, ScriptState};
 use crate::runner::record::{Channel, Job, RecordEvent, StepDuration, StepProgress};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -39,12 +39,12 @@ enum TimerAction {
     /// Starts the nodes that the step took down, unless a later step has taken them over.
     Restart(FaultId, Vec<NodeNo>),
     /// Continues the replacement of a pod.
-    Pod(Replacement),
+    Pod(PodReplacement),
 }
 
 /// A restart timer that starts only once the given nodes have exited.
 #[derive(Clone)]
-struct AfterDeath {
+struct RestartAfterExit {
     id: FaultId,
     step: PlannedStep,
     nodes: Vec<NodeNo>,
@@ -53,11 +53,11 @@ struct AfterDeath {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Timers {
+pub(crate) struct TimerQueue {
     /// Keyed by due time and sequence number.
     queue: BTreeMap<(Time, u64), Timer>,
     sequence: u64,
-    after_deaths: Vec<AfterDeath>,
+    restarts_after_exit: Vec<RestartAfterExit>,
     /// The timed fault whose end starts each node.
     restarts: BTreeMap<NodeNo, FaultId>,
     pub(super) jobs: Vec<ProcessJob>,
@@ -66,23 +66,25 @@ pub(crate) struct Timers {
     pub(crate) cutoff: Option<Time>,
 }
 
-impl Timers {
+impl TimerQueue {
     pub(crate) fn is_empty(&self) -> bool {
-        self.queue.is_empty() && !self.awaits_processes() && self.patterns.due().is_none()
+        self.queue.is_empty()
+            && !self.awaits_processes()
+            && self.patterns.next_change_time().is_none()
     }
 
     /// Returns the time at which a step next begins, continues or ends, or `NEVER`.
     pub(super) fn next_due(&self) -> Time {
         let timer = self.queue.first_key_value().map_or(NEVER, |((at, _), _)| *at);
         let timer = self.jobs.iter().map(ProcessJob::kill_time).fold(timer, Time::min);
-        timer.min(self.patterns.due().unwrap_or(NEVER))
+        timer.min(self.patterns.next_change_time().unwrap_or(NEVER))
     }
 
     /// Returns the text of a step that has yet to begin or to end. A crash point that has not fired
     /// does not count, because it may never do so.
     pub(crate) fn pending_step(&self) -> Option<&str> {
         let timed = self.queue.values().map(|timer| &timer.step);
-        let exiting = self.after_deaths.iter().filter(|timer| !timer.is_crash_point);
+        let exiting = self.restarts_after_exit.iter().filter(|timer| !timer.is_crash_point);
         let mut steps = timed
             .chain(exiting.map(|timer| &timer.step))
             .chain(self.jobs.iter().map(|job| &job.step));
@@ -114,7 +116,7 @@ impl Timers {
 
     /// Returns true if `poll_processes` must be called after each event.
     pub(crate) fn awaits_processes(&self) -> bool {
-        !self.after_deaths.is_empty() || !self.jobs.is_empty()
+        !self.restarts_after_exit.is_empty() || !self.jobs.is_empty()
     }
 
     /// Returns true if a step has signalled a node, and is waiting for its exit.
@@ -122,7 +124,7 @@ impl Timers {
         self.jobs.iter().any(|job| job.awaits_exit(node))
     }
 
-    pub(super) fn add_pod(&mut self, at: Time, step: &PlannedStep, pod: Replacement) {
+    pub(super) fn add_pod(&mut self, at: Time, step: &PlannedStep, pod: PodReplacement) {
         self.add(at, Timer { step: step.clone(), action: TimerAction::Pod(pod) });
     }
 
@@ -171,7 +173,11 @@ impl ScriptState {
     /// Returns the time at which the next timer is due.
     #[must_use]
     pub fn next_timer(&self) -> Time {
-        let due = self.timers.next_due().min(self.standing.due()).min(self.deadline.due());
+        let due = self
+            .timers
+            .next_due()
+            .min(self.always_checks.next_check_time())
+            .min(self.deadline.due());
         if self.timers.cutoff.is_some_and(|cutoff| due >= cutoff) { NEVER } else { due }
     }
 }
@@ -181,7 +187,7 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn schedule_step(&mut self, after: Span, number: u64, step: &PlannedStep) {
         let due = self.now() + after;
         let step = PlannedStep { after: None, ..step.clone() };
-        let action = TimerAction::Execute { number, chosen: self.choose_ahead(number, &step) };
+        let action = TimerAction::Execute { number, chosen: self.preselect_nodes(number, &step) };
         self.script_mut().timers.add(due, Timer { step, action });
     }
 
@@ -195,7 +201,7 @@ impl dyn Backend<'_> + '_ {
         // A disarmed crash point must not restart a node that is down for another reason.
         for fault in &faults {
             if let Fault::Disarm(node) = *fault {
-                timers.after_deaths.retain(|timer| {
+                timers.restarts_after_exit.retain(|timer| {
                     let is_disarmed = timer.is_crash_point && timer.nodes == [node];
                     !is_disarmed
                 });
@@ -206,7 +212,13 @@ impl dyn Backend<'_> + '_ {
         let step = step.clone();
         if let [Fault::Arm(node, _)] = faults[..] {
             let nodes = vec![node];
-            timers.after_deaths.push(AfterDeath { id, step, nodes, delay, is_crash_point: true });
+            timers.restarts_after_exit.push(RestartAfterExit {
+                id,
+                step,
+                nodes,
+                delay,
+                is_crash_point: true,
+            });
         } else {
             timers.add(now + delay, Timer { step, action: TimerAction::Expire(id) });
         }
@@ -239,22 +251,28 @@ impl dyn Backend<'_> + '_ {
         let step = step.clone();
         timers.restarts.extend(nodes.iter().map(|&node| (node, id)));
         if waits_for_exit {
-            timers.after_deaths.push(AfterDeath { id, step, nodes, delay, is_crash_point: false });
+            timers.restarts_after_exit.push(RestartAfterExit {
+                id,
+                step,
+                nodes,
+                delay,
+                is_crash_point: false,
+            });
             // The nodes may have exited already.
-            self.start_timers_of_dead_nodes();
+            self.start_restart_timers();
         } else {
             timers.add(now + delay, Timer { step, action: TimerAction::Restart(id, nodes) });
         }
     }
 
     /// Starts the `for` timers that were waiting for a node to exit.
-    pub fn start_timers_of_dead_nodes(&mut self) {
+    pub fn start_restart_timers(&mut self) {
         let mut index = 0;
-        while let Some(timer) = self.script().timers.after_deaths.get(index) {
+        while let Some(timer) = self.script().timers.restarts_after_exit.get(index) {
             let nodes = &timer.nodes;
             let is_exit_pending = nodes.iter().any(|&node| {
                 self.is_shutting_down(node)
-                    || (timer.is_crash_point && self.is_armed(node))
+                    || (timer.is_crash_point && self.has_crash_point(node))
                     || self.script().timers.awaits_exit(node)
             });
             if is_exit_pending {
@@ -267,8 +285,8 @@ impl dyn Backend<'_> + '_ {
             let has_died = nodes.iter().any(|&node| self.status(node) == ProcessStatus::Down);
             let now = self.now();
             let timers = &mut self.script_mut().timers;
-            let AfterDeath { id, step, nodes, delay, is_crash_point } =
-                timers.after_deaths.remove(index);
+            let RestartAfterExit { id, step, nodes, delay, is_crash_point } =
+                timers.restarts_after_exit.remove(index);
             let may_exit_later = matches!(step.step, Step::Process(ProcessAction::Stop, _));
             if !has_died && !may_exit_later {
                 continue;
@@ -284,8 +302,8 @@ impl dyn Backend<'_> + '_ {
 
     pub fn run_due_timers(&mut self) -> RunResult {
         self.run_due_patterns()?;
-        if self.script().standing.due() <= self.now() {
-            self.run_standing_checks()?;
+        if self.script().always_checks.next_check_time() <= self.now() {
+            self.run_always_checks()?;
         }
         self.kill_overdue_containers()?;
 
@@ -298,25 +316,25 @@ impl dyn Backend<'_> + '_ {
             let interrupted = replace(&mut script.span, timer.step.span.clone());
             self.fire_timer(timer)?;
             self.script_mut().span = interrupted;
-            self.run_standing_checks()?;
+            self.run_always_checks()?;
         }
     }
 
     fn fire_timer(&mut self, Timer { step, action }: Timer) -> RunResult {
         match action {
             TimerAction::Execute { number, chosen } => {
-                let step = match self.confirm_choice(number, &step, &chosen) {
+                let step = match self.resolve_preselected(number, &step, &chosen) {
                     Ok(step) => step,
                     Err(halt) => return self.skip_if_impossible(Err(halt), &step.text),
                 };
-                self.announce(&step, StepProgress::TimerBegins);
+                self.report_step_progress(&step, StepProgress::TimerStarted);
                 let outcome = match self.select_containers(&step) {
-                    Selection::Whole => self.step_without_waiting(number, &step),
-                    Selection::Part(part) => self.step_without_waiting(number, &part),
-                    Selection::Nothing(report) => self.emit_from_timer(report),
+                    ContainerSelection::Whole => self.step_without_waiting(number, &step),
+                    ContainerSelection::Part(part) => self.step_without_waiting(number, &part),
+                    ContainerSelection::Nothing(report) => self.emit_from_timer(report),
                 };
                 self.skip_if_impossible(outcome, &step.text)?;
-                self.announce(&step, StepProgress::TimerEnds);
+                self.report_step_progress(&step, StepProgress::TimerFinished);
                 Ok(())
             }
             TimerAction::Expire(id) => {
@@ -324,7 +342,7 @@ impl dyn Backend<'_> + '_ {
                 self.report_expiry(&step)
             }
             TimerAction::Restart(id, nodes) => self.restart_after_fault(&step, id, &nodes),
-            TimerAction::Pod(pod) => self.continue_pod(&step, pod),
+            TimerAction::Pod(pod) => self.advance_replacement(&step, pod),
         }
     }
 
@@ -337,18 +355,18 @@ impl dyn Backend<'_> + '_ {
             }
             Step::Note(text) => return self.emit_from_timer(RecordEvent::Note(text.clone())),
             _ => match self.begin_action(number, step)? {
-                Progress::AwaitsPods => return Ok(()),
-                Progress::Done(note) => note,
-                Progress::EndsAt(_) | Progress::AwaitsProcesses => None,
+                ActionProgress::AwaitsPods => return Ok(()),
+                ActionProgress::Done(note) => note,
+                ActionProgress::EndsAt(_) | ActionProgress::AwaitsProcesses => None,
             },
         };
 
-        let took = StepDuration { time: Span::ZERO, already: skip_reason };
-        self.emit_from_timer(RecordEvent::Step(step.text.clone(), took))
+        let duration = StepDuration { time: Span::ZERO, already: skip_reason };
+        self.emit_from_timer(RecordEvent::Step(step.text.clone(), duration))
     }
 
     fn start_delayed_cli(&mut self, cli: &RedisCli, text: &str) -> RunResult {
-        if let Some(moved) = self.follow_moves(cli) {
+        if let Some(moved) = self.with_current_addresses(cli) {
             return self.start_delayed_cli(&moved, text);
         }
         if let Some(error) = self.container_error(cli) {
@@ -364,13 +382,13 @@ impl dyn Backend<'_> + '_ {
             self.script_mut().record_unawaited_cli(now, span, cli.clone(), error, "", 1);
             return Ok(());
         }
-        if let Some(connected) = self.connect_direct(cli) {
+        if let Some(connected) = self.clis_for_bare_command(cli) {
             return connected.iter().try_for_each(|cli| self.start_delayed_cli(cli, &cli.line));
         }
         self.emit_from_timer(RecordEvent::Step(text.to_owned(), StepDuration::default()))?;
         self.announce_cli(cli, Some(text));
         self.watch_pods(cli, true);
-        self.watch_failover_of(cli);
+        self.watch_cli_failover(cli);
         self.spawn_redis_cli(&self.with_password(cli))
     }
 
@@ -388,7 +406,7 @@ impl dyn Backend<'_> + '_ {
             // One node that cannot start must not keep the others down.
             outcome = outcome.and(self.start_after_exit(step, node));
         }
-        self.notify(ScriptEvent::Undone(&[]))?;
+        self.notify(ScriptEvent::FaultExpired(&[]))?;
 
         if outcome.is_err() {
             return self.skip_if_impossible(outcome, &format!("{}: over", step.text));
@@ -418,6 +436,6 @@ impl dyn Backend<'_> + '_ {
         let now = human_readable(Span(self.now().0));
         let due = human_readable(Span(at.0));
         let label = format!("it is due at +{due}, but the script ends at +{now}");
-        self.script().unexpected("this step never ran", label)
+        self.script().fail_expectation("this step never ran", label)
     }
 }

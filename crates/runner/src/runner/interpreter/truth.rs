@@ -7,7 +7,7 @@ use std::ops::Not;
 pub(crate) enum Truth {
     False,
     /// There is no evidence either way, so the check fails, and so does its negation.
-    Unanswered,
+    Unknown,
     True,
 }
 
@@ -21,7 +21,7 @@ impl Truth {
             }
             conjunction = Some(value.min(conjunction.unwrap_or(Truth::True)));
         }
-        conjunction.unwrap_or(Truth::Unanswered)
+        conjunction.unwrap_or(Truth::Unknown)
     }
 }
 
@@ -37,7 +37,7 @@ impl Not for Truth {
     fn not(self) -> Truth {
         match self {
             Truth::False => Truth::True,
-            Truth::Unanswered => Truth::Unanswered,
+            Truth::Unknown => Truth::Unknown,
             Truth::True => Truth::False,
         }
     }

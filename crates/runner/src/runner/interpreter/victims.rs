@@ -1,13 +1,13 @@
 //! Finds the nodes that are down or cut off, and how far the others have got in detecting that.
 
 use crate::runner::interpreter::conditions::is_cut_from_majority;
-use crate::runner::interpreter::{ClusterView, status_word};
+use crate::runner::interpreter::{ClusterView, status_name};
 use sim_engine::network::NodeNo;
 use sim_node::wire::flags::Flags;
 use sim_scenario::plan::Plan;
 
 /// A node that is down or cut off, as the nodes on the other side of the fault see it.
-pub(super) struct Victim {
+pub(super) struct UnreachableNode {
     pub(super) node: NodeNo,
     pub(super) detection: Detection,
     pub(super) owns_slots: bool,
@@ -22,8 +22,8 @@ pub(super) enum Detection {
     Fail,
 }
 
-impl Victim {
-    pub(super) fn find_all(plan: &Plan, view: &dyn ClusterView) -> Vec<Victim> {
+impl UnreachableNode {
+    pub(super) fn find_all(plan: &Plan, view: &dyn ClusterView) -> Vec<UnreachableNode> {
         let running: Vec<NodeNo> = plan.roster.members().filter(|&node| view.is_up(node)).collect();
         if running.len() == plan.roster.members().count() && view.paths().all_intact() {
             return Vec::new();
@@ -34,17 +34,17 @@ impl Victim {
         plan.roster
             .members()
             .filter(|&node| !view.is_up(node) || is_cut_from_majority(view, node, &masters))
-            .filter_map(|node| Victim::of(view, node, &running))
+            .filter_map(|node| UnreachableNode::of(view, node, &running))
             .collect()
     }
 
     /// Returns `None` if no running node knows this one.
-    fn of(view: &dyn ClusterView, node: NodeNo, running: &[NodeNo]) -> Option<Victim> {
+    fn of(view: &dyn ClusterView, node: NodeNo, running: &[NodeNo]) -> Option<UnreachableNode> {
         let id = view.id(node)?;
         let mut victim = None;
         for &observer in running.iter().filter(|&&observer| observer != node) {
             let Some(entry) = view.find(observer, id) else { continue };
-            let victim = victim.get_or_insert_with(|| Victim {
+            let victim = victim.get_or_insert_with(|| UnreachableNode {
                 node,
                 detection: Detection::None,
                 owns_slots: true,
@@ -70,7 +70,7 @@ impl Victim {
     pub(super) fn describe(&self, plan: &Plan, view: &dyn ClusterView) -> String {
         let name = plan.name(self.node);
         let state =
-            if view.is_up(self.node) { "cut off" } else { status_word(view.status(self.node)) };
+            if view.is_up(self.node) { "cut off" } else { status_name(view.status(self.node)) };
         format!("{name} is {state}, but no node has marked {name} as failed yet")
     }
 }

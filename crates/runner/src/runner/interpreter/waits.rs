@@ -1,6 +1,8 @@
 //! The steps `wait until`, `wait for redis-cli` and `expect`.
 
-use crate::runner::interpreter::{Already, Backend, ClusterView, Observed, WatchedCondition};
+use crate::runner::interpreter::{
+    Backend, ClusterView, StateAtFailure, StepRemark, WatchedCondition,
+};
 use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::{Halt, RunResult};
 use sim_engine::stage::NEVER;
@@ -11,14 +13,14 @@ use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// How many node timeouts a cluster gets to detect nodes that are down at startup and fail over.
-const TIMEOUTS_TO_SETTLE: u64 = 4;
+const STARTUP_NODE_TIMEOUTS: u64 = 4;
 
 /// The condition that ends a `wait until` step.
 pub struct WaitGoal<'a> {
     condition: WatchedCondition<'a>,
     /// The matching FAIL condition, if this is a wait for PFAIL. Either condition ends the wait,
     /// because a node can go straight to FAIL.
-    failed: Option<WatchedCondition<'a>>,
+    fail_condition: Option<WatchedCondition<'a>>,
     /// True if the wait ends when the condition is no longer known to hold.
     is_inverted: bool,
 }
@@ -27,7 +29,7 @@ impl<'a> WaitGoal<'a> {
     pub(super) fn new(plan: &'a Plan, condition: &'a Condition) -> WaitGoal<'a> {
         WaitGoal {
             condition: WatchedCondition::new(plan, condition),
-            failed: None,
+            fail_condition: None,
             is_inverted: false,
         }
     }
@@ -46,7 +48,8 @@ impl<'a> WaitGoal<'a> {
         if self.is_inverted {
             return !self.condition.holds(view);
         }
-        self.condition.holds(view) || self.failed.as_mut().is_some_and(|failed| failed.holds(view))
+        self.condition.holds(view)
+            || self.fail_condition.as_mut().is_some_and(|failed| failed.holds(view))
     }
 }
 
@@ -57,10 +60,10 @@ impl dyn Backend<'_> + '_ {
         deadline: Time,
         is_done: &mut dyn FnMut(&mut Self) -> bool,
     ) -> RunResult<bool> {
-        let horizon = self.script().horizon;
+        let horizon = self.script().time_limit;
         while !is_done(self) {
             if !self.tick(deadline.min(horizon))? {
-                return if deadline > horizon { Err(Halt::TimeUp) } else { Ok(false) };
+                return if deadline > horizon { Err(Halt::TimeLimit) } else { Ok(false) };
             }
         }
         Ok(true)
@@ -80,7 +83,7 @@ impl dyn Backend<'_> + '_ {
                     detections.push((node, Condition::PeerStatus(node, down, PeerStatus::Fail)));
                 }
             }
-            deadline = self.now() + node_timeout.times(TIMEOUTS_TO_SETTLE);
+            deadline = self.now() + node_timeout.times(STARTUP_NODE_TIMEOUTS);
             self.wait_for(&mut WaitGoal::new(plan, &Condition::EachRunning(detections)), deadline)?;
         }
 
@@ -102,16 +105,16 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         begin: Time,
         outcome: RunResult<bool>,
-        describe: &dyn Fn(&mut Self) -> Observed,
+        describe: &dyn Fn(&mut Self) -> StateAtFailure,
     ) -> RunResult {
         let at_limit = match outcome {
             Ok(true) => return Ok(()),
             Ok(false) => false,
-            Err(Halt::TimeUp) if !self.script().stops_on_request() => true,
+            Err(Halt::TimeLimit) if !self.script().has_requested_stop() => true,
             Err(halt) => return Err(halt),
         };
         let found = describe(self);
-        Err(self.timed_out(begin, at_limit, found))
+        Err(self.timeout_error(begin, at_limit, found))
     }
 
     /// Executes `wait until CONDITION`. Returns a note if the condition held from the start, and
@@ -120,7 +123,7 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         condition: &Condition,
         within: Option<Span>,
-    ) -> RunResult<Already> {
+    ) -> RunResult<StepRemark> {
         if *condition == Condition::Settled {
             return self.wait_until_settled(within);
         }
@@ -133,21 +136,21 @@ impl dyn Backend<'_> + '_ {
         if let Some(failed) = &fail_condition {
             let has_failed_already = WatchedCondition::new(plan, failed).holds(&*self.view());
             if !has_failed_already {
-                goal.failed = Some(WatchedCondition::new(plan, failed));
+                goal.fail_condition = Some(WatchedCondition::new(plan, failed));
             }
         }
 
         let outcome = self.wait_for(&mut goal, deadline);
-        self.end_wait(begin, outcome, &|run| goal.condition.found(&*run.view()))?;
+        self.end_wait(begin, outcome, &|run| goal.condition.observed_state(&*run.view()))?;
 
         if self.now() == begin {
-            return Ok(Some(goal.condition.already(&*self.view())));
+            return Ok(Some(goal.condition.already_true_remark(&*self.view())));
         }
         Ok(None)
     }
 
     /// Executes `wait for redis-cli`.
-    pub(super) fn wait_for_background(&mut self, within: Option<Span>) -> RunResult<Already> {
+    pub(super) fn wait_for_background(&mut self, within: Option<Span>) -> RunResult<StepRemark> {
         let (begin, deadline) = self.begin_wait(within);
         if self.background_is_running().is_none() {
             return Ok(None);
@@ -160,19 +163,19 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Builds the error for a wait that has timed out or has reached the run's time limit.
-    pub(super) fn timed_out(&self, begin: Time, at_limit: bool, found: Observed) -> Halt {
+    pub(super) fn timeout_error(&self, begin: Time, at_limit: bool, found: StateAtFailure) -> Halt {
         let waited = human_readable(self.now().elapsed_since(begin));
         let span = self.script().span.clone();
-        let Observed { found, hint } = found;
+        let StateAtFailure { description, hint } = found;
         if !at_limit {
-            let failure = Diagnostic::new(format!("timed out after {waited}"), span, found);
+            let failure = Diagnostic::new(format!("timed out after {waited}"), span, description);
             return Halt::Failed(Ending::InVain, failure.maybe_hint(hint));
         }
 
         let limit = human_readable(self.plan().header.limit);
         let message = format!("the run reached its time limit of {limit} after waiting {waited}");
         let hint = hint.or_else(|| self.script().limit_hint(self.plan()));
-        Halt::Failed(Ending::Limit, Diagnostic::new(message, span, found).maybe_hint(hint))
+        Halt::Failed(Ending::Limit, Diagnostic::new(message, span, description).maybe_hint(hint))
     }
 
     /// Executes `expect CONDITION`.
@@ -181,7 +184,7 @@ impl dyn Backend<'_> + '_ {
             .with_output(self.script().checked_output());
         let view = self.view();
         if !watched.holds(&*view) {
-            return Err(self.unmet(watched.found(&*view)));
+            return Err(self.expectation_error(watched.observed_state(&*view)));
         }
         drop(view);
 
@@ -194,9 +197,15 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Builds the error for a failed expectation.
-    pub(super) fn unmet(&self, Observed { found, hint }: Observed) -> Halt {
+    pub(super) fn expectation_error(
+        &self,
+        StateAtFailure { description, hint }: StateAtFailure,
+    ) -> Halt {
         let span = self.script().span.clone();
-        let failure = Diagnostic::new("this expectation is not met", span, found);
-        Halt::Failed(Ending::Unexpected, failure.maybe_hint(self.explain_unmet().or(hint)))
+        let failure = Diagnostic::new("this expectation is not met", span, description);
+        Halt::Failed(
+            Ending::Unexpected,
+            failure.maybe_hint(self.failed_expectation_hint().or(hint)),
+        )
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
-use crate::runner::interpreter::warnings::Doubt;
+use crate::runner::interpreter::warnings::PendingWarning;
 use crate::runner::record::{self, RecordEvent};
 use sim_engine::workload::{Counter, WorkloadSummary};
 use sim_scenario::condition::Comparison;
@@ -16,17 +16,21 @@ impl dyn Backend<'_> + '_ {
         let begin = self.now();
         let outcome = self.stop_workload(name);
         self.explain_expiry(outcome, |_| format!("workload {name} is still waiting for a reply"))?;
-        let summary = if self.has_reader() { self.workload_summary(name)? } else { None };
+        let summary = if self.has_active_sink() { self.workload_summary(name)? } else { None };
         self.emit(RecordEvent::Step(text.to_owned(), self.now().elapsed_since(begin).into()))?;
 
         let Some(summary) = summary else { return Ok(()) };
         for loss in &summary.losses {
             let cause = summary.events[loss.event].cause;
-            self.emit(RecordEvent::Lost(Box::new((summary.name.clone(), loss.clone(), cause))))?;
+            self.emit(RecordEvent::LostWrite(Box::new((
+                summary.name.clone(),
+                loss.clone(),
+                cause,
+            ))))?;
         }
         let plan = self.plan();
         let nodes = plan.roster.all().map(|node| plan.name(node)).collect();
-        self.emit(RecordEvent::Workload(Box::new(record::Outcome { summary, nodes })))
+        self.emit(RecordEvent::Workload(Box::new(record::WorkloadOutcome { summary, nodes })))
     }
 
     /// Stops the workloads that the script has left running.
@@ -48,22 +52,24 @@ impl dyn Backend<'_> + '_ {
         text: &str,
     ) -> RunResult {
         let is_supported = match operand {
-            WorkloadOperand::Number(_) => self.can_count(counter),
-            WorkloadOperand::Counter(other) => self.can_count(counter) && self.can_count(other),
+            WorkloadOperand::Number(_) => self.supports_counter(counter),
+            WorkloadOperand::Counter(other) => {
+                self.supports_counter(counter) && self.supports_counter(other)
+            }
         };
         if !is_supported {
-            self.script_mut().warn(Some(Doubt {
+            self.script_mut().warn(Some(PendingWarning {
                 message: "this expectation was skipped",
                 label: "this counter is not available on real servers".to_owned(),
                 hint: format!("write `expect workload {name} lost …`, or set `test.model-only`"),
             }));
-            let already =
+            let remark =
                 Some(record::StepDuration::skip_note("this backend cannot count this statistic"));
-            let took = record::StepDuration { time: Span::ZERO, already };
-            return self.emit(RecordEvent::Step(text.to_owned(), took));
+            let duration = record::StepDuration { time: Span::ZERO, already: remark };
+            return self.emit(RecordEvent::Step(text.to_owned(), duration));
         }
         let Some(mut summary) = self.workload_summary(name)? else {
-            return self.script().untested("the workload has no results");
+            return self.script().fail_as_unverifiable("the workload has no results");
         };
 
         let mut found = summary.counter(counter);
@@ -79,29 +85,36 @@ impl dyn Backend<'_> + '_ {
             summary.unknown = 0;
         }
         let (other, label) = match operand {
-            WorkloadOperand::Number(number) => (number, describe_figure(&summary, counter, found)),
-            WorkloadOperand::Counter(asked) => {
-                let other = summary.counter(asked);
-                (other, format!("`{}` is {found}, `{}` is {other}", counter.name(), asked.name()))
+            WorkloadOperand::Number(number) => (number, describe_counter(&summary, counter, found)),
+            WorkloadOperand::Counter(other_counter) => {
+                let other = summary.counter(other_counter);
+                (
+                    other,
+                    format!(
+                        "`{}` is {found}, `{}` is {other}",
+                        counter.name(),
+                        other_counter.name()
+                    ),
+                )
             }
         };
         if comparison.holds(found, other) {
             // A lower bound needs no further evidence.
             let is_upper_bound = matches!(comparison, Comparison::Less | Comparison::AtMost);
             if is_upper_bound && matches!(counter, Counter::LongestOutage | Counter::SlotSeconds) {
-                self.check_no_outage_is_endless(&summary)?;
+                self.check_no_permanent_outage(&summary)?;
             }
             // A script with nothing but assertions is a list of promises for the fuzzer.
             let has_actions = self.plan().steps.iter().any(|planned| !planned.step.is_assertion());
             if has_actions && (is_upper_bound || found == 0) {
-                self.script_mut().warn(missing_evidence(&summary, counter));
+                self.script_mut().warn(empty_sample_warning(&summary, counter));
             }
             return self.emit(RecordEvent::Met(text.to_owned()));
         }
-        self.script().unexpected("this expectation is not met", label)
+        self.script().fail_expectation("this expectation is not met", label)
     }
 
-    fn check_no_outage_is_endless(&self, summary: &WorkloadSummary) -> RunResult {
+    fn check_no_permanent_outage(&self, summary: &WorkloadSummary) -> RunResult {
         let mut workloads = self.plan().workloads.iter();
         let workload = workloads.find(|workload| workload.settings.name == summary.name);
         let Some(limit) = workload.and_then(|workload| workload.permanent_outage_after) else {
@@ -117,11 +130,11 @@ impl dyn Backend<'_> + '_ {
             "an outage has not ended after {}, so it counts as endless",
             human_readable(longest)
         );
-        self.script().unexpected("this expectation is not met", label)
+        self.script().fail_expectation("this expectation is not met", label)
     }
 }
 
-fn describe_figure(summary: &WorkloadSummary, counter: Counter, value: u64) -> String {
+fn describe_counter(summary: &WorkloadSummary, counter: Counter, value: u64) -> String {
     let were = if value == 1 { "was" } else { "were" };
     match counter {
         Counter::Lost => format!("{} {were} lost", plural(value as usize, "confirmed write")),
@@ -139,7 +152,7 @@ fn describe_figure(summary: &WorkloadSummary, counter: Counter, value: u64) -> S
 }
 
 /// Returns a warning if a counter is low only because there was nothing to count.
-fn missing_evidence(summary: &WorkloadSummary, counter: Counter) -> Option<Doubt> {
+fn empty_sample_warning(summary: &WorkloadSummary, counter: Counter) -> Option<PendingWarning> {
     let name = &summary.name;
     let counts_losses = matches!(
         counter,
@@ -149,7 +162,7 @@ fn missing_evidence(summary: &WorkloadSummary, counter: Counter) -> Option<Doubt
             | Counter::LostUnexplained
     );
     if counts_losses && summary.unknown > 0 {
-        return Some(Doubt {
+        return Some(PendingWarning {
             message: "this check leaves out the writes whose owner is down or loading",
             label: format!("{} could not be checked", plural(summary.unknown as usize, "write")),
             hint: format!(
@@ -165,7 +178,7 @@ fn missing_evidence(summary: &WorkloadSummary, counter: Counter) -> Option<Doubt
     if counts_requests || !needs_writes || summary.acknowledged > 0 {
         return None;
     }
-    Some(Doubt {
+    Some(PendingWarning {
         message: "this check passes because the workload has done nothing",
         label: "no write was acknowledged".to_owned(),
         hint: format!(

@@ -19,7 +19,7 @@ const LINE_BYTES_MIN: usize = "+0.000000s 1:\n".len();
 const BLOCK_BYTES: usize = 64 << 10;
 /// The first number of an action that is stored as its line of text. A command starts with its
 /// client's ID plus one.
-const TEXT_LINE: u64 = 0;
+const TEXT_LINE_TAG: u64 = 0;
 
 /// The actions of external clients and servers, in time order.
 #[derive(Debug, Default)]
@@ -77,13 +77,13 @@ impl ActionLog {
         let ExternalAction::Client(client, ClientAction::Send(args)) = action else {
             let mut line = String::new();
             recording::write_line(at, action, &mut line);
-            write_number(TEXT_LINE, block);
+            write_number(TEXT_LINE_TAG, block);
             write_bytes(line.as_bytes(), block);
             return;
         };
 
         // A command is stored as its difference from the previous one. Adding one to the client's
-        // ID keeps it distinct from `TEXT_LINE`.
+        // ID keeps it distinct from `TEXT_LINE_TAG`.
         write_number(u64::from(*client) + 1, block);
         write_number(at.0.wrapping_sub(self.last.at.0), block);
         write_number(args.len() as u64, block);
@@ -111,7 +111,7 @@ impl ActionLog {
         for block in &self.blocks {
             let mut input = block.as_slice();
             while let Some(tag) = read_number(&mut input) {
-                if tag == TEXT_LINE {
+                if tag == TEXT_LINE_TAG {
                     let line = read_bytes(&mut input)?;
                     text.push_str(str::from_utf8(line).ok()?);
                     continue;
@@ -182,15 +182,15 @@ mod tests {
         let (mut log, mut expected) = (ActionLog::default(), String::new());
         for number in 0..30_000_u32 {
             let key = format!("key:{}", number * 7);
-            let act = match number % 50 {
+            let action = match number % 50 {
                 0 => ExternalAction::Client(number, ClientAction::Close),
                 1 => send(u32::MAX, &["PING"]),
                 2 => send(0, &["SET", "key", "", &"\u{e9}'".repeat(number as usize % 9)]),
                 _ => send(number % 3, &["SET", &key, "value"]),
             };
             let at = Time(u64::from(number).pow(2) / 999);
-            log.push(at, &act);
-            recording::write_line(at, &act, &mut expected);
+            log.push(at, &action);
+            recording::write_line(at, &action, &mut expected);
         }
         let stored: usize = log.blocks.iter().map(Vec::len).sum();
         assert!(log.blocks.len() > 1 && stored < expected.len() / 2, "{stored} bytes");

@@ -1,8 +1,6 @@
 //! Exports a session as a scenario that replays it.
 
-use crate::runner::session::{
-    LiveSession, MAX_DURATION, StepError, non_strict_without_recording, text,
-};
+use crate::runner::session::{LiveSession, MAX_DURATION, StepError, lenient_copy, text};
 use sim_scenario::durations;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
@@ -15,7 +13,7 @@ const DEFAULT_LIMIT: Span = Span::secs(3_600);
 
 /// A step that the session has executed.
 #[derive(Debug, Clone)]
-pub(super) struct DoneStep {
+pub(super) struct ExecutedStep {
     pub(super) at: Time,
     /// The resolved step, followed by its input.
     pub(super) lines: Vec<String>,
@@ -34,12 +32,12 @@ pub(super) enum StepEnd {
         is_assertion: bool,
     },
     /// The session ended during the step.
-    CutShort,
+    Interrupted,
 }
 
 /// Selects whether the failed assertions of a session also fail its replay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Failures {
+enum FailureReplay {
     Replay,
     Ignore,
 }
@@ -48,14 +46,14 @@ impl LiveSession<'_> {
     /// Exports the session so far. Returns `None` if the clients have sent too much to record.
     #[must_use]
     pub fn scenario(&self) -> Option<String> {
-        let file = self.with_traffic(self.file(Failures::Replay))?;
+        let file = self.with_traffic(self.to_scenario_file(FailureReplay::Replay))?;
         Some(with_revision(&text(&file)))
     }
 
     /// Exports the steps so far, without the traffic of the clients.
     #[must_use]
     pub fn bare_scenario(&self) -> String {
-        with_revision(&text(&self.file(Failures::Replay)))
+        with_revision(&text(&self.to_scenario_file(FailureReplay::Replay)))
     }
 
     /// Builds a plan that replays the session so far, with `then` as an optional final step.
@@ -66,18 +64,18 @@ impl LiveSession<'_> {
     pub fn replay_plan(&self, then: Option<&str>) -> Result<Plan, StepError> {
         let too_long =
             "the recording of client traffic is too large to replay; start over with SIM RESET";
-        let file = self.with_traffic(self.file(Failures::Ignore));
+        let file = self.with_traffic(self.to_scenario_file(FailureReplay::Ignore));
         let mut file = file.ok_or_else(|| StepError::invalid(too_long))?;
         file.script.value.steps.extend(then.map(script_line));
         Ok((self.load)(&text(&file))?)
     }
 
     /// Builds a scenario that replays the steps.
-    fn file(&self, failures: Failures) -> ScenarioFile {
-        let mut file = non_strict_without_recording(&self.base);
+    fn to_scenario_file(&self, failures: FailureReplay) -> ScenarioFile {
+        let mut file = lenient_copy(&self.base);
         let script = &mut file.script.value.steps;
-        for (index, step) in self.done.iter().enumerate() {
-            let fails_replay = || failures == Failures::Replay && !self.succeeds_later(index);
+        for (index, step) in self.executed_steps.iter().enumerate() {
+            let fails_replay = || failures == FailureReplay::Replay && !self.succeeds_later(index);
             if step.end == StepEnd::Unmet && !fails_replay() {
                 continue;
             }
@@ -95,7 +93,8 @@ impl LiveSession<'_> {
                 script.push(timed_line(end, interruption.comment()));
             }
         }
-        let end = if self.is_cut_short { Interruption::SessionEnd.comment() } else { SESSION_END };
+        let end =
+            if self.is_interrupted { Interruption::SessionEnd.comment() } else { SESSION_END };
         script.push(timed_line(self.now(), end));
 
         file.limit = self.replay_limit().map(Located::new);
@@ -104,8 +103,10 @@ impl LiveSession<'_> {
 
     /// Returns true if the step at `index` was repeated successfully, as by a test that polls.
     fn succeeds_later(&self, index: usize) -> bool {
-        let lines = &self.done[index].lines;
-        self.done[index..].iter().any(|it| it.end == StepEnd::Completed && it.lines == *lines)
+        let lines = &self.executed_steps[index].lines;
+        self.executed_steps[index..]
+            .iter()
+            .any(|it| it.end == StepEnd::Completed && it.lines == *lines)
     }
 
     /// Returns the time limit of an exported scenario, unless the default is enough.

@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use crate::runner::interpreter::{in_shard, resolve_in};
+use crate::runner::interpreter::{find_in_shard, resolve_in};
 use crate::runner::session::{LiveSession, StepError, StepErrorKind};
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
@@ -47,7 +47,7 @@ impl LiveSession<'_> {
     }
 
     fn node_name_in(&self, variable: &str) -> Option<String> {
-        match self.names.get(variable)? {
+        match self.variables.get(variable)? {
             BoundValue::Node(node) => Some(self.plan.name(*node)),
             BoundValue::Number(_) | BoundValue::Id(_) => None,
         }
@@ -107,7 +107,7 @@ impl LiveSession<'_> {
     }
 
     fn name_in_shard(&self, role: ShardRole, slot: Slot) -> Result<String, StepError> {
-        match in_shard(&self.plan, &WorldView(&self.stage().world), role, slot) {
+        match find_in_shard(&self.plan, &WorldView(&self.simulation().world), role, slot) {
             Some(node) => Ok(self.plan.name(node)),
             None => Err(StepError::invalid(&format!("slot {slot} has no {}", role.keyword()))),
         }
@@ -122,8 +122,9 @@ impl LiveSession<'_> {
         if !step.has_runtime_placeholders {
             return Ok(step);
         }
-        let view = WorldView(&self.stage().world);
-        resolve_in(plan, &step, &self.names, &view, plan.header.seed, self.number).map_err(invalid)
+        let view = WorldView(&self.simulation().world);
+        resolve_in(plan, &step, &self.variables, &view, plan.header.seed, self.next_step_number)
+            .map_err(invalid)
     }
 }
 

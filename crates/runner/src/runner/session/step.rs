@@ -8,13 +8,13 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::interpreter::{Patience, STEP_TIMEOUT};
+use crate::runner::interpreter::{ReplyTimeout, STEP_TIMEOUT};
 use crate::runner::record::{Ending, Job, Record, RecordEvent, Sink};
-use crate::runner::session::export::{DoneStep, StepEnd};
+use crate::runner::session::export::{ExecutedStep, StepEnd};
 use crate::runner::session::{
-    Actor, LiveSession, StepError, StepErrorKind, StepResult, is_context,
+    Actor, LiveSession, StepError, StepErrorKind, StepResult, affects_parsing,
 };
-use crate::runner::{Halt, Options, Pacer, RunCopy, RunResult, Suspended};
+use crate::runner::{Halt, Options, Pacer, RunCopy, RunResult, SuspendedRun};
 use sim_engine::stage::Simulation;
 use sim_engine::world::Setup;
 use sim_scenario::diagnostic::Diagnostic;
@@ -25,13 +25,13 @@ use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};
 
 /// A valid step whose nodes and variables are resolved. It can still be dropped without any effect.
-pub struct ParsedStep {
+pub struct ResolvedStep {
     lines: Vec<String>,
     plan: Plan,
     step: PlannedStep,
 }
 
-impl ParsedStep {
+impl ResolvedStep {
     /// Returns true if the step can skip so much virtual time that real servers would time out.
     #[must_use]
     pub fn fast_forwards(&self) -> bool {
@@ -48,7 +48,7 @@ impl ParsedStep {
             | Step::Pods(_)
             | Step::Pattern(_)
             | Step::Process(ProcessAction::Reboot, _) => true,
-            Step::Expect(_) | Step::ExpectReply(_) => self.is_lasting_expectation(),
+            Step::Expect(_) | Step::ExpectReply(_) => self.is_timed_expectation(),
             Step::Command(Command::RedisCli(cli)) => !matches!(cli.mode, CliRunMode::Direct(_)),
             Step::Command(_)
             | Step::Process(..)
@@ -72,7 +72,7 @@ impl ParsedStep {
 
     /// Returns true for `expect … for DURATION`.
     #[must_use]
-    pub fn is_lasting_expectation(&self) -> bool {
+    pub fn is_timed_expectation(&self) -> bool {
         self.step.step.is_assertion() && self.step.duration.is_some()
     }
 
@@ -90,13 +90,13 @@ pub struct RunningStep {
     step: PlannedStep,
     number: u64,
     begin: Time,
-    work: StepWork,
+    execution: StepExecution,
     pace: Option<Span>,
 }
 
-enum StepWork {
+enum StepExecution {
     /// The step takes ownership of the run and advances it.
-    InPlace(Box<Suspended>),
+    InPlace(Box<SuspendedRun>),
     /// The step is a read-only expectation that runs on a clone of the `World`. The session keeps
     /// ownership of the run.
     OnCopy(Box<(ClientQuery, RunCopy)>),
@@ -107,7 +107,7 @@ pub struct FinishedStep {
     lines: Vec<String>,
     step: Step,
     begin: Time,
-    run: Option<Box<Suspended>>,
+    run: Option<Box<SuspendedRun>>,
     is_cancellable: bool,
     /// True if the step's deadline has ended it.
     has_expired: bool,
@@ -120,7 +120,7 @@ impl RunningStep {
     /// observe the cluster qualify, because other steps cannot be partially replayed.
     #[must_use]
     pub fn is_cancellable(&self) -> bool {
-        if matches!(self.work, StepWork::OnCopy(_)) {
+        if matches!(self.execution, StepExecution::OnCopy(_)) {
             return true;
         }
         match &self.step.step {
@@ -138,34 +138,34 @@ impl RunningStep {
     /// time. Returns false if the step does not advance the session's clock.
     pub fn set_pace(&mut self, interval: Span) -> bool {
         self.pace = Some(interval);
-        matches!(self.work, StepWork::InPlace(_))
+        matches!(self.execution, StepExecution::InPlace(_))
     }
 
     /// Executes the step until it ends or the pacer cancels it.
     pub fn run(self, pacer: Pacer<'_>) -> FinishedStep {
         let is_cancellable = self.is_cancellable();
-        let RunningStep { lines, plan, step, number, begin, work, pace } = self;
+        let RunningStep { lines, plan, step, number, begin, execution, pace } = self;
 
         let mut printed = PrintedText::default();
         let mut has_expired = false;
         // Only a step that runs in place has a run to give back to the session.
-        let (run, outcome) = match work {
-            StepWork::OnCopy(copy) => {
+        let (run, outcome) = match execution {
+            StepExecution::OnCopy(copy) => {
                 let (query, copy) = *copy;
                 (None, expect_on_copy(&plan, &query, copy, pacer))
             }
-            StepWork::InPlace(run) => {
+            StepExecution::InPlace(run) => {
                 let options = Options { without_logs: true, ..Options::default() };
                 let mut runner = run.resume(&plan, &options, &mut printed);
                 runner.pacer = Some(pacer);
-                runner.pace = pace;
+                runner.pacer_interval = pace;
                 runner.script.span = step.span.clone();
 
                 let had_background = runner.interpreter().background_is_running().is_some();
                 runner.script.set_deadline(&step, begin);
                 let mut outcome = runner.interpreter().step(number, &step);
-                let took = runner.stage.now().elapsed_since(begin);
-                has_expired = runner.script.clear_deadline(took, &mut outcome);
+                let elapsed = runner.simulation.now().elapsed_since(begin);
+                has_expired = runner.script.clear_deadline(elapsed, &mut outcome);
                 let run = runner.suspend();
 
                 // A background redis-cli also prints between steps, when no sink collects it.
@@ -192,7 +192,7 @@ impl RunningStep {
 
 /// Checks a read-only expectation on a copy of the run.
 fn expect_on_copy(plan: &Plan, query: &ClientQuery, copy: RunCopy, pacer: Pacer<'_>) -> RunResult {
-    let found = match copy.probe(plan, query, Patience::Client, Some(pacer)) {
+    let found = match copy.probe(plan, query, ReplyTimeout::Client, Some(pacer)) {
         Ok(Ok(_)) => return Ok(()),
         Ok(Err(unexpected_reply)) => unexpected_reply,
         // An error in the copy, such as a lack of memory, must not end the session.
@@ -210,8 +210,8 @@ impl LiveSession<'_> {
     /// # Errors
     /// Returns an error if the step is invalid, cannot be executed, or has an unmet expectation.
     pub fn step(&mut self, line: &str) -> Result<StepResult, StepError> {
-        let mut total = StepResult { output: String::new(), took: Span::ZERO };
-        for line in self.steps_in(line)? {
+        let mut total = StepResult { output: String::new(), elapsed: Span::ZERO };
+        for line in self.split_steps(line)? {
             let finished = self.start_step(&line)?.run(&mut |_| ControlFlow::Continue(()));
             total.append(&self.finish_step(finished)?);
         }
@@ -231,7 +231,7 @@ impl LiveSession<'_> {
     ///
     /// # Errors
     /// Returns an error if the step is invalid.
-    pub fn parse_step(&self, line: &str) -> Result<ParsedStep, StepError> {
+    pub fn parse_step(&self, line: &str) -> Result<ResolvedStep, StepError> {
         let plan = self.plan_of(&self.with_node_names(line)?)?;
         let mut step = plan.steps.last().cloned().ok_or_else(|| StepError::invalid("no step"))?;
         if step.at.is_some() {
@@ -252,25 +252,38 @@ impl LiveSession<'_> {
         let lines = step.lines();
         let step = self.with_variables(&plan, step)?;
         self.check_log_is_kept(&step.step)?;
-        Ok(ParsedStep { lines, plan, step })
+        Ok(ResolvedStep { lines, plan, step })
     }
 
     /// Prepares a parsed step to run.
-    pub fn start_parsed(&mut self, ParsedStep { lines, plan, step }: ParsedStep) -> RunningStep {
+    pub fn start_parsed(
+        &mut self,
+        ResolvedStep { lines, plan, step }: ResolvedStep,
+    ) -> RunningStep {
         self.switch_actor(Actor::Step);
         self.plan = plan.clone();
         let begin = self.now();
         let run = self.run.as_ref().expect("steps run one at a time");
         // A read may have to wait for a timer.
         let takes_no_time = step.duration.is_none() && run.script.timers.is_empty();
-        let work = match &step.step {
-            Step::ExpectReply(inquiry) if inquiry.is_read_only() && takes_no_time => {
-                let copy = RunCopy::of(&plan, &run.stage, &run.script);
-                StepWork::OnCopy(Box::new((inquiry.clone(), copy)))
+        let execution = match &step.step {
+            Step::ExpectReply(query) if query.is_read_only() && takes_no_time => {
+                let copy = RunCopy::of(&plan, &run.simulation, &run.script);
+                StepExecution::OnCopy(Box::new((query.clone(), copy)))
             }
-            _ => StepWork::InPlace(Box::new(self.run.take().expect("steps run one at a time"))),
+            _ => {
+                StepExecution::InPlace(Box::new(self.run.take().expect("steps run one at a time")))
+            }
         };
-        RunningStep { lines, plan, step, number: self.number, begin, work, pace: None }
+        RunningStep {
+            lines,
+            plan,
+            step,
+            number: self.next_step_number,
+            begin,
+            execution,
+            pace: None,
+        }
     }
 
     /// Returns true while a step is running. During that time, only the step advances virtual time.
@@ -281,10 +294,10 @@ impl LiveSession<'_> {
 
     /// Swaps the running step's `Simulation` into or out of the session. A pacer must call this both
     /// before and after using the session.
-    pub fn swap_stage(&mut self, simulation: &mut Simulation) {
+    pub fn swap_simulation(&mut self, simulation: &mut Simulation) {
         if self.is_in_step() {
             let empty = || Simulation::new(Setup::new(self.plan.header.seed, Vec::new()));
-            std::mem::swap(self.lent.get_or_insert_with(empty), simulation);
+            std::mem::swap(self.borrowed_simulation.get_or_insert_with(empty), simulation);
         }
     }
 
@@ -293,18 +306,18 @@ impl LiveSession<'_> {
         let FinishedStep { lines, step, begin, run, is_cancellable, has_expired, output, outcome } =
             finished;
         // The session cannot continue after a step that changes the cluster has stopped halfway.
-        self.is_cut_short = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
+        self.is_interrupted = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
 
         // A step that ran on a clone of the world has no run to return, and takes no time.
-        let mut took = Span::ZERO;
+        let mut elapsed = Span::ZERO;
         if let Some(run) = run {
-            took = run.stage.now().elapsed_since(begin);
-            self.names.clone_from(&run.script.names);
+            elapsed = run.simulation.now().elapsed_since(begin);
+            self.variables.clone_from(&run.script.variables);
             self.run = Some(*run);
             self.run_queued_client_actions();
         }
 
-        let end = begin + took;
+        let end = begin + elapsed;
         // A wait with `within` asserts its bound, whatever it waits for.
         let is_assertion = !has_expired || step.is_assertion();
         let step_end = match &outcome {
@@ -314,33 +327,35 @@ impl LiveSession<'_> {
             Err(Halt::Failed(Ending::Unexpected, _)) => Some(StepEnd::Unmet),
             Err(Halt::Failed(Ending::InVain, _)) => Some(StepEnd::TimedOut { end, is_assertion }),
             // The replay skips this step too, but only after it has had the same effects.
-            Err(Halt::Failed(Ending::Impossible, _)) if took > Span::ZERO => Some(StepEnd::Skipped),
-            Err(Halt::Cancelled) if self.is_cut_short => Some(StepEnd::CutShort),
+            Err(Halt::Failed(Ending::Impossible, _)) if elapsed > Span::ZERO => {
+                Some(StepEnd::Skipped)
+            }
+            Err(Halt::Cancelled) if self.is_interrupted => Some(StepEnd::Interrupted),
             // A replay omits the steps that were impossible from the start, or were cancelled cleanly.
             Err(_) => None,
         };
         if let Some(end) = step_end {
-            self.record_step(&step, DoneStep { at: begin, lines, end });
+            self.record_step(&step, ExecutedStep { at: begin, lines, end });
         }
 
         match outcome {
-            Ok(()) => Ok(StepResult { output, took }),
+            Ok(()) => Ok(StepResult { output, elapsed }),
             Err(halt) => Err(StepError::from_halt(halt, is_assertion)),
         }
     }
 
     /// Adds a step to the history, and to the context for parsing if later steps depend on it.
-    fn record_step(&mut self, step: &Step, done: DoneStep) {
+    fn record_step(&mut self, step: &Step, done: ExecutedStep) {
         if !step.is_assertion() {
-            self.number += 1;
+            self.next_step_number += 1;
         }
         // In a replay, the comment that records a timeout is a step too.
         let has_timed_out = matches!(done.end, StepEnd::TimedOut { .. });
         if has_timed_out {
-            self.number += 1;
+            self.next_step_number += 1;
         }
 
-        let affects_later_steps = is_context(step)
+        let affects_later_steps = affects_parsing(step)
             || done.lines.iter().any(|line| !AmbiguousWrite::find_all(line).is_empty());
         // After a wait for redis-cli has timed out, the process is still running.
         let is_failed_wait =
@@ -348,18 +363,18 @@ impl LiveSession<'_> {
         if affects_later_steps && !is_failed_wait {
             self.context = self.plan.clone();
         }
-        self.done.push(done);
+        self.executed_steps.push(done);
     }
 
     /// Executes the client actions that were queued during the step, so that later actions cannot
     /// overtake them.
     fn run_queued_client_actions(&mut self) {
-        self.acted = Some((self.now(), Actor::Step));
-        if !self.is_cut_short
-            && let Some(last) = self.stage().external.last_action_at()
+        self.last_action = Some((self.now(), Actor::Step));
+        if !self.is_interrupted
+            && let Some(last) = self.simulation().external.last_action_at()
         {
-            self.pass(last);
-            self.acted = Some((self.now(), Actor::Client));
+            self.advance_to(last);
+            self.last_action = Some((self.now(), Actor::Client));
         }
     }
 }
@@ -367,14 +382,14 @@ impl LiveSession<'_> {
 impl StepError {
     fn from_halt(halt: Halt, is_assertion: bool) -> StepError {
         match halt {
-            Halt::Failed(Ending::InVain, why) if !is_assertion => {
-                StepError::of(&why, StepErrorKind::TimedOut)
+            Halt::Failed(Ending::InVain, reason) if !is_assertion => {
+                StepError::of(&reason, StepErrorKind::TimedOut)
             }
-            Halt::Failed(Ending::Unexpected | Ending::InVain, why) => {
-                StepError::of(&why, StepErrorKind::Unmet)
+            Halt::Failed(Ending::Unexpected | Ending::InVain, reason) => {
+                StepError::of(&reason, StepErrorKind::Unmet)
             }
-            Halt::Failed(_, why) => StepError::of(&why, StepErrorKind::Invalid),
-            Halt::TimeUp => StepError::invalid("the session reached its time limit"),
+            Halt::Failed(_, reason) => StepError::of(&reason, StepErrorKind::Invalid),
+            Halt::TimeLimit => StepError::invalid("the session reached its time limit"),
             Halt::Cancelled => StepError::invalid("the step was interrupted"),
         }
     }

@@ -42,17 +42,20 @@ fn read(text: &str) -> Result<Plan, Box<Rejected>> {
 fn begin() -> LiveSession<'static> {
     let file = sim_scenario::parse("session", CLUSTER.as_bytes(), &[]).unwrap();
     let mut session = LiveSession::begin(&file, &read).unwrap();
-    session.listen();
+    session.queue_client_events();
     session
 }
 
 fn send(session: &mut LiveSession<'_>, client: u32, command: &str) {
-    session.act(client, ClientAction::Send(Arc::new(args(command.split(' ')))));
+    session.apply_client_action(client, ClientAction::Send(Arc::new(args(command.split(' ')))));
 }
 
 fn connect(session: &mut LiveSession<'_>, port: u16) -> u32 {
     let client = session.new_client();
-    session.act(client, ClientAction::Connect(([127, 0, 0, 1], port).into(), Some(50_000)));
+    session.apply_client_action(
+        client,
+        ClientAction::Connect(([127, 0, 0, 1], port).into(), Some(50_000)),
+    );
     client
 }
 
@@ -65,14 +68,14 @@ fn a_client_writes_and_a_step_kills_its_master() {
     let mut session = begin();
     let client = connect(&mut session, 7000);
     send(&mut session, client, "SET b 1");
-    session.pass(session.now() + Span::millis(100));
+    session.advance_to(session.now() + Span::millis(100));
     let received = replies(&mut session);
     assert!(received.contains(&ClientEvent::Reply(sim_store::resp::Reply::ok())), "{received:?}");
     assert!(session.step("kill 7000").is_ok());
-    session.pass(session.now() + Span::millis(10));
+    session.advance_to(session.now() + Span::millis(10));
     assert_eq!(replies(&mut session), [ClientEvent::Closed]);
     let waited = session.step("wait until 7003 sees 7003 master within 20s").unwrap();
-    assert!(waited.took > Span::secs(1), "{waited:?}");
+    assert!(waited.elapsed > Span::secs(1), "{waited:?}");
     assert_eq!(session.holds("7003 sees 7003 master"), Ok(true));
 }
 
@@ -150,17 +153,20 @@ fn session_with_real_server_replays_identically() {
     let text = format!("{CLUSTER}\n[[node]]\nport = 7100\nreal = true\n");
     let file = sim_scenario::parse("session", text.as_bytes(), &[]).unwrap();
     let mut session = LiveSession::begin(&file, &read).unwrap();
-    session.listen();
+    session.queue_client_events();
     let client = connect(&mut session, 7000);
     send(&mut session, client, "CLUSTER MEET 127.0.0.1 7100");
     let [from, to] = [7100, 17_001].map(|port| ([127, 0, 0, 1], port).into());
     for _ in 0..200 {
-        session.pass(session.now() + Span::millis(20));
+        session.advance_to(session.now() + Span::millis(20));
         while let Some((link, event)) = session.take_server_event() {
             match event {
-                RemoteEvent::Connecting(_) => session.act_as_server(link, RemoteAction::Accept),
+                RemoteEvent::Connecting(_) => {
+                    session.apply_server_action(link, RemoteAction::Accept)
+                }
                 RemoteEvent::Received(_) => {
-                    session.act_as_server(link, RemoteAction::Send(packet(MessageType::Pong)));
+                    session
+                        .apply_server_action(link, RemoteAction::Send(packet(MessageType::Pong)));
                 }
                 RemoteEvent::Closed => {}
             }
@@ -169,8 +175,8 @@ fn session_with_real_server_replays_identically() {
     assert_eq!(session.holds("7000 sees 7100 master"), Ok(true));
     assert_eq!(session.holds("7002 sees 7100 connected"), Ok(true), "learned through gossip");
     let link = session.connect_as_server(from, to);
-    session.act_as_server(link, RemoteAction::Send(packet(MessageType::Ping)));
-    session.pass(session.now() + Span::secs(20));
+    session.apply_server_action(link, RemoteAction::Send(packet(MessageType::Ping)));
+    session.advance_to(session.now() + Span::secs(20));
     assert_eq!(session.holds("7000 sees 7100 fail"), Ok(true), "the server stopped replying");
     let text = session.scenario().unwrap();
     let plan = read(&text).unwrap_or_else(|rejected| panic!("{}", rejected.render()));
@@ -197,10 +203,10 @@ fn step_with_client(
     let finished = step.run(&mut |simulation| {
         count += 1;
         if count % period == 0 {
-            session.swap_stage(simulation);
+            session.swap_simulation(simulation);
             let client = *client.get_or_insert_with(|| connect(session, 7000));
             send(session, client, "INCR b");
-            session.swap_stage(simulation);
+            session.swap_simulation(simulation);
         }
         if count < events { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
@@ -274,7 +280,7 @@ fn the_limit_of_a_scenario_bounds_its_script_and_not_the_session() {
         assert!(rejected.diagnostics[0].message.contains("limit of 1m"), "{rejected:?}");
     }
     for step in ["wait 1s", "wait 2m"] {
-        assert_eq!(begin(step).unwrap().step("wait 2m").unwrap().took, Span::secs(120));
+        assert_eq!(begin(step).unwrap().step("wait 2m").unwrap().elapsed, Span::secs(120));
     }
 }
 
@@ -310,9 +316,9 @@ proptest! {
             match action {
                 SessionAction::Connect(port) => drop(connect(&mut session, port)),
                 SessionAction::Send(client, words) => send(&mut session, client, words),
-                SessionAction::Leave(client) => session.act(client, ClientAction::Close),
+                SessionAction::Leave(client) => session.apply_client_action(client, ClientAction::Close),
                 SessionAction::Step(line) => drop(session.step(line)),
-                SessionAction::Pass(micros) => session.pass(session.now() + Span(micros)),
+                SessionAction::Pass(micros) => session.advance_to(session.now() + Span(micros)),
             }
         }
         let text = session.scenario().unwrap();
@@ -329,8 +335,8 @@ fn faults_of_separate_steps_compose() {
     session.step("cut clients <-> 7000 for 1s").unwrap();
     session.step("isolate clients for 3s").unwrap();
 
-    session.pass(session.now() + Span::secs(2));
+    session.advance_to(session.now() + Span::secs(2));
     assert!(!session.is_reachable(NodeNo(0)));
-    session.pass(session.now() + Span::secs(1));
+    session.advance_to(session.now() + Span::secs(1));
     assert!(session.is_reachable(NodeNo(0)));
 }

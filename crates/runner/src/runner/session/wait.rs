@@ -1,6 +1,6 @@
 //! Parses and polls `wait` steps for a caller that does the waiting itself, on the wall clock.
 
-use crate::runner::interpreter::SettlingWatch;
+use crate::runner::interpreter::SettleDetector;
 use crate::runner::record::Silence;
 use crate::runner::session::{LiveSession, SessionCondition, StepError};
 use sim_scenario::condition::Condition;
@@ -22,7 +22,7 @@ pub struct PendingWait {
     wait: SessionWait,
     since: Time,
     /// The progress of `cluster settles`, with the number of the session's next step at its start.
-    settling: Option<(u64, SettlingWatch)>,
+    settling: Option<(u64, SettleDetector)>,
 }
 
 /// The state of a [`PendingWait`].
@@ -46,7 +46,8 @@ impl LiveSession<'_> {
     #[must_use]
     pub fn begin_wait(&self, wait: SessionWait) -> PendingWait {
         let is_settling = wait.condition.as_ref().is_some_and(SessionCondition::is_settling);
-        let settling = is_settling.then(|| (self.number, SettlingWatch::new(self.now())));
+        let settling =
+            is_settling.then(|| (self.next_step_number, SettleDetector::new(self.now())));
         PendingWait { wait, since: self.now(), settling }
     }
 
@@ -54,13 +55,13 @@ impl LiveSession<'_> {
     pub fn poll_wait(&mut self, pending: &mut PendingWait) -> WaitProgress {
         let PendingWait { wait, since, settling } = pending;
         let waited = self.now().since(*since);
-        if let Some((number, watch)) = settling {
+        if let Some((number, detector)) = settling {
             // Another client's step may have begun something that shows only later.
-            if *number != self.number {
-                *number = self.number;
-                *watch = SettlingWatch::new(self.now());
+            if *number != self.next_step_number {
+                *number = self.next_step_number;
+                *detector = SettleDetector::new(self.now());
             }
-            return self.poll_settling(wait, *since, watch);
+            return self.poll_settling(wait, *since, detector);
         }
 
         let has_expired = wait.within.is_some_and(|within| waited >= within);
@@ -82,21 +83,21 @@ impl LiveSession<'_> {
         &mut self,
         wait: &SessionWait,
         since: Time,
-        watch: &mut SettlingWatch,
+        detector: &mut SettleDetector,
     ) -> WaitProgress {
-        if self.is_in_step() || self.now() < watch.next_sample() {
+        if self.is_in_step() || self.now() < detector.next_sample() {
             return WaitProgress::Pending;
         }
         self.with_runner(&mut Silence, |runner| {
             let run = runner.interpreter();
-            let has_settled = watch.poll(run);
+            let has_settled = detector.poll(run);
             if has_settled {
                 return WaitProgress::Done(run.now().since(since));
             }
-            if wait.within.is_none_or(|within| watch.quiet_since() <= since + within) {
+            if wait.within.is_none_or(|within| detector.quiet_since() <= since + within) {
                 return WaitProgress::Pending;
             }
-            let found = watch.describe(run.plan(), &*run.view(), run.now()).found;
+            let found = detector.describe(run.plan(), &*run.view(), run.now()).description;
             WaitProgress::TimedOut(format!("{}: {found}", wait.text))
         })
     }
@@ -106,7 +107,7 @@ impl LiveSession<'_> {
     /// # Errors
     /// Returns an error if the line is invalid.
     pub fn parse_wait(&self, line: &str) -> Result<Option<SessionWait>, StepError> {
-        let [line] = &self.steps_in(line)?[..] else { return Ok(None) };
+        let [line] = &self.split_steps(line)?[..] else { return Ok(None) };
         let mut plan = self.plan_of(&self.with_node_names(line)?)?;
         let Some(planned) = plan.steps.pop().filter(|step| step.at.is_none()) else {
             return Ok(None);

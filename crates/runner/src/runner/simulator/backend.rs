@@ -1,13 +1,13 @@
 //! Connects the interpreter to the simulated world.
 
 use crate::runner::interpreter::{
-    Backend, CliProgress, ClusterView, MachineSteps, Observed, Patience, QueryVerdict, ScriptEvent,
-    ScriptState, TerminalHost, Terminals, WaitGoal,
+    Backend, CliProgress, ClusterView, MachineSteps, QueryVerdict, ReplyTimeout, ScriptEvent,
+    ScriptState, StateAtFailure, TerminalHost, Terminals, WaitGoal,
 };
 use crate::runner::record::{RecordEvent, Sink};
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::changes::ChangeDetector;
-use crate::runner::simulator::faults::Affected;
+use crate::runner::simulator::faults::AffectedPaths;
 use crate::runner::simulator::view::WorldView;
 use crate::runner::{Halt, RunResult};
 use sim_engine::admin::tools::{CliId, CliProcesses, CliTransport};
@@ -41,35 +41,36 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn emit_from_timer(&mut self, what: RecordEvent) -> RunResult {
-        let record = self.stamped(what);
+        let record = self.timestamped(what);
         self.terminals.record_between_lines(self.sink, record)
     }
 
     fn notify(&mut self, event: ScriptEvent<'_>) -> RunResult {
-        self.sink.hooks().identify_nodes(&|node| WorldView(&self.stage.world).id(node));
+        self.sink.hooks().identify_nodes(&|node| WorldView(&self.simulation.world).id(node));
         match event {
-            ScriptEvent::Reached(index) => {
-                self.allow_early_end(index);
-                self.logs.borrow_mut().reach(index);
+            ScriptEvent::StepReached(index) => {
+                self.allow_early_exit(index);
+                self.logs.borrow_mut().set_current_step(index);
                 self.update_log_subscription(self.script.timers.awaits_processes());
             }
             ScriptEvent::Starting => self.terminal_host().show_background()?,
             ScriptEvent::RedisCli(cli) => {
-                self.note_before(cli)?;
+                self.note_before_command(cli)?;
                 self.expect_listing(cli);
             }
-            ScriptEvent::Completed(step) => self.track(step),
-            ScriptEvent::Left => {
-                self.script.review_differences(self.plan, self.stage.world.known_differences());
+            ScriptEvent::Completed(step) => self.track_recent_fault(step),
+            ScriptEvent::StepEnded => {
+                self.script
+                    .review_differences(self.plan, self.simulation.world.known_differences());
                 self.check_limits()?;
             }
-            ScriptEvent::Undone(held) => self.stop_holding(held)?,
+            ScriptEvent::FaultExpired(held) => self.end_hold(held)?,
         }
         Ok(())
     }
 
     fn now(&self) -> Time {
-        self.stage.now()
+        self.simulation.now()
     }
 
     fn has_virtual_time(&self) -> bool {
@@ -85,7 +86,7 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn advance(&mut self, time: Time) -> RunResult {
-        self.pass_until(time)
+        self.advance_to(time)
     }
 
     fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
@@ -93,7 +94,7 @@ impl<'a> Backend<'a> for Runner<'a> {
         let is_reached = self.advance_until_change(deadline, &mut changes, |simulation| {
             goal.is_reached(&WorldView(&simulation.world))
         })?;
-        if changes.poll_services(&self.stage.world) {
+        if changes.poll_services(&self.simulation.world) {
             return Ok(goal.is_reached(&*self.view()));
         }
         debug_assert_eq!(is_reached, goal.is_reached(&*self.view()), "a change went unnoticed");
@@ -110,43 +111,43 @@ impl<'a> Backend<'a> for Runner<'a> {
 
     fn hold_recording(&mut self, step: &PlannedStep, next_step: Time) {
         let end = self.end_of_overlap(step, next_step);
-        self.stage.external.hold_after(end);
+        self.simulation.external.hold_after(end);
     }
 
     fn next_recorded_action(&self) -> Option<Time> {
-        self.stage.external.recorded_times().next()
+        self.simulation.external.recorded_times().next()
     }
 
     fn resume_recording(&mut self, delay: Span) {
-        self.stage.external.resume(delay);
+        self.simulation.external.resume(delay);
     }
 
     fn status(&self, node: NodeNo) -> ProcessStatus {
-        self.stage.world.status(node)
+        self.simulation.world.status(node)
     }
 
     fn view(&self) -> Box<dyn ClusterView + '_> {
-        Box::new(WorldView(&self.stage.world))
+        Box::new(WorldView(&self.simulation.world))
     }
 
     fn expired_failovers(&self, node: NodeNo) -> usize {
-        let bus = self.stage.world.node(node).and_then(|node| node.cluster());
+        let bus = self.simulation.world.node(node).and_then(|node| node.cluster());
         bus.map_or(0, |bus| bus.expired_failovers as usize)
     }
 
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
         match file {
             NodeFile::Config => {
-                let lines = self.stage.world.config_lines(node);
+                let lines = self.simulation.world.config_lines(node);
                 Some(lines.iter().map(|line| format!("{line}\n")).collect())
             }
-            NodeFile::Nodes => self.stage.world.nodes_conf(node),
+            NodeFile::Nodes => self.simulation.world.nodes_conf(node),
             NodeFile::Log => {
                 let logs = self.logs.borrow();
                 if let Some(files) = &logs.session_files {
                     return files.borrow().text(node);
                 }
-                let text: String = logs.all_of(node).map(|line| format!("{line}\n")).collect();
+                let text: String = logs.lines_of(node).map(|line| format!("{line}\n")).collect();
                 (!text.is_empty()).then_some(text)
             }
         }
@@ -157,26 +158,26 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn last_log_line(&self, node: NodeNo) -> String {
-        self.logs.borrow().last_of(node).to_owned()
+        self.logs.borrow().last_line(node).to_owned()
     }
 
     fn show_logs(&mut self, nodes: &[NodeNo]) -> RunResult {
         self.show_new_lines(nodes)
     }
 
-    fn explain_unmet(&self) -> Option<String> {
+    fn failed_expectation_hint(&self) -> Option<String> {
         self.describe_undetected_fault()
     }
 
-    fn expect_invariants(&mut self, which: &[Invariant], text: &str) -> RunResult {
-        self.check_invariants(which, text)
+    fn expect_invariants(&mut self, invariants: &[Invariant], text: &str) -> RunResult {
+        self.check_invariants(invariants, text)
     }
 
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
         if let Fault::SlowDisk(node, _) = *fault {
-            self.forget_slow_disk(node);
+            self.untrack_slow_disk(node);
         }
-        self.stage.world.apply(fault)
+        self.simulation.world.apply(fault)
     }
 
     fn inject(&mut self, faults: &[Fault]) -> RunResult {
@@ -185,26 +186,26 @@ impl<'a> Backend<'a> for Runner<'a> {
 
     fn track_pattern(&mut self, pattern: &FaultPattern, group_of: Vec<usize>) {
         let affected = match pattern.clone().next() {
-            Some((_, Fault::Cut(paths))) if group_of.is_empty() => Affected::Paths(paths),
-            _ => Affected::Between(group_of),
+            Some((_, Fault::Cut(paths))) if group_of.is_empty() => AffectedPaths::Paths(paths),
+            _ => AffectedPaths::BetweenGroups(group_of),
         };
         self.track_impairment(affected);
     }
 
-    fn is_waiting_to_hold(&self, filter: MessageFilter) -> bool {
-        self.stage.world.interception(filter) == Some(Interception::Hold)
+    fn has_pending_hold(&self, filter: MessageFilter) -> bool {
+        self.simulation.world.interception(filter) == Some(Interception::Hold)
     }
 
     fn start_when_down(&mut self, node: NodeNo) {
-        self.stage.start_when_down(node);
+        self.simulation.start_when_down(node);
     }
 
-    fn change_machine(&mut self, step: &Step, stays_down: bool) -> RunResult {
+    fn begin_machine_step(&mut self, step: &Step, stays_down: bool) -> RunResult {
         let steps = MachineSteps {
             plan: self.plan,
             script: &self.script,
-            actions: &mut self.stage.actions,
-            machines: &mut self.stage.world,
+            actions: &mut self.simulation.actions,
+            machines: &mut self.simulation.world,
         };
         match step {
             Step::Process(_, nodes) => steps.begin_reboot(nodes)?,
@@ -212,7 +213,7 @@ impl<'a> Backend<'a> for Runner<'a> {
             Step::Upgrade(nodes, version) => {
                 for &node in nodes {
                     // This cannot fail, because every node in a plan exists.
-                    let _ = self.stage.world.upgrade(node, *version);
+                    let _ = self.simulation.world.upgrade(node, *version);
                 }
             }
             _ => {}
@@ -221,37 +222,37 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn is_shutting_down(&self, node: NodeNo) -> bool {
-        self.stage.is_stopping(node)
+        self.simulation.is_stopping(node)
     }
 
     fn set_load_time(&mut self, node: NodeNo, time: Span) {
-        self.stage.world.set_load_time(node, time);
+        self.simulation.world.set_load_time(node, time);
     }
 
     fn read_nodes_conf(&self, node: NodeNo) -> Option<String> {
-        self.stage.world.nodes_conf(node)
+        self.simulation.world.nodes_conf(node)
     }
 
     fn write_nodes_conf(&mut self, node: NodeNo, text: String) {
         // This only fails if the script has started the node already.
-        let _ = self.stage.world.write_nodes_conf(node, text);
+        let _ = self.simulation.world.write_nodes_conf(node, text);
     }
 
-    fn is_armed(&self, node: NodeNo) -> bool {
-        self.stage.world.armed_crash(node).is_some()
+    fn has_crash_point(&self, node: NodeNo) -> bool {
+        self.simulation.world.armed_crash(node).is_some()
     }
 
     fn transport(&mut self) -> &mut dyn Transport {
-        &mut self.stage.world
+        &mut self.simulation.world
     }
 
-    fn probe_copy(
+    fn query_on_copy(
         &mut self,
         query: &ClientQuery,
-        patience: Patience,
+        reply_timeout: ReplyTimeout,
         step_end: Time,
     ) -> Option<RunResult<QueryVerdict>> {
-        self.query_copy(query, patience, step_end)
+        self.query_copy(query, reply_timeout, step_end)
     }
 
     fn server_version(&self) -> String {
@@ -273,51 +274,55 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn background_is_running(&self) -> Option<bool> {
-        (self as &dyn TerminalHost<'_>).background_tool_is_running()
+        (self as &dyn TerminalHost<'_>).is_background_cli_running()
     }
 
     fn any_redis_cli_is_running(&self) -> bool {
-        self.stage.cli.any_running()
+        self.simulation.cli.any_running()
     }
 
-    fn describe_background(&self) -> Observed {
-        (self as &dyn TerminalHost<'_>).describe_background_tool()
+    fn describe_background(&self) -> StateAtFailure {
+        (self as &dyn TerminalHost<'_>).describe_background_cli()
     }
 
     fn end_background(&mut self) -> RunResult {
-        self.terminal_host().conclude_background()
+        self.terminal_host().finish_background_cli()
     }
 
     fn start_workload(&mut self, name: &str) {
-        if let Some(workload) = self.stage.workloads.named(name) {
-            workload.start(&self.stage.world);
+        if let Some(workload) = self.simulation.workloads.named(name) {
+            workload.start(&self.simulation.world);
         }
     }
 
     fn workload_is_running(&mut self, name: &str) -> bool {
-        self.stage.workloads.named(name).is_some_and(|workload| workload.is_running())
+        self.simulation.workloads.named(name).is_some_and(|workload| workload.is_running())
     }
 
     fn stop_workload(&mut self, name: &str) -> RunResult {
-        if let Some(workload) = self.stage.workloads.named(name) {
+        if let Some(workload) = self.simulation.workloads.named(name) {
             workload.stop();
         }
-        while self.stage.workloads.named(name).is_some_and(|workload| !workload.is_idle()) {
-            if !self.next_event(self.script.horizon)? {
-                return Err(Halt::TimeUp);
+        while self.simulation.workloads.named(name).is_some_and(|workload| !workload.is_idle()) {
+            if !self.next_event(self.script.time_limit)? {
+                return Err(Halt::TimeLimit);
             }
         }
-        if let Some(workload) = self.stage.workloads.named(name) {
-            workload.close(&mut self.stage.world);
+        if let Some(workload) = self.simulation.workloads.named(name) {
+            workload.close(&mut self.simulation.world);
         }
         Ok(())
     }
 
     fn workload_summary(&mut self, name: &str) -> RunResult<Option<WorkloadSummary>> {
-        Ok(self.stage.workloads.named(name).map(|workload| workload.summary(&self.stage.world)))
+        Ok(self
+            .simulation
+            .workloads
+            .named(name)
+            .map(|workload| workload.summary(&self.simulation.world)))
     }
 
-    fn has_reader(&self) -> bool {
+    fn has_active_sink(&self) -> bool {
         self.sink.reads()
     }
 }
@@ -335,24 +340,24 @@ impl<'a> TerminalHost<'a> for Runner<'a> {
         self.sink.hooks().pipe_input(output)
     }
 
-    fn tools(&self) -> &CliProcesses {
-        &self.stage.cli
+    fn cli_processes(&self) -> &CliProcesses {
+        &self.simulation.cli
     }
 
-    fn tools_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport) {
-        (&mut self.stage.cli, &mut self.stage.world)
+    fn cli_processes_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport) {
+        (&mut self.simulation.cli, &mut self.simulation.world)
     }
 
-    fn run_tool(&mut self, tool: CliId) -> RunResult {
-        self.run_fetching_tool(tool)
+    fn run_cli(&mut self, tool: CliId) -> RunResult {
+        self.run_listing_cli(tool)
     }
 
-    fn hint_for(&self, cli: &RedisCli) -> Option<String> {
-        self.unfinished_join(cli)
+    fn failure_hint_for(&self, cli: &RedisCli) -> Option<String> {
+        self.unfinished_join_note(cli)
     }
 
-    fn tool_exited(&mut self, cli: &RedisCli, has_failed: bool, hint: Option<String>) -> RunResult {
+    fn on_cli_exit(&mut self, cli: &RedisCli, has_failed: bool, hint: Option<String>) -> RunResult {
         self.review_listing(has_failed);
-        self.note_after(cli, has_failed, hint)
+        self.note_after_command(cli, has_failed, hint)
     }
 }

@@ -29,30 +29,30 @@ pub(crate) struct ChangeDetector<'a> {
     /// The activity at the last poll, or `None` before the first one.
     activity: Option<ActivityCounter>,
     nodes: Vec<WatchedNode<'a>>,
-    has_uncounted: bool,
+    has_untracked: bool,
     /// One cache for each part of the condition that depends on whether slots are served.
     services: Vec<ServiceCache<'a>>,
     /// True if the condition has no other parts, so that only the caches report changes.
     is_only_service: bool,
     /// The nodes that were blocked or paused their clients at their last poll.
-    stalling: BTreeSet<NodeNo>,
+    stalled_nodes: BTreeSet<NodeNo>,
     /// Is `None` if there are no `services`.
     next_stall_scan: Option<Time>,
 }
 
 #[derive(Default)]
 struct WatchedNode<'a> {
-    stamp: Option<Stamp>,
+    revision: Option<NodeRevision>,
     admission: Option<Admission>,
     admission_cache: AdmissionCache,
     is_stalling: bool,
     /// The parts of the condition that read state without a change counter, with their last value.
-    uncounted: Vec<(&'a Condition, Truth)>,
+    untracked_parts: Vec<(&'a Condition, Truth)>,
 }
 
 /// Changes whenever a node's status, node table or slot map does.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Stamp {
+struct NodeRevision {
     is_up: bool,
     is_starting: bool,
     is_loading: bool,
@@ -62,10 +62,10 @@ struct Stamp {
     slot_changes: u64,
 }
 
-impl Stamp {
-    fn of(world: &World, node: NodeNo) -> Stamp {
+impl NodeRevision {
+    fn of(world: &World, node: NodeNo) -> NodeRevision {
         let bus = world.node(node).and_then(|server| server.cluster());
-        Stamp {
+        NodeRevision {
             is_up: WorldView(world).is_up(node),
             is_starting: world.status(node) == ProcessStatus::Starting,
             is_loading: WorldView(world).is_loading(node),
@@ -83,8 +83,8 @@ impl<'a> ChangeDetector<'a> {
         let mut services = Vec::new();
         let parts = condition.elementary_parts();
         for &part in &parts {
-            if let Some(node) = reads_uncounted_state(part) {
-                nodes[node.index()].uncounted.push((part, Truth::Unanswered));
+            if let Some(node) = reads_untracked_state(part) {
+                nodes[node.index()].untracked_parts.push((part, Truth::Unknown));
             }
             services.extend(ServiceCache::new(plan, part));
         }
@@ -92,17 +92,20 @@ impl<'a> ChangeDetector<'a> {
         ChangeDetector {
             plan,
             activity: None,
-            has_uncounted: nodes.iter().any(|node| !node.uncounted.is_empty()),
+            has_untracked: nodes.iter().any(|node| !node.untracked_parts.is_empty()),
             nodes,
             is_only_service: services.len() == parts.len(),
-            stalling: BTreeSet::new(),
+            stalled_nodes: BTreeSet::new(),
             next_stall_scan: (!services.is_empty()).then_some(Time::ZERO),
             services,
         }
     }
 
     /// Returns a detector if it notices every change of `condition` in the event that causes it.
-    pub(crate) fn exact(plan: &'a Plan, condition: &'a Condition) -> Option<ChangeDetector<'a>> {
+    pub(crate) fn new_if_exact(
+        plan: &'a Plan,
+        condition: &'a Condition,
+    ) -> Option<ChangeDetector<'a>> {
         if condition.contains(&|part| {
             matches!(part, Condition::Healthy | Condition::Served | Condition::Output(_))
         }) {
@@ -120,7 +123,7 @@ impl<'a> ChangeDetector<'a> {
         if is_scan_due {
             self.next_stall_scan = Some(world.now() + STALL_SCAN_INTERVAL);
         }
-        let needs_scan = is_scan_due && !self.stalling.is_empty();
+        let needs_scan = is_scan_due && !self.stalled_nodes.is_empty();
         if !has_changed && !needs_scan {
             return false;
         }
@@ -131,7 +134,7 @@ impl<'a> ChangeDetector<'a> {
 
     /// Returns true if the condition may depend on whether a bus link exists.
     pub(crate) fn reads_links(&self) -> bool {
-        self.has_uncounted
+        self.has_untracked
     }
 
     /// Returns the time from which `poll` has work to do even without any activity.
@@ -142,15 +145,15 @@ impl<'a> ChangeDetector<'a> {
     /// Catches up with stalls and pauses. Returns true if a condition on the service has changed its
     /// value.
     pub(super) fn poll_services(&mut self, world: &World) -> bool {
-        for node in Vec::from_iter(self.stalling.iter().copied()) {
+        for node in Vec::from_iter(self.stalled_nodes.iter().copied()) {
             self.poll_node(world, node);
         }
 
         let mut has_flipped = false;
         for service in &mut self.services {
-            has_flipped |= service.has_flipped(&WorldView(world));
+            has_flipped |= service.has_value_changed(&WorldView(world));
             if cfg!(debug_assertions) && self.nodes.len() <= AUDITED_NODES_MAX {
-                service.audit(&WorldView(world));
+                service.assert_consistent(&WorldView(world));
             }
         }
         has_flipped
@@ -166,7 +169,7 @@ impl<'a> ChangeDetector<'a> {
             ChangeScope::All => {
                 // A new process starts its counters again, so the stamps cannot be compared.
                 for watched in &mut self.nodes {
-                    watched.stamp = None;
+                    watched.revision = None;
                     watched.admission_cache = AdmissionCache::default();
                 }
                 for service in &mut self.services {
@@ -187,14 +190,14 @@ impl<'a> ChangeDetector<'a> {
     }
 
     fn poll_node(&mut self, world: &World, node: NodeNo) -> bool {
-        let stamp = Stamp::of(world, node);
-        let earlier = self.nodes[node.index()].stamp.replace(stamp);
-        let mut has_changed = earlier != Some(stamp);
+        let revision = NodeRevision::of(world, node);
+        let earlier = self.nodes[node.index()].revision.replace(revision);
+        let mut has_changed = earlier != Some(revision);
         if !self.services.is_empty() {
-            has_changed |= self.poll_service_of(world, node, earlier, stamp);
+            has_changed |= self.poll_service_of(world, node, earlier, revision);
         }
 
-        for (part, last_value) in &mut self.nodes[node.index()].uncounted {
+        for (part, last_value) in &mut self.nodes[node.index()].untracked_parts {
             let value = WatchedCondition::new(self.plan, part).value(&WorldView(world));
             has_changed |= value != *last_value;
             *last_value = value;
@@ -207,8 +210,8 @@ impl<'a> ChangeDetector<'a> {
         &mut self,
         world: &World,
         node: NodeNo,
-        earlier: Option<Stamp>,
-        stamp: Stamp,
+        earlier: Option<NodeRevision>,
+        revision: NodeRevision,
     ) -> bool {
         let watched = &mut self.nodes[node.index()];
         let admission = world
@@ -218,8 +221,9 @@ impl<'a> ChangeDetector<'a> {
         watched.admission = admission;
 
         let is_stalling = self.track_stalling(world, node);
-        if has_new_admission || is_stalling || earlier != Some(stamp) {
-            let has_new_slot_map = earlier.is_none_or(|old| old.slot_changes != stamp.slot_changes);
+        if has_new_admission || is_stalling || earlier != Some(revision) {
+            let has_new_slot_map =
+                earlier.is_none_or(|old| old.slot_changes != revision.slot_changes);
             let admission = self.nodes[node.index()].admission.as_ref();
             for service in &mut self.services {
                 service.update_node(&WorldView(world), node, admission, has_new_slot_map);
@@ -239,16 +243,16 @@ impl<'a> ChangeDetector<'a> {
 
         watched.is_stalling = is_stalling;
         if is_stalling {
-            self.stalling.insert(node);
+            self.stalled_nodes.insert(node);
         } else {
-            self.stalling.remove(&node);
+            self.stalled_nodes.remove(&node);
         }
         is_stalling
     }
 }
 
-/// Returns the node on which an elementary condition reads state that a [`Stamp`] does not cover.
-fn reads_uncounted_state(condition: &Condition) -> Option<NodeNo> {
+/// Returns the node on which an elementary condition reads state that a [`NodeRevision`] does not cover.
+fn reads_untracked_state(condition: &Condition) -> Option<NodeNo> {
     use PeerStatus::{Connected, Disconnected, ReplicaOf};
 
     match *condition {

@@ -5,52 +5,53 @@ use std::rc::Rc;
 
 use crate::runner::interpreter::Terminals;
 use crate::runner::simulator::logs::LogStore;
-use crate::runner::simulator::{Runner, Suspended};
+use crate::runner::simulator::{Runner, SuspendedRun};
 use sim_scenario::plan::recording::is_recorded_session;
 
 impl Runner<'_> {
     /// Returns a copy that can execute any later steps, unless the run has clients that it would lack.
-    pub(super) fn copy(&self) -> Option<Suspended> {
-        if self.has_outside_clients() || is_recorded_session(self.plan) {
+    pub(super) fn copy(&self) -> Option<SuspendedRun> {
+        if self.has_external_clients() || is_recorded_session(self.plan) {
             return None;
         }
 
-        let mut simulation = self.stage.duplicate();
+        let mut simulation = self.simulation.duplicate();
         let logs = Rc::new(RefCell::new(self.logs.borrow().clone()));
         simulation.world.reattach(Box::new(Rc::clone(&logs)));
-        let judge = self.judge.as_ref().map(|judge| Rc::new(RefCell::new(judge.borrow().clone())));
-        if let Some(judge) = &judge {
-            simulation.world.reattach(Box::new(Rc::clone(judge)));
+        let checker =
+            self.checker.as_ref().map(|checker| Rc::new(RefCell::new(checker.borrow().clone())));
+        if let Some(checker) = &checker {
+            simulation.world.reattach(Box::new(Rc::clone(checker)));
         }
 
-        Some(Suspended {
-            stage: simulation,
+        Some(SuspendedRun {
+            simulation,
             script: self.script.duplicate(),
             logs,
-            began: self.began,
+            started_at: self.started_at,
             terminals: self.terminals.clone(),
             faults: self.faults.clone(),
-            judge,
+            checker,
         })
     }
 
     /// Returns a cheaper copy that can only wait. It has timers, but no workloads and no observers.
-    pub(super) fn copy_without_clients(&self) -> Option<Suspended> {
-        if self.has_outside_clients() {
+    pub(super) fn copy_without_clients(&self) -> Option<SuspendedRun> {
+        if self.has_external_clients() {
             return None;
         }
-        Some(Suspended {
-            stage: self.stage.fork(),
+        Some(SuspendedRun {
+            simulation: self.simulation.fork(),
             script: self.script.fork(self.plan),
             logs: Rc::new(RefCell::new(LogStore::new(self.plan.nodes.len(), &[], false))),
-            began: self.began,
+            started_at: self.started_at,
             terminals: Terminals::default(),
             faults: self.faults.clone(),
-            judge: None,
+            checker: None,
         })
     }
 
-    fn has_outside_clients(&self) -> bool {
-        self.stage.cli.any_running() || !self.stage.external.is_empty()
+    fn has_external_clients(&self) -> bool {
+        self.simulation.cli.any_running() || !self.simulation.external.is_empty()
     }
 }

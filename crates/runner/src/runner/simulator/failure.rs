@@ -7,8 +7,8 @@ use std::rc::Rc;
 use crate::runner::interpreter::{Backend, ClusterView, WatchedCondition};
 use crate::runner::record::{Ending, Silence};
 use crate::runner::simulator::Runner;
-use crate::runner::simulator::timing::assertions::{EarlyStep, Setbacks};
-use crate::runner::simulator::timing::{OtherWaits, StepResults};
+use crate::runner::simulator::timing::assertions::{EarlyStep, TransientFailureLog};
+use crate::runner::simulator::timing::{StepResults, WaitEdits};
 use crate::runner::{Halt, Options, WorldView};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Simulation;
@@ -28,7 +28,7 @@ const LOOK_AHEAD_MIN: Span = Span::secs(90);
 /// The maximum look-ahead, including the quiet period of `cluster settles`.
 const LOOK_AHEAD_MAX: Span = Span::secs(30 * 60);
 /// The look-ahead may execute as many events as the run, and this many more.
-const FREE_EVENTS: u64 = 2_000_000;
+const BASE_EVENT_BUDGET: u64 = 2_000_000;
 
 /// An `expect` or `wait until` step that has ended a run.
 #[derive(Debug)]
@@ -38,12 +38,12 @@ pub struct FailedAssertion {
     /// The step, with its variables resolved.
     pub step: PlannedStep,
     pub ending: Ending,
-    pub began: Time,
-    pub failed: Time,
+    pub started_at: Time,
+    pub failed_at: Time,
     /// An elementary condition that is false, and that the step depends on.
-    pub obstacle: Option<Condition>,
+    pub blocking_condition: Option<Condition>,
     /// The result of waiting longer, if the step's condition can be awaited with limited work.
-    pub outlook: Option<Outlook>,
+    pub late_result: Option<LateResult>,
     /// The steps that may have run before the cluster had settled.
     pub(crate) early_steps: Vec<EarlyStep>,
     /// The ID of each node at the time of the failure.
@@ -52,7 +52,7 @@ pub struct FailedAssertion {
 
 /// The result of waiting for a condition after its step has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outlook {
+pub enum LateResult {
     HoldsAfter(Span),
     StillFalseAfter(Span),
 }
@@ -62,52 +62,53 @@ impl FailedAssertion {
     #[must_use]
     pub fn find(plan: &Plan, seed: Seed) -> Option<FailedAssertion> {
         let options = Options { seed: Some(seed), ..Options::default() };
-        let mut silence = Silence;
-        let setbacks = Rc::new(RefCell::new(Setbacks::default()));
+        let mut null_sink = Silence;
+        let transient_failures = Rc::new(RefCell::new(TransientFailureLog::default()));
         let last_event = Cell::new(0);
         let mut stop_after_last_event = |simulation: &mut Simulation| {
-            let is_spent = simulation.world.stats().events > last_event.get();
-            if is_spent { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            let is_over_budget = simulation.world.stats().events > last_event.get();
+            if is_over_budget { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
-        let mut runner = Runner::new(plan, &options, &mut silence);
-        runner.stage.world.observe(Box::new(Rc::clone(&setbacks)));
+        let mut runner = Runner::new(plan, &options, &mut null_sink);
+        runner.simulation.world.observe(Box::new(Rc::clone(&transient_failures)));
         let mut results = StepResults::new();
-        let outcome = runner.run_from_start(plan.steps.len(), &OtherWaits::default(), &mut results);
+        let outcome = runner.run_from_start(plan.steps.len(), &WaitEdits::default(), &mut results);
         let Err(Halt::Failed(ending, failure)) = outcome else { return None };
 
-        let (index, began) = runner.script.current_step?;
+        let (index, started_at) = runner.script.current_step?;
         let mut step = plan.steps[index].clone();
         let is_unmet = matches!(ending, Ending::Unexpected | Ending::InVain | Ending::Limit);
         // A timer or the memory budget can also end the run during an assertion.
         let is_caused_by_step =
-            failure.span == step.span && runner.stage.world.memory_overrun().is_none();
+            failure.span == step.span && runner.simulation.world.memory_overrun().is_none();
         if !is_unmet || !is_caused_by_step || !step.step.is_assertion() {
             return None;
         }
         if step.has_runtime_placeholders {
             // An assertion makes no random choices, so its number does not matter.
-            step = runner.interpreter().resolved(0, &step).ok()?;
+            step = runner.interpreter().resolve_step(0, &step).ok()?;
         }
 
-        let failed = runner.stage.now();
-        let obstacle = runner.obstacle(&step.step);
-        let ids = plan.roster.all().map(|node| WorldView(&runner.stage.world).id(node)).collect();
+        let failed_at = runner.simulation.now();
+        let blocking_condition = runner.blocking_condition(&step.step);
+        let ids =
+            plan.roster.all().map(|node| WorldView(&runner.simulation.world).id(node)).collect();
 
-        last_event.set(2 * runner.stage.world.stats().events + FREE_EVENTS);
+        last_event.set(2 * runner.simulation.world.stats().events + BASE_EVENT_BUDGET);
         runner.pacer = Some(&mut stop_after_last_event);
         // Waiting longer is pointless for an `expect … for` that held at first.
-        let has_held = step.duration.is_some() && failed > began;
-        let outlook = if has_held { None } else { runner.look_ahead(&step.step) };
+        let has_held = step.duration.is_some() && failed_at > started_at;
+        let late_result = if has_held { None } else { runner.look_ahead(&step.step) };
 
-        let early_steps = EarlyStep::suspects(plan, &setbacks.borrow(), &results);
+        let early_steps = EarlyStep::candidates(plan, &transient_failures.borrow(), &results);
         Some(FailedAssertion {
             index,
             step,
             ending,
-            began,
-            failed,
-            obstacle,
-            outlook,
+            started_at,
+            failed_at,
+            blocking_condition,
+            late_result,
             early_steps,
             ids,
         })
@@ -115,14 +116,14 @@ impl FailedAssertion {
 }
 
 impl Runner<'_> {
-    fn obstacle(&self, step: &Step) -> Option<Condition> {
+    fn blocking_condition(&self, step: &Step) -> Option<Condition> {
         let condition = match step {
             Step::ExpectReply(query) | Step::WaitReply(query, _) => self.precondition(query)?,
             // The error itself names what keeps changing.
             Step::WaitUntil(Condition::Settled, _) => return None,
             other => other.condition()?.clone(),
         };
-        let view = WorldView(&self.stage.world);
+        let view = WorldView(&self.simulation.world);
         let mut watched =
             WatchedCondition::new(self.plan, &condition).with_output(self.script.checked_output());
         if watched.holds(&view) {
@@ -130,8 +131,8 @@ impl Runner<'_> {
         }
 
         // No event explains why a node was never added, and the error's hint already names it.
-        let obstacle = watched.obstacle(&view, &condition);
-        if watched.outsider(&view, &obstacle).is_some() {
+        let obstacle = watched.blocking_condition(&view, &condition);
+        if watched.find_non_member(&view, &obstacle).is_some() {
             return None;
         }
         Some(obstacle)
@@ -149,7 +150,7 @@ impl Runner<'_> {
             return Some(role);
         }
 
-        let view = WorldView(&self.stage.world);
+        let view = WorldView(&self.simulation.world);
         let mut requirements = Vec::new();
         for node in (self as &dyn Backend<'_>).target_nodes(&query.target) {
             requirements.push(Condition::Running(node, true));
@@ -175,21 +176,21 @@ impl Runner<'_> {
         if matches!(query.target, QueryTarget::Nodes(_)) {
             return None;
         }
-        let view = WorldView(&self.stage.world);
+        let view = WorldView(&self.simulation.world);
         let owner = view.owner(node, Slot::of_key(query.key()?.as_bytes()))?;
         self.plan.roster.members().find(|&other| view.id(other) == Some(owner))
     }
 
     /// Continues the run past a failed assertion and past its time limit, to find out whether
     /// waiting would have helped. Returns `None` if the step cannot be retried or the run halts.
-    fn look_ahead(&mut self, step: &Step) -> Option<Outlook> {
-        let begin = self.stage.now();
-        let period = self.stage.node_timeout().times(LOOK_AHEAD_TIMEOUTS);
+    fn look_ahead(&mut self, step: &Step) -> Option<LateResult> {
+        let begin = self.simulation.now();
+        let period = self.simulation.node_timeout().times(LOOK_AHEAD_TIMEOUTS);
         let period = period.clamp(LOOK_AHEAD_MIN, LOOK_AHEAD_MAX);
         if let Step::WaitUntil(Condition::Settled, within) = *step {
-            return self.look_ahead_to_settling(within, period);
+            return self.look_ahead_until_settled(within, period);
         }
-        self.script.horizon = begin + period;
+        self.script.time_limit = begin + period;
 
         let interpreter = self.interpreter();
         let outcome = match step {
@@ -208,31 +209,35 @@ impl Runner<'_> {
             _ => return None,
         };
         match outcome {
-            Ok(_) => Some(Outlook::HoldsAfter(self.stage.now().elapsed_since(begin))),
-            Err(Halt::Failed(Ending::InVain, _)) => Some(Outlook::StillFalseAfter(period)),
+            Ok(_) => Some(LateResult::HoldsAfter(self.simulation.now().elapsed_since(begin))),
+            Err(Halt::Failed(Ending::InVain, _)) => Some(LateResult::StillFalseAfter(period)),
             Err(_) => None,
         }
     }
 
     /// Continues a failed `wait until cluster settles`. The delay is the amount by which the limit that
     /// has ended the step falls short.
-    fn look_ahead_to_settling(&mut self, within: Option<Span>, period: Span) -> Option<Outlook> {
-        let mut watch = self.script.failed_settling.take()?;
+    fn look_ahead_until_settled(
+        &mut self,
+        within: Option<Span>,
+        period: Span,
+    ) -> Option<LateResult> {
+        let mut detector = self.script.failed_settle_wait.take()?;
         let (_, began) = self.script.current_step?;
-        let failed = self.stage.now();
+        let failed = self.simulation.now();
         let missed_deadline =
-            within.map(|within| began + within).filter(|&end| end < watch.quiet_since());
+            within.map(|within| began + within).filter(|&end| end < detector.quiet_since());
 
         // The watch ends once the cluster is quiet or has changed after the period.
-        self.script.horizon = failed + LOOK_AHEAD_MAX;
+        self.script.time_limit = failed + LOOK_AHEAD_MAX;
         let has_settled =
-            self.interpreter().advance_until_settled(&mut watch, failed + period).ok()?;
+            self.interpreter().advance_until_settled(&mut detector, failed + period).ok()?;
         if !has_settled {
-            return Some(Outlook::StillFalseAfter(period));
+            return Some(LateResult::StillFalseAfter(period));
         }
-        Some(Outlook::HoldsAfter(match missed_deadline {
-            Some(deadline) => watch.quiet_since().since(deadline),
-            None => self.stage.now().since(failed),
+        Some(LateResult::HoldsAfter(match missed_deadline {
+            Some(deadline) => detector.quiet_since().since(deadline),
+            None => self.simulation.now().since(failed),
         }))
     }
 }

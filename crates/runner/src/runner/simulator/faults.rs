@@ -31,33 +31,33 @@ struct ActiveNetworkFault {
     /// The byte range of the fault's step in the scenario file.
     span: ByteSpan,
     since: Time,
-    paths: Affected,
+    paths: AffectedPaths,
     /// True if `heal` ends the fault.
     is_cut: bool,
 }
 
 /// The paths that a network fault affects.
 #[derive(Clone)]
-pub(super) enum Affected {
+pub(super) enum AffectedPaths {
     /// All paths that cross a group boundary. Holds the group index of each node.
-    Between(Vec<usize>),
+    BetweenGroups(Vec<usize>),
     /// An explicit list of paths.
     Paths(DirectedPaths),
 }
 
 impl ActiveNetworkFault {
     /// Returns true if the fault has affected any traffic.
-    fn has_hit(&self, world: &World) -> bool {
+    fn has_had_effect(&self, world: &World) -> bool {
         world.path_hits().any(|(from, to, at)| at >= self.since && self.covers(from, to))
     }
 
     fn covers(&self, from: Site, to: Site) -> bool {
         match (&self.paths, from, to) {
-            (Affected::Paths(ways), ..) => ways.contains(&(from, to)),
-            (Affected::Between(group_of), Site::Node(from), Site::Node(to)) => {
+            (AffectedPaths::Paths(directed_paths), ..) => directed_paths.contains(&(from, to)),
+            (AffectedPaths::BetweenGroups(group_of), Site::Node(from), Site::Node(to)) => {
                 group_of[from.index()] != group_of[to.index()]
             }
-            (Affected::Between(_), ..) => false,
+            (AffectedPaths::BetweenGroups(_), ..) => false,
         }
     }
 }
@@ -78,14 +78,14 @@ impl Runner<'_> {
             [Fault::Heal] => return self.heal(),
             [Fault::Release(..), ..] => return self.release(faults),
             [Fault::Partition(groups)] => {
-                let group_of = NetworkBaseline::from_world(&self.stage.world).group_of(groups);
-                self.track_cut(Affected::Between(group_of));
+                let group_of = NetworkBaseline::from_world(&self.simulation.world).group_of(groups);
+                self.track_cut(AffectedPaths::BetweenGroups(group_of));
             }
-            [Fault::Cut(paths)] => self.track_cut(Affected::Paths(paths.clone())),
+            [Fault::Cut(paths)] => self.track_cut(AffectedPaths::Paths(paths.clone())),
             [Fault::Delay(..) | Fault::Loss(..), ..] => {
                 let impaired: DirectedPaths = faults.iter().filter_map(impaired_path).collect();
                 if !impaired.is_empty() {
-                    self.track_impairment(Affected::Paths(impaired));
+                    self.track_impairment(AffectedPaths::Paths(impaired));
                 }
             }
             _ => {}
@@ -100,35 +100,35 @@ impl Runner<'_> {
     /// Restores all paths, and checks that each cut has blocked some traffic.
     fn heal(&mut self) -> RunResult {
         let cuts: Vec<_> = self.faults.active.extract_if(.., |fault| fault.is_cut).collect();
-        self.interpreter().must_apply(&Fault::Heal)?;
+        self.interpreter().apply_or_fail(&Fault::Heal)?;
         self.check_faults_had_effect(&cuts)
     }
 
     pub(crate) fn change_clock(&mut self, fault: &Fault) -> RunResult {
         match *fault {
             Fault::ClockJump(node, by) => {
-                self.script.check_clock_jump(self.stage.world.clock(node), by)?
+                self.script.check_clock_jump(self.simulation.world.clock(node), by)?
             }
-            Fault::Drift(node, drift) if drift == self.stage.world.drift(node) => {
+            Fault::Drift(node, drift) if drift == self.simulation.world.drift(node) => {
                 let name = self.plan.name(node);
                 let label = format!("the clock of node {name} already has this drift");
-                return self.script.impossible("this step has no effect", label);
+                return self.script.fail_as_invalid("this step has no effect", label);
             }
             _ => {}
         }
-        self.interpreter().must_apply(fault)
+        self.interpreter().apply_or_fail(fault)
     }
 
-    fn track_cut(&mut self, paths: Affected) {
+    fn track_cut(&mut self, paths: AffectedPaths) {
         let span = self.script.span.clone();
-        let since = self.stage.world.now();
+        let since = self.simulation.world.now();
         self.faults.active.push(ActiveNetworkFault { span, since, paths, is_cut: true });
     }
 
     /// Tracks a network fault that `heal` does not end.
-    pub(super) fn track_impairment(&mut self, paths: Affected) {
+    pub(super) fn track_impairment(&mut self, paths: AffectedPaths) {
         let span = self.script.span.clone();
-        let since = self.stage.world.now();
+        let since = self.simulation.world.now();
         self.faults.active.push(ActiveNetworkFault { span, since, paths, is_cut: false });
     }
 
@@ -140,8 +140,8 @@ impl Runner<'_> {
     }
 
     fn check_faults_had_effect(&self, faults: &[ActiveNetworkFault]) -> RunResult {
-        match faults.iter().find(|fault| !fault.has_hit(&self.stage.world)) {
-            Some(idle) if self.plan.strict => self.fail_without_effect(
+        match faults.iter().find(|fault| !fault.has_had_effect(&self.simulation.world)) {
+            Some(idle) if self.plan.strict => self.fail_ineffective_fault(
                 &idle.span,
                 "nothing was sent on these paths while the fault was active",
             ),
@@ -150,7 +150,7 @@ impl Runner<'_> {
     }
 
     /// Fails the run because a fault had no effect.
-    pub(crate) fn fail_without_effect<T>(&self, span: &ByteSpan, label: &str) -> RunResult<T> {
+    pub(crate) fn fail_ineffective_fault<T>(&self, span: &ByteSpan, label: &str) -> RunResult<T> {
         let message = "this fault had no effect";
         let diagnostic = Diagnostic::new(message, span.clone(), label);
         let hint = "remove the fault, or let more time pass before it ends";

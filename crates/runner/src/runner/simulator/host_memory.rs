@@ -8,11 +8,12 @@ use std::path::Path;
 
 /// Returns false if the process cannot use `bytes` more than it does now.
 pub(super) fn has_room_for(bytes: u64) -> bool {
-    available(Path::new("/")).is_none_or(|available| bytes <= available) && can_allocate(bytes)
+    available_bytes(Path::new("/")).is_none_or(|available| bytes <= available)
+        && can_allocate(bytes)
 }
 
 /// Returns the size of the process's resident set, if it is known.
-pub(super) fn resident() -> Option<u64> {
+pub(super) fn resident_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     Some(field(&status, "VmRSS:")? * 1_024)
 }
@@ -27,21 +28,21 @@ fn can_allocate(bytes: u64) -> bool {
 }
 
 /// Returns the bytes that the machine and the process's cgroups (v2) have left.
-fn available(root: &Path) -> Option<u64> {
+fn available_bytes(root: &Path) -> Option<u64> {
     let machine = fs::read_to_string(root.join("proc/meminfo")).ok()?;
     let mut bytes = (field(&machine, "MemAvailable:")? + field(&machine, "SwapFree:")?) * 1_024;
 
     let cgroups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let cgroup = cgroups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
     for ancestor in Path::new(cgroup).ancestors() {
-        if let Some(left) = left_in_cgroup(&root.join("sys/fs/cgroup").join(ancestor)) {
+        if let Some(left) = cgroup_available_bytes(&root.join("sys/fs/cgroup").join(ancestor)) {
             bytes = bytes.min(left);
         }
     }
     Some(bytes)
 }
 
-fn left_in_cgroup(directory: &Path) -> Option<u64> {
+fn cgroup_available_bytes(directory: &Path) -> Option<u64> {
     let limit: u64 = fs::read_to_string(directory.join("memory.max")).ok()?.trim().parse().ok()?;
     // The kernel reclaims the page cache, so only anonymous memory counts.
     let used = field(&fs::read_to_string(directory.join("memory.stat")).ok()?, "anon ")?;
@@ -64,15 +65,15 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         };
-        assert_eq!(available(root.path()), None);
+        assert_eq!(available_bytes(root.path()), None);
 
         write("proc/meminfo", "MemFree: 1 kB\nMemAvailable:   90 kB\nSwapFree: 10 kB\n");
         write("proc/self/cgroup", "0::/pod/app\n");
         write("sys/fs/cgroup/pod/app/memory.max", "max\n");
-        assert_eq!(available(root.path()), Some(102_400));
+        assert_eq!(available_bytes(root.path()), Some(102_400));
 
         write("sys/fs/cgroup/pod/memory.max", "5000\n");
         write("sys/fs/cgroup/pod/memory.stat", "anon_thp 7\nanon 2000\nfile 2900\n");
-        assert_eq!(available(root.path()), Some(3_000));
+        assert_eq!(available_bytes(root.path()), Some(3_000));
     }
 }

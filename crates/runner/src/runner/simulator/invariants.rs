@@ -17,7 +17,7 @@ use sim_scenario::units::human_readable;
 use sim_store::time::Span;
 
 /// Creates an invariant checker if the options or an `expect invariants` step require one.
-pub(crate) fn judge(
+pub(crate) fn create_checker(
     plan: &Plan,
     options: &Options,
     world: &World,
@@ -29,14 +29,14 @@ pub(crate) fn judge(
 
 impl Runner<'_> {
     /// Executes `expect invariants hold`.
-    pub(crate) fn check_invariants(&mut self, which: &[Invariant], text: &str) -> RunResult {
-        let Some(judge) = &self.judge else {
-            return self.script.untested("a live session does not check invariants; replay its scenario with `sim run --check`");
+    pub(crate) fn check_invariants(&mut self, invariants: &[Invariant], text: &str) -> RunResult {
+        let Some(checker) = &self.checker else {
+            return self.script.fail_as_unverifiable("a live session does not check invariants; replay its scenario with `sim run --check`");
         };
         let failure = {
-            let mut judge = judge.borrow_mut();
-            let report = judge.report(&self.stage.world, &self.stage.workloads);
-            invariant_failure(report, which, self.plan, self.script.span.clone())
+            let mut checker = checker.borrow_mut();
+            let report = checker.report(&self.simulation.world, &self.simulation.workloads);
+            invariant_failure(report, invariants, self.plan, self.script.span.clone())
         };
         match failure {
             None => self.emit(RecordEvent::Met(text.to_owned())),
@@ -56,7 +56,7 @@ pub fn invariant_failure(
 ) -> Option<Diagnostic> {
     let mut violations = report
         .violations()
-        .filter_map(|violation| Some((violation, violated_among(expected, violation)?)));
+        .filter_map(|violation| Some((violation, find_violated(expected, violation)?)));
     if let Some((first, invariant)) = violations.next() {
         let detail = describe_violation(first, plan);
         let mut error = invariant_error(invariant, "violated", &detail, plan, span);
@@ -89,7 +89,7 @@ pub fn invariant_failure(
 }
 
 /// Returns the requested invariant that a violation affects, preferring an exact match.
-fn violated_among(requested: &[Invariant], violation: &Violation) -> Option<Invariant> {
+fn find_violated(requested: &[Invariant], violation: &Violation) -> Option<Invariant> {
     if requested.contains(&violation.invariant) {
         return Some(violation.invariant);
     }

@@ -19,9 +19,9 @@ use sim_store::text::log::Level;
 /// The retained log lines of all nodes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LogStore {
-    logs: Vec<KeptLog>,
+    logs: Vec<RetainedLog>,
     /// Lines that have not been shown yet, if live logging is enabled.
-    fresh: Option<Vec<LogLine>>,
+    unshown: Option<Vec<LogLine>>,
     /// The index of the current step.
     step_index: usize,
     is_unsubscribed: bool,
@@ -31,16 +31,16 @@ pub(crate) struct LogStore {
 
 /// The retained part of one node's log.
 #[derive(Debug, Clone, Default)]
-struct KeptLog {
+struct RetainedLog {
     lines: Vec<LogLine>,
     /// The most recent line, which explains a failed start.
     last: String,
     /// The number of lines that `log` steps have already shown.
-    shown: usize,
+    shown_count: usize,
     /// One past the index of the last `log` step for this node.
-    news_until: usize,
+    log_steps_end: usize,
     /// One past the index of the last step that shows the whole log file.
-    file_until: usize,
+    file_steps_end: usize,
 }
 
 /// The log store, shared between the runner and the world's observer.
@@ -60,7 +60,7 @@ impl Observer for LogStore {
             return;
         };
         let line = || LogLine { node, pid, role, wall, level, text: text.to_owned() };
-        if let Some(fresh) = &mut self.fresh {
+        if let Some(fresh) = &mut self.unshown {
             fresh.push(line());
         }
         let log = &mut self.logs[node.index()];
@@ -75,8 +75,8 @@ impl LogStore {
     /// Creates a store that retains the lines that `steps` will show. If `live` is true, every new
     /// line is also queued for live output.
     pub(crate) fn new(node_count: usize, steps: &[PlannedStep], live: bool) -> LogStore {
-        let mut logs: Vec<KeptLog> =
-            std::iter::repeat_with(KeptLog::default).take(node_count).collect();
+        let mut logs: Vec<RetainedLog> =
+            std::iter::repeat_with(RetainedLog::default).take(node_count).collect();
         for (index, step) in steps.iter().enumerate() {
             let (shown_nodes, shows_whole_file) = match &step.step {
                 Step::Log(nodes) => (nodes.as_slice(), false),
@@ -99,22 +99,22 @@ impl LogStore {
             }
         }
 
-        LogStore { logs, fresh: live.then(Vec::new), ..LogStore::default() }
+        LogStore { logs, unshown: live.then(Vec::new), ..LogStore::default() }
     }
 
     /// Retains every line, for a run whose steps are not known in advance.
     pub(crate) fn keep_all(&mut self) {
         for log in &mut self.logs {
-            log.file_until = usize::MAX;
+            log.file_steps_end = usize::MAX;
         }
     }
 
     /// Sets the index of the current step, and frees the logs that no remaining step shows.
-    pub(crate) fn reach(&mut self, index: usize) {
+    pub(crate) fn set_current_step(&mut self, index: usize) {
         self.step_index = index;
         for log in self.logs.iter_mut().filter(|log| !log.is_shown_from(index)) {
             log.lines = Vec::new();
-            log.shown = 0;
+            log.shown_count = 0;
         }
     }
 
@@ -123,26 +123,26 @@ impl LogStore {
     pub(crate) fn update_subscription(&mut self, awaits_start: bool) -> bool {
         let was_subscribed = !self.is_unsubscribed;
         let is_needed = awaits_start
-            || self.fresh.is_some()
+            || self.unshown.is_some()
             || self.logs.iter().any(|log| log.is_shown_from(self.step_index));
         self.is_unsubscribed = !is_needed;
         is_needed != was_subscribed
     }
 
     /// Returns true if there are new lines for the live log.
-    pub(crate) fn has_fresh(&self) -> bool {
-        self.fresh.as_ref().is_some_and(|fresh| !fresh.is_empty())
+    pub(crate) fn has_unshown(&self) -> bool {
+        self.unshown.as_ref().is_some_and(|fresh| !fresh.is_empty())
     }
 
     /// Takes the lines queued for live output since the last call.
-    pub(crate) fn take_fresh(&mut self) -> Vec<LogLine> {
-        self.fresh.as_mut().map(std::mem::take).unwrap_or_default()
+    pub(crate) fn take_unshown(&mut self) -> Vec<LogLine> {
+        self.unshown.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Takes the lines that a node has logged since its log was last shown.
     pub(crate) fn take_new(&mut self, node: NodeNo) -> Vec<LogLine> {
         let log = &mut self.logs[node.index()];
-        let new = log.lines[log.shown..].to_vec();
+        let new = log.lines[log.shown_count..].to_vec();
         log.mark_shown(self.step_index);
         new
     }
@@ -154,37 +154,37 @@ impl LogStore {
         }
     }
 
-    pub(crate) fn last_of(&self, node: NodeNo) -> &str {
+    pub(crate) fn last_line(&self, node: NodeNo) -> &str {
         &self.logs[node.index()].last
     }
 
     /// Returns a node's retained lines. This is the complete log if a step shows the whole file.
-    pub(crate) fn all_of(&self, node: NodeNo) -> impl Iterator<Item = &LogLine> {
+    pub(crate) fn lines_of(&self, node: NodeNo) -> impl Iterator<Item = &LogLine> {
         self.logs[node.index()].lines.iter()
     }
 }
 
-impl KeptLog {
+impl RetainedLog {
     /// Returns true if the step at `index` or a later one shows this log.
     fn is_shown_from(&self, index: usize) -> bool {
-        index < self.news_until.max(self.file_until)
+        index < self.log_steps_end.max(self.file_steps_end)
     }
 
     /// Retains the lines that the step at `index` will show.
     fn keep_for_step(&mut self, index: usize, shows_whole_file: bool) {
         if shows_whole_file {
-            self.file_until = index + 1;
+            self.file_steps_end = index + 1;
         } else {
-            self.news_until = index + 1;
+            self.log_steps_end = index + 1;
         }
     }
 
     /// Marks all lines as shown, and drops them unless a later step shows the whole file.
     fn mark_shown(&mut self, step_index: usize) {
-        if step_index >= self.file_until {
+        if step_index >= self.file_steps_end {
             self.lines.clear();
         }
-        self.shown = self.lines.len();
+        self.shown_count = self.lines.len();
     }
 }
 
@@ -200,7 +200,7 @@ mod tests {
         store.logs[1].keep_for_step(3, false);
         for (step, awaits_start, expected) in [(3, false, true), (4, false, false), (5, true, true)]
         {
-            store.reach(step);
+            store.set_current_step(step);
             store.update_subscription(awaits_start);
             assert_eq!(store.subscription().log.is_some(), expected, "step {step}");
         }
@@ -217,6 +217,6 @@ mod tests {
             let (event, cause) = (EventId::EXTERNAL, EventId::EXTERNAL);
             store.record(&WorldRecord { at: Time::ZERO, wall, event, cause, payload }, &ids);
         }
-        assert_eq!((store.logs[0].lines.len(), store.last_of(node)), (0, "third"));
+        assert_eq!((store.logs[0].lines.len(), store.last_line(node)), (0, "third"));
     }
 }

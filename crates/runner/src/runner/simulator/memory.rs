@@ -12,7 +12,7 @@ use sim_store::time::{Span, Time};
 /// The memory that a formed cluster needs for each pair of nodes: a node table entry and a bus link.
 const BYTES_PER_PAIR: u64 = 180;
 /// The trial allocation is skipped if the node tables need fewer bytes than this.
-const SMALL_TABLES: u64 = 64 << 20;
+const TRIAL_ALLOCATION_MIN: u64 = 64 << 20;
 
 /// From this many nodes, packets and failure reports can fill the host's memory.
 const LARGE_CLUSTER: usize = 200;
@@ -36,7 +36,7 @@ impl Runner<'_> {
     /// Fails if the nodes have exceeded their memory budget.
     #[inline(always)]
     pub(crate) fn check_memory_budget(&self) -> RunResult {
-        match self.stage.world.memory_overrun() {
+        match self.simulation.world.memory_overrun() {
             None => Ok(()),
             Some(cause) => Err(self.out_of_memory(cause)),
         }
@@ -60,7 +60,7 @@ impl Runner<'_> {
     pub(crate) fn check_node_tables(&self) -> RunResult {
         let nodes = self.plan.initial_cluster.map_or(0, |formation| formation.nodes());
         let bytes = nodes * nodes * BYTES_PER_PAIR;
-        if bytes < SMALL_TABLES || host_memory::has_room_for(bytes) {
+        if bytes < TRIAL_ALLOCATION_MIN || host_memory::has_room_for(bytes) {
             return Ok(());
         }
 
@@ -77,7 +77,7 @@ impl Runner<'_> {
     #[inline(always)]
     pub(super) fn check_host_memory(&mut self) -> RunResult {
         match self.next_host_check {
-            Some(due) if self.stage.world.stats().events >= due => self.require_reserve(),
+            Some(due) if self.simulation.world.stats().events >= due => self.require_reserve(),
             _ => Ok(()),
         }
     }
@@ -85,17 +85,17 @@ impl Runner<'_> {
     #[cold]
     fn require_reserve(&mut self) -> RunResult {
         if self.host_memory_error.is_none() {
-            self.host_memory_error = self.shortage();
+            self.host_memory_error = self.memory_shortage_error();
         }
         if let Some(error) = &self.host_memory_error {
             return Err(Halt::Failed(Ending::Impossible, error.clone()));
         }
-        self.next_host_check = Some(self.stage.world.stats().events + EVENTS_PER_CHECK);
+        self.next_host_check = Some(self.simulation.world.stats().events + EVENTS_PER_CHECK);
         Ok(())
     }
 
-    fn shortage(&self) -> Option<Diagnostic> {
-        let used = host_memory::resident()?;
+    fn memory_shortage_error(&self) -> Option<Diagnostic> {
+        let used = host_memory::resident_bytes()?;
         let reserve = RESERVE + used / 5;
         if host_memory::has_room_for(reserve) {
             return None;
@@ -113,14 +113,14 @@ impl Runner<'_> {
     /// Runs the events up to `end`. In a large cluster, checks the host's memory on the way.
     pub(super) fn run_within_memory(&mut self, end: Time) -> RunResult {
         while self.next_host_check.is_some()
-            && let Some(next) = self.stage.next_event()
+            && let Some(next) = self.simulation.next_event()
             && next + LARGE_BATCH < end
         {
             // Only an exceeded memory budget stops the stage, and the caller reports that.
-            let Ok(()) = self.stage.run_until(next + LARGE_BATCH) else { return Ok(()) };
+            let Ok(()) = self.simulation.run_until(next + LARGE_BATCH) else { return Ok(()) };
             self.check_host_memory()?;
         }
-        let _ = self.stage.run_until(end);
+        let _ = self.simulation.run_until(end);
         Ok(())
     }
 

@@ -31,7 +31,7 @@ use crate::runner::cancellation::RunCancellation;
 use crate::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
 use crate::runner::record::{Ending, RecordEvent, Sink, Summary};
 use crate::runner::{Finished, Halt, LiveLogs, Options, Pacer, RunResult, Sampler, setup};
-use early_exit::EarlyEnd;
+use early_exit::EarlyExitState;
 use faults::TrackedFaults;
 use logs::{LogStore, SharedLogStore};
 use notes::RecentChanges;
@@ -52,61 +52,62 @@ pub(super) struct Runner<'a> {
     plan: &'a Plan,
     options: &'a Options,
     sink: &'a mut dyn Sink,
-    /// The sink's answer to `may_look`, which keeps calls of its hooks out of the event loop.
-    sink_may_look: bool,
-    pub(super) stage: Simulation,
+    /// The sink's answer to `may_inspect`, which keeps calls of its hooks out of the event loop.
+    sink_may_inspect: bool,
+    pub(super) simulation: Simulation,
     pub(super) script: ScriptState,
     pub(super) logs: SharedLogStore,
     /// The time at which the script started.
-    began: Time,
+    started_at: Time,
     terminals: Terminals,
-    early_end: EarlyEnd,
+    early_exit: EarlyExitState,
     /// The time of the next progress report.
-    progress: Time,
+    next_progress_time: Time,
     /// The event count at which the host's memory is checked next, or `None` in a small cluster.
     next_host_check: Option<u64>,
     /// The error once the host's memory has run out. Even a script that is not strict must end.
     host_memory_error: Option<Diagnostic>,
     faults: TrackedFaults,
-    recent: RecentChanges,
+    recent_changes: RecentChanges,
     listings: ListingReview,
     /// The invariant checker, if checking is enabled.
-    judge: Option<Rc<RefCell<InvariantChecker>>>,
+    checker: Option<Rc<RefCell<InvariantChecker>>>,
     /// Decides whether to end the run, given the violations found so far.
-    pub(super) is_enough: Option<&'a dyn Fn(&Report) -> bool>,
+    pub(super) should_stop: Option<&'a dyn Fn(&Report) -> bool>,
     pub(super) pacer: Option<Pacer<'a>>,
     /// The most virtual time that may pass between two calls of the pacer, if it is limited.
-    pub(super) pace: Option<Span>,
+    pub(super) pacer_interval: Option<Span>,
     pub(super) sampler: Option<&'a mut dyn Sampler>,
     cancellation: Option<RunCancellation>,
 }
 
 /// The state of a run between two steps, detached from its plan.
-pub(super) struct Suspended {
-    pub(super) stage: Simulation,
+pub(super) struct SuspendedRun {
+    pub(super) simulation: Simulation,
     pub(super) script: ScriptState,
     pub(super) logs: SharedLogStore,
-    began: Time,
+    started_at: Time,
     terminals: Terminals,
     faults: TrackedFaults,
-    judge: Option<Rc<RefCell<InvariantChecker>>>,
+    checker: Option<Rc<RefCell<InvariantChecker>>>,
 }
 
-impl Suspended {
+impl SuspendedRun {
     pub(super) fn resume<'a>(
         self,
         plan: &'a Plan,
         options: &'a Options,
         sink: &'a mut dyn Sink,
     ) -> Runner<'a> {
-        let Suspended { stage: simulation, script, logs, began, terminals, faults, judge } = self;
+        let SuspendedRun { simulation, script, logs, started_at, terminals, faults, checker } =
+            self;
         Runner {
             logs,
-            began,
+            started_at,
             terminals,
             faults,
-            judge,
-            ..Runner::on(simulation, script, plan, options, sink)
+            checker,
+            ..Runner::with_world(simulation, script, plan, options, sink)
         }
     }
 
@@ -117,7 +118,7 @@ impl Suspended {
         background.is_none()
             && detached.is_empty()
             && self.script.timers.is_empty()
-            && self.script.standing.is_empty()
+            && self.script.always_checks.is_empty()
     }
 }
 
@@ -127,15 +128,15 @@ impl<'a> Runner<'a> {
         let simulation = Simulation::new(setup::of(plan, seed));
         let mut script = ScriptState::new(plan, seed, options.until);
         script.enable_reports_for(sink);
-        let mut runner = Runner::on(simulation, script, plan, options, sink);
+        let mut runner = Runner::with_world(simulation, script, plan, options, sink);
 
         // Attach the observers.
-        let world = &mut runner.stage.world;
+        let world = &mut runner.simulation.world;
         if !options.without_logs || shows_a_log_file(plan) {
             world.observe(Box::new(Rc::clone(&runner.logs)));
         }
-        runner.judge = invariants::judge(plan, options, world);
-        if let Some(judge) = &runner.judge {
+        runner.checker = invariants::create_checker(plan, options, world);
+        if let Some(judge) = &runner.checker {
             world.observe(Box::new(Rc::clone(judge)));
         }
 
@@ -145,16 +146,16 @@ impl<'a> Runner<'a> {
                 world.make_remote(NodeNo(number));
             }
         }
-        runner.stage.workloads = ClientGroups::new(setup::workloads(plan, seed), world);
-        if runner.judge.is_some() {
-            runner.stage.workloads.track_replicas(world);
+        runner.simulation.workloads = ClientGroups::new(setup::workloads(plan, seed), world);
+        if runner.checker.is_some() {
+            runner.simulation.workloads.track_replicas(world);
         }
-        runner.stage.external = ExternalClients::from_recording(plan.recording.clone());
+        runner.simulation.external = ExternalClients::from_recording(plan.recording.clone());
         runner
     }
 
     /// Creates a runner for an existing world.
-    fn on(
+    fn with_world(
         mut simulation: Simulation,
         script: ScriptState,
         plan: &'a Plan,
@@ -167,26 +168,26 @@ impl<'a> Runner<'a> {
         Runner {
             plan,
             options,
-            sink_may_look: sink.hooks().may_look(),
+            sink_may_inspect: sink.hooks().may_inspect(),
             sink,
-            stage: simulation,
+            simulation,
             script,
             logs: Rc::new(RefCell::new(logs)),
-            began: Time::ZERO,
+            started_at: Time::ZERO,
             terminals: Terminals::default(),
-            early_end: EarlyEnd::default(),
-            progress: Time::ZERO,
+            early_exit: EarlyExitState::default(),
+            next_progress_time: Time::ZERO,
             next_host_check: memory::first_host_check(plan),
             host_memory_error: None,
             faults: TrackedFaults::default(),
-            recent: RecentChanges::default(),
+            recent_changes: RecentChanges::default(),
             listings: ListingReview::default(),
-            judge: None,
-            is_enough: None,
+            checker: None,
+            should_stop: None,
             pacer: None,
-            pace: None,
+            pacer_interval: None,
             sampler: None,
-            cancellation: RunCancellation::of_this_thread(),
+            cancellation: RunCancellation::for_current_thread(),
         }
     }
 
@@ -203,7 +204,7 @@ impl<'a> Runner<'a> {
     fn update_log_subscription(&mut self, awaits_start: bool) {
         let has_changed = self.logs.borrow_mut().update_subscription(awaits_start);
         if has_changed {
-            self.stage.world.refresh_log_level();
+            self.simulation.world.refresh_log_level();
         }
     }
 
@@ -215,13 +216,13 @@ impl<'a> Runner<'a> {
         self
     }
 
-    pub(super) fn suspend(self) -> Suspended {
-        let Runner { stage: mut simulation, script, logs, began, terminals, faults, judge, .. } =
+    pub(super) fn suspend(self) -> SuspendedRun {
+        let Runner { mut simulation, script, logs, started_at, terminals, faults, checker, .. } =
             self;
         // Exceeding the memory budget does not end a session. Its clients get an error reply
         // instead.
         simulation.world.stop_at_memory_overrun(false);
-        Suspended { stage: simulation, script, logs, began, terminals, faults, judge }
+        SuspendedRun { simulation, script, logs, started_at, terminals, faults, checker }
     }
 
     /// Runs the plan to its end.
@@ -233,30 +234,30 @@ impl<'a> Runner<'a> {
     /// Reports the end of the run.
     fn finish(mut self, result: RunResult) -> Finished {
         if !matches!(result, Err(Halt::Cancelled)) {
-            self.terminal_host().show_rest_of_background();
+            self.terminal_host().flush_background_output();
             self.interpreter().poll_failovers();
             self.script.report_notes(self.plan, self.sink);
         }
-        let (ending, failure) = self.script.ending(self.plan, result);
+        let (ending, failure) = self.script.run_outcome(self.plan, result);
         self.script.report_warnings(self.sink);
 
-        self.stage.world.publish_pending_views();
-        let Simulation { world, workloads, .. } = &self.stage;
+        self.simulation.world.publish_pending_views();
+        let Simulation { world, workloads, .. } = &self.simulation;
         world.audit_at_end();
         for workload in workloads.workloads() {
             if ending == Ending::EXPECTATION_FAILED || !workload.is_running() {
-                self.sink.hooks().look_at_unfinished(workload, world);
+                self.sink.hooks().inspect_unfinished_workload(workload, world);
             }
         }
 
         let summary =
             Summary { ending, failure, stats: world.stats(), fingerprint: world.fingerprint() };
         let report =
-            self.judge.take().map(|judge| judge.borrow_mut().report(world, workloads).clone());
+            self.checker.take().map(|judge| judge.borrow_mut().report(world, workloads).clone());
 
         // Ignore cancellation by the sink, since the run is over anyway.
         let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
-        Finished { summary, world: self.stage.world, began: self.began, report }
+        Finished { summary, world: self.simulation.world, began: self.started_at, report }
     }
 
     /// Executes the checks that are due at the end of a script.
@@ -264,13 +265,14 @@ impl<'a> Runner<'a> {
         self.interpreter().end_script()?;
         self.check_all_faults_had_effect()?;
         // Flush the log lines written at the very end of the last step.
-        self.show_fresh_logs()
+        self.show_live_logs()
     }
 
     /// Starts the cluster and executes the steps.
     pub(super) fn start_and_run_script(&mut self) -> RunResult {
         self.start_cluster()?;
-        self.early_end.quiet_from = early_exit::quiet_from(&self.plan.steps, self.options);
+        self.early_exit.first_passive_step =
+            early_exit::first_passive_step(&self.plan.steps, self.options);
 
         self.script.defer_failed_assertions();
         let result = if self.sink.hooks().notes().is_some() {
@@ -289,9 +291,9 @@ impl<'a> Runner<'a> {
             nodes: self.plan.nodes.len(),
         })?;
         self.check_node_tables()?;
-        self.stage.world.stop_at_memory_overrun(true);
-        self.settle()?;
-        self.began = self.stage.now();
+        self.simulation.world.stop_at_memory_overrun(true);
+        self.wait_for_startup()?;
+        self.started_at = self.simulation.now();
         Ok(())
     }
 }

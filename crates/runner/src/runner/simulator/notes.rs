@@ -46,12 +46,12 @@ struct RecentFault {
 
 impl Runner<'_> {
     /// Remembers a step that has just been executed, if it is a fault that takes time to detect.
-    pub(crate) fn track(&mut self, step: &PlannedStep) {
+    pub(crate) fn track_recent_fault(&mut self, step: &PlannedStep) {
         use ProcessAction::{Restart, Resume, Start};
         let victim = match &step.step {
             Step::Process(Start | Restart | Resume, _) => {
                 // A recovery supersedes the last fault.
-                self.recent.fault = None;
+                self.recent_changes.fault = None;
                 return;
             }
             Step::Process(_, nodes) => nodes.first().copied(),
@@ -59,16 +59,16 @@ impl Runner<'_> {
             Step::Faults(faults) if faults.iter().any(is_cut) => None,
             _ => return,
         };
-        self.recent.added.clear();
+        self.recent_changes.added.clear();
 
         // A temporary fault (one with `for`) may be intended to end before the cluster detects it.
         if step.duration.is_some() {
-            self.recent.fault = None;
+            self.recent_changes.fault = None;
             return;
         }
-        self.recent.fault = Some(RecentFault {
+        self.recent_changes.fault = Some(RecentFault {
             step: step.text.clone(),
-            at: self.stage.now(),
+            at: self.simulation.now(),
             victim,
             is_noted: false,
         });
@@ -76,11 +76,11 @@ impl Runner<'_> {
 
     /// Describes the last fault if it is undetected because the node timeout has not elapsed.
     pub(crate) fn describe_undetected_fault(&self) -> Option<String> {
-        let fault = self.recent.fault.as_ref()?;
-        let elapsed = self.stage.now().elapsed_since(fault.at);
-        let timeout = self.stage.node_timeout();
-        let view = WorldView(&self.stage.world);
-        if elapsed >= timeout || reasons::undetected(self.plan, &view).is_none() {
+        let fault = self.recent_changes.fault.as_ref()?;
+        let elapsed = self.simulation.now().elapsed_since(fault.at);
+        let timeout = self.simulation.node_timeout();
+        let view = WorldView(&self.simulation.world);
+        if elapsed >= timeout || reasons::describe_undetected_fault(self.plan, &view).is_none() {
             return None;
         }
 
@@ -97,25 +97,25 @@ impl Runner<'_> {
     }
 
     /// Returns a note that describes an undetected fault, and how to wait for its detection.
-    fn undetected_fault(&self) -> Option<String> {
+    fn undetected_fault_note(&self) -> Option<String> {
         let description = self.describe_undetected_fault()?;
-        let victim = self.recent.fault.as_ref()?.victim;
+        let victim = self.recent_changes.fault.as_ref()?.victim;
         let until = victim.map(|node| format!("`wait until {} is fail` or ", self.plan.name(node)));
         Some(format!(
             "{description}. To see the failure, add {}`wait {}` after it",
             until.unwrap_or_default(),
-            human_readable(self.stage.node_timeout().times(2)),
+            human_readable(self.simulation.node_timeout().times(2)),
         ))
     }
 
     /// Returns a note if a `--cluster` command is about to run before a new node has finished
     /// joining.
-    pub(crate) fn unfinished_join(&self, cli: &RedisCli) -> Option<String> {
-        if self.recent.added.is_empty() || !cli.is_cluster_manager() {
+    pub(crate) fn unfinished_join_note(&self, cli: &RedisCli) -> Option<String> {
+        if self.recent_changes.added.is_empty() || !cli.is_cluster_manager() {
             return None;
         }
 
-        let &new = self.recent.added.iter().find(|&&new| self.is_joining(new))?;
+        let &new = self.recent_changes.added.iter().find(|&&new| self.is_joining(new))?;
         let name = self.plan.name(new.node);
         // `joined` never holds while the cluster is down, or a node belongs to another one.
         let (_, unrelated) = self.join_conditions(new);
@@ -132,7 +132,7 @@ impl Runner<'_> {
 
     /// Returns the node without slots that `add-node` or CLUSTER MEET has just introduced.
     fn node_added_by(&self, cli: &RedisCli) -> Option<NewNode> {
-        let view = WorldView(&self.stage.world);
+        let view = WorldView(&self.simulation.world);
         let node_at = |host: &str, port: &str| {
             let ip = if host == "localhost" { DEFAULT_IP } else { host.parse().ok()? };
             let address = SocketAddr::new(ip, port.parse().ok()?);
@@ -160,14 +160,14 @@ impl Runner<'_> {
     }
 
     fn is_joining(&self, new: NewNode) -> bool {
-        let view = WorldView(&self.stage.world);
+        let view = WorldView(&self.simulation.world);
         let (in_own_cluster, _) = self.join_conditions(new);
         view.is_up(new.node) && view.is_up(new.contact) && !self.holds(&in_own_cluster)
     }
 
     /// Splits the condition `joined` into the part that gossip will satisfy, and the rest.
     fn join_conditions(&self, NewNode { node, contact }: NewNode) -> (Condition, Vec<Condition>) {
-        let view = WorldView(&self.stage.world);
+        let view = WorldView(&self.simulation.world);
         let Condition::EachRunning(parts) = Condition::joined(node, &self.plan.roster) else {
             unreachable!("`joined` has a part for each node");
         };
@@ -187,27 +187,27 @@ impl Runner<'_> {
     }
 
     fn holds(&self, condition: &Condition) -> bool {
-        WatchedCondition::new(self.plan, condition).holds(&WorldView(&self.stage.world))
+        WatchedCondition::new(self.plan, condition).holds(&WorldView(&self.simulation.world))
     }
 
     /// Prints a note if a command is about to show the cluster's health before a recent fault has
     /// been detected.
-    pub(crate) fn note_before(&mut self, cli: &RedisCli) -> RunResult {
+    pub(crate) fn note_before_command(&mut self, cli: &RedisCli) -> RunResult {
         // A node that has joined must not count as new again if this command removes it.
-        let mut added = std::mem::take(&mut self.recent.added);
+        let mut added = std::mem::take(&mut self.recent_changes.added);
         added.retain(|&new| self.is_joining(new));
-        self.recent.added = added;
+        self.recent_changes.added = added;
 
-        let is_first = self.recent.fault.as_ref().is_some_and(|fault| !fault.is_noted);
+        let is_first = self.recent_changes.fault.as_ref().is_some_and(|fault| !fault.is_noted);
         if !is_first
             || !self.sink.reads()
             || !is_cluster_command(cli, &["info", "nodes", "slots", "shards"])
         {
             return Ok(());
         }
-        let Some(note) = self.undetected_fault() else { return Ok(()) };
+        let Some(note) = self.undetected_fault_note() else { return Ok(()) };
 
-        if let Some(fault) = &mut self.recent.fault {
+        if let Some(fault) = &mut self.recent_changes.fault {
             fault.is_noted = true;
         }
         self.emit_note(&note)
@@ -215,7 +215,7 @@ impl Runner<'_> {
 
     /// Called after a redis-cli process exits. If the command failed, prints the `join` note, which
     /// says that a node had not finished joining the cluster.
-    pub(crate) fn note_after(
+    pub(crate) fn note_after_command(
         &mut self,
         cli: &RedisCli,
         has_failed: bool,
@@ -227,9 +227,9 @@ impl Runner<'_> {
         if cli.cluster_command() == Some("del-node")
             || is_cluster_command(cli, &["forget", "reset"])
         {
-            self.recent.added.clear();
+            self.recent_changes.added.clear();
         }
-        self.recent.added.extend(self.node_added_by(cli));
+        self.recent_changes.added.extend(self.node_added_by(cli));
         Ok(())
     }
 

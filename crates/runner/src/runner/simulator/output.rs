@@ -29,34 +29,34 @@ impl Runner<'_> {
     }
 
     /// Shows newly written log lines, if live logging is enabled.
-    pub(super) fn show_fresh_logs(&mut self) -> RunResult {
-        if self.options.live_logs == LiveLogs::None || !self.logs.borrow().has_fresh() {
+    pub(super) fn show_live_logs(&mut self) -> RunResult {
+        if self.options.live_logs == LiveLogs::None || !self.logs.borrow().has_unshown() {
             return Ok(());
         }
-        let mut fresh = self.logs.borrow_mut().take_fresh();
+        let mut fresh = self.logs.borrow_mut().take_unshown();
         fresh.retain(|line| self.options.live_logs.includes(line.node));
         let together = self.options.live_logs.is_interleaved(self.plan.nodes.len());
         self.show_lines(fresh, together)
     }
 
     pub(super) fn record(&mut self, what: RecordEvent) -> RunResult {
-        self.show_world_to_sink();
-        let record = self.stamped(what);
+        self.let_sink_inspect();
+        let record = self.timestamped(what);
         self.terminals.record(self.sink, &record)
     }
 
-    pub(super) fn stamped(&self, what: RecordEvent) -> Record {
-        Record { at: self.stage.now(), wall: self.stage.world.wall(), what }
+    pub(super) fn timestamped(&self, what: RecordEvent) -> Record {
+        Record { at: self.simulation.now(), wall: self.simulation.world.wall(), what }
     }
 
-    pub(super) fn sink_looks_on(&mut self) -> bool {
-        self.sink_may_look && self.sink.hooks().looks_on()
+    pub(super) fn sink_inspects_world(&mut self) -> bool {
+        self.sink_may_inspect && self.sink.hooks().wants_inspection()
     }
 
     /// Passes the current world to the sink, if the sink has requested it.
-    pub(crate) fn show_world_to_sink(&mut self) {
-        if self.sink_looks_on() {
-            self.sink.hooks().look(&self.stage.world, &self.script.output);
+    pub(crate) fn let_sink_inspect(&mut self) {
+        if self.sink_inspects_world() {
+            self.sink.hooks().inspect(&self.simulation.world, &self.script.output);
         }
     }
 }

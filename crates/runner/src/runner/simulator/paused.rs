@@ -21,16 +21,16 @@ use sim_scenario::plan::recording::is_recorded_session;
 use sim_store::time::Time;
 
 pub struct PausedRun {
-    stage: Simulation,
+    simulation: Simulation,
     script: ScriptState,
-    began: Time,
+    started_at: Time,
     terminals: Terminals,
     faults: TrackedFaults,
-    judge: Option<Rc<RefCell<InvariantChecker>>>,
+    checker: Option<Rc<RefCell<InvariantChecker>>>,
 }
 
 /// The end of a run that was paused.
-pub struct Continuation {
+pub struct ResumedRunResult {
     pub finished: Finished,
     pub has_running_redis_cli: bool,
 }
@@ -51,8 +51,8 @@ impl PausedRun {
         let options = setup_options();
         let mut sink = Silence;
         let mut runner = Runner::new(plan, &options, &mut sink);
-        runner.stage.world.observe(observer);
-        runner.stage.cli.keep_journals();
+        runner.simulation.world.observe(observer);
+        runner.simulation.cli.keep_journals();
 
         runner.start_cluster().ok()?;
         runner.interpreter().begin_script();
@@ -60,27 +60,28 @@ impl PausedRun {
     }
 
     #[must_use]
-    pub fn stage(&self) -> &Simulation {
-        &self.stage
+    pub fn simulation(&self) -> &Simulation {
+        &self.simulation
     }
 
     /// Copies the run. `observer` must be a copy of the one that the run was started with.
     #[must_use]
     pub fn fork(&self, observer: Box<dyn Observer>) -> PausedRun {
-        let mut simulation = self.stage.duplicate();
+        let mut simulation = self.simulation.duplicate();
         simulation.world.reattach(observer);
-        let judge = self.judge.as_ref().map(|judge| Rc::new(RefCell::new(judge.borrow().clone())));
-        if let Some(judge) = &judge {
-            simulation.world.reattach(Box::new(Rc::clone(judge)));
+        let checker =
+            self.checker.as_ref().map(|checker| Rc::new(RefCell::new(checker.borrow().clone())));
+        if let Some(checker) = &checker {
+            simulation.world.reattach(Box::new(Rc::clone(checker)));
         }
 
         PausedRun {
-            stage: simulation,
+            simulation,
             script: self.script.duplicate(),
-            began: self.began,
+            started_at: self.started_at,
             terminals: self.terminals.clone(),
             faults: self.faults.clone(),
-            judge,
+            checker,
         }
     }
 
@@ -112,7 +113,7 @@ impl PausedRun {
         if let Some(sampler) = sampler {
             runner.sampler = Some(sampler);
         }
-        runner.pass_until(time).ok()?;
+        runner.advance_to(time).ok()?;
         Some(PausedRun::of(runner))
     }
 
@@ -123,20 +124,20 @@ impl PausedRun {
         first: usize,
         options: &Options,
         sink: &mut dyn Sink,
-    ) -> Continuation {
-        self.stage.cli.drop_journals();
+    ) -> ResumedRunResult {
+        self.simulation.cli.drop_journals();
         let mut runner = self.resume(plan, options, sink);
-        runner.early_end.quiet_from = early_exit::quiet_from(&plan.steps, options);
+        runner.early_exit.first_passive_step = early_exit::first_passive_step(&plan.steps, options);
 
         let steps = runner.interpreter().run_steps(first..plan.steps.len());
         let result = steps.and_then(|()| runner.end_script());
-        let has_running_redis_cli = runner.stage.cli.any_running();
-        Continuation { finished: runner.finish(result), has_running_redis_cli }
+        let has_running_redis_cli = runner.simulation.cli.any_running();
+        ResumedRunResult { finished: runner.finish(result), has_running_redis_cli }
     }
 
     fn of(runner: Runner<'_>) -> PausedRun {
-        let Runner { stage: simulation, script, began, terminals, faults, judge, .. } = runner;
-        PausedRun { stage: simulation, script, began, terminals, faults, judge }
+        let Runner { simulation, script, started_at, terminals, faults, checker, .. } = runner;
+        PausedRun { simulation, script, started_at, terminals, faults, checker }
     }
 
     fn resume<'a>(
@@ -145,15 +146,15 @@ impl PausedRun {
         options: &'a Options,
         sink: &'a mut dyn Sink,
     ) -> Runner<'a> {
-        let PausedRun { stage: simulation, mut script, began, terminals, faults, judge } = self;
-        script.horizon = Time::ZERO + plan.header.limit;
+        let PausedRun { simulation, mut script, started_at, terminals, faults, checker } = self;
+        script.time_limit = Time::ZERO + plan.header.limit;
         script.enable_reports_for(sink);
         Runner {
-            began,
+            started_at,
             terminals,
             faults,
-            judge,
-            ..Runner::on(simulation, script, plan, options, sink)
+            checker,
+            ..Runner::with_world(simulation, script, plan, options, sink)
         }
     }
 }

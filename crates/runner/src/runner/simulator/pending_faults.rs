@@ -30,7 +30,7 @@ impl PendingFault {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PendingEffect {
     Message(MessageFilter),
-    Point(NodeNo),
+    CrashPoint(NodeNo),
     Sync(NodeNo),
     /// A pause has an effect only if time passes before the node resumes.
     Pause(NodeNo),
@@ -47,7 +47,7 @@ impl PendingEffect {
                 }
                 Interception::Hold => Some("no such message was sent".to_owned()),
             },
-            PendingEffect::Point(node) if world.armed_crash(node).is_some() => {
+            PendingEffect::CrashPoint(node) if world.armed_crash(node).is_some() => {
                 Some("the node never reached this point".to_owned())
             }
             PendingEffect::Pause(_) if since == world.now() => {
@@ -56,7 +56,7 @@ impl PendingEffect {
             PendingEffect::Sync(node) if world.slow_disk_has_blocked(node) == Some(false) => {
                 Some("the node never synced to disk during the fault".to_owned())
             }
-            PendingEffect::Point(_) | PendingEffect::Pause(_) | PendingEffect::Sync(_) => None,
+            PendingEffect::CrashPoint(_) | PendingEffect::Pause(_) | PendingEffect::Sync(_) => None,
         }
     }
 }
@@ -70,19 +70,19 @@ impl Runner<'_> {
             Fault::Clock(..) | Fault::ClockJump(..) | Fault::Drift(..) => {
                 return self.change_clock(fault);
             }
-            Fault::Move(node, to) if self.stage.world.address(node) == to => {
+            Fault::Move(node, to) if self.simulation.world.address(node) == to => {
                 let label = "it already has this address";
-                return self.script.impossible("this step has no effect", label);
+                return self.script.fail_as_invalid("this step has no effect", label);
             }
             _ => {}
         }
 
-        self.interpreter().must_apply(fault)?;
+        self.interpreter().apply_or_fail(fault)?;
 
         // These faults take effect later, so they are checked when they end.
         match *fault {
             Fault::Trap(filter, _) => self.expect_effect(PendingEffect::Message(filter)),
-            Fault::Arm(node, _) => self.expect_effect(PendingEffect::Point(node)),
+            Fault::Arm(node, _) => self.expect_effect(PendingEffect::CrashPoint(node)),
             Fault::Pause(node) => self.expect_effect(PendingEffect::Pause(node)),
             Fault::Resume(node) => {
                 self.check_pending_faults(|effect| effect == PendingEffect::Pause(node))?;
@@ -94,20 +94,20 @@ impl Runner<'_> {
 
     pub(crate) fn release(&mut self, faults: &[Fault]) -> RunResult {
         let is_held = |fault: &Fault| match *fault {
-            Fault::Release(from, to) => self.stage.world.is_holding(from, to),
+            Fault::Release(from, to) => self.simulation.world.is_holding(from, to),
             _ => false,
         };
         if !faults.iter().any(is_held) {
             return self
                 .script
-                .impossible("this step has no effect", "no messages are held on this path");
+                .fail_as_invalid("this step has no effect", "no messages are held on this path");
         }
-        faults.iter().try_for_each(|fault| self.interpreter().must_apply(fault))
+        faults.iter().try_for_each(|fault| self.interpreter().apply_or_fail(fault))
     }
 
     /// Ends a `hold` whose duration has expired. Later messages are delivered normally.
-    pub(crate) fn stop_holding(&mut self, filters: &[MessageFilter]) -> RunResult {
-        let world = &mut self.stage.world;
+    pub(crate) fn end_hold(&mut self, filters: &[MessageFilter]) -> RunResult {
+        let world = &mut self.simulation.world;
         for &filter in filters {
             world.release_matching(filter);
         }
@@ -121,14 +121,14 @@ impl Runner<'_> {
             |effect| matches!(effect, PendingEffect::Message(filter) if ended.contains(&filter)),
         );
         for filter in ended {
-            self.stage.world.remove_interception(filter);
+            self.simulation.world.remove_interception(filter);
         }
         outcome
     }
 
     /// Stops tracking a node's slow disk. The world only remembers whether the current sync time
     /// has blocked the node, so an earlier one can no longer be judged.
-    pub(super) fn forget_slow_disk(&mut self, node: NodeNo) {
+    pub(super) fn untrack_slow_disk(&mut self, node: NodeNo) {
         self.faults.waiting.retain(|fault| fault.effect != PendingEffect::Sync(node));
     }
 
@@ -137,20 +137,20 @@ impl Runner<'_> {
         let is_repair = sync_time == Span::ZERO;
         let default = self.plan.header.disks.sync_latency;
         let new_latency = if is_repair { default } else { DurationModel::Fixed(sync_time) };
-        if self.stage.world.sync_latency(node) == new_latency {
+        if self.simulation.world.sync_latency(node) == new_latency {
             let latency = match new_latency {
                 DurationModel::Fixed(span) => human_readable(span),
                 DurationModel::Jittered(span) => format!("about {}", human_readable(span)),
             };
             let name = self.plan.name(node);
             let label = format!("a disk sync on node {name} already takes {latency}");
-            return self.script.impossible("this step has no effect", label);
+            return self.script.fail_as_invalid("this step has no effect", label);
         }
 
         // Any earlier fault on this disk ends here.
         self.check_pending_faults(|effect| effect == PendingEffect::Sync(node))?;
 
-        self.interpreter().must_apply(&Fault::SlowDisk(node, sync_time))?;
+        self.interpreter().apply_or_fail(&Fault::SlowDisk(node, sync_time))?;
         if !is_repair {
             self.expect_effect(PendingEffect::Sync(node));
         }
@@ -159,7 +159,7 @@ impl Runner<'_> {
 
     fn expect_effect(&mut self, effect: PendingEffect) {
         let span = self.script.span.clone();
-        let since = self.stage.world.now();
+        let since = self.simulation.world.now();
         self.faults.waiting.push(PendingFault { span, since, effect });
     }
 
@@ -175,7 +175,7 @@ impl Runner<'_> {
             return Ok(());
         }
 
-        let world = &self.stage.world;
+        let world = &self.simulation.world;
         for fault in &ended {
             let Some(label) = fault.effect.missing_effect(fault.since, world) else { continue };
             let step_had_effect = ended
@@ -183,7 +183,7 @@ impl Runner<'_> {
                 .filter(|other| other.is_from_same_step(fault))
                 .any(|other| other.effect.missing_effect(other.since, world).is_none());
             if !step_had_effect {
-                return self.fail_without_effect(&fault.span, &label);
+                return self.fail_ineffective_fault(&fault.span, &label);
             }
         }
         Ok(())

@@ -14,22 +14,22 @@ const SURPLUS_REQUESTS_MAX: u32 = 10_000;
 
 impl Runner<'_> {
     pub(super) fn progress_of_cli(&self, in_background: bool) -> CliProgress {
-        let Some(AwaitedCli { tool, requests_max }) = self.terminals.awaited(in_background) else {
+        let Some(AwaitedCli { id, requests_max }) = self.terminals.awaited(in_background) else {
             return CliProgress::None;
         };
-        let processes = &self.stage.cli;
-        if processes.status(tool) != CliStatus::Running {
+        let processes = &self.simulation.cli;
+        if processes.status(id) != CliStatus::Running {
             return CliProgress::None;
         }
 
-        let requests = processes.requests(tool);
+        let requests = processes.requests(id);
         if requests.saturating_sub(requests_max) > SURPLUS_REQUESTS_MAX {
             return CliProgress::Spinning;
         }
         if requests > requests_max {
             return CliProgress::None;
         }
-        match processes.blocked_on(tool) {
+        match processes.blocked_on(id) {
             // redis-cli polls forever for nodes that cannot meet.
             Some(BlockedOn::Join) => CliProgress::None,
             Some(BlockedOn::Connection(_) | BlockedOn::Reply(_)) => CliProgress::Requests(requests),
@@ -40,7 +40,7 @@ impl Runner<'_> {
     /// Returns true if a node is in a state that ends by itself. If the end is known, it must not be
     /// later than `latest`.
     pub(super) fn is_in_timed_state(&self, node: NodeNo, latest: Time) -> bool {
-        let world = &self.stage.world;
+        let world = &self.simulation.world;
         match world.status(node) {
             ProcessStatus::Down | ProcessStatus::Paused => return false,
             ProcessStatus::Starting | ProcessStatus::Crashing => return true,

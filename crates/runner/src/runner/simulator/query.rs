@@ -1,6 +1,6 @@
 //! Runs read-only queries on a copy of the run, so that they do not affect it.
 
-use crate::runner::interpreter::{Patience, QueryVerdict, ScriptState};
+use crate::runner::interpreter::{QueryVerdict, ReplyTimeout, ScriptState};
 use crate::runner::record::Silence;
 use crate::runner::simulator::Runner;
 use crate::runner::{Options, Pacer, RunResult};
@@ -16,22 +16,22 @@ impl Runner<'_> {
     pub(super) fn query_copy(
         &self,
         query: &ClientQuery,
-        patience: Patience,
+        reply_timeout: ReplyTimeout,
         step_end: Time,
     ) -> Option<RunResult<QueryVerdict>> {
-        let copy = || RunCopy::of(self.plan, &self.stage, &self.script);
-        let verdict = copy().probe(self.plan, query, patience, None);
+        let copy = || RunCopy::of(self.plan, &self.simulation, &self.script);
+        let verdict = copy().probe(self.plan, query, reply_timeout, None);
         if self.script.timers.is_empty() {
             return Some(verdict);
         }
-        let now = self.stage.now();
+        let now = self.simulation.now();
 
         if matches!(verdict, Ok(Ok(_))) {
             // If the reply has to wait for a timer, such as the end of a pause, so must the script.
             // Otherwise, later steps would find the fault still active. Under `for`, time passes anyway.
-            if patience == Patience::Client {
+            if reply_timeout == ReplyTimeout::Client {
                 let untimed =
-                    copy().without_timers_from(now).probe(self.plan, query, patience, None);
+                    copy().without_timers_from(now).probe(self.plan, query, reply_timeout, None);
                 if matches!(untimed, Ok(Err(_))) {
                     return None;
                 }
@@ -44,8 +44,12 @@ impl Runner<'_> {
         let mut cutoffs = vec![now, step_end];
         cutoffs.dedup();
         for cutoff in cutoffs {
-            let earlier =
-                copy().without_timers_from(cutoff).probe(self.plan, query, Patience::Probe, None);
+            let earlier = copy().without_timers_from(cutoff).probe(
+                self.plan,
+                query,
+                ReplyTimeout::Probe,
+                None,
+            );
             if matches!(earlier, Ok(Ok(_))) {
                 return Some(earlier);
             }
@@ -56,21 +60,21 @@ impl Runner<'_> {
 
 /// A throwaway copy of a run.
 pub(crate) struct RunCopy {
-    stage: Simulation,
+    simulation: Simulation,
     script: ScriptState,
 }
 
 impl RunCopy {
     /// Copies a run with its timers, so that faults begin and end on time while a query waits.
     pub(crate) fn of(plan: &Plan, simulation: &Simulation, script: &ScriptState) -> RunCopy {
-        RunCopy { stage: simulation.fork(), script: script.fork(plan) }
+        RunCopy { simulation: simulation.fork(), script: script.fork(plan) }
     }
 
     /// Copies only the world, whose faults then never end.
-    pub(crate) fn of_world(plan: &Plan, world: &World) -> RunCopy {
+    pub(crate) fn from_world(plan: &Plan, world: &World) -> RunCopy {
         let mut script = ScriptState::new(plan, plan.header.seed, None);
         script.password = plan.last_password().map(str::to_owned);
-        RunCopy { stage: Simulation::from_world(world.clone(), script.seed), script }
+        RunCopy { simulation: Simulation::from_world(world.clone(), script.seed), script }
     }
 
     fn without_timers_from(mut self, cutoff: Time) -> RunCopy {
@@ -83,18 +87,19 @@ impl RunCopy {
         self,
         plan: &Plan,
         query: &ClientQuery,
-        patience: Patience,
+        reply_timeout: ReplyTimeout,
         pacer: Option<Pacer<'_>>,
     ) -> RunResult<QueryVerdict> {
         let options = Options::default();
-        let mut silence = Silence;
-        let mut runner = Runner::on(self.stage, self.script, plan, &options, &mut silence);
+        let mut null_sink = Silence;
+        let mut runner =
+            Runner::with_world(self.simulation, self.script, plan, &options, &mut null_sink);
         if let Some(pacer) = pacer {
             runner.pacer = Some(pacer);
         }
 
-        let verdict = runner.interpreter().send_probe(query, patience);
-        match runner.stage.world.memory_overrun() {
+        let verdict = runner.interpreter().send_probe(query, reply_timeout);
+        match runner.simulation.world.memory_overrun() {
             Some(cause) => Err(runner.out_of_memory(cause)),
             None => verdict,
         }

@@ -16,27 +16,28 @@ impl Runner<'_> {
     pub(super) fn end_of_overlap(&self, step: &PlannedStep, next_step: Time) -> Time {
         let is_wait = matches!(step.step, Step::WaitUntil(..) | Step::WaitReply(..));
         let Some(start) = step.at.filter(|_| is_wait) else { return next_step };
-        let Some(silent_since) = self.long_silence(start, next_step) else { return next_step };
+        let Some(silent_since) = self.find_traffic_gap(start, next_step) else { return next_step };
 
         // A copy of the run has no workloads, tools or variables, which a timer may also need.
-        let has_other_clients = !self.stage.workloads.is_empty() || self.stage.cli.any_running();
+        let has_other_clients =
+            !self.simulation.workloads.is_empty() || self.simulation.cli.any_running();
         if has_other_clients || step.has_runtime_placeholders || !self.script.timers.is_empty() {
             return next_step;
         }
 
-        let is_on_time = self.would_end(step, next_step, self.script.replay_time(next_step));
+        let is_on_time = self.wait_would_end(step, next_step, self.script.replay_time(next_step));
         // A stop time that the user has requested must not change the run before it.
         let limit = self.script.replay_limit(self.plan, Some(next_step));
-        if is_on_time || !self.would_end(step, silent_since, limit) {
+        if is_on_time || !self.wait_would_end(step, silent_since, limit) {
             return next_step;
         }
         silent_since
     }
 
     /// Returns the start of a gap in the traffic that takes most of a period and ends within it.
-    fn long_silence(&self, start: Time, end: Time) -> Option<Time> {
+    fn find_traffic_gap(&self, start: Time, end: Time) -> Option<Time> {
         let mut previous = start;
-        for at in self.stage.external.recorded_times().take_while(|&at| at <= end) {
+        for at in self.simulation.external.recorded_times().take_while(|&at| at <= end) {
             if at.since(previous).times(2) > end.since(start) {
                 return Some(previous);
             }
@@ -47,15 +48,15 @@ impl Runner<'_> {
 
     /// Returns true if a wait ends by `deadline` on a copy of the run, which replays the traffic up to
     /// the recorded time `last_traffic`.
-    fn would_end(&self, wait: &PlannedStep, last_traffic: Time, deadline: Time) -> bool {
-        let mut simulation = self.stage.fork();
-        simulation.external = self.stage.external.fork_until(last_traffic);
+    fn wait_would_end(&self, wait: &PlannedStep, last_traffic: Time, deadline: Time) -> bool {
+        let mut simulation = self.simulation.fork();
+        simulation.external = self.simulation.external.fork_until(last_traffic);
         let mut script = self.script.fork(self.plan);
-        script.horizon = deadline;
+        script.time_limit = deadline;
 
         let options = Options::default();
-        let mut silence = Silence;
-        let mut copy = Runner::on(simulation, script, self.plan, &options, &mut silence);
+        let mut null_sink = Silence;
+        let mut copy = Runner::with_world(simulation, script, self.plan, &options, &mut null_sink);
         copy.interpreter().step(0, wait).is_ok()
     }
 }

@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 
 use crate::runner::interpreter::{
-    ClusterView, Redirects, Serving, Truth, Unserved, WatchedCondition, is_unserved, long_pause,
+    ClusterView, RedirectScope, ServingTopology, Truth, UnservedReason, WatchedCondition,
+    is_unserved, long_pause,
 };
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
@@ -22,20 +23,20 @@ const CLUSTER_IS_OK: &Condition = &Condition::Cluster(ClusterInfoState::Ok);
 
 pub(super) struct ServiceCache<'a> {
     plan: &'a Plan,
-    redirects: Redirects,
-    nodes: Vec<NodeOffer>,
+    redirects: RedirectScope,
+    nodes: Vec<NodeServiceInputs>,
     /// Whether all nodes report `ok`, which only `cluster is healthy` requires.
     state: WatchedCondition<'a>,
     is_state_ok: Option<bool>,
-    reason: Reason,
+    reason: CachedReason,
     /// The running nodes that know no peers.
-    alone: BTreeSet<NodeNo>,
+    nodes_without_peers: BTreeSet<NodeNo>,
     last_value: Option<bool>,
 }
 
 /// Everything that the condition reads about a node, apart from its view of other nodes' slots.
 #[derive(Clone, Default, PartialEq)]
-struct NodeOffer {
+struct NodeServiceInputs {
     is_up: bool,
     is_stalled: bool,
     state_ok: Option<bool>,
@@ -49,7 +50,7 @@ struct NodeOffer {
 }
 
 /// The reason for the cached value.
-enum Reason {
+enum CachedReason {
     Unknown,
     /// This slot is not served. Only its claimants, and any migration of it, can change that.
     Outage {
@@ -60,16 +61,16 @@ enum Reason {
     Obstructed,
     /// Every slot is served, so the condition holds unless some nodes redirect clients wrongly.
     Routing {
-        serving: Serving,
+        serving: ServingTopology,
         misrouting: BTreeSet<NodeNo>,
     },
 }
 
-impl NodeOffer {
-    fn of(view: &WorldView<'_>, node: NodeNo, admission: Option<&Admission>) -> NodeOffer {
+impl NodeServiceInputs {
+    fn of(view: &WorldView<'_>, node: NodeNo, admission: Option<&Admission>) -> NodeServiceInputs {
         let myself = view.myself(node);
         let long_pause = long_pause(view, node);
-        NodeOffer {
+        NodeServiceInputs {
             is_up: view.is_up(node),
             is_stalled: view.is_stalled(node),
             state_ok: view.state_ok(node),
@@ -92,7 +93,7 @@ impl NodeOffer {
     }
 
     /// Returns true if the node can only matter by its redirects, or as the target of a redirect.
-    fn is_bystander(&self) -> bool {
+    fn only_affects_redirects(&self) -> bool {
         self.claims.is_empty() && !self.has_open_slots() && self.long_pause.is_none()
     }
 }
@@ -101,18 +102,18 @@ impl<'a> ServiceCache<'a> {
     /// Returns a cache for an elementary condition, if it is about the service.
     pub(super) fn new(plan: &'a Plan, condition: &Condition) -> Option<ServiceCache<'a>> {
         let redirects = match condition {
-            Condition::Served => Redirects::OfServingMasters,
-            Condition::Healthy => Redirects::OfAllNodes,
+            Condition::Served => RedirectScope::ServingMasters,
+            Condition::Healthy => RedirectScope::AllNodes,
             _ => return None,
         };
         Some(ServiceCache {
             plan,
             redirects,
-            nodes: vec![NodeOffer::default(); plan.nodes.len()],
+            nodes: vec![NodeServiceInputs::default(); plan.nodes.len()],
             state: WatchedCondition::new(plan, CLUSTER_IS_OK),
             is_state_ok: None,
-            reason: Reason::Unknown,
-            alone: BTreeSet::new(),
+            reason: CachedReason::Unknown,
+            nodes_without_peers: BTreeSet::new(),
             last_value: None,
         })
     }
@@ -120,7 +121,7 @@ impl<'a> ServiceCache<'a> {
     /// Discards the cached value, after a change to the processes or the network.
     pub(super) fn clear(&mut self) {
         self.is_state_ok = None;
-        self.reason = Reason::Unknown;
+        self.reason = CachedReason::Unknown;
     }
 
     /// Takes note of a node that may have changed in any way.
@@ -131,33 +132,33 @@ impl<'a> ServiceCache<'a> {
         admission: Option<&Admission>,
         has_new_slot_map: bool,
     ) {
-        let offer = NodeOffer::of(view, node, admission);
-        let has_new_offer = offer != self.nodes[node.index()];
-        if has_new_offer {
-            let before = std::mem::replace(&mut self.nodes[node.index()], offer);
+        let inputs = NodeServiceInputs::of(view, node, admission);
+        let has_new_inputs = inputs != self.nodes[node.index()];
+        if has_new_inputs {
+            let before = std::mem::replace(&mut self.nodes[node.index()], inputs);
             self.is_state_ok = None;
-            let is_kept = self.revise_reason(view, node, &before);
+            let is_kept = self.update_reason(view, node, &before);
             if !is_kept {
-                self.reason = Reason::Unknown;
+                self.reason = CachedReason::Unknown;
             }
         }
 
-        if has_new_offer || has_new_slot_map || self.depends_on_addresses() {
+        if has_new_inputs || has_new_slot_map || self.depends_on_addresses() {
             self.check_redirects(view, node);
         }
-        if self.redirects == Redirects::OfAllNodes {
+        if self.redirects == RedirectScope::AllNodes {
             self.check_removed_nodes(view, node);
         }
     }
 
     fn depends_on_addresses(&self) -> bool {
-        let Reason::Routing { serving, .. } = &self.reason else { return false };
+        let CachedReason::Routing { serving, .. } = &self.reason else { return false };
         serving.depends_on_addresses(self.redirects)
     }
 
     fn check_redirects(&mut self, view: &WorldView<'_>, node: NodeNo) {
-        let Reason::Routing { serving, misrouting } = &mut self.reason else { return };
-        if serving.misrouted_by(self.plan, view, self.redirects, node).is_some() {
+        let CachedReason::Routing { serving, misrouting } = &mut self.reason else { return };
+        if serving.find_bad_redirect(self.plan, view, self.redirects, node).is_some() {
             misrouting.insert(node);
         } else {
             misrouting.remove(&node);
@@ -168,25 +169,32 @@ impl<'a> ServiceCache<'a> {
     /// as another node knows them.
     fn check_removed_nodes(&mut self, view: &WorldView<'_>, changed: NodeNo) {
         if view.known_nodes(changed) == Some(1) {
-            self.alone.insert(changed);
+            self.nodes_without_peers.insert(changed);
         }
-        for node in std::mem::take(&mut self.alone) {
+        for node in std::mem::take(&mut self.nodes_without_peers) {
             self.is_state_ok = None;
             self.check_redirects(view, node);
             if view.known_nodes(node) == Some(1) {
-                self.alone.insert(node);
+                self.nodes_without_peers.insert(node);
             }
         }
     }
 
     /// Adapts the reason to a node's new offer. Returns false if that takes a full evaluation.
-    fn revise_reason(&mut self, view: &WorldView<'_>, node: NodeNo, before: &NodeOffer) -> bool {
+    fn update_reason(
+        &mut self,
+        view: &WorldView<'_>,
+        node: NodeNo,
+        before: &NodeServiceInputs,
+    ) -> bool {
         let after = &self.nodes[node.index()];
-        let is_bystander = before.is_bystander() && after.is_bystander() && before.id == after.id;
+        let is_bystander = before.only_affects_redirects()
+            && after.only_affects_redirects()
+            && before.id == after.id;
         match &mut self.reason {
-            Reason::Unknown => false,
-            Reason::Obstructed => is_bystander,
-            Reason::Outage { slot, claimants } => {
+            CachedReason::Unknown => false,
+            CachedReason::Obstructed => is_bystander,
+            CachedReason::Outage { slot, claimants } => {
                 let may_be_migrating =
                     claimants.iter().any(|claimant| self.nodes[claimant.index()].has_open_slots());
                 if !may_be_migrating && !claimants.contains(&node) && !after.claims_slot(*slot) {
@@ -195,7 +203,7 @@ impl<'a> ServiceCache<'a> {
                 *claimants = claimants_of(self.plan, &self.nodes, *slot);
                 is_unserved(self.plan, view, *slot)
             }
-            Reason::Routing { serving, .. } => {
+            CachedReason::Routing { serving, .. } => {
                 if !is_bystander || after.id.is_some_and(|id| is_redirected_to(self.plan, view, id))
                 {
                     return false;
@@ -207,55 +215,55 @@ impl<'a> ServiceCache<'a> {
     }
 
     /// Returns true if the condition's value differs from that at the previous call.
-    pub(super) fn has_flipped(&mut self, view: &WorldView<'_>) -> bool {
+    pub(super) fn has_value_changed(&mut self, view: &WorldView<'_>) -> bool {
         let value = Some(self.holds(view));
         std::mem::replace(&mut self.last_value, value) != value
     }
 
     fn holds(&mut self, view: &WorldView<'_>) -> bool {
-        if self.redirects == Redirects::OfAllNodes {
+        if self.redirects == RedirectScope::AllNodes {
             let is_ok = *self.is_state_ok.get_or_insert_with(|| self.state.holds(view));
             if !is_ok {
                 return false;
             }
         }
-        if matches!(self.reason, Reason::Unknown) {
+        if matches!(self.reason, CachedReason::Unknown) {
             self.reason = self.find_reason(view);
         }
-        matches!(&self.reason, Reason::Routing { misrouting, .. } if misrouting.is_empty())
+        matches!(&self.reason, CachedReason::Routing { misrouting, .. } if misrouting.is_empty())
     }
 
-    fn find_reason(&self, view: &WorldView<'_>) -> Reason {
-        let serving = match Serving::find(self.plan, view) {
+    fn find_reason(&self, view: &WorldView<'_>) -> CachedReason {
+        let serving = match ServingTopology::find(self.plan, view) {
             Ok(serving) => serving,
-            Err(Unserved::Outage(slot, _)) => {
-                return Reason::Outage {
+            Err(UnservedReason::Outage(slot, _)) => {
+                return CachedReason::Outage {
                     slot,
                     claimants: claimants_of(self.plan, &self.nodes, slot),
                 };
             }
-            Err(_) => return Reason::Obstructed,
+            Err(_) => return CachedReason::Obstructed,
         };
 
         let mut misrouting = BTreeSet::new();
         for node in self.plan.roster.members() {
-            if serving.misrouted_by(self.plan, view, self.redirects, node).is_some() {
+            if serving.find_bad_redirect(self.plan, view, self.redirects, node).is_some() {
                 misrouting.insert(node);
             }
         }
-        Reason::Routing { serving, misrouting }
+        CachedReason::Routing { serving, misrouting }
     }
 
-    /// Asserts that the value at the last call of `has_flipped` equals a full evaluation.
-    pub(super) fn audit(&self, view: &WorldView<'_>) {
-        let is_healthy = self.redirects == Redirects::OfAllNodes;
+    /// Asserts that the value at the last call of `has_value_changed` equals a full evaluation.
+    pub(super) fn assert_consistent(&self, view: &WorldView<'_>) {
+        let is_healthy = self.redirects == RedirectScope::AllNodes;
         let condition = if is_healthy { Condition::Healthy } else { Condition::Served };
         let value = WatchedCondition::new(self.plan, &condition).value(view);
         assert_eq!(self.last_value, Some(value == Truth::True), "stale {condition:?}");
     }
 }
 
-fn claimants_of(plan: &Plan, nodes: &[NodeOffer], slot: Slot) -> Vec<NodeNo> {
+fn claimants_of(plan: &Plan, nodes: &[NodeServiceInputs], slot: Slot) -> Vec<NodeNo> {
     plan.roster.members().filter(|node| nodes[node.index()].claims_slot(slot)).collect()
 }
 

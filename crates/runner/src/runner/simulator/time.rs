@@ -11,19 +11,19 @@ use sim_engine::world::ProcessStatus;
 use sim_store::time::{Span, Time};
 
 /// How often progress is reported, in virtual time.
-const PROGRESS: Span = Span::millis(500);
+const PROGRESS_INTERVAL: Span = Span::millis(500);
 
 impl Runner<'_> {
     /// Advances virtual time to `target`. Fails if the run's time limit comes first.
-    pub(crate) fn pass_until(&mut self, target: Time) -> RunResult {
+    pub(crate) fn advance_to(&mut self, target: Time) -> RunResult {
         self.script.deadline.allow_until(target);
-        let capped_target = target.min(self.script.horizon);
+        let capped_target = target.min(self.script.time_limit);
         let mut next_poll = Time::ZERO;
         loop {
             // With redis-cli in the background, this loop turns once for each event.
-            if self.terminals.background.is_none() || self.stage.now() >= next_poll {
-                next_poll = self.stage.now() + PROGRESS;
-                if self.poll_early_end() {
+            if self.terminals.background.is_none() || self.simulation.now() >= next_poll {
+                next_poll = self.simulation.now() + PROGRESS_INTERVAL;
+                if self.poll_early_exit() {
                     self.skip_until(capped_target);
                     return Ok(());
                 }
@@ -31,7 +31,7 @@ impl Runner<'_> {
                     return Ok(());
                 }
             }
-            if self.stage.now() >= capped_target {
+            if self.simulation.now() >= capped_target {
                 break;
             }
 
@@ -53,9 +53,10 @@ impl Runner<'_> {
     /// Runs a batch of events without inspecting the world between them.
     fn run_batch(&mut self, end: Time) -> RunResult {
         // Skip straight to the next event if it is further away than one progress interval.
-        let next_event = self.stage.next_event().unwrap_or(NEVER);
-        let interval = self.sampler.as_ref().map_or(PROGRESS, |sampler| sampler.interval());
-        let next_report = (self.stage.now() + interval).max(next_event);
+        let next_event = self.simulation.next_event().unwrap_or(NEVER);
+        let interval =
+            self.sampler.as_ref().map_or(PROGRESS_INTERVAL, |sampler| sampler.interval());
+        let next_report = (self.simulation.now() + interval).max(next_event);
         let batch_end = next_report.min(end).min(self.script.next_timer());
 
         // No event budget is set, so running the stage cannot fail.
@@ -68,9 +69,9 @@ impl Runner<'_> {
 
         // The batch also ends when a detached redis-cli exits, so that its output appears on time.
         let has_exited = self
-            .stage
-            .run_until_cli_exits(batch_end, |processes: &CliProcesses| {
-                detached.iter().any(|terminal| !processes.status(terminal.tool).is_alive())
+            .simulation
+            .run_until_cli_exits(batch_end, |cli_processes: &CliProcesses| {
+                detached.iter().any(|terminal| !cli_processes.status(terminal.cli_id).is_alive())
             })
             .unwrap_or(false);
         // Timers are due only if the batch ran to its end.
@@ -90,10 +91,14 @@ impl Runner<'_> {
         time: Time,
         mut done: impl FnMut(&Simulation) -> bool,
     ) -> RunResult<bool> {
-        let end = time.min(self.script.horizon);
-        while !done(&self.stage) {
+        let end = time.min(self.script.time_limit);
+        while !done(&self.simulation) {
             if !self.next_event(end)? {
-                return if time > self.script.horizon { Err(Halt::TimeUp) } else { Ok(false) };
+                return if time > self.script.time_limit {
+                    Err(Halt::TimeLimit)
+                } else {
+                    Ok(false)
+                };
             }
         }
         Ok(true)
@@ -106,47 +111,53 @@ impl Runner<'_> {
         changes: &mut ChangeDetector<'_>,
         mut done: impl FnMut(&Simulation) -> bool,
     ) -> RunResult<bool> {
-        let end = time.min(self.script.horizon);
+        let end = time.min(self.script.time_limit);
         loop {
-            let has_changed = changes.poll(&self.stage.world);
-            if has_changed && done(&self.stage) {
+            let has_changed = changes.poll(&self.simulation.world);
+            if has_changed && done(&self.simulation) {
                 return Ok(true);
             }
 
-            if self.stage.world.has_refusals() && !changes.reads_links() {
-                self.skip_refusals(end.min(changes.next_scan()));
+            if self.simulation.world.has_refusals() && !changes.reads_links() {
+                self.skip_refused_connections(end.min(changes.next_scan()));
             }
 
             let had_event = self.next_event(end)?;
             if !had_event {
-                return if time > self.script.horizon { Err(Halt::TimeUp) } else { Ok(false) };
+                return if time > self.script.time_limit {
+                    Err(Halt::TimeLimit)
+                } else {
+                    Ok(false)
+                };
             }
         }
     }
 
     /// Runs the refused connections that come next and before `end`, unless a callback needs to see
     /// each of them.
-    fn skip_refusals(&mut self, end: Time) {
+    fn skip_refused_connections(&mut self, end: Time) {
         if self.sampler.is_some()
             || self.pacer.is_some()
-            || (self.sink_may_look && self.sink.hooks().looks_at_links())
+            || (self.sink_may_inspect && self.sink.hooks().inspects_links())
         {
             return;
         }
         if self.needs_no_polling() {
-            self.stage.run_trivial_refusals(end.min(self.script.next_timer()).min(self.progress));
+            self.simulation.run_trivial_refusals(
+                end.min(self.script.next_timer()).min(self.next_progress_time),
+            );
         }
     }
 
     /// Returns true if nothing needs to be checked after each event. Timer-started redis-cli
     /// processes do not prevent batching, because their output is shown only when they exit.
     fn can_batch(&mut self) -> bool {
-        self.needs_no_polling() && !self.sink_looks_on()
+        self.needs_no_polling() && !self.sink_inspects_world()
     }
 
     fn needs_no_polling(&self) -> bool {
         self.options.live_logs == LiveLogs::None
-            && self.pace.is_none()
+            && self.pacer_interval.is_none()
             && self.terminals.background.is_none()
             && !self.script.timers.awaits_processes()
     }
@@ -155,22 +166,22 @@ impl Runner<'_> {
     pub(crate) fn next_event(&mut self, end: Time) -> RunResult<bool> {
         let next_timer = self.script.next_timer();
         let events_until = end.min(next_timer);
-        if let Some(pace) = self.pace {
+        if let Some(pace) = self.pacer_interval {
             self.approach_next_event(events_until, pace)?;
         }
 
         // A timer fires only after all events up to its time.
-        let ran_event = self.stage.step(events_until).unwrap_or(false);
+        let ran_event = self.simulation.step(events_until).unwrap_or(false);
         let is_timer_due = !ran_event && next_timer <= end;
         if is_timer_due {
             self.interpreter().run_due_timers()?;
         }
 
-        self.show_world_to_sink();
+        self.let_sink_inspect();
         // Any event can produce live logs, redis-cli output or an exit that a timer waits for.
         let needs_polling = !self.can_batch() || !self.terminals.detached.is_empty();
         if needs_polling {
-            self.show_fresh_logs()?;
+            self.show_live_logs()?;
             self.terminal_host().show_background()?;
             self.terminal_host().show_detached()?;
             if self.script.timers.awaits_processes() {
@@ -185,9 +196,10 @@ impl Runner<'_> {
     /// Advances the clock in increments of `pace` until the next event or `end` is within reach.
     /// The pacer runs after each increment, and may queue client actions.
     fn approach_next_event(&mut self, end: Time, pace: Span) -> RunResult {
-        while self.stage.next_event().unwrap_or(NEVER).min(end) > self.stage.now() + pace {
+        while self.simulation.next_event().unwrap_or(NEVER).min(end) > self.simulation.now() + pace
+        {
             // No event budget is set, so this cannot fail.
-            let _ = self.stage.run_until(self.stage.now() + pace);
+            let _ = self.simulation.run_until(self.simulation.now() + pace);
             self.report_progress()?;
         }
         Ok(())
@@ -198,7 +210,7 @@ impl Runner<'_> {
         self.check_limits()?;
 
         if let Some(pacer) = &mut self.pacer {
-            let flow = pacer(&mut self.stage);
+            let flow = pacer(&mut self.simulation);
             if flow.is_break() {
                 return Err(Halt::Cancelled);
             }
@@ -207,22 +219,22 @@ impl Runner<'_> {
         // This runs after every event, so only compute `is_idle` if there is a sampler.
         let is_idle = self.sampler.is_some() && self.nothing_is_pending();
         if let Some(sampler) = &mut self.sampler {
-            let flow = sampler.sample(&mut self.stage, is_idle);
+            let flow = sampler.sample(&mut self.simulation, is_idle);
             if flow.is_break() {
                 return Err(Halt::Cancelled);
             }
         }
 
         // The remaining callbacks run once per progress interval.
-        let now = self.stage.world.now();
-        if now < self.progress {
+        let now = self.simulation.world.now();
+        if now < self.next_progress_time {
             return Ok(());
         }
-        self.progress = now + PROGRESS;
+        self.next_progress_time = now + PROGRESS_INTERVAL;
         self.sink.progress(now);
 
-        if let Some(checker) = &self.judge
-            && let Some(has_enough_violations) = self.is_enough
+        if let Some(checker) = &self.checker
+            && let Some(has_enough_violations) = self.should_stop
             && has_enough_violations(checker.borrow().partial_report())
         {
             return Err(Halt::Cancelled);
@@ -231,7 +243,7 @@ impl Runner<'_> {
     }
 
     /// Waits until the nodes of a pre-formed cluster are running and serving.
-    pub(crate) fn settle(&mut self) -> RunResult {
+    pub(crate) fn wait_for_startup(&mut self) -> RunResult {
         let Some(formation) = self.plan.initial_cluster else { return Ok(()) };
 
         // Each node only has to be seen running once, so the scan resumes where it stopped.
@@ -242,7 +254,7 @@ impl Runner<'_> {
             waiting.peek().is_none()
         })?;
 
-        let node_timeout = self.stage.node_timeout();
+        let node_timeout = self.simulation.node_timeout();
         self.interpreter().wait_until_serving(node_timeout)?;
         // Hide the startup logs from later `log` steps.
         self.logs.borrow_mut().mark_all_shown();

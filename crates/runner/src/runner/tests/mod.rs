@@ -19,7 +19,7 @@ struct CollectingSink {
 impl Sink for CollectingSink {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
-            RecordEvent::Step(_, took) => self.already.extend(took.already.clone()),
+            RecordEvent::Step(_, elapsed) => self.already.extend(elapsed.already.clone()),
             RecordEvent::Output(_, _, text) => self.printed += text,
             _ => {}
         }
@@ -141,9 +141,9 @@ fn redis_cli_output_is_shown_if_the_run_ends_first() {
         );
         let failure = summary.failure.unwrap();
         if summary.ending == Ending::Limit {
-            let why =
+            let reason =
                 "waiting for the nodes to join: 7000 cannot reach the bus ports of 7001, 7002";
-            assert!(failure.label.ends_with(why), "{}", failure.label);
+            assert!(failure.label.ends_with(reason), "{}", failure.label);
         } else {
             assert_eq!(summary.ending, Ending::Unexpected);
         }

@@ -1,9 +1,9 @@
 //! The facts that an account consists of.
 
 use crate::runner::failed_step::FailedStep;
-use crate::story::Story;
-use crate::story::operations::{ClusterChange, NodeChange, Unfinished};
-use crate::story::shard::{FailoverKind, Tally, Wait};
+use crate::story::Trace;
+use crate::story::operations::{ClusterChange, NodeChange, UnfinishedOperation};
+use crate::story::shard::{FailoverKind, PhaseKind, QuorumCount};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::Access;
 use sim_store::rules::Defect;
@@ -11,7 +11,7 @@ use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
 
 #[derive(Debug, Clone)]
-pub(super) struct Timed<'s> {
+pub(super) struct TimedFact<'s> {
     pub(super) at: Time,
     /// The index of the fact's event, or else of the next one. It orders simultaneous facts.
     pub(super) event: usize,
@@ -19,19 +19,19 @@ pub(super) struct Timed<'s> {
     pub(super) downtime: Span,
     /// The number of times that an operation happened in a row.
     pub(super) occurrences: usize,
-    pub(super) fact: Fact<'s>,
+    pub(super) fact: SummaryFact<'s>,
 }
 
-impl<'s> Timed<'s> {
-    pub(super) fn new(story: &Story<'_>, event: usize, fact: Fact<'s>) -> Timed<'s> {
-        let at = story.turns.get(event).map_or(story.ended, |event| event.at);
-        Timed { at, event, downtime: Span::ZERO, occurrences: 1, fact }
+impl<'s> TimedFact<'s> {
+    pub(super) fn new(trace: &Trace<'_>, event: usize, fact: SummaryFact<'s>) -> TimedFact<'s> {
+        let at = trace.events.get(event).map_or(trace.ended_at, |event| event.at);
+        TimedFact { at, event, downtime: Span::ZERO, occurrences: 1, fact }
     }
 }
 
 #[derive(Debug, Clone, PartialEq)]
 #[allow(clippy::large_enum_variant, reason = "a run has few facts")]
-pub(super) enum Fact<'s> {
+pub(super) enum SummaryFact<'s> {
     // The conditions of the run.
     Defect(Defect),
     ShortTimeout {
@@ -40,27 +40,27 @@ pub(super) enum Fact<'s> {
     },
 
     // Faults and repairs.
-    Nodes(Vec<NodeNo>, NodeEvent),
-    Links(Vec<(Site, Site)>, LinkEvent),
-    Split(Split),
-    StillSplit(Split),
+    NodeFault(Vec<NodeNo>, NodeEvent),
+    LinkFault(Vec<(Site, Site)>, LinkFaultEvent),
+    Partitioned(PartitionSummary),
+    StillPartitioned(PartitionSummary),
     Healed,
-    Flap(Box<Flap<'s>>),
+    Flap(Box<FlappingCut<'s>>),
 
     // Operations.
-    Changed(Vec<NodeNo>, NodeChange),
-    Cluster(&'s ClusterChange),
+    NodeChanged(Vec<NodeNo>, NodeChange),
+    ClusterChanged(&'s ClusterChange),
     StepFailed(&'s FailedStep),
     MoreStepsFailed(usize),
 
     // The cluster's response.
     Suspected {
         nodes: Vec<NodeNo>,
-        peak: Tally,
+        peak_flags: QuorumCount,
     },
     NotReplaced {
         master: NodeNo,
-        wait: Wait,
+        reason: PhaseKind,
     },
     FailedWithoutSlots {
         nodes: Vec<NodeNo>,
@@ -76,9 +76,9 @@ pub(super) enum Fact<'s> {
         kind: FailoverKind,
     },
     /// A phase of an outage that an ordinary failover does not have.
-    Obstacle(Wait),
-    Recovered(Service),
-    Service(Service),
+    Obstacle(PhaseKind),
+    Recovered(OutageEnd),
+    ServiceState(OutageEnd),
     /// Stands for the facts that a long account leaves out.
     Omitted {
         changes: usize,
@@ -88,19 +88,19 @@ pub(super) enum Fact<'s> {
     },
 
     // The result of the whole run.
-    Unheard {
+    UnannouncedPromotion {
         winner: NodeNo,
-        unaware: Vec<NodeNo>,
+        unaware_nodes: Vec<NodeNo>,
     },
-    Spared(u16),
+    UnaffectedSlots(u16),
     NoTimeout,
     NoFailover,
     BriefDowntime,
     SeveralClusters,
     SplitBrain,
-    WritesKept,
-    FateOfKeys,
-    Unfinished(&'s Unfinished),
+    NoWritesLost,
+    KeyLossSummary,
+    Unfinished(&'s UnfinishedOperation),
     MoreUnfinished(usize),
     OpenSlots,
 }
@@ -128,7 +128,7 @@ pub(super) enum NodeEvent {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum LinkEvent {
+pub(super) enum LinkFaultEvent {
     Cut,
     Delayed(Span),
     Lossy(u16),
@@ -141,9 +141,9 @@ pub(super) enum LinkEvent {
 
 /// A cut that is made and repaired several times.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Flap<'s> {
-    pub(super) cut: Fact<'s>,
-    pub(super) times: usize,
+pub(super) struct FlappingCut<'s> {
+    pub(super) cut: SummaryFact<'s>,
+    pub(super) count: usize,
     /// The times of the first cut and the last repair.
     pub(super) from: Time,
     pub(super) to: Time,
@@ -151,34 +151,35 @@ pub(super) struct Flap<'s> {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Split {
+pub(super) struct PartitionSummary {
     /// The smallest side comes first.
-    pub(super) sides: Vec<Side>,
+    pub(super) sides: Vec<SideSummary>,
     /// The number of masters with slots, including those that are down.
     pub(super) masters: usize,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Side {
+pub(super) struct SideSummary {
     pub(super) nodes: Vec<NodeNo>,
     pub(super) working_masters: usize,
     pub(super) has_clients: bool,
 }
 
-impl Split {
+impl PartitionSummary {
     pub(super) fn has_majority(&self) -> bool {
-        let tally = |side: &Side| Tally { count: side.working_masters, masters: self.masters };
-        self.sides.iter().any(|side| tally(side).is_quorum())
+        let count =
+            |side: &SideSummary| QuorumCount { count: side.working_masters, masters: self.masters };
+        self.sides.iter().any(|side| count(side).is_quorum())
     }
 }
 
 /// The end of an outage, or its state at the end of the run.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Service {
+pub(super) struct OutageEnd {
     pub(super) slots: SlotSet,
     /// The worst state of those slots.
     pub(super) access: Access,
-    pub(super) clients: Clients,
+    pub(super) clients: ClientScope,
     pub(super) is_ongoing: bool,
     /// The most downtime of any slot, if no slot was down for the whole outage.
     pub(super) worst_slot: Option<Span>,
@@ -186,31 +187,36 @@ pub(super) struct Service {
 
 /// The clients that a fact is true for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Clients {
+pub(super) enum ClientScope {
     All,
     MajoritySide,
-    OfNewMasters,
+    UsingNewMasters,
     /// The clients that only use masters that still reach a majority.
-    OfConnectedMasters,
+    UsingConnectedMasters,
 }
 
-impl Fact<'_> {
+impl SummaryFact<'_> {
     /// Returns true for a fault or a repair.
     pub(super) fn is_fault(&self) -> bool {
-        use Fact::{Flap, Healed, Links, Nodes, Split};
-        matches!(self, Nodes(..) | Links(..) | Split(_) | Healed | Flap(_))
+        use SummaryFact::{Flap, Healed, LinkFault, NodeFault, Partitioned};
+        matches!(self, NodeFault(..) | LinkFault(..) | Partitioned(_) | Healed | Flap(_))
     }
 
     pub(super) fn is_change(&self) -> bool {
-        self.is_fault() || matches!(self, Fact::Changed(..) | Fact::Cluster(_))
+        self.is_fault()
+            || matches!(self, SummaryFact::NodeChanged(..) | SummaryFact::ClusterChanged(_))
     }
 
     /// Returns true if the sentence states the time. For other facts, the order is enough.
     pub(super) fn shows_time(&self) -> bool {
         match self {
-            Fact::Changed(_, NodeChange::Stopped | NodeChange::Started(_)) => true,
-            Fact::Cluster(ClusterChange::Merged(..)) | Fact::StepFailed(_) => true,
-            Fact::FailedWithoutSlots { .. } | Fact::Recovered(_) | Fact::Service(_) => true,
+            SummaryFact::NodeChanged(_, NodeChange::Stopped | NodeChange::Started(_)) => true,
+            SummaryFact::ClusterChanged(ClusterChange::Merged(..)) | SummaryFact::StepFailed(_) => {
+                true
+            }
+            SummaryFact::FailedWithoutSlots { .. }
+            | SummaryFact::Recovered(_)
+            | SummaryFact::ServiceState(_) => true,
             _ => self.is_fault(),
         }
     }

@@ -1,49 +1,53 @@
 //! Collects the faults and the repairs of a run.
 
-use crate::story::account::fact::{Fact, LinkEvent, NodeEvent, Side, Split, Timed};
+use crate::story::account::fact::{
+    LinkFaultEvent, NodeEvent, PartitionSummary, SideSummary, SummaryFact, TimedFact,
+};
 use crate::story::causes::is_repair;
-use crate::story::cuts::{Cuts, Sides};
-use crate::story::shard::Ledger;
-use crate::story::{Act, Story, StoryEvent};
+use crate::story::cuts::{Cuts, PartitionSides};
+use crate::story::shard::TraceCursor;
+use crate::story::{EventKind, Trace, TraceEvent};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_node::effect::{Exit, Notice};
 
 /// Returns the faults and the repairs that are not part of an operation.
-pub(super) fn collect(story: &Story<'_>) -> Vec<Timed<'static>> {
-    let mut ledger = Ledger::new(story);
+pub(super) fn collect(trace: &Trace<'_>) -> Vec<TimedFact<'static>> {
+    let mut cursor = TraceCursor::new(trace);
     let mut cuts = Cuts::default();
     let mut facts = Vec::new();
-    for (index, event) in story.turns.iter().enumerate() {
-        if story.operations().covered.contains(&index) {
+    for (index, event) in trace.events.iter().enumerate() {
+        if trace.operations().covered_events.contains(&index) {
             continue;
         }
-        let mut found = Vec::from_iter(stop(event, &story.turns[..index]));
-        if let Act::Fault(fault) = &event.act {
-            ledger.apply_until(index);
-            found.extend(of_fault(fault, &ledger));
-            found.extend(of_paths(fault, &mut cuts, &ledger));
+        let mut found = Vec::from_iter(stop_fact(event, &trace.events[..index]));
+        if let EventKind::Fault(fault) = &event.kind {
+            cursor.apply_until(index);
+            found.extend(fault_fact(fault, &cursor));
+            found.extend(path_facts(fault, &mut cuts, &cursor));
         }
-        facts.extend(found.into_iter().map(|fact| Timed::new(story, index, fact)));
+        facts.extend(found.into_iter().map(|fact| TimedFact::new(trace, index, fact)));
     }
     facts
 }
 
-fn of_fault(fault: &Fault, ledger: &Ledger<'_>) -> Option<Fact<'static>> {
-    let on_node = |node, event| Fact::Nodes(vec![node], event);
-    let on_link = |from, to, event| Fact::Links(vec![(from, to)], event);
+fn fault_fact(fault: &Fault, cursor: &TraceCursor<'_>) -> Option<SummaryFact<'static>> {
+    let on_node = |node, event| SummaryFact::NodeFault(vec![node], event);
+    let on_link = |from, to, event| SummaryFact::LinkFault(vec![(from, to)], event);
     let repairs = is_repair(fault);
 
     Some(match *fault {
-        Fault::Delay(from, to, _) if repairs => on_link(from, to, LinkEvent::DelayEnded),
-        Fault::Delay(from, to, delay) => on_link(from, to, LinkEvent::Delayed(delay.high)),
-        Fault::Loss(from, to, _) if repairs => on_link(from, to, LinkEvent::LossEnded),
-        Fault::Loss(from, to, per_mille) => on_link(from, to, LinkEvent::Lossy(per_mille)),
-        Fault::Trap((from, to, _), _) => on_link(from.into(), to.into(), LinkEvent::Intercepted),
-        Fault::Release(from, to) => on_link(from.into(), to.into(), LinkEvent::Released),
+        Fault::Delay(from, to, _) if repairs => on_link(from, to, LinkFaultEvent::DelayEnded),
+        Fault::Delay(from, to, delay) => on_link(from, to, LinkFaultEvent::Delayed(delay.high)),
+        Fault::Loss(from, to, _) if repairs => on_link(from, to, LinkFaultEvent::LossEnded),
+        Fault::Loss(from, to, per_mille) => on_link(from, to, LinkFaultEvent::Lossy(per_mille)),
+        Fault::Trap((from, to, _), _) => {
+            on_link(from.into(), to.into(), LinkFaultEvent::Intercepted)
+        }
+        Fault::Release(from, to) => on_link(from.into(), to.into(), LinkFaultEvent::Released),
 
-        Fault::Resume(node) if ledger.view.node(node).is_responsive() => return None,
-        Fault::Resume(node) if !ledger.view.node(node).is_running() => return None,
+        Fault::Resume(node) if cursor.view.node(node).is_responsive() => return None,
+        Fault::Resume(node) if !cursor.view.node(node).is_running() => return None,
         Fault::Resume(node) => on_node(node, NodeEvent::Resumed),
         Fault::Clock(node, offset) => on_node(node, NodeEvent::ClockSet(offset)),
         Fault::ClockJump(node, _) => on_node(node, NodeEvent::ClockJumped),
@@ -55,7 +59,7 @@ fn of_fault(fault: &Fault, ledger: &Ledger<'_>) -> Option<Fact<'static>> {
         Fault::Restore(node) => on_node(node, NodeEvent::DiskRestored),
         Fault::LoseDisk(node) => on_node(node, NodeEvent::DiskLost),
         Fault::Move(node, address) => {
-            let other = ledger.story.plan.roster.at(address).filter(|&other| other != node);
+            let other = cursor.trace.plan.roster.at(address).filter(|&other| other != node);
             on_node(node, NodeEvent::AddressChanged(other))
         }
 
@@ -69,12 +73,16 @@ fn of_fault(fault: &Fault, ledger: &Ledger<'_>) -> Option<Fact<'static>> {
 }
 
 /// Applies a fault to the cuts, and returns the facts on the paths that it changes.
-fn of_paths(fault: &Fault, cuts: &mut Cuts, ledger: &Ledger<'_>) -> Vec<Fact<'static>> {
+fn path_facts(
+    fault: &Fault,
+    cuts: &mut Cuts,
+    cursor: &TraceCursor<'_>,
+) -> Vec<SummaryFact<'static>> {
     if !matches!(fault, Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal) {
         return Vec::new();
     }
-    let directory = &ledger.story.plan.roster;
-    let was_split = cuts.splits(directory.all());
+    let directory = &cursor.trace.plan.roster;
+    let was_split = cuts.separates(directory.all());
     let before = cuts.paths().clone();
     let is_healed = cuts.apply(fault, directory.all());
     let changed = Vec::from_iter(before.symmetric_difference(cuts.paths()).copied());
@@ -82,55 +90,65 @@ fn of_paths(fault: &Fault, cuts: &mut Cuts, ledger: &Ledger<'_>) -> Vec<Fact<'st
         return Vec::new();
     }
     if is_healed && was_split {
-        return vec![Fact::Healed];
+        return vec![SummaryFact::Healed];
     }
 
-    let sides = split(cuts, ledger);
+    let sides = partition_summary(cuts, cursor);
     if is_repair(fault) {
-        let restored = Fact::Links(changed, LinkEvent::Restored);
-        return [restored].into_iter().chain(sides.map(Fact::StillSplit)).collect();
+        let restored = SummaryFact::LinkFault(changed, LinkFaultEvent::Restored);
+        return [restored].into_iter().chain(sides.map(SummaryFact::StillPartitioned)).collect();
     }
 
     // Other cuts do not hide the sides of a new partition.
     let mut own = Cuts::default();
     own.apply(fault, directory.all());
-    let sides = sides.or_else(|| split(&own, ledger));
-    vec![sides.map_or(Fact::Links(changed, LinkEvent::Cut), Fact::Split)]
+    let sides = sides.or_else(|| partition_summary(&own, cursor));
+    vec![
+        sides
+            .map_or(SummaryFact::LinkFault(changed, LinkFaultEvent::Cut), SummaryFact::Partitioned),
+    ]
 }
 
 /// Returns the sides, if the cuts are exactly those between several groups of nodes.
-fn split(cuts: &Cuts, ledger: &Ledger<'_>) -> Option<Split> {
+fn partition_summary(cuts: &Cuts, cursor: &TraceCursor<'_>) -> Option<PartitionSummary> {
     let mut sides = Vec::new();
-    for sites in Sides::of(cuts.paths(), &ledger.story.plan.roster)?.groups() {
+    for sites in PartitionSides::of(cuts.paths(), &cursor.trace.plan.roster)?.groups() {
         let nodes = Vec::from_iter(sites.iter().filter_map(|site| site.node()));
-        let working_masters = nodes.iter().filter(|&&node| is_working_master(node, ledger)).count();
-        sides.push(Side { nodes, working_masters, has_clients: sites.contains(&Site::Clients) });
+        let working_masters = nodes.iter().filter(|&&node| is_working_master(node, cursor)).count();
+        sides.push(SideSummary {
+            nodes,
+            working_masters,
+            has_clients: sites.contains(&Site::Clients),
+        });
     }
-    let witness = ledger.view.nodes().find(|&(node, _)| is_working_master(node, ledger));
+    let witness = cursor.view.nodes().find(|&(node, _)| is_working_master(node, cursor));
     let masters = witness.map_or(0, |(_, view)| view.voters().len());
-    sides.iter().all(|side| !side.nodes.is_empty()).then_some(Split { sides, masters })
+    sides.iter().all(|side| !side.nodes.is_empty()).then_some(PartitionSummary { sides, masters })
 }
 
 /// Returns true if a node responds, claims slots, and has not been replaced.
-fn is_working_master(node: NodeNo, ledger: &Ledger<'_>) -> bool {
-    let view = ledger.view.node(node);
+fn is_working_master(node: NodeNo, cursor: &TraceCursor<'_>) -> bool {
+    let view = cursor.view.node(node);
     let Some(id) = view.id() else { return false };
-    view.owns_slots(id) && ledger.responsive(id).is_some() && ledger.successor(id).is_none()
+    view.owns_slots(id) && cursor.responsive_node(id).is_some() && cursor.successor(id).is_none()
 }
 
 /// Returns a fact if an event stops a node. `earlier` has the events before it.
-fn stop(event: &StoryEvent, earlier: &[StoryEvent]) -> Option<Fact<'static>> {
+fn stop_fact(event: &TraceEvent, earlier: &[TraceEvent]) -> Option<SummaryFact<'static>> {
     let mut instant = earlier.iter().rev().take_while(|other| other.at == event.at);
-    let mut has_lost_power =
-        |node| instant.any(|it| matches!(it.act, Act::Fault(Fault::PowerOff(off)) if off == node));
-    let (node, how) = match event.act {
-        Act::Fault(Fault::Pause(node)) => (node, NodeEvent::Paused),
-        Act::Notice(node, Notice::DebugSleep(_)) => (node, NodeEvent::Slept),
-        Act::Crashed(node) | Act::Ended(node, Some(Exit::Crash)) => (node, NodeEvent::Crashed),
-        Act::Ended(node, Some(Exit::Fatal)) => (node, NodeEvent::Exited),
-        Act::Ended(node, None) if has_lost_power(node) => (node, NodeEvent::LostPower),
-        Act::Ended(node, None) => (node, NodeEvent::Killed),
+    let mut has_lost_power = |node| {
+        instant.any(|it| matches!(it.kind, EventKind::Fault(Fault::PowerOff(off)) if off == node))
+    };
+    let (node, how) = match event.kind {
+        EventKind::Fault(Fault::Pause(node)) => (node, NodeEvent::Paused),
+        EventKind::Notice(node, Notice::DebugSleep(_)) => (node, NodeEvent::Slept),
+        EventKind::Crashed(node) | EventKind::Exited(node, Some(Exit::Crash)) => {
+            (node, NodeEvent::Crashed)
+        }
+        EventKind::Exited(node, Some(Exit::Fatal)) => (node, NodeEvent::Exited),
+        EventKind::Exited(node, None) if has_lost_power(node) => (node, NodeEvent::LostPower),
+        EventKind::Exited(node, None) => (node, NodeEvent::Killed),
         _ => return None,
     };
-    Some(Fact::Nodes(vec![node], how))
+    Some(SummaryFact::NodeFault(vec![node], how))
 }

@@ -1,19 +1,19 @@
 //! Shortens a list of facts that is in time order.
 
-use crate::runner::failed_step::{FailedStep, FailureCause};
-use crate::story::account::fact::{Fact, LinkEvent, Timed};
+use crate::runner::failed_step::{FailedStep, StepFailureCause};
+use crate::story::account::fact::{LinkFaultEvent, SummaryFact, TimedFact};
 use crate::story::operations::{ClusterChange, FailoverFailure, NodeChange};
-use crate::story::shard::Wait;
+use crate::story::shard::PhaseKind;
 use sim_engine::network::NodeNo;
 use sim_scenario::step::{Operation, StepKind};
 use sim_store::time::Span;
 
 /// The most facts among which there is room for details.
-const DETAILED_MAX: usize = 11;
+const DETAILED_FACTS_MAX: usize = 11;
 const FAILOVER: StepKind = StepKind::Operation(Operation::Failover);
 
 /// Merges a fact into its predecessor. Returns false if they need separate sentences.
-pub(super) fn absorb<'s>(earlier: &mut Timed<'s>, next: &Timed<'s>) -> bool {
+pub(super) fn try_merge<'s>(earlier: &mut TimedFact<'s>, next: &TimedFact<'s>) -> bool {
     if earlier.at != next.at && next.fact.shows_time() {
         return false;
     }
@@ -24,26 +24,34 @@ pub(super) fn absorb<'s>(earlier: &mut Timed<'s>, next: &Timed<'s>) -> bool {
     let is_new = |nodes: &[NodeNo], more: &[NodeNo]| !more.iter().any(|node| nodes.contains(node));
 
     match (&mut earlier.fact, &next.fact) {
-        (Fact::Nodes(nodes, event), Fact::Nodes(more, other))
+        (SummaryFact::NodeFault(nodes, event), SummaryFact::NodeFault(more, other))
             if event == other && is_new(nodes, more) =>
         {
             nodes.extend(more)
         }
-        (Fact::Split(split), Fact::Obstacle(Wait::NoMajority { .. })) if !split.has_majority() => {}
-        (Fact::Links(paths, event), Fact::Links(more, other)) if event == other => {
+        (SummaryFact::Partitioned(split), SummaryFact::Obstacle(PhaseKind::NoMajority { .. }))
+            if !split.has_majority() => {}
+        (SummaryFact::LinkFault(paths, event), SummaryFact::LinkFault(more, other))
+            if event == other =>
+        {
             paths.extend(more)
         }
         // The sides are the sum of all cuts so far.
-        (Fact::Split(_) | Fact::Links(_, LinkEvent::Cut), Fact::Split(_))
-        | (Fact::Links(_, LinkEvent::Restored), Fact::Healed) => earlier.fact = next.fact.clone(),
-        (Fact::Changed(nodes, change), Fact::Changed(more, other))
+        (
+            SummaryFact::Partitioned(_) | SummaryFact::LinkFault(_, LinkFaultEvent::Cut),
+            SummaryFact::Partitioned(_),
+        )
+        | (SummaryFact::LinkFault(_, LinkFaultEvent::Restored), SummaryFact::Healed) => {
+            earlier.fact = next.fact.clone()
+        }
+        (SummaryFact::NodeChanged(nodes, change), SummaryFact::NodeChanged(more, other))
             if change == other && is_new(nodes, more) && earlier.occurrences == 1 =>
         {
             nodes.extend(more);
         }
         (
-            Fact::Failovers { winners, masters, kind },
-            Fact::Failovers { winners: winner, masters: master, kind: other },
+            SummaryFact::Failovers { winners, masters, kind },
+            SummaryFact::Failovers { winners: winner, masters: master, kind: other },
         ) if kind == other && is_new(masters, winner) && is_new(winners, master) => {
             winners.extend(winner);
             masters.extend(master);
@@ -54,22 +62,26 @@ pub(super) fn absorb<'s>(earlier: &mut Timed<'s>, next: &Timed<'s>) -> bool {
 }
 
 /// Keeps about `limit` facts, from the worst outage and from the first, and counts the others.
-pub(super) fn abridge<'s>(facts: &[Timed<'s>], limit: usize) -> Vec<Timed<'s>> {
+pub(super) fn truncate_facts<'s>(facts: &[TimedFact<'s>], limit: usize) -> Vec<TimedFact<'s>> {
     let mut facts = facts.to_vec();
-    if facts.len() > limit.min(DETAILED_MAX) {
+    if facts.len() > limit.min(DETAILED_FACTS_MAX) {
         facts.retain(|timed| !is_implied_by_failover(&timed.fact));
-        facts.dedup_by(|next, earlier| absorb(earlier, next));
+        facts.dedup_by(|next, earlier| try_merge(earlier, next));
     }
     if facts.len() <= limit {
         return facts;
     }
 
     // A chapter ends with an outage, and is kept whole so that the outage has its cause.
-    let chapters =
-        Vec::from_iter(facts.split_inclusive(|timed| matches!(timed.fact, Fact::Service(_))));
-    let severity = |chapter: &[Timed<'_>]| {
+    let chapters = Vec::from_iter(
+        facts.split_inclusive(|timed| matches!(timed.fact, SummaryFact::ServiceState(_))),
+    );
+    let severity = |chapter: &[TimedFact<'_>]| {
         let last = &chapter[chapter.len() - 1];
-        (matches!(&last.fact, Fact::Service(service) if service.is_ongoing), last.downtime)
+        (
+            matches!(&last.fact, SummaryFact::ServiceState(service) if service.is_ongoing),
+            last.downtime,
+        )
     };
     let worst = (0..chapters.len()).max_by_key(|&index| severity(chapters[index])).unwrap_or(0);
     let mut start: usize = chapters[..worst].iter().map(|chapter| chapter.len()).sum();
@@ -86,7 +98,7 @@ pub(super) fn abridge<'s>(facts: &[Timed<'s>], limit: usize) -> Vec<Timed<'s>> {
         let last = &facts[end - 1];
         if last.downtime > Span::ZERO {
             let is_cause =
-                |one: &Timed<'_>| one.fact.is_change() && one.at + last.downtime <= last.at;
+                |one: &TimedFact<'_>| one.fact.is_change() && one.at + last.downtime <= last.at;
             let cause = facts[start..end].iter().rposition(is_cause).unwrap_or(0);
             start = (start + cause).min(end - limit);
         }
@@ -104,8 +116,8 @@ pub(super) fn abridge<'s>(facts: &[Timed<'s>], limit: usize) -> Vec<Timed<'s>> {
 }
 
 /// Adds a failed step to an abridged list, in which an operation may already stand for it.
-pub(super) fn add_failure<'s>(facts: &mut Vec<Timed<'s>>, failure: &Timed<'s>) {
-    if let Fact::StepFailed(step) = failure.fact {
+pub(super) fn add_failure<'s>(facts: &mut Vec<TimedFact<'s>>, failure: &TimedFact<'s>) {
+    if let SummaryFact::StepFailed(step) = failure.fact {
         let same = facts.iter().rposition(|timed| is_failure_of(timed, step));
         match same {
             // The operation names the node, and has the time of a timeout.
@@ -116,40 +128,42 @@ pub(super) fn add_failure<'s>(facts: &mut Vec<Timed<'s>>, failure: &Timed<'s>) {
     }
 
     // The step after the failed one begins at the same time.
-    let is_earlier = |timed: &Timed<'_>| {
+    let is_earlier = |timed: &TimedFact<'_>| {
         timed.at < failure.at || timed.at == failure.at && !timed.fact.is_change()
     };
     let position = facts.iter().rposition(is_earlier).map_or(0, |index| index + 1);
     facts.insert(position, failure.clone());
 }
 
-fn is_failure_of(timed: &Timed<'_>, step: &FailedStep) -> bool {
-    let Fact::Cluster(change) = timed.fact else { return false };
+fn is_failure_of(timed: &TimedFact<'_>, step: &FailedStep) -> bool {
+    let SummaryFact::ClusterChanged(change) = timed.fact else { return false };
     match (change, step.cause) {
         (ClusterChange::FailedFailover(_, FailoverFailure::TimedOut), cause) => {
-            cause == FailureCause::FailoverExpired && timed.at >= step.at
+            cause == StepFailureCause::FailoverExpired && timed.at >= step.at
         }
-        (ClusterChange::FailedFailover(..), FailureCause::ErrorReply) => {
+        (ClusterChange::FailedFailover(..), StepFailureCause::ErrorReply) => {
             step.kind == FAILOVER && timed.at <= step.at
         }
-        (ClusterChange::FailedCommand(name), FailureCause::GaveUp) => {
+        (ClusterChange::FailedCommand(name), StepFailureCause::ClusterManagerFailed) => {
             step.name.ends_with(name) && timed.at <= step.at
         }
         _ => false,
     }
 }
 
-fn is_implied_by_failover(fact: &Fact<'_>) -> bool {
-    matches!(fact, Fact::Changed(_, NodeChange::Demoted))
-        || matches!(fact, Fact::Obstacle(wait) if wait.is_failover_pause())
+fn is_implied_by_failover(fact: &SummaryFact<'_>) -> bool {
+    matches!(fact, SummaryFact::NodeChanged(_, NodeChange::Demoted))
+        || matches!(fact, SummaryFact::Obstacle(kind) if kind.is_failover_pause())
 }
 
-fn omit<'s>(facts: &[Timed<'s>], earlier: &[Timed<'s>]) -> Vec<Timed<'s>> {
+fn omit<'s>(facts: &[TimedFact<'s>], earlier: &[TimedFact<'s>]) -> Vec<TimedFact<'s>> {
     let (mut changes, mut failovers, mut outages) = (0, 0, Vec::new());
     for timed in facts {
         match &timed.fact {
-            Fact::Failovers { winners, .. } => failovers += winners.len(),
-            Fact::Service(_) | Fact::Recovered(_) => outages.push(timed.downtime.0),
+            SummaryFact::Failovers { winners, .. } => failovers += winners.len(),
+            SummaryFact::ServiceState(_) | SummaryFact::Recovered(_) => {
+                outages.push(timed.downtime.0)
+            }
             fact if fact.is_change() => changes += timed.occurrences,
             _ => {}
         }
@@ -160,6 +174,6 @@ fn omit<'s>(facts: &[Timed<'s>], earlier: &[Timed<'s>]) -> Vec<Timed<'s>> {
         return facts.to_vec();
     }
     let are_repeats = facts.iter().all(|timed| earlier.iter().any(|one| one.fact == timed.fact));
-    let fact = Fact::Omitted { changes, failovers, outages, are_repeats };
-    vec![Timed { fact, downtime, occurrences: 1, ..facts[0] }]
+    let fact = SummaryFact::Omitted { changes, failovers, outages, are_repeats };
+    vec![TimedFact { fact, downtime, occurrences: 1, ..facts[0] }]
 }

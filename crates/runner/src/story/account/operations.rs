@@ -1,45 +1,45 @@
 //! Collects what an operator did.
 
-use crate::story::account::fact::{Fact, Timed};
-use crate::story::operations::{ClusterChange, NodeChange, Operation};
+use crate::story::account::fact::{SummaryFact, TimedFact};
+use crate::story::operations::{ClusterChange, NodeChange, RecordedOperation};
 use crate::story::phases::Outage;
-use crate::story::{Act, Story};
+use crate::story::{EventKind, Trace};
 
-pub(super) fn collect<'s>(story: &'s Story<'_>, outages: &[Outage]) -> Vec<Timed<'s>> {
+pub(super) fn collect<'s>(trace: &'s Trace<'_>, outages: &[Outage]) -> Vec<TimedFact<'s>> {
     let mut facts = Vec::new();
-    for &Operation { event, ref change } in &story.operations().done {
-        let mut push = |event, fact| facts.push(Timed::new(story, event, fact));
+    for &RecordedOperation { event, ref change } in &trace.operations().completed {
+        let mut push = |event, fact| facts.push(TimedFact::new(trace, event, fact));
         let &ClusterChange::Node(node, ref change) = change else {
-            push(event, Fact::Cluster(change));
+            push(event, SummaryFact::ClusterChanged(change));
             continue;
         };
         let NodeChange::Restarted(restart) = *change else {
-            push(event, Fact::Changed(vec![node], change.clone()));
+            push(event, SummaryFact::NodeChanged(vec![node], change.clone()));
             continue;
         };
 
         let stop = event;
-        let is_start = |act: &Act| matches!(*act, Act::Started(it, _) if it == node);
-        let later = story.turns[stop..].iter().position(|event| is_start(&event.act));
+        let is_start = |kind: &EventKind| matches!(*kind, EventKind::Started(it, _) if it == node);
+        let later = trace.events[stop..].iter().position(|event| is_start(&event.kind));
         let start = stop + later.unwrap_or(0);
-        let (from, to) = (story.turns[stop].at, story.turns[start].at);
+        let (from, to) = (trace.events[stop].at, trace.events[start].at);
 
         // A flag or a failover in between makes the stop and the start separate facts.
-        let all = &story.failures.episodes;
+        let all = &trace.failures.episodes;
         let episodes = &all[all.partition_point(|episode| episode.start < stop)..];
         let mut episodes = episodes.iter().take_while(|episode| episode.start < start);
-        let was_flagged = episodes.any(|it| it.node == node && !it.suspicions.is_empty());
+        let was_flagged = episodes.any(|it| it.node == node && !it.pfail_events.is_empty());
         if was_flagged
-            || story.failovers_in(from, to).iter().any(|it| (stop..start).contains(&it.event))
+            || trace.failovers_in(from, to).iter().any(|it| (stop..start).contains(&it.event))
         {
-            push(stop, Fact::Changed(vec![node], NodeChange::Stopped));
-            push(start, Fact::Changed(vec![node], NodeChange::Started(restart.comeback)));
+            push(stop, SummaryFact::NodeChanged(vec![node], NodeChange::Stopped));
+            push(start, SummaryFact::NodeChanged(vec![node], NodeChange::Started(restart.changes)));
             continue;
         }
 
         let next = outages.get(outages.partition_point(|outage| outage.to < from));
         let event = if next.is_some_and(|outage| outage.to < to) { start } else { stop };
-        push(event, Fact::Changed(vec![node], NodeChange::Restarted(restart)));
+        push(event, SummaryFact::NodeChanged(vec![node], NodeChange::Restarted(restart)));
     }
     facts
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::story::Story;
-use crate::story::account::fact::Clients;
-use crate::story::account::sentences::Printer;
-use crate::story::account::{faults, length, service, suspicions};
-use crate::story::narration::{Names, duration};
-use crate::story::phases::{Outage, Phase, Wait};
+use crate::story::Trace;
+use crate::story::account::fact::ClientScope;
+use crate::story::account::sentences::FactPrinter;
+use crate::story::account::{faults, format_duration, service, suspicions};
+use crate::story::narration::{DisplayNames, duration};
+use crate::story::phases::{Outage, OutagePhase, PhaseKind};
 use crate::story::shard::{Failover, FailoverKind};
 use sim_engine::service::{DownReason, UnavailableCause};
 use sim_engine::world::observe::LONG_STALL;
@@ -15,41 +15,46 @@ use sim_store::time::{Span, Time};
 
 /// Returns a sentence on the longest phase of the outage at a time, if the protocol causes that.
 #[must_use]
-pub fn longest_phase(story: &Story<'_>, at: Time, names: &Names) -> Option<String> {
-    let phase = Outage::at(story, at)?.steps().into_iter().max_by_key(Phase::length)?;
-    if matches!(phase.wait, Wait::Obstacle(_) | Wait::Unexplained) {
+pub fn longest_phase_remark(trace: &Trace<'_>, at: Time, names: &DisplayNames) -> Option<String> {
+    let phase =
+        Outage::at(trace, at)?.rounded_phases().into_iter().max_by_key(OutagePhase::length)?;
+    if matches!(phase.kind, PhaseKind::Obstacle(_) | PhaseKind::Unexplained) {
         return None;
     }
-    let name = phase.wait.name();
+    let name = phase.kind.name();
     Some(format!(
         "The longest phase is `{name}` ({}): {}.",
-        length(phase.length()),
-        phase.wait.reason(names)
+        format_duration(phase.length()),
+        phase.kind.reason(names)
     ))
 }
 
 /// Returns a remark on what the phases leave out about failure detection: masters that were
 /// replaced although they were running, or else the flags that led nowhere.
 #[must_use]
-pub fn detection_remark(story: &Story<'_>, outages: &[Outage], names: &Names) -> Option<String> {
-    let failovers = &story.failures.failovers;
+pub fn detection_remark(
+    trace: &Trace<'_>,
+    outages: &[Outage],
+    names: &DisplayNames,
+) -> Option<String> {
+    let failovers = &trace.failures.failovers;
     if !failovers.is_empty() {
-        return live_masters(failovers, names);
+        return live_master_remark(failovers, names);
     }
 
     // The phases may already say why a failover did not happen.
-    let mut waits = outages.iter().flat_map(|outage| &outage.phases).map(|phase| phase.wait);
-    if outages.is_empty() || waits.any(|wait| wait.is_about_failover()) {
+    let mut kinds = outages.iter().flat_map(|outage| &outage.phases).map(|phase| phase.kind);
+    if outages.is_empty() || kinds.any(|kind| kind.is_about_failover()) {
         return None;
     }
-    let closest = suspicions::collect(story).into_iter().next()?;
-    Some(Printer::new(story, names).print(&[closest.fact], &[]))
+    let closest = suspicions::collect(trace).into_iter().next()?;
+    Some(FactPrinter::new(trace, names).print(&[closest.fact], &[]))
 }
 
 /// Returns sentences on the harm that the phases do not show.
 #[must_use]
-pub fn remarks(story: &Story<'_>, names: &Names) -> Vec<String> {
-    let record = &story.service;
+pub fn remarks(trace: &Trace<'_>, names: &DisplayNames) -> Vec<String> {
+    let record = &trace.service;
     let mut sentences = Vec::new();
     let all = record.majority_history().downtime();
     let uncovered = all.filter(|period| {
@@ -62,9 +67,10 @@ pub fn remarks(story: &Story<'_>, names: &Names) -> Vec<String> {
         let nodes = uncovered.periods().iter().filter_map(|period| period.service.node);
         let mut nodes = Vec::from_iter(BTreeSet::from_iter(nodes));
         nodes.retain(|&node| uncovered.total() < own(node) + LONG_STALL);
-        let who = if nodes.is_empty() { "at least one master".into() } else { names.list(&nodes) };
+        let subject =
+            if nodes.is_empty() { "at least one master".into() } else { names.list(&nodes) };
         sentences.push(format!(
-            "For {}{scope}, {who} refused all keys (cluster-require-full-coverage).",
+            "For {}{scope}, {subject} refused all keys (cluster-require-full-coverage).",
             duration(uncovered.total())
         ));
     }
@@ -73,20 +79,23 @@ pub fn remarks(story: &Story<'_>, names: &Names) -> Vec<String> {
     if let Some(doomed) = longest_doomed.filter(|period| period.length() >= LONG_STALL) {
         sentences.push(format!(
             "A client that stayed with {} would have lost {} of writes.",
-            names.of_node(doomed.node),
+            names.name(doomed.node),
             duration(doomed.length())
         ));
     }
 
     let downtime = record.clients.downtime();
-    if service::differ(&all, &downtime) {
+    if service::differ_noticeably(&all, &downtime) {
         let ending = if downtime.is_ongoing() { ", until the run ended" } else { "" };
-        let faults = faults::collect(story);
-        let others = match service::clients_of_majority(story, &faults, Time::ZERO, story.ended) {
-            Clients::MajoritySide => "did not move to the majority side",
-            Clients::OfNewMasters => "did not move to the new masters",
-            Clients::OfConnectedMasters | Clients::All => "stayed with their masters",
-        };
+        let faults = faults::collect(trace);
+        let others =
+            match service::majority_client_scope(trace, &faults, Time::ZERO, trace.ended_at) {
+                ClientScope::MajoritySide => "did not move to the majority side",
+                ClientScope::UsingNewMasters => "did not move to the new masters",
+                ClientScope::UsingConnectedMasters | ClientScope::All => {
+                    "stayed with their masters"
+                }
+            };
         let amount = match downtime.total() {
             Span::ZERO => "no".to_owned(),
             total => format!("{} of", duration(total)),
@@ -97,14 +106,14 @@ pub fn remarks(story: &Story<'_>, names: &Names) -> Vec<String> {
 }
 
 /// Returns a sentence on the masters that were replaced although they were running.
-fn live_masters(failovers: &[Failover], names: &Names) -> Option<String> {
+fn live_master_remark(failovers: &[Failover], names: &DisplayNames) -> Option<String> {
     // A takeover ignores the state of the master.
     let elections = failovers.iter().filter(|failover| failover.kind != FailoverKind::Takeover);
-    let live = Vec::from_iter(elections.filter(|failover| failover.is_of_live_master));
+    let live = Vec::from_iter(elections.filter(|failover| failover.was_master_alive));
     Some(match live[..] {
         [] => return None,
         [&Failover { master: Some(master), .. }] => {
-            format!("{} was still running when it was replaced.", names.of_node(master))
+            format!("{} was still running when it was replaced.", names.name(master))
         }
         _ => format!("In {} of the failovers, the master was still running.", live.len()),
     })

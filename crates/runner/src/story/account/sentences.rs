@@ -1,12 +1,12 @@
 //! Prints facts, one short sentence for each.
 
-use crate::story::account::fact::{Clients, Fact, Service, Timed};
-use crate::story::account::{length, phrases};
-use crate::story::narration::{Names, duration, join, the_slots, verb};
+use crate::story::account::fact::{ClientScope, OutageEnd, SummaryFact, TimedFact};
+use crate::story::account::{format_duration, phrases};
+use crate::story::narration::{DisplayNames, duration, join, slots_phrase, verb};
 use crate::story::narrator::sentence;
-use crate::story::shard::{FailoverKind, Tally};
-use crate::story::timeline::annotations::Hindsight;
-use crate::story::{Story, data_loss, service_text};
+use crate::story::shard::{FailoverKind, QuorumCount};
+use crate::story::timeline::annotations::TimelineAnnotations;
+use crate::story::{Trace, data_loss, service_text};
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_engine::world::observe::LONG_STALL;
@@ -18,40 +18,40 @@ use sim_store::time::{Span, Time};
 /// With more times than this, "after" could be taken to count from the previous sentence.
 const RELATIVE_TIMES_MAX: usize = 2;
 
-pub(super) struct Printer<'a> {
-    story: &'a Story<'a>,
-    names: &'a Names,
+pub(super) struct FactPrinter<'a> {
+    trace: &'a Trace<'a>,
+    names: &'a DisplayNames,
     /// All times count from this one, as those of the timeline's rows do.
-    zero: Time,
+    time_origin: Time,
 }
 
-enum Text {
+enum FactText {
     /// A predicate, with the nodes that it agrees with. Without nodes, it is a whole clause.
-    About(Vec<NodeNo>, String),
+    Predicate(Vec<NodeNo>, String),
     /// Complete sentences that other reports share, if there are any.
-    Shared(Option<String>),
+    Sentences(Option<String>),
 }
 
-impl<'a> Printer<'a> {
-    pub(super) fn new(story: &'a Story<'a>, names: &'a Names) -> Printer<'a> {
-        Printer { story, names, zero: Hindsight::of(story).zero(story) }
+impl<'a> FactPrinter<'a> {
+    pub(super) fn new(trace: &'a Trace<'a>, names: &'a DisplayNames) -> FactPrinter<'a> {
+        FactPrinter { trace, names, time_origin: TimelineAnnotations::of(trace).time_origin(trace) }
     }
 
-    pub(super) fn print(&self, conditions: &[Fact<'_>], facts: &[Timed<'_>]) -> String {
+    pub(super) fn print(&self, conditions: &[SummaryFact<'_>], facts: &[TimedFact<'_>]) -> String {
         // Each entry has the subjects and the predicates of one sentence.
         let mut sentences: Vec<(Vec<NodeNo>, Vec<String>)> = Vec::new();
         let mut add = |text, continuation| {
-            if let Some(Text::About(nodes, predicate)) = continuation
+            if let Some(FactText::Predicate(nodes, predicate)) = continuation
                 && !nodes.is_empty()
                 && let Some((_, predicates)) = sentences.last_mut().filter(|last| last.0 == nodes)
             {
                 return predicates.push(predicate);
             }
             sentences.push(match text {
-                Text::About(nodes, text) if !nodes.is_empty() => (nodes, vec![text]),
-                Text::About(_, clause) => (vec![], vec![sentence(&clause, self.names)]),
-                Text::Shared(Some(text)) => (vec![], vec![text]),
-                Text::Shared(None) => return,
+                FactText::Predicate(nodes, text) if !nodes.is_empty() => (nodes, vec![text]),
+                FactText::Predicate(_, clause) => (vec![], vec![sentence(&clause, self.names)]),
+                FactText::Sentences(Some(text)) => (vec![], vec![text]),
+                FactText::Sentences(None) => return,
             });
         };
 
@@ -59,29 +59,30 @@ impl<'a> Printer<'a> {
             add(self.text(fact, "", None), None);
         }
         let is_relative = self.is_relative(facts);
-        let mut previous: Option<&Timed<'_>> = None;
+        let mut previous: Option<&TimedFact<'_>> = None;
         for timed in facts {
             let time = self.time(timed);
             let when = match &time {
-                Some(time) if is_relative && *time == length(Span::ZERO) => String::new(),
+                Some(time) if is_relative && *time == format_duration(Span::ZERO) => String::new(),
                 Some(time) if is_relative => format!(" after {time}"),
                 Some(time) => format!(" at {time}"),
                 None if timed.occurrences > 1 => format!(" {} times", timed.occurrences),
                 None => String::new(),
             };
             // The time is also the length of an outage that began at zero.
-            let downtime = Some(timed.downtime).filter(|&span| time != Some(length(span)));
+            let downtime = Some(timed.downtime).filter(|&span| time != Some(format_duration(span)));
 
             // A sentence states at most one time, which must hold for all of its predicates.
-            let is_simultaneous =
-                |one: &Timed<'_>| self.time(one) == time || time.is_none() && one.at == timed.at;
+            let is_simultaneous = |one: &TimedFact<'_>| {
+                self.time(one) == time || time.is_none() && one.at == timed.at
+            };
             let may_continue = timed.occurrences == 1 && previous.is_some_and(is_simultaneous);
             let continuation = may_continue.then(|| self.text(&timed.fact, "", downtime));
             add(self.text(&timed.fact, &when, downtime), continuation);
             previous = Some(timed);
         }
 
-        let list = |nodes: &[NodeNo]| self.names.list_with_group(nodes, &self.story.plan.roster);
+        let list = |nodes: &[NodeNo]| self.names.list_with_group(nodes, &self.trace.plan.roster);
         let texts = sentences.into_iter().map(|(subjects, predicates)| match &subjects[..] {
             [] => predicates.concat(),
             nodes => format!("{} {}.", list(nodes), join(predicates, "and")),
@@ -90,80 +91,92 @@ impl<'a> Printer<'a> {
     }
 
     /// Returns the time that the sentence for a fact states. The cluster's startup has none.
-    fn time(&self, timed: &Timed<'_>) -> Option<String> {
-        (timed.fact.shows_time() && timed.at >= self.zero)
-            .then(|| length(timed.at.since(self.zero)))
+    fn time(&self, timed: &TimedFact<'_>) -> Option<String> {
+        (timed.fact.shows_time() && timed.at >= self.time_origin)
+            .then(|| format_duration(timed.at.since(self.time_origin)))
     }
 
     /// Returns true if a few times can follow the first sentence with "after". Otherwise, all are
     /// stated with "at".
-    fn is_relative(&self, events: &[Timed<'_>]) -> bool {
-        let zero = length(Span::ZERO);
+    fn is_relative(&self, events: &[TimedFact<'_>]) -> bool {
+        let zero = format_duration(Span::ZERO);
         let later = events.iter().filter_map(|timed| self.time(timed)).filter(|time| *time != zero);
         events.first().is_some_and(|first| self.time(first).is_some_and(|time| time == zero))
             && later.count() <= RELATIVE_TIMES_MAX
-            && !events
-                .iter()
-                .any(|timed| matches!(timed.fact, Fact::Omitted { .. } | Fact::Flap(_)))
+            && !events.iter().any(|timed| {
+                matches!(timed.fact, SummaryFact::Omitted { .. } | SummaryFact::Flap(_))
+            })
     }
 
     /// Returns the words for a fact. `when` is the phrase for its time or its frequency.
-    fn text(&self, fact: &Fact<'_>, when: &str, downtime: Option<Span>) -> Text {
-        let Printer { story, names, .. } = *self;
-        let name = |node: &NodeNo| names.of_node(*node);
-        let about = |nodes: &[NodeNo], predicate| Text::About(nodes.to_vec(), predicate);
-        let timed = |(nodes, text): (_, String)| Text::About(nodes, text + when);
+    fn text(&self, fact: &SummaryFact<'_>, when: &str, downtime: Option<Span>) -> FactText {
+        let FactPrinter { trace, names, .. } = *self;
+        let name = |node: &NodeNo| names.name(*node);
+        let about = |nodes: &[NodeNo], predicate| FactText::Predicate(nodes.to_vec(), predicate);
+        let timed = |(nodes, text): (_, String)| FactText::Predicate(nodes, text + when);
         let was = |nodes: &[NodeNo]| verb(nodes.len(), "was", "were");
 
         let clause = match fact {
-            Fact::Defect(defect) => {
+            SummaryFact::Defect(defect) => {
                 format!("the defect `{}` was injected: {}", defect.name(), defect.description())
             }
-            Fact::ShortTimeout { round_trip, timeout } => format!(
+            SummaryFact::ShortTimeout { round_trip, timeout } => format!(
                 "a round trip takes up to {}, which is too long for the node timeout of {}",
                 duration(*round_trip),
                 duration(*timeout)
             ),
 
-            Fact::Nodes(nodes, event) => {
+            SummaryFact::NodeFault(nodes, event) => {
                 return about(nodes, phrases::node_event(*event, nodes.len(), names) + when);
             }
-            Fact::Links(paths, event) => phrases::link_event(paths, *event, names) + when,
-            Fact::Split(split) => match &split.sides[..] {
+            SummaryFact::LinkFault(paths, event) => {
+                phrases::link_event(paths, *event, names) + when
+            }
+            SummaryFact::Partitioned(split) => match &split.sides[..] {
                 [one, _] if one.nodes.len() == 1 && !one.has_clients && split.has_majority() => {
                     return about(&one.nodes, format!("was cut off{when}"));
                 }
-                _ => format!("the network was split{when} into {}", phrases::sides(split, names)),
+                _ => format!(
+                    "the network was split{when} into {}",
+                    phrases::describe_sides(split, names)
+                ),
             },
-            Fact::StillSplit(split) => {
-                format!("the sides were now {}", phrases::sides(split, names))
+            SummaryFact::StillPartitioned(split) => {
+                format!("the sides were now {}", phrases::describe_sides(split, names))
             }
-            Fact::Healed => format!("the partition healed{when}"),
-            Fact::Flap(flap) => {
+            SummaryFact::Healed => format!("the partition healed{when}"),
+            SummaryFact::Flap(flap) => {
                 let when = format!(
                     " {} times between {} and {} (for up to {} each)",
-                    flap.times,
-                    length(flap.from.since(self.zero)),
-                    length(flap.to.since(self.zero)),
-                    length(flap.longest)
+                    flap.count,
+                    format_duration(flap.from.since(self.time_origin)),
+                    format_duration(flap.to.since(self.time_origin)),
+                    format_duration(flap.longest)
                 );
                 return self.text(&flap.cut, &when, None);
             }
 
-            Fact::Changed(nodes, change) => {
+            SummaryFact::NodeChanged(nodes, change) => {
                 return about(nodes, phrases::node_change(change, nodes.len(), names) + when);
             }
-            Fact::Cluster(change) => return timed(phrases::cluster_change(change, names)),
-            Fact::StepFailed(step) => return Text::Shared(Some(step.sentence(when))),
-            Fact::MoreStepsFailed(more) => format!("{} failed", plural(*more, "more step")),
+            SummaryFact::ClusterChanged(change) => {
+                return timed(phrases::cluster_change(change, names));
+            }
+            SummaryFact::StepFailed(step) => return FactText::Sentences(Some(step.sentence(when))),
+            SummaryFact::MoreStepsFailed(more) => format!("{} failed", plural(*more, "more step")),
 
-            Fact::Suspected { nodes, peak } => {
-                format!("{} {} flagged as PFAIL{}", names.list(nodes), was(nodes), shortfall(*peak))
+            SummaryFact::Suspected { nodes, peak_flags } => {
+                format!(
+                    "{} {} flagged as PFAIL{}",
+                    names.list(nodes),
+                    was(nodes),
+                    explain_missing_quorum(*peak_flags)
+                )
             }
-            Fact::NotReplaced { master, wait } => {
-                format!("{} was marked as FAIL, but {}", name(master), wait.reason(names))
+            SummaryFact::NotReplaced { master, reason } => {
+                format!("{} was marked as FAIL, but {}", name(master), reason.reason(names))
             }
-            Fact::FailedWithoutSlots { nodes, orphan } => {
+            SummaryFact::FailedWithoutSlots { nodes, orphan } => {
                 let orphan =
                     orphan.map(|it| format!(", and {} had no other working replica", name(&it)));
                 format!(
@@ -173,65 +186,71 @@ impl<'a> Printer<'a> {
                     orphan.unwrap_or_default()
                 )
             }
-            Fact::ReplicationCut { master, replica } => format!(
+            SummaryFact::ReplicationCut { master, replica } => format!(
                 "while the link was cut, no writes passed from {} to the replica {}",
                 name(master),
                 name(replica)
             ),
-            Fact::Failovers { winners, masters, kind } => {
+            SummaryFact::Failovers { winners, masters, kind } => {
                 let masters =
                     if masters.is_empty() { "a master".into() } else { names.list(masters) };
-                return about(winners, format!("replaced {masters}{}", means(*kind)));
+                return about(winners, format!("replaced {masters}{}", failover_method(*kind)));
             }
-            Fact::Obstacle(wait) => return timed(wait.as_past(names)),
-            Fact::Recovered(service) | Fact::Service(service) => {
-                change_in_service(service, when, downtime)
+            SummaryFact::Obstacle(reason) => return timed(reason.describe_in_past_tense(names)),
+            SummaryFact::Recovered(end) | SummaryFact::ServiceState(end) => {
+                describe_service_change(end, when, downtime)
             }
 
-            &Fact::Omitted { changes, failovers, outages, are_repeats } => {
+            &SummaryFact::Omitted { changes, failovers, outages, are_repeats } => {
                 let counts = [(changes, "step"), (failovers, "failover"), (outages, "outage")];
                 let parts = counts.iter().filter(|&&(number, _)| number > 0);
                 let list = join(parts.map(|&(number, noun)| plural(number, noun)).collect(), "and");
-                let total = downtime.filter(|_| outages > 0).map(|it| format!(" ({})", length(it)));
+                let total = downtime
+                    .filter(|_| outages > 0)
+                    .map(|it| format!(" ({})", format_duration(it)));
                 let kind = if are_repeats { ", all like those before" } else { "" };
                 format!("not shown here: {list}{}{kind}", total.unwrap_or_default())
             }
 
-            Fact::Unheard { winner, unaware } => format!(
+            SummaryFact::UnannouncedPromotion { winner, unaware_nodes } => format!(
                 "{} had only just been promoted, and {} had not yet heard of that",
                 name(winner),
-                names.list(unaware)
+                names.list(unaware_nodes)
             ),
-            Fact::Spared(slots) => {
+            SummaryFact::UnaffectedSlots(slots) => {
                 let share = (f64::from(*slots) * 100.0 / f64::from(SLOTS)).round().clamp(1.0, 99.0);
                 format!("{share}% of the slots were served throughout")
             }
-            Fact::NoTimeout => "no node timed out on a peer (cluster-node-timeout)".into(),
-            Fact::NoFailover => "no failover happened".into(),
-            Fact::BriefDowntime => {
-                return Text::Shared(Some(service_text::summary(&story.service.clients)));
+            SummaryFact::NoTimeout => "no node timed out on a peer (cluster-node-timeout)".into(),
+            SummaryFact::NoFailover => "no failover happened".into(),
+            SummaryFact::BriefDowntime => {
+                return FactText::Sentences(Some(service_text::summary(&trace.service.clients)));
             }
-            Fact::SeveralClusters => {
+            SummaryFact::SeveralClusters => {
                 "a slot counts as served if any of the clusters served it".into()
             }
-            Fact::SplitBrain => return Text::Shared(split_brain(story, names)),
-            Fact::WritesKept => "no acknowledged write was lost".into(),
-            Fact::FateOfKeys => return Text::Shared(data_loss::summary(story, names)),
-            Fact::Unfinished(item) => phrases::unfinished(item, names),
-            Fact::MoreUnfinished(more) => {
+            SummaryFact::SplitBrain => {
+                return FactText::Sentences(describe_split_brain(trace, names));
+            }
+            SummaryFact::NoWritesLost => "no acknowledged write was lost".into(),
+            SummaryFact::KeyLossSummary => {
+                return FactText::Sentences(data_loss::summary(trace, names));
+            }
+            SummaryFact::Unfinished(item) => phrases::describe_unfinished(item, names),
+            SummaryFact::MoreUnfinished(more) => {
                 format!("{} remained unfinished", plural(*more, "more change"))
             }
-            Fact::OpenSlots => {
-                let is = verb(story.open_slots.len().into(), "is", "are");
-                format!("{} {is} still open", the_slots(&story.open_slots))
+            SummaryFact::OpenSlots => {
+                let is = verb(trace.open_slots.len().into(), "is", "are");
+                format!("{} {is} still open", slots_phrase(&trace.open_slots))
             }
         };
         about(&[], clause)
     }
 }
 
-fn change_in_service(service: &Service, when: &str, downtime: Option<Span>) -> String {
-    let slots = the_slots(&service.slots);
+fn describe_service_change(service: &OutageEnd, when: &str, downtime: Option<Span>) -> String {
+    let slots = slots_phrase(&service.slots);
     let was = verb(service.slots.len().into(), "was", "were");
     let state = match (service.access, service.is_ongoing) {
         (Access::WritesRefused(_), false) => format!("writes to {slots} were accepted again"),
@@ -247,21 +266,21 @@ fn change_in_service(service: &Service, when: &str, downtime: Option<Span>) -> S
     };
     let end = if service.is_ongoing { " when the run ended" } else { "" };
     let scope = match service.clients {
-        Clients::All => "",
-        Clients::MajoritySide => "on the majority side, ",
-        Clients::OfNewMasters => "for clients that moved to the new masters, ",
-        Clients::OfConnectedMasters => "for clients that avoided the cut-off masters, ",
+        ClientScope::All => "",
+        ClientScope::MajoritySide => "on the majority side, ",
+        ClientScope::UsingNewMasters => "for clients that moved to the new masters, ",
+        ClientScope::UsingConnectedMasters => "for clients that avoided the cut-off masters, ",
     };
     let noun =
         if let Access::WritesPostponed(_) = service.access { "a delay" } else { "an outage" };
-    let span = downtime.map(|span| format!(" ({noun} of {})", length(span)));
+    let span = downtime.map(|span| format!(" ({noun} of {})", format_duration(span)));
     let worst = service.worst_slot.map(|time| {
-        format!(". No slot was unavailable for more than {} of that time", length(time))
+        format!(". No slot was unavailable for more than {} of that time", format_duration(time))
     });
     format!("{scope}{state}{end}{when}{}{}", span.unwrap_or_default(), worst.unwrap_or_default())
 }
 
-fn means(kind: FailoverKind) -> &'static str {
+fn failover_method(kind: FailoverKind) -> &'static str {
     match kind {
         FailoverKind::Automatic => " by election",
         FailoverKind::Manual(ManualFailoverKind::Coordinated) => " by CLUSTER FAILOVER",
@@ -273,8 +292,8 @@ fn means(kind: FailoverKind) -> &'static str {
 }
 
 /// Returns the reason why PFAIL flags did not lead to FAIL.
-fn shortfall(peak: Tally) -> String {
-    let Tally { count, masters } = peak;
+fn explain_missing_quorum(peak: QuorumCount) -> String {
+    let QuorumCount { count, masters } = peak;
     match count {
         0 => ", but not by a master that counts towards the quorum".into(),
         // In some versions, the flags of masters without slots count too.
@@ -284,27 +303,27 @@ fn shortfall(peak: Tally) -> String {
                 " by {count} of {masters} masters, but no node collected a quorum of their reports"
             )
         }
-        _ => format!(", but never by more than {}", peak.against_quorum()),
+        _ => format!(", but never by more than {}", peak.compare_with_quorum()),
     }
 }
 
 /// Returns a sentence on the slots that two masters served at once, if there are any.
-fn split_brain(story: &Story<'_>, names: &Names) -> Option<String> {
-    let contests = story.contests().iter().filter(|contest| contest.overlap > Span::ZERO);
-    let longest = contests.clone().max_by_key(|contest| contest.overlap)?;
+fn describe_split_brain(trace: &Trace<'_>, names: &DisplayNames) -> Option<String> {
+    let periods = trace.dual_master_periods().iter().filter(|period| period.overlap > Span::ZERO);
+    let longest = periods.clone().max_by_key(|period| period.overlap)?;
     if longest.overlap < LONG_STALL {
         return None;
     }
     let mut slots = SlotSet::default();
-    for contest in contests.clone() {
-        slots.union_with(&contest.slots);
+    for period in periods.clone() {
+        slots.union_with(&period.slots);
     }
 
-    let (winner, loser) = (names.of_node(longest.winner), names.of_node(longest.loser));
+    let (winner, loser) = (names.name(longest.winner), names.name(longest.loser));
     let time = duration(longest.overlap);
-    let slots = the_slots(&slots);
+    let slots = slots_phrase(&slots);
     let mut text = format!("Split brain: two masters at once served {slots} for up to {time}");
-    if contests.clone().any(|contest| contest.lasts) {
+    if periods.clone().any(|period| period.is_ongoing) {
         text += ", until the run ended";
     }
 

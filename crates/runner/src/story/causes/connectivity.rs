@@ -1,8 +1,8 @@
 //! Determines why two nodes lost or regained contact with each other.
 
-use crate::story::Act;
+use crate::story::EventKind;
 use crate::story::causes::facts::{Fact, is_repair};
-use crate::story::causes::{ReplyWait, Silence, Tracer};
+use crate::story::causes::{CauseTracer, NoReplyCause, ReplyWait};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_node::effect::notice::PfailReason;
@@ -16,7 +16,7 @@ enum PathEffect {
     Open,
 }
 
-impl Tracer<'_> {
+impl CauseTracer<'_> {
     /// Finds out why a node flags a peer as PFAIL, after `elapsed` on its own clock.
     pub(super) fn cause_of_suspicion(
         &self,
@@ -25,8 +25,8 @@ impl Tracer<'_> {
         elapsed: Millis,
         timeout: Millis,
     ) -> Vec<usize> {
-        let now = self.story.turns[self.position].at;
-        let outages = self.outages(node, peer, Time(now.0.saturating_sub(elapsed.span().0)));
+        let now = self.trace.events[self.position].at;
+        let outages = self.outage_events(node, peer, Time(now.0.saturating_sub(elapsed.span().0)));
         if !outages.is_empty() {
             return outages;
         }
@@ -39,14 +39,14 @@ impl Tracer<'_> {
             since,
             active_after: since,
             now,
-            position: self.position,
+            event_count: self.position,
         };
         let mut returns =
             self.facts.latest_of([Fact::StartedOrResumed(node), Fact::StartedOrResumed(peer)]);
-        returns.retain(|&event| self.story.turns[event].at >= since);
+        returns.retain(|&event| self.trace.events[event].at >= since);
 
-        match wait.impairment(self.story) {
-            Some(found) if found.silence == Silence::StaleAddress => {
+        match wait.impairment(self.trace) {
+            Some(found) if found.cause == NoReplyCause::StaleAddress => {
                 self.stale_addresses(node, peer)
             }
             Some(found) if returns.is_empty() || found.is_sufficient(&wait) => {
@@ -55,39 +55,39 @@ impl Tracer<'_> {
             // One of the nodes was down or paused for a part of the wait.
             _ if !returns.is_empty() => returns,
             // Several slight faults can add up.
-            _ => self.last_disturbance(node, peer),
+            _ => self.last_impairment(node, peer),
         }
     }
 
     /// Finds out why a replication link, a migration or a manual failover has had no reply from a
     /// peer since the given time. These do not depend on the node timeout.
     pub(super) fn cause_of_timeout(&self, node: NodeNo, peer: NodeNo, since: Time) -> Vec<usize> {
-        let outages = self.outages(node, peer, since);
-        if outages.is_empty() { self.last_disturbance(node, peer) } else { outages }
+        let outages = self.outage_events(node, peer, since);
+        if outages.is_empty() { self.last_impairment(node, peer) } else { outages }
     }
 
     /// Returns the events that took a peer down, or cut it off at any time since `since`.
-    fn outages(&self, node: NodeNo, peer: NodeNo, since: Time) -> Vec<usize> {
+    fn outage_events(&self, node: NodeNo, peer: NodeNo, since: Time) -> Vec<usize> {
         // Each of these is sufficient by itself. Keep those that began first.
         let mut explanations = vec![
             Vec::from_iter(self.down_since(peer)),
-            self.cuts(node, peer, since),
-            self.cuts(peer, node, since),
+            self.cut_events(node, peer, since),
+            self.cut_events(peer, node, since),
         ];
         explanations.retain(|events| !events.is_empty());
         if let Some(first_event) = explanations.iter().map(|events| events[0]).min() {
-            let earliest_time = self.story.turns[first_event].at;
-            explanations.retain(|events| self.story.turns[events[0]].at == earliest_time);
+            let earliest_time = self.trace.events[first_event].at;
+            explanations.retain(|events| self.trace.events[events[0]].at == earliest_time);
         }
         explanations.concat()
     }
 
     fn stale_addresses(&self, node: NodeNo, peer: NodeNo) -> Vec<usize> {
-        self.facts.each_of([Fact::StaleAddress(node, peer), Fact::StaleAddress(peer, node)])
+        self.facts.latest_of_each([Fact::StaleAddress(node, peer), Fact::StaleAddress(peer, node)])
     }
 
     /// Returns the stale addresses of two nodes, or else the last event that delayed their messages.
-    fn last_disturbance(&self, node: NodeNo, peer: NodeNo) -> Vec<usize> {
+    fn last_impairment(&self, node: NodeNo, peer: NodeNo) -> Vec<usize> {
         let stale_addresses = self.stale_addresses(node, peer);
         if !stale_addresses.is_empty() {
             return stale_addresses;
@@ -99,7 +99,7 @@ impl Tracer<'_> {
                 Fact::Stalled(from),
                 Fact::StartedOrResumed(from),
                 Fact::Degraded(from),
-                Fact::Sleep(from),
+                Fact::DebugSleep(from),
                 Fact::PathImpaired(from, to),
             ]
         });
@@ -108,11 +108,11 @@ impl Tracer<'_> {
 
     /// Returns the faults that cut the path from `from` to `to`, oldest first, if it was cut at any
     /// time since `since`. Overlapping cuts all count, because the first may have ended already.
-    fn cuts(&self, from: NodeNo, to: NodeNo, since: Time) -> Vec<usize> {
+    fn cut_events(&self, from: NodeNo, to: NodeNo, since: Time) -> Vec<usize> {
         let mut cuts = Vec::new();
         for &at in self.facts.cuts.iter().rev() {
-            let event = &self.story.turns[at];
-            let Act::Fault(fault) = &event.act else { continue };
+            let event = &self.trace.events[at];
+            let EventKind::Fault(fault) = &event.kind else { continue };
             match path_effect(fault, from, to) {
                 Some(PathEffect::Cut) => cuts.push(at),
                 Some(PathEffect::Open) if !cuts.is_empty() || event.at < since => break,
@@ -127,9 +127,9 @@ impl Tracer<'_> {
     /// since been cleared are ignored.
     pub(super) fn first_failure_flag(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let facts = &self.facts;
-        let since = facts.last(Fact::Cleared(node, about));
+        let since = facts.last(Fact::FlagCleared(node, about));
         let failure_flags =
-            facts.each_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
+            facts.latest_of_each([Fact::PfailSet(node, about), Fact::FailSet(node, about)]);
         let lasting =
             failure_flags.iter().copied().filter(|&at| since.is_none_or(|since| since < at));
         lasting.min().or(failure_flags.last().copied()).into_iter().collect()
@@ -139,11 +139,11 @@ impl Tracer<'_> {
     /// was just slow, so this returns the event that set the flag.
     pub(super) fn cause_of_clearing(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let flagged =
-            self.facts.latest_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
+            self.facts.latest_of([Fact::PfailSet(node, about), Fact::FailSet(node, about)]);
         let Some(peer) = self.node_with_id(about) else { return flagged };
 
         let mut recoveries =
-            self.facts.each_of([Fact::StartedOrResumed(peer), Fact::StartedOrResumed(node)]);
+            self.facts.latest_of_each([Fact::StartedOrResumed(peer), Fact::StartedOrResumed(node)]);
         recoveries.extend(self.last_heal(node, peer));
         recoveries.extend(self.last_repair(node, peer));
 
@@ -156,7 +156,7 @@ impl Tracer<'_> {
     /// Returns the latest event that opened the path between two nodes in either direction.
     fn last_heal(&self, node: NodeNo, peer: NodeNo) -> Option<usize> {
         self.facts.cuts.iter().copied().rfind(|&event| {
-            let Act::Fault(fault) = &self.story.turns[event].act else { return false };
+            let EventKind::Fault(fault) = &self.trace.events[event].kind else { return false };
             path_effect(fault, node, peer) == Some(PathEffect::Open)
                 || path_effect(fault, peer, node) == Some(PathEffect::Open)
         })
@@ -170,11 +170,13 @@ impl Tracer<'_> {
             Fact::Degraded(node),
             Fact::Degraded(peer),
         ];
-        let events = &self.story.turns;
+        let events = &self.trace.events;
         impairments
             .into_iter()
             .filter_map(|fact| self.facts.last(fact))
-            .filter(|&event| matches!(&events[event].act, Act::Fault(fault) if is_repair(fault)))
+            .filter(
+                |&event| matches!(&events[event].kind, EventKind::Fault(fault) if is_repair(fault)),
+            )
             .max()
     }
 
@@ -184,22 +186,27 @@ impl Tracer<'_> {
         let facts = &self.facts;
         let Some(node) = self.node_with_id(occupant) else { return Vec::new() };
         if self.node_with_id(about) != Some(node) {
-            return facts.each_of([Fact::Moved(node), Fact::StartedOrResumed(node)]);
+            return facts
+                .latest_of_each([Fact::AddressChanged(node), Fact::StartedOrResumed(node)]);
         }
 
         let was_reset_since_start =
             facts.last(Fact::Reset(node)) > facts.last(Fact::StartedOrResumed(node));
         if was_reset_since_start {
-            facts.each_of([Fact::Reset(node)])
+            facts.latest_of_each([Fact::Reset(node)])
         } else {
-            facts.each_of([Fact::Gone(node), Fact::Disk(node), Fact::StartedOrResumed(node)])
+            facts.latest_of_each([
+                Fact::ProcessDown(node),
+                Fact::DiskChanged(node),
+                Fact::StartedOrResumed(node),
+            ])
         }
     }
 
     /// Returns the cause of a process stall.
     pub(super) fn cause_of_stall(&self, node: NodeNo) -> Vec<usize> {
         let facts = [
-            Fact::Sleep(node),
+            Fact::DebugSleep(node),
             Fact::StartedOrResumed(node),
             Fact::Degraded(node),
             Fact::AdminCommand(node),
@@ -209,8 +216,8 @@ impl Tracer<'_> {
 }
 
 /// Returns the time from which a node that flags a peer at `flagged_at` has had no reply.
-pub(crate) fn silent_since(flagged_at: Time, why: PfailReason) -> Time {
-    match why {
+pub(crate) fn silent_since(flagged_at: Time, reason: PfailReason) -> Time {
+    match reason {
         // The node's own measure can include a jump of its clock.
         PfailReason::PingTimeout { timeout, .. } => {
             Time(flagged_at.0.saturating_sub(timeout.span().0))

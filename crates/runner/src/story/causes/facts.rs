@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::story::report_index::ReportIndex;
-use crate::story::{Act, Story, StoryEvent};
+use crate::story::{EventKind, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Delay;
 use sim_engine::world::id_map::IdMap;
@@ -17,47 +17,47 @@ use sim_store::time::Span;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fact {
     /// The process exited or was paused.
-    Gone(NodeNo),
+    ProcessDown(NodeNo),
     /// The process started or was resumed.
     StartedOrResumed(NodeNo),
     /// The process was killed or signalled to stop.
     Killed(NodeNo),
     /// A crash point was armed.
-    Armed(NodeNo),
+    CrashPointArmed(NodeNo),
     Stalled(NodeNo),
     /// A fault changed the node's disk speed, clock or address.
     Degraded(NodeNo),
-    Moved(NodeNo),
+    AddressChanged(NodeNo),
     /// The first node has a stale address for the second.
     StaleAddress(NodeNo, NodeNo),
     /// A fault changed the node's files.
-    Disk(NodeNo),
+    DiskChanged(NodeNo),
     /// The node received DEBUG SLEEP.
-    Sleep(NodeNo),
+    DebugSleep(NodeNo),
     /// Messages from the first node to the second are delayed, dropped or held.
     PathImpaired(NodeNo, NodeNo),
     /// The node flagged the peer as PFAIL.
-    Suspicion(NodeNo, NodeIx),
+    PfailSet(NodeNo, NodeIx),
     /// The node marked the peer as FAIL.
-    Failure(NodeNo, NodeIx),
+    FailSet(NodeNo, NodeIx),
     /// The node cleared the peer's PFAIL or FAIL flag.
-    Cleared(NodeNo, NodeIx),
+    FlagCleared(NodeNo, NodeIx),
     /// The node cleared the PFAIL or FAIL flag of any peer.
-    AnyCleared(NodeNo),
+    AnyFlagCleared(NodeNo),
     /// The node's cluster state changed.
-    State(NodeNo),
+    StateChanged(NodeNo),
     /// The node accepted a request for a manual failover.
     ManualFailover(NodeNo),
     ManualElection(NodeNo),
     /// The node decided to replicate another master.
-    Switched(NodeNo),
+    MasterSwitched(NodeNo),
     /// The node found another ID at the peer's address.
     AddressLost(NodeNo, NodeIx),
     /// The node removed the peer from its table.
-    Forgot(NodeNo, NodeIx),
+    PeerForgotten(NodeNo, NodeIx),
     /// The node received CLUSTER RESET.
     Reset(NodeNo),
-    Candidate(NodeNo),
+    ElectionScheduled(NodeNo),
     Election(NodeNo),
     /// The node voted for the given replica.
     Vote(NodeNo, NodeIx),
@@ -68,20 +68,20 @@ pub(super) enum Fact {
     /// The node's own role, slots or config epoch changed.
     OwnConfigChanged(NodeNo),
     /// The owner of some slots changed in the node's view.
-    Slots(NodeNo),
+    SlotOwnerChanged(NodeNo),
     /// An atomic slot migration started between the two nodes.
     Migration(NodeIx, NodeIx),
     /// The node received an admin command.
     AdminCommand(NodeNo),
-    Known(NodeNo, NodeIx),
+    PeerAdded(NodeNo, NodeIx),
 }
 
 impl Fact {
     fn flag_key(self) -> Option<(NodeNo, NodeIx, usize)> {
         match self {
-            Fact::Suspicion(node, peer) => Some((node, peer, 0)),
-            Fact::Failure(node, peer) => Some((node, peer, 1)),
-            Fact::Cleared(node, peer) => Some((node, peer, 2)),
+            Fact::PfailSet(node, peer) => Some((node, peer, 0)),
+            Fact::FailSet(node, peer) => Some((node, peer, 1)),
+            Fact::FlagCleared(node, peer) => Some((node, peer, 2)),
             _ => None,
         }
     }
@@ -125,65 +125,64 @@ impl LatestFacts {
     }
 
     /// Returns the most recent event for each of `facts`, skipping those that never occurred.
-    pub(super) fn each_of(&self, facts: impl IntoIterator<Item = Fact>) -> Vec<usize> {
+    pub(super) fn latest_of_each(&self, facts: impl IntoIterator<Item = Fact>) -> Vec<usize> {
         facts.into_iter().filter_map(|fact| self.last(fact)).collect()
     }
 
     /// Records an event. `view` is the state of the cluster before the event.
-    pub(super) fn remember(
-        &mut self,
-        story: &Story<'_>,
-        view: &View,
-        at: usize,
-        event: &StoryEvent,
-    ) {
-        if let Act::Fault(Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal) =
-            event.act
+    pub(super) fn record(&mut self, trace: &Trace<'_>, view: &View, at: usize, event: &TraceEvent) {
+        if let EventKind::Fault(
+            Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal,
+        ) = event.kind
         {
             self.cuts.push(at);
         }
-        if let Act::Notice(node, Notice::ReportAdded { suspect, reporter }) = event.act {
+        if let EventKind::Notice(node, Notice::ReportAdded { suspect, reporter }) = event.kind {
             self.reports.insert(node, suspect, reporter, at);
         }
-        for fact in facts(story, view, event) {
+        for fact in facts(trace, view, event) {
             self.insert(fact, at);
         }
     }
 }
 
-fn facts(story: &Story<'_>, view: &View, event: &StoryEvent) -> Vec<Fact> {
-    match event.act {
-        Act::Typed(_) | Act::Refused(..) | Act::Observed(..) => Vec::new(),
-        Act::Fault(ref fault) => of_fault(fault),
-        Act::Started(node, _) => vec![Fact::StartedOrResumed(node)],
-        Act::Astray { node, ref about, .. } => {
-            about.iter().map(|&about| Fact::StaleAddress(node, about)).collect()
+fn facts(trace: &Trace<'_>, view: &View, event: &TraceEvent) -> Vec<Fact> {
+    match event.kind {
+        EventKind::Input(_) | EventKind::CommandRejected(..) | EventKind::Observed(..) => {
+            Vec::new()
         }
-        Act::Crashed(node) => vec![Fact::Gone(node)],
-        Act::Ended(node, _) if view.node(node).is_responsive() => vec![Fact::Gone(node)],
-        Act::Ended(..) => Vec::new(),
-        Act::Notice(node, notice) => of_notice(story, view, node, notice),
+        EventKind::Fault(ref fault) => fault_facts(fault),
+        EventKind::Started(node, _) => vec![Fact::StartedOrResumed(node)],
+        EventKind::StaleAddresses { node, ref peers, .. } => {
+            peers.iter().map(|&about| Fact::StaleAddress(node, about)).collect()
+        }
+        EventKind::Crashed(node) => vec![Fact::ProcessDown(node)],
+        EventKind::Exited(node, _) if view.node(node).is_responsive() => {
+            vec![Fact::ProcessDown(node)]
+        }
+        EventKind::Exited(..) => Vec::new(),
+        EventKind::Notice(node, notice) => notice_facts(trace, view, node, notice),
     }
 }
 
 /// Returns the keys under which a fault is indexed, so that later events can find it as a cause.
-fn of_fault(fault: &Fault) -> Vec<Fact> {
+fn fault_facts(fault: &Fault) -> Vec<Fact> {
     match *fault {
-        Fault::Pause(node) => vec![Fact::Gone(node)],
+        Fault::Pause(node) => vec![Fact::ProcessDown(node)],
         Fault::Resume(node) => vec![Fact::StartedOrResumed(node)],
         Fault::Kill(node) | Fault::Crash(node) | Fault::Terminate(node) | Fault::PowerOff(node) => {
             vec![Fact::Killed(node)]
         }
-        Fault::Arm(node, _) => vec![Fact::Armed(node)],
+        Fault::Arm(node, _) => vec![Fact::CrashPointArmed(node)],
         Fault::Clock(node, _)
         | Fault::ClockJump(node, _)
         | Fault::Drift(node, _)
         | Fault::SlowDisk(node, _) => vec![Fact::Degraded(node)],
-        Fault::Move(node, _) => vec![Fact::Degraded(node), Fact::Moved(node)],
+        Fault::Move(node, _) => vec![Fact::Degraded(node), Fact::AddressChanged(node)],
         Fault::LoseConfig(node)
         | Fault::TearConfig(node)
         | Fault::Restore(node)
-        | Fault::LoseDisk(node) => vec![Fact::Disk(node)],
+        | Fault::LoseDisk(node) => vec![Fact::DiskChanged(node)],
         Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => match (from.node(), to.node()) {
             (Some(from), Some(to)) => vec![Fact::PathImpaired(from, to)],
             _ => Vec::new(),
@@ -215,7 +214,7 @@ pub(crate) fn is_repair(fault: &Fault) -> bool {
         Fault::Heal | Fault::Mend(_) | Fault::Release(..) => true,
         Fault::Delay(_, _, delay) => delay == Delay::NONE,
         Fault::Loss(_, _, per_mille) => per_mille == 0,
-        Fault::SlowDisk(_, takes) => takes == Span::ZERO,
+        Fault::SlowDisk(_, latency) => latency == Span::ZERO,
         Fault::Drift(_, drift) => drift == 0,
         _ => false,
     }
@@ -223,18 +222,18 @@ pub(crate) fn is_repair(fault: &Fault) -> bool {
 
 /// Returns the keys under which a notice from `node` is indexed, so that later events can find it
 /// as a cause. `view` is the state before the notice.
-fn of_notice(story: &Story<'_>, view: &View, node: NodeNo, notice: Notice) -> Vec<Fact> {
-    let is_self = |name: NodeIx| story.node(name) == Some(node);
+fn notice_facts(trace: &Trace<'_>, view: &View, node: NodeNo, notice: Notice) -> Vec<Fact> {
+    let is_self = |name: NodeIx| trace.node(name) == Some(node);
     match notice {
         Notice::Stalled(_) => vec![Fact::Stalled(node)],
-        Notice::Pfail { peer, .. } => vec![Fact::Suspicion(node, peer)],
-        Notice::Fail { peer, .. } => vec![Fact::Failure(node, peer)],
+        Notice::Pfail { peer, .. } => vec![Fact::PfailSet(node, peer)],
+        Notice::Fail { peer, .. } => vec![Fact::FailSet(node, peer)],
         Notice::PfailCleared(peer) | Notice::FailCleared(peer) => {
-            vec![Fact::Cleared(node, peer), Fact::AnyCleared(node)]
+            vec![Fact::FlagCleared(node, peer), Fact::AnyFlagCleared(node)]
         }
 
-        Notice::State { .. } => vec![Fact::State(node)],
-        Notice::ElectionScheduled { .. } => vec![Fact::Candidate(node)],
+        Notice::State { .. } => vec![Fact::StateChanged(node)],
+        Notice::ElectionScheduled { .. } => vec![Fact::ElectionScheduled(node)],
         Notice::Election { .. } => vec![Fact::Election(node)],
         Notice::Vote { to, .. } => vec![Fact::Vote(node, to)],
         Notice::Promoted { old_master, .. } => {
@@ -251,21 +250,23 @@ fn of_notice(story: &Story<'_>, view: &View, node: NodeNo, notice: Notice) -> Ve
         },
         Notice::ConfigEpoch { node: of, .. } if is_self(of) => vec![Fact::OwnConfigChanged(node)],
         Notice::Slots { to: Some(to), .. } if is_self(to) => {
-            vec![Fact::OwnConfigChanged(node), Fact::Slots(node)]
+            vec![Fact::OwnConfigChanged(node), Fact::SlotOwnerChanged(node)]
         }
-        Notice::Slots { .. } => vec![Fact::Slots(node)],
+        Notice::Slots { .. } => vec![Fact::SlotOwnerChanged(node)],
         Notice::SlotMigration { from, to, is_start: true, .. } => vec![Fact::Migration(from, to)],
-        Notice::DebugSleep(_) => vec![Fact::Sleep(node)],
+        Notice::DebugSleep(_) => vec![Fact::DebugSleep(node)],
         Notice::ManualFailover(_) => vec![Fact::ManualFailover(node)],
         Notice::ManualElection => vec![Fact::ManualElection(node)],
-        Notice::MasterSwitched(_) => vec![Fact::Switched(node)],
+        Notice::MasterSwitched(_) => vec![Fact::MasterSwitched(node)],
         Notice::AddressLost { peer, .. } => vec![Fact::AddressLost(node, peer)],
-        Notice::Forgotten(peer) => vec![Fact::Forgot(node, peer)],
+        Notice::Forgotten(peer) => vec![Fact::PeerForgotten(node, peer)],
         Notice::AdminCommandReceived(AdminCommand::Reset) => {
             vec![Fact::AdminCommand(node), Fact::Reset(node)]
         }
         Notice::AdminCommandReceived(_) => vec![Fact::AdminCommand(node)],
-        Notice::NodeAdded(peer) | Notice::HandshakeStarted(peer) => vec![Fact::Known(node, peer)],
+        Notice::NodeAdded(peer) | Notice::HandshakeStarted(peer) => {
+            vec![Fact::PeerAdded(node, peer)]
+        }
         _ => Vec::new(),
     }
 }

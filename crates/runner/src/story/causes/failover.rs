@@ -1,7 +1,7 @@
 //! Finds the causes of elections, promotions and replica migration.
 
-use crate::story::StoryEvent;
-use crate::story::causes::Tracer;
+use crate::story::TraceEvent;
+use crate::story::causes::CauseTracer;
 use crate::story::causes::facts::Fact;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
@@ -11,11 +11,11 @@ use sim_node::effect::notice::{
 use sim_store::id::NodeIx;
 use sim_store::time::Time;
 
-impl Tracer<'_> {
+impl CauseTracer<'_> {
     /// Returns the causes of a failover or replica migration event.
-    pub(super) fn of_failover(
+    pub(super) fn cause_of_failover(
         &self,
-        event: &StoryEvent,
+        event: &TraceEvent,
         node: NodeNo,
         notice: Notice,
     ) -> Vec<usize> {
@@ -34,49 +34,51 @@ impl Tracer<'_> {
             // Manual failovers.
             Notice::ManualFailover(ManualFailoverKind::MasterShutdown) => {
                 let Some(master) = self.master_node(node) else { return Vec::new() };
-                facts.latest_of([Fact::Killed(master), Fact::Gone(master)])
+                facts.latest_of([Fact::Killed(master), Fact::ProcessDown(master)])
             }
-            Notice::ManualFailover(_) => facts.each_of([Fact::AdminCommand(node)]),
-            Notice::ManualElection => facts.each_of([Fact::ManualFailover(node)]),
+            Notice::ManualFailover(_) => facts.latest_of_each([Fact::AdminCommand(node)]),
+            Notice::ManualElection => facts.latest_of_each([Fact::ManualFailover(node)]),
             Notice::ManualFailoverExpired(stage) => self.cause_of_expiry(node, stage, event.at),
 
             // Elections and their outcomes.
             Notice::Election { .. } => {
-                let mut causes = facts.each_of([Fact::Candidate(node)]);
+                let mut causes = facts.latest_of_each([Fact::ElectionScheduled(node)]);
                 // A manual failover counts only if it triggered this very election.
                 if let Some(manual) = facts.last(Fact::ManualElection(node))
-                    && self.story.turns[manual].event == event.event
+                    && self.trace.events[manual].event == event.event
                 {
                     causes.push(manual);
                 }
                 causes
             }
-            Notice::ElectionExpired { .. } => facts.each_of([Fact::Election(node)]),
+            Notice::ElectionExpired { .. } => facts.latest_of_each([Fact::Election(node)]),
             Notice::VoteRefused { to, reason: VoteDenial::MasterUnknown, .. } => {
                 let Some(replica) = self.node_with_id(to) else { return Vec::new() };
-                let forgot = self.master(replica).map(|master| Fact::Forgot(node, master));
-                facts.each_of(forgot.into_iter().chain([Fact::Election(replica)]))
+                let forgot = self.master(replica).map(|master| Fact::PeerForgotten(node, master));
+                facts.latest_of_each(forgot.into_iter().chain([Fact::Election(replica)]))
             }
             Notice::Vote { to, .. } | Notice::VoteRefused { to, .. } => {
-                facts.each_of(self.node_with_id(to).map(Fact::Election))
+                facts.latest_of_each(self.node_with_id(to).map(Fact::Election))
             }
             Notice::VoteReceived { from, .. } => {
                 let Some(candidate) = own_id else { return Vec::new() };
-                facts.each_of(self.node_with_id(from).map(|voter| Fact::Vote(voter, candidate)))
+                facts.latest_of_each(
+                    self.node_with_id(from).map(|voter| Fact::Vote(voter, candidate)),
+                )
             }
             Notice::Promoted { basis: PromotionBasis::Votes { from, .. }, .. } => {
                 let Some(candidate) = own_id else { return Vec::new() };
                 let voters =
-                    self.story.named(from).iter().filter_map(|&voter| self.node_with_id(voter));
-                facts.each_of(voters.map(|voter| Fact::Vote(voter, candidate)))
+                    self.trace.node_list(from).iter().filter_map(|&voter| self.node_with_id(voter));
+                facts.latest_of_each(voters.map(|voter| Fact::Vote(voter, candidate)))
             }
             Notice::Promoted { basis: PromotionBasis::Takeover, .. } => {
-                facts.each_of([Fact::AdminCommand(node)])
+                facts.latest_of_each([Fact::AdminCommand(node)])
             }
             Notice::WritesPaused(to) => {
-                facts.each_of(self.node_with_id(to).map(Fact::AdminCommand))
+                facts.latest_of_each(self.node_with_id(to).map(Fact::AdminCommand))
             }
-            Notice::ReplicaMigrated { to, .. } => self.migration(to),
+            Notice::ReplicaMigrated { to, .. } => self.cause_of_replica_migration(to),
             _ => Vec::new(),
         }
     }
@@ -84,11 +86,11 @@ impl Tracer<'_> {
     /// Returns the request for a manual failover that timed out. If it never got to an election,
     /// also returns the reason why the master did not reply.
     fn cause_of_expiry(&self, node: NodeNo, stage: ManualFailoverStage, now: Time) -> Vec<usize> {
-        let mut causes = self.facts.each_of([Fact::ManualFailover(node)]);
+        let mut causes = self.facts.latest_of_each([Fact::ManualFailover(node)]);
         if stage != ManualFailoverStage::Election
             && let Some(master) = self.master_node(node)
         {
-            let since = causes.first().map_or(now, |&request| self.story.turns[request].at);
+            let since = causes.first().map_or(now, |&request| self.trace.events[request].at);
             causes.extend(self.cause_of_timeout(node, master, since));
         }
         causes
@@ -111,7 +113,7 @@ impl Tracer<'_> {
         let node_view = self.view.node(node);
         let failed = self.master(node).filter(|&master| node_view.marks_failed(master));
         if let Some(master) = failed {
-            return self.facts.each_of([Fact::Failure(node, master)]);
+            return self.facts.latest_of_each([Fact::FailSet(node, master)]);
         }
         // Real servers' logs yield only the command.
         let accepted = self.facts.last(Fact::ManualFailover(node));
@@ -120,9 +122,9 @@ impl Tracer<'_> {
 
     /// Returns the reason why a master is orphaned. Either it lost its last replica, or it owns
     /// slots and never had a replica.
-    fn migration(&self, orphan: NodeIx) -> Vec<usize> {
+    fn cause_of_replica_migration(&self, orphan: NodeIx) -> Vec<usize> {
         let lost = self.view.nodes().filter_map(|(other, node_view)| match node_view.role() {
-            NodeRole::Replica(Some(master)) if master == orphan => Some(Fact::Gone(other)),
+            NodeRole::Replica(Some(master)) if master == orphan => Some(Fact::ProcessDown(other)),
             _ => None,
         });
         let own = self.node_with_id(orphan).map(Fact::OwnConfigChanged);

@@ -18,8 +18,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::story::hindrances::{Hindrances, Stall};
-use crate::story::{Act, Story, StoryEvent};
+use crate::story::hindrances::{Stall, StallLog};
+use crate::story::{EventKind, Trace, TraceEvent};
 use sim_engine::network::kernel::RTO_INITIAL;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
@@ -39,7 +39,7 @@ pub(in crate::story) const QUEUED_FSYNCS: u64 = 4;
 /// first in this order is reported, so observed effects precede estimated ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum Silence {
+pub enum NoReplyCause {
     Dead,
     /// The process is stopped by a signal, or by DEBUG SLEEP.
     Paused,
@@ -52,39 +52,39 @@ pub enum Silence {
     /// One of the two nodes is blocked for another reason, such as MIGRATE.
     Blocked,
     /// A delay makes a round trip take up to this long.
-    Slow(Span),
+    HighLatency(Span),
     /// The clock of the node that waits has been changed.
-    Clock,
+    ClockChanged,
     StaleAddress,
     /// Heartbeats are dropped or held.
     Intercepted,
     /// Even without a fault, a round trip takes up to this long.
     ShortTimeout(Span),
     /// This many packets in a thousand are lost.
-    Lossy(u16),
+    PacketLoss(u16),
 }
 
 /// A reason for late replies, with its evidence.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::story) struct Impairment {
-    pub(in crate::story) silence: Silence,
+    pub(in crate::story) cause: NoReplyCause,
     /// The event that caused the impairment, if it is known.
     pub(in crate::story) event: Option<usize>,
     /// The time at which the impairment began to affect replies.
     pub(in crate::story) from: Time,
     /// The longest silence that the impairment can cause, up to the node timeout.
-    longest: Span,
+    max_delay: Span,
 }
 
 impl Impairment {
     /// Returns a key by which the better explanation sorts later.
-    pub(in crate::story) fn rank(&self) -> (Span, Reverse<Silence>, Option<usize>) {
-        (self.longest, Reverse(self.silence), self.event)
+    pub(in crate::story) fn rank(&self) -> (Span, Reverse<NoReplyCause>, Option<usize>) {
+        (self.max_delay, Reverse(self.cause), self.event)
     }
 
     /// Returns true if the impairment can cause a timeout by itself.
     pub(super) fn is_sufficient(&self, wait: &ReplyWait) -> bool {
-        self.longest >= wait.timeout
+        self.max_delay >= wait.timeout
     }
 }
 
@@ -100,12 +100,12 @@ pub(in crate::story) struct ReplyWait {
     pub(in crate::story) active_after: Time,
     pub(in crate::story) now: Time,
     /// The number of events that have happened.
-    pub(in crate::story) position: usize,
+    pub(in crate::story) event_count: usize,
 }
 
 /// A series of related events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Series {
+enum ImpairmentSeries {
     Delays(NodeNo, NodeNo),
     Losses(NodeNo, NodeNo),
     Interceptions(NodeNo, NodeNo),
@@ -121,36 +121,49 @@ enum Series {
 
 /// An index of everything in a run that can make replies late.
 #[derive(Debug, Default)]
-pub(in crate::story) struct Impairments {
-    index: BTreeMap<Series, Vec<usize>>,
-    hindrances: Hindrances,
+pub(in crate::story) struct ImpairmentIndex {
+    index: BTreeMap<ImpairmentSeries, Vec<usize>>,
+    stall_log: StallLog,
 }
 
-impl Impairments {
-    pub(in crate::story) fn of(events: &[StoryEvent], hindrances: Hindrances) -> Impairments {
+impl ImpairmentIndex {
+    pub(in crate::story) fn of(events: &[TraceEvent], stall_log: StallLog) -> ImpairmentIndex {
         let mut index: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (position, event) in events.iter().enumerate() {
-            for series in series_of(&event.act) {
+            for series in series_of(&event.kind) {
                 index.entry(series).or_default().push(position);
             }
         }
-        Impairments { index, hindrances }
+        ImpairmentIndex { index, stall_log }
     }
 }
 
-fn series_of(act: &Act) -> Vec<Series> {
-    let series = match *act {
-        Act::Fault(Fault::Delay(Site::Node(from), Site::Node(to), _)) => Series::Delays(from, to),
-        Act::Fault(Fault::Loss(Site::Node(from), Site::Node(to), _)) => Series::Losses(from, to),
-        Act::Fault(Fault::Trap((from, to, _), _)) => Series::Interceptions(from, to),
-        Act::Fault(Fault::Release(from, to)) => Series::Releases(from, to),
-        Act::Fault(Fault::SlowDisk(node, _)) => Series::DiskSpeeds(node),
-        Act::Fault(Fault::Clock(node, _) | Fault::ClockJump(node, _)) => Series::ClockSteps(node),
-        Act::Notice(node, Notice::DebugSleep(_)) => Series::Sleeps(node),
-        Act::Started(node, _) | Act::Notice(node, Notice::Serving) => Series::Starts(node),
-        Act::Typed(_) => Series::Commands,
-        Act::Astray { node, ref about, .. } => {
-            return about.iter().map(|&peer| Series::StaleAddresses(node, peer)).collect();
+fn series_of(kind: &EventKind) -> Vec<ImpairmentSeries> {
+    let series = match *kind {
+        EventKind::Fault(Fault::Delay(Site::Node(from), Site::Node(to), _)) => {
+            ImpairmentSeries::Delays(from, to)
+        }
+        EventKind::Fault(Fault::Loss(Site::Node(from), Site::Node(to), _)) => {
+            ImpairmentSeries::Losses(from, to)
+        }
+        EventKind::Fault(Fault::Trap((from, to, _), _)) => {
+            ImpairmentSeries::Interceptions(from, to)
+        }
+        EventKind::Fault(Fault::Release(from, to)) => ImpairmentSeries::Releases(from, to),
+        EventKind::Fault(Fault::SlowDisk(node, _)) => ImpairmentSeries::DiskSpeeds(node),
+        EventKind::Fault(Fault::Clock(node, _) | Fault::ClockJump(node, _)) => {
+            ImpairmentSeries::ClockSteps(node)
+        }
+        EventKind::Notice(node, Notice::DebugSleep(_)) => ImpairmentSeries::Sleeps(node),
+        EventKind::Started(node, _) | EventKind::Notice(node, Notice::Serving) => {
+            ImpairmentSeries::Starts(node)
+        }
+        EventKind::Input(_) => ImpairmentSeries::Commands,
+        EventKind::StaleAddresses { node, ref peers, .. } => {
+            return peers
+                .iter()
+                .map(|&peer| ImpairmentSeries::StaleAddresses(node, peer))
+                .collect();
         }
         _ => return Vec::new(),
     };
@@ -159,60 +172,60 @@ fn series_of(act: &Act) -> Vec<Series> {
 
 impl ReplyWait {
     /// Returns the impairment that explains the wait best, unless all are too slight.
-    pub(in crate::story) fn impairment(&self, story: &Story<'_>) -> Option<Impairment> {
-        let evidence = Evidence { story, wait: *self };
+    pub(in crate::story) fn impairment(&self, trace: &Trace<'_>) -> Option<Impairment> {
+        let search = ImpairmentSearch { trace, wait: *self };
         let candidates = [
-            evidence.stall(self.peer),
-            evidence.stall(self.node),
-            evidence.latency(),
-            evidence.clock_step(),
-            evidence.stale_address(),
-            evidence.interception(self.node, self.peer),
-            evidence.interception(self.peer, self.node),
-            evidence.loss(),
+            search.stall(self.peer),
+            search.stall(self.node),
+            search.latency(),
+            search.clock_step(),
+            search.stale_address(),
+            search.interception(self.node, self.peer),
+            search.interception(self.peer, self.node),
+            search.loss(),
         ];
         let significant = candidates.into_iter().flatten();
         significant
-            .filter(|found| found.longest >= self.timeout.half())
+            .filter(|found| found.max_delay >= self.timeout.half())
             .max_by_key(Impairment::rank)
     }
 }
 
-struct Evidence<'s> {
-    story: &'s Story<'s>,
+struct ImpairmentSearch<'s> {
+    trace: &'s Trace<'s>,
     wait: ReplyWait,
 }
 
-impl Evidence<'_> {
-    fn impairment(&self, silence: Silence, event: Option<usize>, longest: Span) -> Impairment {
+impl ImpairmentSearch<'_> {
+    fn impairment(&self, cause: NoReplyCause, event: Option<usize>, longest: Span) -> Impairment {
         let from = event.map_or(Time::ZERO, |event| self.time_of(event));
-        Impairment { silence, event, from, longest: longest.min(self.wait.timeout) }
+        Impairment { cause, event, from, max_delay: longest.min(self.wait.timeout) }
     }
 
     fn time_of(&self, event: usize) -> Time {
-        self.story.turns[event].at
+        self.trace.events[event].at
     }
 
     /// Returns the events of a series that have happened.
-    fn past(&self, series: Series) -> &[usize] {
-        let events = self.story.impairments.index.get(&series).map_or(&[][..], Vec::as_slice);
-        &events[..events.partition_point(|&event| event < self.wait.position)]
+    fn past_events(&self, series: ImpairmentSeries) -> &[usize] {
+        let events = self.trace.impairments.index.get(&series).map_or(&[][..], Vec::as_slice);
+        &events[..events.partition_point(|&event| event < self.wait.event_count)]
     }
 
-    fn last_until(&self, series: Series, time: Time) -> Option<usize> {
-        let events = self.past(series);
+    fn last_until(&self, series: ImpairmentSeries, time: Time) -> Option<usize> {
+        let events = self.past_events(series);
         events[..events.partition_point(|&event| self.time_of(event) <= time)].last().copied()
     }
 
     /// Returns the highest value that a path's setting has had during the wait, and its event.
-    fn peak(&self, series: Series) -> (u64, Option<usize>) {
-        let events = self.past(series);
+    fn peak_value(&self, series: ImpairmentSeries) -> (u64, Option<usize>) {
+        let events = self.past_events(series);
         let earlier =
             events.partition_point(|&event| self.time_of(event) <= self.wait.active_after);
         let settings = events[earlier.saturating_sub(1)..].iter().map(|&event| {
-            let value = match self.story.turns[event].act {
-                Act::Fault(Fault::Delay(_, _, delay)) => delay.high.0,
-                Act::Fault(Fault::Loss(_, _, per_mille)) => u64::from(per_mille),
+            let value = match self.trace.events[event].kind {
+                EventKind::Fault(Fault::Delay(_, _, delay)) => delay.high.0,
+                EventKind::Fault(Fault::Loss(_, _, per_mille)) => u64::from(per_mille),
                 _ => 0,
             };
             (value, Some(event))
@@ -221,41 +234,41 @@ impl Evidence<'_> {
     }
 
     fn stall(&self, node: NodeNo) -> Option<Impairment> {
-        let stalls = self.story.impairments.hindrances.stalls.get(&node)?;
+        let stalls = self.trace.impairments.stall_log.stalls.get(&node)?;
         let begun = &stalls[..stalls.partition_point(|stall| stall.from <= self.wait.now)];
         let is_active = |stall: &&Stall| stall.to.is_none_or(|to| to > self.wait.active_after);
-        let length = |stall: &Stall| stall.to.unwrap_or(self.story.ended).since(stall.from);
+        let length = |stall: &Stall| stall.to.unwrap_or(self.trace.ended_at).since(stall.from);
         let active = begun.iter().rev().take_while(is_active);
 
         let total = active.clone().fold(Span::ZERO, |total, stall| total + length(stall));
         let stall = active.max_by_key(|stall| length(stall))?;
 
         // Blame the disk only if a few queued fsyncs can account for the whole stall.
-        let sleep = self.last_until(Series::Sleeps(node), stall.from);
+        let sleep = self.last_until(ImpairmentSeries::Sleeps(node), stall.from);
         let sleep = sleep.filter(|&event| self.time_of(event) == stall.from);
         if sleep.is_none()
-            && let Some(event) = self.last_until(Series::DiskSpeeds(node), stall.from)
-            && let Act::Fault(Fault::SlowDisk(_, fsync)) = self.story.turns[event].act
+            && let Some(event) = self.last_until(ImpairmentSeries::DiskSpeeds(node), stall.from)
+            && let EventKind::Fault(Fault::SlowDisk(_, fsync)) = self.trace.events[event].kind
             && fsync >= LONG_STALL
             && fsync.times(QUEUED_FSYNCS) >= length(stall)
         {
             // The end of the run may have cut the stall short.
             let longest = if stall.to.is_none() { total.max(fsync) } else { total };
-            let found = self.impairment(Silence::SlowDisk, Some(event), longest);
+            let found = self.impairment(NoReplyCause::SlowDisk, Some(event), longest);
             return Some(Impairment { from: stall.from, ..found });
         }
 
-        let command = self.last_until(Series::Commands, stall.from);
+        let command = self.last_until(ImpairmentSeries::Commands, stall.from);
         let command = command.filter(|&event| self.time_of(event) + LONG_STALL > stall.from);
-        let found = self.impairment(Silence::Blocked, sleep.or(command), total);
+        let found = self.impairment(NoReplyCause::Blocked, sleep.or(command), total);
         Some(Impairment { from: stall.from, ..found })
     }
 
     fn latency(&self) -> Option<Impairment> {
         let ReplyWait { node, peer, timeout, .. } = self.wait;
-        let outbound = self.peak(Series::Delays(node, peer));
-        let inbound = self.peak(Series::Delays(peer, node));
-        let usual_trip = self.story.plan.header.network.latency_high.times(2);
+        let outbound = self.peak_value(ImpairmentSeries::Delays(node, peer));
+        let inbound = self.peak_value(ImpairmentSeries::Delays(peer, node));
+        let usual_trip = self.trace.plan.header.network.latency_high.times(2);
         let round_trip = usual_trip + Span(outbound.0) + Span(inbound.0);
 
         // A node drops a link after half the timeout without a reply. Connecting again and repeating
@@ -264,26 +277,30 @@ impl Evidence<'_> {
             return None;
         }
         if usual_trip > timeout.half() && round_trip <= usual_trip.times(2) {
-            return Some(self.impairment(Silence::ShortTimeout(round_trip), None, timeout));
+            return Some(self.impairment(NoReplyCause::ShortTimeout(round_trip), None, timeout));
         }
         let (_, event) = outbound.max(inbound);
-        Some(self.impairment(Silence::Slow(round_trip), event, timeout))
+        Some(self.impairment(NoReplyCause::HighLatency(round_trip), event, timeout))
     }
 
     /// Only the clock of the waiting node matters, because a peer replies whatever its time is.
     fn clock_step(&self) -> Option<Impairment> {
         let node = self.wait.node;
-        let mut offset = self.story.plan.nodes[node.index()].clock_offset;
+        let mut offset = self.trace.plan.nodes[node.index()].clock_offset;
         let mut steps = Vec::new();
-        for &event in self.past(Series::ClockSteps(node)) {
-            let step = match self.story.turns[event].act {
-                Act::Fault(Fault::ClockJump(_, by)) => by,
-                Act::Fault(Fault::Clock(_, to)) => to.saturating_sub(offset),
+        for &event in self.past_events(ImpairmentSeries::ClockSteps(node)) {
+            let step = match self.trace.events[event].kind {
+                EventKind::Fault(Fault::ClockJump(_, by)) => by,
+                EventKind::Fault(Fault::Clock(_, to)) => to.saturating_sub(offset),
                 _ => 0,
             };
             offset = offset.saturating_add(step);
             if self.time_of(event) >= self.wait.since {
-                steps.push(self.impairment(Silence::Clock, Some(event), Span(step.unsigned_abs())));
+                steps.push(self.impairment(
+                    NoReplyCause::ClockChanged,
+                    Some(event),
+                    Span(step.unsigned_abs()),
+                ));
             }
         }
         steps.into_iter().max_by_key(Impairment::rank)
@@ -291,30 +308,31 @@ impl Evidence<'_> {
 
     fn stale_address(&self) -> Option<Impairment> {
         let ReplyWait { node, peer, since, timeout, .. } = self.wait;
-        let &event = self.past(Series::StaleAddresses(node, peer)).last()?;
+        let &event = self.past_events(ImpairmentSeries::StaleAddresses(node, peer)).last()?;
 
         // A restart may have corrected the address.
-        let starts = [node, peer].map(|node| self.past(Series::Starts(node)).last().copied());
+        let starts = [node, peer]
+            .map(|node| self.past_events(ImpairmentSeries::Starts(node)).last().copied());
         let started = starts.into_iter().flatten().max().map_or(Time::ZERO, |at| self.time_of(at));
         if self.time_of(event) < since.min(started) {
             return None;
         }
-        Some(self.impairment(Silence::StaleAddress, Some(event), timeout))
+        Some(self.impairment(NoReplyCause::StaleAddress, Some(event), timeout))
     }
 
     fn interception(&self, from: NodeNo, to: NodeNo) -> Option<Impairment> {
-        let events = self.past(Series::Interceptions(from, to)).iter();
+        let events = self.past_events(ImpairmentSeries::Interceptions(from, to)).iter();
         events.filter_map(|&event| self.interception_by(event)).max_by_key(Impairment::rank)
     }
 
     /// Rates the `drop` or `hold` step of an event by the messages that it caught.
     fn interception_by(&self, event: usize) -> Option<Impairment> {
-        let Act::Fault(Fault::Trap(filter, action)) = self.story.turns[event].act else {
+        let EventKind::Fault(Fault::Trap(filter, action)) = self.trace.events[event].kind else {
             return None;
         };
         let (from, to, MessageMatch::Bus(kind)) = filter else { return None };
         let is_heartbeat = matches!(kind, MessageType::Ping | MessageType::Pong);
-        let (first, last) = self.caught(event, filter, action)?;
+        let (first, last) = self.interception_times(event, filter, action)?;
 
         // A node replaces a stuck link within one node timeout.
         let mut end = last + self.wait.timeout;
@@ -324,7 +342,7 @@ impl Evidence<'_> {
             // A held message of any type blocks everything behind it on the same connection.
             Interception::Hold if !is_heartbeat && self.wait.now < first => return None,
             Interception::Hold => {
-                let mut releases = self.past(Series::Releases(from, to)).iter();
+                let mut releases = self.past_events(ImpairmentSeries::Releases(from, to)).iter();
                 if let Some(&release) = releases.find(|&&release| self.time_of(release) >= first) {
                     end = end.min(self.time_of(release));
                 }
@@ -335,11 +353,11 @@ impl Evidence<'_> {
         }
 
         let longest = last.since(first) + self.wait.timeout.half();
-        Some(self.impairment(Silence::Intercepted, Some(event), longest))
+        Some(self.impairment(NoReplyCause::Intercepted, Some(event), longest))
     }
 
     /// Returns the times of the first and the last message that a step intercepted.
-    fn caught(
+    fn interception_times(
         &self,
         event: usize,
         filter: MessageFilter,
@@ -349,7 +367,7 @@ impl Evidence<'_> {
             Interception::Lose(count) => count as usize,
             Interception::Hold => 1,
         };
-        let all = &self.story.impairments.hindrances.interceptions;
+        let all = &self.trace.impairments.stall_log.interceptions;
         let later = &all[all.partition_point(|&(at, _)| at < self.time_of(event))..];
         let mut times =
             later.iter().filter(|&&(_, other)| other == filter).take(count).map(|&(at, _)| at);
@@ -360,14 +378,14 @@ impl Evidence<'_> {
 
     fn loss(&self) -> Option<Impairment> {
         let ReplyWait { node, peer, timeout, .. } = self.wait;
-        let outbound = self.peak(Series::Losses(node, peer));
-        let inbound = self.peak(Series::Losses(peer, node));
+        let outbound = self.peak_value(ImpairmentSeries::Losses(node, peer));
+        let inbound = self.peak_value(ImpairmentSeries::Losses(peer, node));
         let (highest, event) = outbound.max(inbound);
-        let silence = Silence::Lossy(highest as u16);
+        let cause = NoReplyCause::PacketLoss(highest as u16);
 
         // An exchange fails if a packet is lost in either direction.
         let per_mille = outbound.0 + inbound.0 - outbound.0 * inbound.0 / 1_000;
-        Some(self.impairment(silence, Some(event?), retransmission_time(per_mille, timeout)))
+        Some(self.impairment(cause, Some(event?), retransmission_time(per_mille, timeout)))
     }
 }
 

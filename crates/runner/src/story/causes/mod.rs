@@ -17,11 +17,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use connectivity::silent_since;
 pub(super) use facts::is_impairment;
 pub(crate) use facts::is_repair;
-pub use impairments::Silence;
-pub(super) use impairments::{Impairment, Impairments, QUEUED_FSYNCS, ReplyWait};
+pub use impairments::NoReplyCause;
+pub(super) use impairments::{Impairment, ImpairmentIndex, QUEUED_FSYNCS, ReplyWait};
 
 use crate::story::causes::facts::{Fact, LatestFacts};
-use crate::story::{Act, Story, StoryEvent};
+use crate::story::{EventKind, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::notice::{FailEvidence, PfailReason};
@@ -30,39 +30,39 @@ use sim_store::id::NodeIx;
 
 /// The causal graph of a story. Events are identified by their indices.
 #[derive(Debug)]
-pub struct Causes {
+pub struct CausalGraph {
     /// The direct causes of all events, in the order of the events.
     causes: Vec<usize>,
     /// The position in `causes` at which each event starts, followed by the length of `causes`.
-    starts: Vec<usize>,
+    offsets: Vec<usize>,
 }
 
-impl Causes {
+impl CausalGraph {
     /// Computes the causes of every event.
     #[must_use]
-    pub fn of(story: &Story<'_>) -> Causes {
-        let view = story.initial_view().clone();
-        let mut tracer = Tracer { story, view, facts: LatestFacts::default(), position: 0 };
+    pub fn of(trace: &Trace<'_>) -> CausalGraph {
+        let view = trace.initial_view().clone();
+        let mut tracer = CauseTracer { trace, view, facts: LatestFacts::default(), position: 0 };
         let mut causes = Vec::new();
-        let mut starts = vec![0];
-        for (at, event) in story.turns.iter().enumerate() {
+        let mut offsets = vec![0];
+        for (at, event) in trace.events.iter().enumerate() {
             tracer.position = at;
             let mut found = tracer.causes(event);
-            found.extend(story.rescheduling(at).map(|moved| moved.original));
+            found.extend(trace.rescheduling(at).map(|moved| moved.original));
             found.sort_unstable();
             found.dedup();
             causes.append(&mut found);
-            starts.push(causes.len());
-            tracer.facts.remember(story, &tracer.view, at, event);
-            event.act.apply_except_reports(&mut tracer.view);
+            offsets.push(causes.len());
+            tracer.facts.record(trace, &tracer.view, at, event);
+            event.kind.apply_except_reports(&mut tracer.view);
         }
-        Causes { causes, starts }
+        CausalGraph { causes, offsets }
     }
 
     /// Returns the direct causes of an event.
     #[must_use]
-    pub fn because(&self, event: usize) -> &[usize] {
-        match self.starts.get(event..) {
+    pub fn direct_causes(&self, event: usize) -> &[usize] {
+        match self.offsets.get(event..) {
             Some(&[start, end, ..]) => &self.causes[start..end],
             _ => &[],
         }
@@ -70,12 +70,12 @@ impl Causes {
 
     /// Returns the given events and all their transitive causes.
     #[must_use]
-    pub fn all(&self, events: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
+    pub fn transitive_causes(&self, events: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
         let mut all = BTreeSet::new();
         let mut pending: Vec<usize> = events.into_iter().collect();
         while let Some(event) = pending.pop() {
             if all.insert(event) {
-                pending.extend(self.because(event));
+                pending.extend(self.direct_causes(event));
             }
         }
         all
@@ -85,7 +85,7 @@ impl Causes {
     /// events that belong to no row, or to a later one: a row that merges several events can begin
     /// before the cause of its last event.
     #[must_use]
-    pub fn links(&self, rows: &[&[usize]]) -> Vec<Vec<usize>> {
+    pub fn row_causes(&self, rows: &[&[usize]]) -> Vec<Vec<usize>> {
         let mut row_of_event = BTreeMap::new();
         for (row, events) in rows.iter().enumerate() {
             row_of_event.extend(events.iter().map(|&event| (event, row)));
@@ -109,7 +109,7 @@ impl Causes {
         let mut pending = events.to_vec();
 
         while let Some(event) = pending.pop() {
-            for &cause in self.because(event) {
+            for &cause in self.direct_causes(event) {
                 let is_new = visited.insert(cause);
                 if !is_new {
                     continue;
@@ -129,21 +129,27 @@ impl Causes {
     /// Finds a gap in the causal chain of `event`. Returns the earliest ancestor that has no known
     /// cause and is not an external action.
     #[must_use]
-    pub fn gap(&self, story: &Story<'_>, event: usize) -> Option<usize> {
-        let is_gap = |at: &usize| self.because(*at).is_empty() && !story.turns[*at].is_external();
-        self.all([event]).into_iter().find(is_gap)
+    pub fn find_gap(&self, trace: &Trace<'_>, event: usize) -> Option<usize> {
+        let is_gap =
+            |at: &usize| self.direct_causes(*at).is_empty() && !trace.events[*at].is_external();
+        self.transitive_causes([event]).into_iter().find(is_gap)
     }
 }
 
-impl StoryEvent {
+impl TraceEvent {
     /// Returns true if the event originated outside the cluster. Such events are root causes.
     #[must_use]
     pub fn is_external(&self) -> bool {
-        match self.act {
-            Act::Typed(_) | Act::Fault(_) | Act::Started(..) | Act::Crashed(_) => true,
-            Act::Ended(_, exit) => exit != Some(Exit::Fatal),
-            Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => false,
-            Act::Notice(_, notice) => {
+        match self.kind {
+            EventKind::Input(_)
+            | EventKind::Fault(_)
+            | EventKind::Started(..)
+            | EventKind::Crashed(_) => true,
+            EventKind::Exited(_, exit) => exit != Some(Exit::Fatal),
+            EventKind::CommandRejected(..)
+            | EventKind::StaleAddresses { .. }
+            | EventKind::Observed(..) => false,
+            EventKind::Notice(_, notice) => {
                 matches!(
                     notice,
                     Notice::AdminCommandReceived(_) | Notice::Settings(_) | Notice::DebugSleep(_)
@@ -154,34 +160,37 @@ impl StoryEvent {
 }
 
 /// Replays the events in order while tracking the state before each one.
-struct Tracer<'s> {
-    story: &'s Story<'s>,
+struct CauseTracer<'s> {
+    trace: &'s Trace<'s>,
     view: View,
     facts: LatestFacts,
     /// The index of the event that is being traced.
     position: usize,
 }
 
-impl Tracer<'_> {
+impl CauseTracer<'_> {
     /// Returns the node that has or had this ID.
     fn node_with_id(&self, name: NodeIx) -> Option<NodeNo> {
-        self.story.node(name)
+        self.trace.node(name)
     }
 
     /// Returns the indices of the earlier events that directly caused `event`.
-    fn causes(&self, event: &StoryEvent) -> Vec<usize> {
+    fn causes(&self, event: &TraceEvent) -> Vec<usize> {
         // If a fault hit the node at the same moment, do not attribute the event to the running
         // command.
-        if let Some(command) = event.typed
+        if let Some(command) = event.command_event
             && !self.coincides_with_fault(event)
         {
             return vec![command];
         }
-        match event.act {
-            Act::Typed(_) | Act::Fault(_) | Act::Started(..) | Act::Observed(..) => Vec::new(),
-            Act::Refused(node, _, ref error) => match error.split(' ').next() {
+        match event.kind {
+            EventKind::Input(_)
+            | EventKind::Fault(_)
+            | EventKind::Started(..)
+            | EventKind::Observed(..) => Vec::new(),
+            EventKind::CommandRejected(node, _, ref error) => match error.split(' ').next() {
                 Some("CLUSTERDOWN") => self.facts.latest_of([
-                    Fact::State(node),
+                    Fact::StateChanged(node),
                     Fact::StartedOrResumed(node),
                     Fact::OwnConfigChanged(node),
                 ]),
@@ -191,24 +200,25 @@ impl Tracer<'_> {
                 // No decision of the cluster protocol causes the other errors.
                 _ => Vec::new(),
             },
-            Act::Astray { node, ref about, .. } => {
-                let moved = about.iter().chain([&node]).copied().map(Fact::Moved);
-                self.facts.each_of(moved)
+            EventKind::StaleAddresses { node, ref peers, .. } => {
+                let moved = peers.iter().chain([&node]).copied().map(Fact::AddressChanged);
+                self.facts.latest_of_each(moved)
             }
-            Act::Crashed(node) => self.cause_of_exit(node, None),
-            Act::Ended(node, exit) => self.cause_of_exit(node, exit),
+            EventKind::Crashed(node) => self.cause_of_exit(node, None),
+            EventKind::Exited(node, exit) => self.cause_of_exit(node, exit),
             // Attribute state that was loaded from disk to the process start.
-            Act::Notice(node, _) if event.is_found => {
-                self.facts.each_of([Fact::StartedOrResumed(node)])
+            EventKind::Notice(node, _) if event.is_loaded_state => {
+                self.facts.latest_of_each([Fact::StartedOrResumed(node)])
             }
-            Act::Notice(node, notice) => self.of_notice(event, node, notice),
+            EventKind::Notice(node, notice) => self.cause_of_notice(event, node, notice),
         }
     }
 
     /// Returns true if a process started or exited at the same instant as a fault on that node.
-    fn coincides_with_fault(&self, event: &StoryEvent) -> bool {
-        let struck = event.act.node().and_then(|node| self.facts.last(Fact::Killed(node)));
-        event.act.ends_or_begins() && struck.is_some_and(|at| self.story.turns[at].at == event.at)
+    fn coincides_with_fault(&self, event: &TraceEvent) -> bool {
+        let kill_event = event.kind.node().and_then(|node| self.facts.last(Fact::Killed(node)));
+        event.kind.is_start_or_exit()
+            && kill_event.is_some_and(|at| self.trace.events[at].at == event.at)
     }
 
     /// Returns the cause of a process exit: a crash, an injected fault, an armed crash point or a
@@ -226,23 +236,23 @@ impl Tracer<'_> {
             return vec![killed];
         }
 
-        if let Some(armed) = self.facts.last(Fact::Armed(node)) {
+        if let Some(armed) = self.facts.last(Fact::CrashPointArmed(node)) {
             return vec![armed];
         }
         if exit == Some(Exit::Fatal) {
-            return self.facts.latest_of([Fact::Disk(node), Fact::StartedOrResumed(node)]);
+            return self.facts.latest_of([Fact::DiskChanged(node), Fact::StartedOrResumed(node)]);
         }
         Vec::new()
     }
 
     /// Returns the event in which a node exited or was paused, if it is still unresponsive.
     fn down_since(&self, node: NodeNo) -> Option<usize> {
-        let gone = self.facts.last(Fact::Gone(node))?;
-        if self.view.node(node).is_responsive() { None } else { Some(gone) }
+        let down_event = self.facts.last(Fact::ProcessDown(node))?;
+        if self.view.node(node).is_responsive() { None } else { Some(down_event) }
     }
 
     /// Returns the indices of the events that caused `node` to emit a notice.
-    fn of_notice(&self, event: &StoryEvent, node: NodeNo, notice: Notice) -> Vec<usize> {
+    fn cause_of_notice(&self, event: &TraceEvent, node: NodeNo, notice: Notice) -> Vec<usize> {
         let facts = &self.facts;
         match notice {
             Notice::Pfail {
@@ -263,17 +273,17 @@ impl Tracer<'_> {
                 // Valkey needs no reports if another ID replies (`mark-noaddr-as-fail`).
                 let address_lost = facts.last(Fact::AddressLost(node, about));
                 if let Some(address_lost) =
-                    address_lost.filter(|&index| self.story.turns[index].event == event.event)
+                    address_lost.filter(|&index| self.trace.events[index].event == event.event)
                 {
                     return vec![address_lost];
                 }
-                let reports = self.story.named(reporters).iter();
+                let reports = self.trace.node_list(reporters).iter();
                 let reports = reports.filter_map(|&by| facts.reports.latest(node, about, by));
-                reports.chain(facts.last(Fact::Suspicion(node, about))).collect()
+                reports.chain(facts.last(Fact::PfailSet(node, about))).collect()
             }
             Notice::Fail { peer: about, evidence: FailEvidence::Message(from) } => {
                 match self.node_with_id(from) {
-                    Some(from) => facts.each_of([Fact::Failure(from, about)]),
+                    Some(from) => facts.latest_of_each([Fact::FailSet(from, about)]),
                     None => self.cause_of_learned_failure(event, node, about),
                 }
             }
@@ -298,8 +308,8 @@ impl Tracer<'_> {
             | Notice::ManualElection
             | Notice::ManualFailoverExpired(_)
             | Notice::WritesPaused(_)
-            | Notice::ReplicaMigrated { .. } => self.of_failover(event, node, notice),
-            _ => self.of_view_change(event, node, notice),
+            | Notice::ReplicaMigrated { .. } => self.cause_of_failover(event, node, notice),
+            _ => self.cause_of_view_change(event, node, notice),
         }
     }
 
@@ -307,35 +317,35 @@ impl Tracer<'_> {
     /// event.
     fn cause_of_learned_failure(
         &self,
-        event: &StoryEvent,
+        event: &TraceEvent,
         node: NodeNo,
         about: NodeIx,
     ) -> Vec<usize> {
-        let from = event.heard_from.into_iter().chain([node]);
+        let from = event.sender.into_iter().chain([node]);
         let failure_flags =
-            from.flat_map(|member| [Fact::Failure(member, about), Fact::Suspicion(member, about)]);
+            from.flat_map(|member| [Fact::FailSet(member, about), Fact::PfailSet(member, about)]);
         self.facts.latest_of(failure_flags)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Causes;
+    use super::CausalGraph;
 
-    fn graph(direct: &[Vec<usize>]) -> Causes {
-        let starts = (0..=direct.len()).map(|event| direct[..event].concat().len()).collect();
-        Causes { causes: direct.concat(), starts }
+    fn graph(direct: &[Vec<usize>]) -> CausalGraph {
+        let offsets = (0..=direct.len()).map(|event| direct[..event].concat().len()).collect();
+        CausalGraph { causes: direct.concat(), offsets }
     }
 
     #[test]
     fn links_skip_hidden_events_and_stop_at_the_nearest_row() {
         let causes = graph(&[vec![], vec![0], vec![1], vec![2]]);
-        assert_eq!(causes.links(&[&[0], &[2], &[3]]), [vec![], vec![0], vec![1]]);
+        assert_eq!(causes.row_causes(&[&[0], &[2], &[3]]), [vec![], vec![0], vec![1]]);
     }
 
     #[test]
     fn links_pass_through_later_rows() {
         let causes = graph(&[vec![], vec![], vec![0], vec![2]]);
-        assert_eq!(causes.links(&[&[0], &[1, 3], &[2]]), [vec![], vec![0], vec![0]]);
+        assert_eq!(causes.row_causes(&[&[0], &[1, 3], &[2]]), [vec![], vec![0], vec![0]]);
     }
 }

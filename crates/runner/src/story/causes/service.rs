@@ -1,24 +1,24 @@
 //! Finds the causes of changes in a node's cluster state.
 
-use crate::story::causes::Tracer;
+use crate::story::causes::CauseTracer;
 use crate::story::causes::facts::Fact;
-use crate::story::{Act, StoryEvent};
+use crate::story::{EventKind, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, NodeRole};
 
-impl Tracer<'_> {
+impl CauseTracer<'_> {
     /// Returns the reason why a node entered `cluster_state:fail`.
     pub(super) fn cause_of_state_fail(
         &self,
-        event: &StoryEvent,
+        event: &TraceEvent,
         node: NodeNo,
-        why: Coverage,
+        reason: Coverage,
     ) -> Vec<usize> {
         let view = self.view.node(node);
         let facts = &self.facts;
-        let direct_causes = match why {
-            Coverage::OwnerFailed(owner) => facts.each_of([Fact::Failure(node, owner)]),
+        let direct_causes = match reason {
+            Coverage::OwnerFailed(owner) => facts.latest_of_each([Fact::FailSet(node, owner)]),
             Coverage::Minority { .. } => {
                 let failing_masters = view.known().filter(|&peer| {
                     view.role_of(peer) == NodeRole::Master
@@ -26,18 +26,20 @@ impl Tracer<'_> {
                 });
                 failing_masters
                     .flat_map(|peer| {
-                        facts.latest_of([Fact::Suspicion(node, peer), Fact::Failure(node, peer)])
+                        facts.latest_of([Fact::PfailSet(node, peer), Fact::FailSet(node, peer)])
                     })
                     .collect()
             }
-            Coverage::Unassigned(_) | Coverage::Served { .. } => facts.each_of([Fact::Slots(node)]),
+            Coverage::Unassigned(_) | Coverage::Served { .. } => {
+                facts.latest_of_each([Fact::SlotOwnerChanged(node)])
+            }
         };
         if !direct_causes.is_empty() {
             return direct_causes;
         }
 
         // Otherwise the node's view changed for another reason, possibly a message from a peer.
-        let sender_and_node = event.heard_from.into_iter().chain([node]);
+        let sender_and_node = event.sender.into_iter().chain([node]);
         facts.latest_of(sender_and_node.flat_map(|member| {
             [
                 Fact::AdminCommand(member),
@@ -51,22 +53,23 @@ impl Tracer<'_> {
     /// was only waiting for a delay to expire, so this returns its previous state change.
     pub(super) fn cause_of_state_ok(&self, node: NodeNo) -> Vec<usize> {
         let facts = &self.facts;
-        let previous_change = facts.last(Fact::State(node));
+        let previous_change = facts.last(Fact::StateChanged(node));
 
         // The events that can end an outage depend on why it began.
-        let recovery = match previous_change.map(|event| &self.story.turns[event].act) {
-            Some(&Act::Notice(_, Notice::State { reason: Coverage::OwnerFailed(owner), .. })) => {
-                facts.latest_of([
-                    Fact::Replaced(owner),
-                    Fact::Cleared(node, owner),
-                    Fact::Slots(node),
-                ])
-            }
-            Some(Act::Notice(_, Notice::State { reason: Coverage::Minority { .. }, .. })) => {
-                facts.latest_of([Fact::AnyCleared(node), Fact::Slots(node)])
+        let recovery = match previous_change.map(|event| &self.trace.events[event].kind) {
+            Some(&EventKind::Notice(
+                _,
+                Notice::State { reason: Coverage::OwnerFailed(owner), .. },
+            )) => facts.latest_of([
+                Fact::Replaced(owner),
+                Fact::FlagCleared(node, owner),
+                Fact::SlotOwnerChanged(node),
+            ]),
+            Some(EventKind::Notice(_, Notice::State { reason: Coverage::Minority { .. }, .. })) => {
+                facts.latest_of([Fact::AnyFlagCleared(node), Fact::SlotOwnerChanged(node)])
             }
             _ => facts.latest_of([
-                Fact::Slots(node),
+                Fact::SlotOwnerChanged(node),
                 Fact::StartedOrResumed(node),
                 Fact::AdminCommand(node),
             ]),

@@ -1,8 +1,8 @@
 //! Finds the causes of changes in a node's view of its peers and of itself.
 
-use crate::story::causes::Tracer;
+use crate::story::causes::CauseTracer;
 use crate::story::causes::facts::Fact;
-use crate::story::{Act, StoryEvent};
+use crate::story::{EventKind, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{NodeRole, SwitchCause};
@@ -13,11 +13,11 @@ use sim_store::time::Span;
 /// is saved.
 const MAX_SAVE_DELAY: Span = Span::millis(100);
 
-impl Tracer<'_> {
+impl CauseTracer<'_> {
     /// Returns the causes of a change in a node's view.
-    pub(super) fn of_view_change(
+    pub(super) fn cause_of_view_change(
         &self,
-        event: &StoryEvent,
+        event: &TraceEvent,
         node: NodeNo,
         notice: Notice,
     ) -> Vec<usize> {
@@ -29,7 +29,7 @@ impl Tracer<'_> {
                     && !self.was_reassigned(node) =>
             {
                 // A failed master only learns about the failover after it comes back.
-                facts.each_of([Fact::Replaced(of), Fact::StartedOrResumed(node)])
+                facts.latest_of_each([Fact::Replaced(of), Fact::StartedOrResumed(node)])
             }
             Notice::Role { node: of, .. } | Notice::ConfigEpoch { node: of, .. } => {
                 self.cause_of_update(event, node, self.node_with_id(of))
@@ -44,9 +44,8 @@ impl Tracer<'_> {
             }
             Notice::CurrentEpoch(_) => {
                 let from_node = [Fact::Election(node), Fact::AdminCommand(node)];
-                let from_sender = event
-                    .heard_from
-                    .map(|from| [Fact::Election(from), Fact::OwnConfigChanged(from)]);
+                let from_sender =
+                    event.sender.map(|from| [Fact::Election(from), Fact::OwnConfigChanged(from)]);
                 facts.latest_of(from_sender.into_iter().flatten().chain(from_node))
             }
             Notice::NodeAdded(about) | Notice::HandshakeStarted(about) => {
@@ -55,15 +54,17 @@ impl Tracer<'_> {
             Notice::Forgotten(about) => {
                 // Since Redis 7.2, gossip spreads CLUSTER FORGET.
                 let gossiped =
-                    event.heard_from.and_then(|from| facts.last(Fact::Forgot(from, about)));
+                    event.sender.and_then(|from| facts.last(Fact::PeerForgotten(from, about)));
                 match gossiped {
                     Some(cause) => vec![cause],
-                    None => facts.each_of([Fact::AdminCommand(node)]),
+                    None => facts.latest_of_each([Fact::AdminCommand(node)]),
                 }
             }
-            Notice::Flushed => facts.each_of([Fact::AdminCommand(node)]),
+            Notice::Flushed => facts.latest_of_each([Fact::AdminCommand(node)]),
             Notice::MasterSwitched(_) => self.cause_of_update(event, node, Some(node)),
-            Notice::Serving | Notice::OwnId(_) => facts.each_of([Fact::StartedOrResumed(node)]),
+            Notice::Serving | Notice::OwnId(_) => {
+                facts.latest_of_each([Fact::StartedOrResumed(node)])
+            }
             Notice::Loaded | Notice::MasterLink { up: true } => {
                 let master = self.master_node(node).map(Fact::StartedOrResumed);
                 facts.latest_of(
@@ -76,7 +77,7 @@ impl Tracer<'_> {
                 NodeRole::Replica(Some(master)) => self
                     .node_with_id(master)
                     .map_or_else(Vec::new, |master| self.cause_of_timeout(node, master, event.at)),
-                _ => facts.each_of([Fact::OwnConfigChanged(node)]),
+                _ => facts.latest_of_each([Fact::OwnConfigChanged(node)]),
             },
             _ => Vec::new(),
         }
@@ -85,7 +86,7 @@ impl Tracer<'_> {
     /// Returns the reason why slots moved from one owner to another in a node's view.
     fn cause_of_new_owner(
         &self,
-        event: &StoryEvent,
+        event: &TraceEvent,
         node: NodeNo,
         from: Option<NodeIx>,
         to: Option<NodeIx>,
@@ -93,7 +94,7 @@ impl Tracer<'_> {
         let new_owner = to.and_then(|to| self.node_with_id(to));
         if new_owner == Some(node)
             && let (Some(from), Some(to)) = (from, to)
-            && let Some(migration) = self.migration_begun(node, from, to)
+            && let Some(migration) = self.start_of_migration(node, from, to)
         {
             return vec![migration];
         }
@@ -101,24 +102,28 @@ impl Tracer<'_> {
     }
 
     /// Returns the reason why a node learned of a peer: gossip, or a command such as CLUSTER MEET.
-    fn cause_of_discovery(&self, event: &StoryEvent, node: NodeNo, peer: NodeIx) -> Vec<usize> {
+    fn cause_of_discovery(&self, event: &TraceEvent, node: NodeNo, peer: NodeIx) -> Vec<usize> {
         let gossip = event
-            .heard_from
+            .sender
             .into_iter()
-            .flat_map(|sender| [Fact::Known(sender, peer), Fact::AdminCommand(sender)]);
+            .flat_map(|sender| [Fact::PeerAdded(sender, peer), Fact::AdminCommand(sender)]);
         let commands = [node].into_iter().chain(self.node_with_id(peer)).map(Fact::AdminCommand);
         self.facts.latest_of(gossip.chain(commands))
     }
 
     /// Returns true if a command or replica migration chose the node's latest master.
     fn was_reassigned(&self, node: NodeNo) -> bool {
-        let switched = self.facts.last(Fact::Switched(node)).map(|at| &self.story.turns[at].act);
-        matches!(switched, Some(Act::Notice(_, Notice::MasterSwitched(SwitchCause::Reassigned))))
+        let switched =
+            self.facts.last(Fact::MasterSwitched(node)).map(|at| &self.trace.events[at].kind);
+        matches!(
+            switched,
+            Some(EventKind::Notice(_, Notice::MasterSwitched(SwitchCause::Reassigned)))
+        )
     }
 
     /// Returns the event that started a slot migration, or `None` if the node has since received an
     /// admin command.
-    fn migration_begun(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Option<usize> {
+    fn start_of_migration(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Option<usize> {
         let begun = self.facts.last(Fact::Migration(from, to));
         begun.filter(|&begun| self.facts.last(Fact::AdminCommand(node)).is_none_or(|at| at < begun))
     }
@@ -147,7 +152,7 @@ impl Tracer<'_> {
         if causes.is_empty()
             && let Some(peer) = peer
         {
-            causes = self.cause_of_timeout(node, peer, self.story.turns[start_event].at);
+            causes = self.cause_of_timeout(node, peer, self.trace.events[start_event].at);
         }
         if causes.is_empty() {
             causes = self.facts.latest_of(participants.map(Fact::OwnConfigChanged));
@@ -163,23 +168,23 @@ impl Tracer<'_> {
     /// a change that the peer announced.
     fn cause_of_update(
         &self,
-        event: &StoryEvent,
+        event: &TraceEvent,
         node: NodeNo,
         subject: Option<NodeNo>,
     ) -> Vec<usize> {
         let is_about_itself = subject == Some(node);
         if let Some(index) = self.facts.last(Fact::AdminCommand(node)) {
             // The notice of a local change may be delayed until nodes.conf is saved.
-            let command = &self.story.turns[index];
+            let command = &self.trace.events[index];
             let is_immediate = command.event == event.event;
-            let is_local = is_about_itself || event.heard_from.is_none();
+            let is_local = is_about_itself || event.sender.is_none();
             if is_immediate || (is_local && event.at.since(command.at) <= MAX_SAVE_DELAY) {
                 return vec![index];
             }
         }
 
         // A node can also change itself in response to a change that the sender announced.
-        let sender = if is_about_itself { event.heard_from } else { None };
+        let sender = if is_about_itself { event.sender } else { None };
         let announced =
             self.facts.latest_of(subject.into_iter().chain(sender).map(Fact::OwnConfigChanged));
         if !announced.is_empty() {

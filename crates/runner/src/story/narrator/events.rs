@@ -3,169 +3,193 @@
 use std::collections::BTreeSet;
 
 use crate::story::Rescheduling;
-use crate::story::narration::{count, millis, slots, the_slots, verb};
-use crate::story::narrator::Narrator;
+use crate::story::narration::{count, millis, slots, slots_phrase, verb};
+use crate::story::narrator::EventFormatter;
 use crate::story::row::{MasterCount, RowContent, StartKind};
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::{AdminCommand, Coverage, VoteDenial};
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-impl Narrator<'_> {
+impl EventFormatter<'_> {
     /// Describes an event as a clause.
     #[must_use]
-    pub fn event(&self, content: &RowContent) -> String {
+    pub fn describe_event(&self, content: &RowContent) -> String {
         let list = |nodes: &[NodeNo]| self.names.list(nodes);
         match content {
-            RowContent::Typed(command) => shortened(command),
-            RowContent::Told(nodes, order) => {
+            RowContent::Input(command) => truncate_command(command),
+            RowContent::AdminCommand(nodes, order) => {
                 let receive = verb(nodes.len(), "receives", "receive");
-                format!("{} {receive} CLUSTER {}", list(nodes), command(*order))
+                format!("{} {receive} CLUSTER {}", list(nodes), subcommand_name(*order))
             }
-            RowContent::Disturbed(faults) => self.disturbed(faults, None),
-            RowContent::Gone(how, nodes) => self.stopped(*how, nodes),
-            RowContent::Back(kind, nodes) => self.started(*kind, nodes),
+            RowContent::Fault(faults) => self.describe_faults(faults, None),
+            RowContent::ProcessDown(how, nodes) => self.describe_stop(*how, nodes),
+            RowContent::ProcessUp(kind, nodes) => self.describe_start(*kind, nodes),
 
-            RowContent::Suspects { pairs, allowed } => self.suspects(pairs, *allowed),
-            RowContent::Relieved { pairs } => self.pfail_cleared(pairs),
-            RowContent::Tells { to, by, about, tally } => {
-                let reports = verb(by.len() * about.len(), "a failure report", "failure reports");
-                let to = self.name(*to);
-                let tally = tally_text(*tally, " needed");
-                format!("{to} gets {reports} for {} from {}: {tally}", list(about), list(by))
+            RowContent::PfailSet { pairs, node_timeout: max_age } => {
+                self.describe_pfail(pairs, *max_age)
             }
-            RowContent::Decides { node, by, about, tally, again, refuses } => {
+            RowContent::PfailCleared { pairs } => self.pfail_cleared(pairs),
+            RowContent::FailureReports { to, reporters: last_reporter, peers, count } => {
+                let reports =
+                    verb(last_reporter.len() * peers.len(), "a failure report", "failure reports");
+                let to = self.name(*to);
+                let count = format_quorum_progress(*count, " needed");
+                format!(
+                    "{to} gets {reports} for {} from {}: {count}",
+                    list(peers),
+                    list(last_reporter)
+                )
+            }
+            RowContent::QuorumReached {
+                node,
+                last_reporter,
+                peers,
+                count,
+                is_duplicate_report,
+                is_cluster_down,
+            } => {
                 let node = self.name(*node);
-                let mut text = format!("{node} marks {} as FAIL", list(about));
-                if let Some(reporter) = by {
-                    text += &self.deciding_report(*reporter, *tally, *again);
+                let mut text = format!("{node} marks {} as FAIL", list(peers));
+                if let Some(reporter) = last_reporter {
+                    text += &self.deciding_report(*reporter, *count, *is_duplicate_report);
                 }
-                if *refuses {
+                if *is_cluster_down {
                     text += &format!("; {node} refuses clients");
                 }
                 text
             }
-            RowContent::Hears { nodes, about, refusing } => {
-                self.also_marked_failed(nodes, about, refusing)
+            RowContent::FailReceived { nodes, peers, down_nodes } => {
+                self.describe_further_fails(nodes, peers, down_nodes)
             }
-            RowContent::Refuses(nodes, why) => {
+            RowContent::ClusterDown(nodes, reason) => {
                 let refuse = verb(nodes.len(), "refuses", "refuse");
-                if self.is_real && matches!(why, Coverage::Served { .. }) {
+                if self.is_real && matches!(reason, Coverage::Served { .. }) {
                     return format!("{} {refuse} clients", list(nodes));
                 }
-                format!("{} {refuse} clients: {}", list(nodes), self.reason(*why, nodes.len()))
+                format!(
+                    "{} {refuse} clients: {}",
+                    list(nodes),
+                    self.describe_down_reason(*reason, nodes.len())
+                )
             }
-            RowContent::Begins(nodes) => {
+            RowContent::FirstOk(nodes) => {
                 format!("{} {} serving clients", list(nodes), verb(nodes.len(), "starts", "start"))
             }
-            RowContent::Serves(nodes) => {
+            RowContent::ClusterOk(nodes) => {
                 format!("{} {} clients again", list(nodes), verb(nodes.len(), "serves", "serve"))
             }
 
-            RowContent::Waits { node, delay, rank } => {
+            RowContent::ElectionScheduled { node, delay, rank } => {
                 self.election_scheduled(*node, *delay, *rank)
             }
-            RowContent::TooOld { node, age, allowed } => self.data_too_old(*node, *age, *allowed),
-            RowContent::Asks(node, epoch) => {
+            RowContent::DataTooOld { node, age, max_age } => {
+                self.data_too_old(*node, *age, *max_age)
+            }
+            RowContent::VotesRequested(node, epoch) => {
                 format!("{} requests votes in epoch {epoch}", self.name(*node))
             }
-            RowContent::Votes { to, from, needed, .. } => {
+            RowContent::VotesGranted { to, from, needed, .. } => {
                 let votes = verb(from.len(), "votes", "vote");
                 let noun = verb(from.len(), "vote", "votes");
-                let tally = format!("{} {noun}, {needed} needed", from.len());
-                format!("{} {votes} for {}: {tally}", list(from), self.name(*to))
+                let count = format!("{} {noun}, {needed} needed", from.len());
+                format!("{} {votes} for {}: {count}", list(from), self.name(*to))
             }
-            RowContent::Denies { to, from, why, rival, .. } => {
+            RowContent::VotesDenied { to, from, reason, voted_for, .. } => {
                 let to = self.name(*to);
-                let why = self.denial(*why, *rival, from.len());
+                let reason = self.describe_vote_denial(*reason, *voted_for, from.len());
                 let vote = verb(from.len(), "refuses to vote", "refuse to vote");
-                format!("{} {vote} for {to}: {why}", list(from))
+                format!("{} {vote} for {to}: {reason}", list(from))
             }
-            RowContent::GivesUp { nodes, votes, needed } => {
+            RowContent::ElectionExpired { nodes, votes, needed } => {
                 self.election_lost(nodes, *votes, *needed)
             }
-            RowContent::Wins { node, slots: taken, epoch, elected } => {
+            RowContent::Promoted { node, slots: taken, epoch, is_elected } => {
                 let node = self.name(*node);
                 let slots = slots(taken);
-                if *elected {
+                if *is_elected {
                     format!("{node} is promoted to master of {slots} in epoch {epoch}")
                 } else {
                     format!("{node} takes over {slots} without an election, in epoch {epoch}")
                 }
             }
-            RowContent::Follows(nodes, master) => match nodes.len() {
+            RowContent::MasterChanged(nodes, master) => match nodes.len() {
                 1 => format!("{} becomes a replica of {}", list(nodes), self.name(*master)),
                 _ => format!("{} become replicas of {}", list(nodes), self.name(*master)),
             },
-            RowContent::Migrates { node, from, to } => format!(
+            RowContent::ReplicaMigrated { node, from, to } => format!(
                 "{} migrates from {} to the orphaned master {}",
                 self.name(*node),
                 self.name(*from),
                 self.name(*to)
             ),
-            RowContent::Clears { nodes, about } => {
+            RowContent::FailCleared { nodes, peers } => {
                 let clear = verb(nodes.len(), "clears", "clear");
-                format!("{} {clear} FAIL for {}", list(nodes), list(about))
+                format!("{} {clear} FAIL for {}", list(nodes), list(peers))
             }
-            RowContent::Yields(node, to) => {
+            RowContent::WritesPaused(node, to) => {
                 let node = self.name(*node);
                 let to = self.name(*to);
                 format!("{node} pauses writes so that {to} can catch up")
             }
-            RowContent::Moves { from, to, slots } => self.moves(*from, *to, slots),
-            RowContent::MovesAtOnce { from, to, slots, begins } => {
-                self.atomic_migration(*from, *to, *slots, *begins)
+            RowContent::SlotsMoved { from, to, slots } => {
+                self.describe_slot_moves(*from, *to, slots)
             }
-            RowContent::Epoch(node, epoch) => {
+            RowContent::AtomicMigration { from, to, slots, is_start } => {
+                self.atomic_migration(*from, *to, *slots, *is_start)
+            }
+            RowContent::EpochChanged(node, epoch) => {
                 format!("{} gets config epoch {epoch}", self.name(*node))
             }
-            RowContent::Meets(pairs) => self.meets(pairs),
-            RowContent::Forgets(pairs) => {
-                let (nodes, about) = unzip_unique(pairs);
+            RowContent::PeersAdded(pairs) => self.describe_handshakes(pairs),
+            RowContent::PeersForgotten(pairs) => {
+                let (nodes, peers) = unzip_unique(pairs);
                 let forget = verb(nodes.len(), "forgets", "forget");
-                format!("{} {forget} {}", list(&nodes), list(&about))
+                format!("{} {forget} {}", list(&nodes), list(&peers))
             }
-            RowContent::NewId(pairs) => self.new_id(pairs),
+            RowContent::NewId(pairs) => self.describe_new_id(pairs),
 
-            RowContent::Rejects(node, command, error) => {
-                format!("{} rejects {}: {error}", self.name(*node), shortened(command))
+            RowContent::CommandRejected(node, command, error) => {
+                format!("{} rejects {}: {error}", self.name(*node), truncate_command(command))
             }
             RowContent::Clients(_, text) => text.clone(),
-            RowContent::Flushes(nodes) => {
+            RowContent::Flushed(nodes) => {
                 let delete = verb(nodes.len(), "deletes all its keys", "delete all their keys");
                 format!("{} {delete}", list(nodes))
             }
-            RowContent::Astray { pairs, finds } => self.stale_addresses(pairs, *finds),
+            RowContent::StaleAddresses { pairs, occupant } => {
+                self.stale_addresses(pairs, *occupant)
+            }
             RowContent::Observed(node, observation) => observation.sentence(self.name(*node)),
         }
     }
 
-    fn suspects(&self, pairs: &[(NodeNo, NodeNo)], allowed: Option<Millis>) -> String {
+    fn describe_pfail(&self, pairs: &[(NodeNo, NodeNo)], allowed: Option<Millis>) -> String {
         let (nodes, about) = unzip_unique(pairs);
         let distinct: BTreeSet<_> = pairs.iter().copied().collect();
-        let why = allowed.map(|allowed| format!(": no reply for {}", millis(allowed)));
-        let subject = self.subject(&nodes, "flags", "flag");
+        let reason = allowed.map(|allowed| format!(": no reply for {}", millis(allowed)));
+        let subject = self.subject_with_verb(&nodes, "flags", "flag");
         let is_mutual = distinct.len() == nodes.len() * (nodes.len() - 1)
             && about.iter().all(|peer| nodes.contains(peer));
         let peers = if is_mutual {
             "each other".to_owned()
         } else {
-            self.peers(&about, distinct.len() == nodes.len() * about.len())
+            self.list_peers(&about, distinct.len() == nodes.len() * about.len())
         };
-        format!("{subject} {peers} as PFAIL{}", why.unwrap_or_default())
+        format!("{subject} {peers} as PFAIL{}", reason.unwrap_or_default())
     }
 
     /// Lists the objects of an action. `is_uniform` means that every node acts on all of them.
-    fn peers(&self, peers: &[NodeNo], is_uniform: bool) -> String {
+    fn list_peers(&self, peers: &[NodeNo], is_uniform: bool) -> String {
         match peers.len() {
             _ if is_uniform => self.names.list(peers),
-            0..=4 => self.names.all(peers, "or"),
+            0..=4 => self.names.list_all(peers, "or"),
             count => format!("a total of {count} nodes"),
         }
     }
 
     /// Describes further `nodes` that mark peers as FAIL. Those in `refusing` also stop serving.
-    fn also_marked_failed(
+    fn describe_further_fails(
         &self,
         nodes: &[NodeNo],
         failed_peers: &[NodeNo],
@@ -190,10 +214,10 @@ impl Narrator<'_> {
     }
 
     /// Explains why nodes are in `cluster_state:fail`.
-    fn reason(&self, why: Coverage, nodes: usize) -> String {
+    fn describe_down_reason(&self, reason: Coverage, nodes: usize) -> String {
         let they_know = verb(nodes, "it knows", "they know");
         let they_have = verb(nodes, "it has", "they have");
-        match why {
+        match reason {
             Coverage::Served { .. } => format!("{they_have} just started"),
             Coverage::Minority { masters: 0, .. } => format!("{they_know} of no master with slots"),
             Coverage::Minority { reachable, masters } if nodes == 1 => {
@@ -212,10 +236,15 @@ impl Narrator<'_> {
 
     /// Explains why masters refused to vote.
     #[must_use]
-    pub fn denial(&self, why: VoteDenial, rival: Option<NodeNo>, voter_count: usize) -> String {
+    pub fn describe_vote_denial(
+        &self,
+        reason: VoteDenial,
+        rival: Option<NodeNo>,
+        voter_count: usize,
+    ) -> String {
         let they_have = verb(voter_count, "it has", "they have");
         let their = verb(voter_count, "its", "their");
-        match why {
+        match reason {
             VoteDenial::StaleEpoch(epoch) => format!("the request is outdated (epoch {epoch})"),
             VoteDenial::AlreadyVoted => match rival {
                 Some(rival) => format!("{they_have} already voted for {}", self.name(rival)),
@@ -241,9 +270,14 @@ impl Narrator<'_> {
         }
     }
 
-    fn moves(&self, from: Option<NodeNo>, to: Option<NodeNo>, slots: &SlotSet) -> String {
+    fn describe_slot_moves(
+        &self,
+        from: Option<NodeNo>,
+        to: Option<NodeNo>,
+        slots: &SlotSet,
+    ) -> String {
         let slot_count = usize::from(slots.len());
-        let slots = the_slots(slots);
+        let slots = slots_phrase(slots);
         match (from, to) {
             (Some(from), Some(to)) => {
                 let moves = verb(slot_count, "moves", "move");
@@ -256,22 +290,22 @@ impl Narrator<'_> {
     }
 
     /// Describes handshakes, each given as a node and the peer that it discovered.
-    fn meets(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
+    fn describe_handshakes(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
         let (nodes, peers) = unzip_unique(pairs);
 
         // A node that takes part in every handshake is described as the newcomer.
-        let newcomer = peers.iter().copied().find(|&candidate| {
+        let new_node = peers.iter().copied().find(|&candidate| {
             pairs.iter().all(|&(node, peer)| node == candidate || peer == candidate)
         });
-        if let Some(newcomer) = newcomer {
+        if let Some(new_node) = new_node {
             let mut others: Vec<NodeNo> = pairs
                 .iter()
-                .map(|&(node, peer)| if node == newcomer { peer } else { node })
+                .map(|&(node, peer)| if node == new_node { peer } else { node })
                 .collect();
             others.sort_unstable();
             others.dedup();
             let discover = verb(others.len(), "discovers", "discover");
-            return format!("{} {discover} {}", self.names.list(&others), self.name(newcomer));
+            return format!("{} {discover} {}", self.names.list(&others), self.name(new_node));
         }
 
         if peers.iter().all(|peer| nodes.contains(peer)) {
@@ -281,7 +315,7 @@ impl Narrator<'_> {
         format!("{} {discover} {}", self.names.list(&nodes), self.names.list(&peers))
     }
 
-    fn new_id(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
+    fn describe_new_id(&self, pairs: &[(NodeNo, NodeNo)]) -> String {
         let (nodes, peers) = unzip_unique(pairs);
         let find = verb(nodes.len(), "finds", "find");
         let flag = verb(nodes.len(), "flags", "flag");
@@ -292,7 +326,7 @@ impl Narrator<'_> {
         )
     }
 
-    fn started(&self, kind: StartKind, nodes: &[NodeNo]) -> String {
+    fn describe_start(&self, kind: StartKind, nodes: &[NodeNo]) -> String {
         let start = match kind {
             StartKind::Started => verb(nodes.len(), "starts", "start"),
             StartKind::Restarted => verb(nodes.len(), "restarts", "restart"),
@@ -309,13 +343,13 @@ impl Narrator<'_> {
         }
         let reach = verb(nodes.len(), "reaches", "reach");
         let is_uniform = BTreeSet::from_iter(pairs).len() == nodes.len() * peers.len();
-        format!("{subject} {reach} {} again", self.peers(&peers, is_uniform))
+        format!("{subject} {reach} {} again", self.list_peers(&peers, is_uniform))
     }
 
-    fn deciding_report(&self, reporter: NodeNo, tally: MasterCount, is_repeated: bool) -> String {
+    fn deciding_report(&self, reporter: NodeNo, stats: MasterCount, is_repeated: bool) -> String {
         let report = if is_repeated { "repeated report" } else { "report" };
-        let tally = tally_text(tally, "");
-        format!(": a {report} from {} completes the quorum ({tally})", self.name(reporter))
+        let stats = format_quorum_progress(stats, "");
+        format!(": a {report} from {} completes the quorum ({stats})", self.name(reporter))
     }
 
     fn election_scheduled(&self, node: NodeNo, delay: Millis, rank: u32) -> String {
@@ -334,7 +368,7 @@ impl Narrator<'_> {
 
     /// Describes a change to a pending election, which is now due after `delay`.
     #[must_use]
-    pub fn election_moved(&self, node: NodeNo, moved: Rescheduling, delay: Millis) -> String {
+    pub fn election_rescheduled(&self, node: NodeNo, moved: Rescheduling, delay: Millis) -> String {
         let node = self.name(node);
         if delay.0 == 0 {
             return format!(
@@ -352,7 +386,7 @@ impl Narrator<'_> {
     }
 
     fn data_too_old(&self, node: NodeNo, age: Millis, limit: Millis) -> String {
-        let reason = if was_never_linked(age) {
+        let reason = if has_never_connected(age) {
             "it has not synced since it started or got this master".to_owned()
         } else {
             format!("its data is {} old, and the limit is {}", millis(age), millis(limit))
@@ -381,23 +415,23 @@ impl Narrator<'_> {
 }
 
 /// Formats the progress towards the quorum, such as `2 of 3 needed, including itself`.
-fn tally_text(tally: MasterCount, suffix: &str) -> String {
-    let itself = if tally.with_itself { ", including itself" } else { "" };
-    if tally.count > tally.needed {
-        return format!("{} masters{itself}, with {} needed", tally.count, tally.needed);
+fn format_quorum_progress(stats: MasterCount, suffix: &str) -> String {
+    let itself = if stats.includes_self { ", including itself" } else { "" };
+    if stats.count > stats.needed {
+        return format!("{} masters{itself}, with {} needed", stats.count, stats.needed);
     }
-    format!("{} of {}{suffix}{itself}", tally.count, tally.needed)
+    format!("{} of {}{suffix}{itself}", stats.count, stats.needed)
 }
 
 /// Returns true if a replica has never connected to its master. In that case, the age of its data
 /// is measured from the Unix epoch.
-pub fn was_never_linked(age: Millis) -> bool {
+pub fn has_never_connected(age: Millis) -> bool {
     const DECADE: i64 = 10 * 365 * 24 * 3_600 * 1_000;
     age.0 > DECADE
 }
 
 /// Truncates a long command at a word boundary.
-fn shortened(command: &str) -> String {
+fn truncate_command(command: &str) -> String {
     const MAX_CHARS: usize = 60;
     if command.chars().count() <= MAX_CHARS {
         return command.to_owned();
@@ -423,7 +457,7 @@ pub(super) fn unzip_unique(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<Node
 }
 
 /// Returns the CLUSTER subcommand for an admin action.
-fn command(order: AdminCommand) -> &'static str {
+fn subcommand_name(order: AdminCommand) -> &'static str {
     match order {
         AdminCommand::Meet => "MEET",
         AdminCommand::Forget(_) => "FORGET",

@@ -1,7 +1,7 @@
 //! Explains an event with the rule or the evidence behind it.
 
-use crate::story::narration::{duration, the_slots, verb};
-use crate::story::narrator::Narrator;
+use crate::story::narration::{duration, slots_phrase, verb};
+use crate::story::narrator::EventFormatter;
 use crate::story::quorum::Quorum;
 use sim_engine::network::NodeNo;
 use sim_store::slot::SlotSet;
@@ -46,12 +46,12 @@ pub enum Explanation<'a> {
     QuorumLogged,
     FailBroadcastBy(&'a [NodeNo]),
     FailInherited,
-    FailForOtherId,
+    FailOnIdMismatch,
     PongReceived {
         node: NodeNo,
         peer: NodeNo,
     },
-    FailHeldFor(Span),
+    FailHoldTime(Span),
     SlotsCovered(&'a [NodeNo]),
 
     ElectionDelay {
@@ -75,18 +75,18 @@ pub enum Explanation<'a> {
     AtomicMigrationFrom(NodeNo),
     MigrationFailed,
     OwnSlots(NodeNo, &'a SlotSet),
-    HandoverGap(Span),
+    HandoverDowntime(Span),
 
     WorkloadsBlockedFor(Span),
     /// A real server acknowledged writes that were lost at an unknown time.
     LossFoundLater(NodeNo),
-    LastCopyGone {
+    LastCopyLost {
         node: NodeNo,
         is_up: bool,
     },
 }
 
-impl Narrator<'_> {
+impl EventFormatter<'_> {
     /// Returns one or more complete sentences.
     #[must_use]
     pub fn explain(&self, explanation: Explanation<'_>) -> String {
@@ -115,7 +115,9 @@ impl Narrator<'_> {
                 &format!("The message does not reach {}.", list(nodes))
             }
 
-            Explanation::CountedSuspicions(masters, quorum) => &self.counted(masters, quorum),
+            Explanation::CountedSuspicions(masters, quorum) => {
+                &self.describe_counted_flags(masters, quorum)
+            }
             Explanation::SingleSuspicion { quorum, is_master } => {
                 &single_suspicion(quorum, is_master)
             }
@@ -149,14 +151,14 @@ impl Narrator<'_> {
             Explanation::FailInherited => {
                 "The peer already had the flag when this node learned about it."
             }
-            Explanation::FailForOtherId => {
+            Explanation::FailOnIdMismatch => {
                 "Another node ID replied at the peer's address, which Valkey treats as a failure \
                  without a quorum."
             }
             Explanation::PongReceived { node, peer } => {
                 &format!("{} has received a pong from {}.", name(node), name(peer))
             }
-            Explanation::FailHeldFor(hold) => &format!(
+            Explanation::FailHoldTime(hold) => &format!(
                 "A master with slots stays marked as FAIL for at least twice the node timeout \
                  ({}).",
                 duration(hold)
@@ -208,9 +210,9 @@ impl Narrator<'_> {
             ),
             Explanation::MigrationFailed => "The slots and their keys stay with the current owner.",
             Explanation::OwnSlots(node, slots) => {
-                &format!("In its own view, {} now owns {}.", name(node), the_slots(slots))
+                &format!("In its own view, {} now owns {}.", name(node), slots_phrase(slots))
             }
-            Explanation::HandoverGap(gap) => &format!(
+            Explanation::HandoverDowntime(gap) => &format!(
                 "For clients, a slot is unserved for up to {} while it changes owner.",
                 duration(gap)
             ),
@@ -225,7 +227,7 @@ impl Narrator<'_> {
                  cause is unknown.",
                 name(node)
             ),
-            Explanation::LastCopyGone { node, is_up } => {
+            Explanation::LastCopyLost { node, is_up } => {
                 let how = if is_up { "discarded its own data" } else { "stopped" };
                 &format!("{} has now {how}.", name(node))
             }
@@ -233,19 +235,23 @@ impl Narrator<'_> {
         text.to_owned()
     }
 
-    fn counted(&self, nodes: &[NodeNo], Quorum { needed, masters, .. }: Quorum) -> String {
-        let who = if nodes.is_empty() {
+    fn describe_counted_flags(
+        &self,
+        nodes: &[NodeNo],
+        Quorum { needed, masters, .. }: Quorum,
+    ) -> String {
+        let subject = if nodes.is_empty() {
             "None of them is a master with slots".to_owned()
         } else {
-            self.subject(nodes, "is a master", "are masters")
+            self.subject_with_verb(nodes, "is a master", "are masters")
         };
-        format!("{who}. Only masters count towards the quorum of {needed} of {masters}.")
+        format!("{subject}. Only masters count towards the quorum of {needed} of {masters}.")
     }
 }
 
 fn single_suspicion(quorum: Quorum, is_master: bool) -> String {
     let size = format!("quorum of {} of {} masters", quorum.needed, quorum.masters);
-    if quorum.counts_itself {
+    if quorum.counts_own_flag {
         return format!("PFAIL is only one master's suspicion. FAIL requires a {size}.");
     }
     let role = if is_master { "Masters without slots" } else { "Replicas" };

@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
-use crate::story::cuts::Sides;
+use crate::story::cuts::PartitionSides;
 use crate::story::narration::{duration, slots, verb};
-use crate::story::narrator::Narrator;
+use crate::story::narrator::EventFormatter;
 use crate::story::narrator::events::unzip_unique;
 use crate::story::narrator::partitions::PathChange;
 use crate::story::row::{Occupant, StopCause};
@@ -26,9 +26,9 @@ fn stop_verb(cause: StopCause, nodes: usize) -> &'static str {
     }
 }
 
-impl Narrator<'_> {
+impl EventFormatter<'_> {
     /// Describes nodes that stopped for the same cause, with the slots that they owned.
-    pub(super) fn stopped(&self, cause: StopCause, stopped: &[(NodeNo, SlotSet)]) -> String {
+    pub(super) fn describe_stop(&self, cause: StopCause, stopped: &[(NodeNo, SlotSet)]) -> String {
         // List masters first, so that the slot ranges are attributed to the right nodes.
         let (masters, others): (Vec<_>, Vec<_>) =
             stopped.iter().partition(|(_, slots)| !slots.is_empty());
@@ -61,17 +61,17 @@ impl Narrator<'_> {
     }
 
     /// Describes simultaneous faults. `sides` is the partition after all of them, if there is one.
-    pub(in crate::story) fn disturbed(
+    pub(in crate::story) fn describe_faults(
         &self,
         faults: &[Fault],
-        mut sides: Option<&Sides>,
+        mut sides: Option<&PartitionSides>,
     ) -> String {
         let mut clauses = Vec::new();
         // Go backwards, because the sides belong to the last change of the network.
         for group in faults.chunk_by(|a, b| PathChange::of(a) == PathChange::of(b)).rev() {
             clauses.push(match PathChange::of(&group[0]) {
-                Some(PathChange::Cut) => self.cuts(group, sides.take()),
-                Some(PathChange::Restored) => self.repairs(group, sides.take()),
+                Some(PathChange::Cut) => self.describe_cuts(group, sides.take()),
+                Some(PathChange::Restored) => self.describe_repairs(group, sides.take()),
                 None => self.other_faults(group),
             });
         }
@@ -84,7 +84,7 @@ impl Narrator<'_> {
             [Fault::Move(..), ..]
                 if faults.iter().all(|fault| matches!(fault, Fault::Move(..))) =>
             {
-                self.moved(faults)
+                self.describe_address_change(faults)
             }
             [Fault::LoseConfig(node)] => format!("{} loses its nodes.conf", self.name(*node)),
             [Fault::LoseDisk(node)] => format!("{} loses its disk", self.name(*node)),
@@ -92,13 +92,13 @@ impl Narrator<'_> {
             [Fault::Restore(node)] => {
                 format!("{} is restored from an old disk copy", self.name(*node))
             }
-            faults => self.steps(faults),
+            faults => self.describe_as_steps(faults),
         }
     }
 
     /// Describes where nodes were moved to. If a node moved several times, only its final address
     /// is shown.
-    fn moved(&self, faults: &[Fault]) -> String {
+    fn describe_address_change(&self, faults: &[Fault]) -> String {
         let mut places: Vec<(NodeNo, SocketAddr)> = Vec::new();
         for fault in faults {
             if let Fault::Move(node, to) = *fault {
@@ -145,7 +145,7 @@ impl Narrator<'_> {
     }
 
     /// Describes faults in scenario syntax where possible.
-    fn steps(&self, faults: &[Fault]) -> String {
+    fn describe_as_steps(&self, faults: &[Fault]) -> String {
         if let Some(text) = self.scenario_syntax(faults) {
             return text;
         }

@@ -1,29 +1,29 @@
 //! Describes the loss of acknowledged writes.
 
-use crate::story::narration::{Names, count};
+use crate::story::narration::{DisplayNames, count};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 
 #[must_use]
 pub fn lost_writes(writes: u64) -> String {
-    format!("{} lost", writes_are(writes))
+    format!("{} lost", writes_phrase(writes))
 }
 
 /// Describes writes that only a replaced master can still have.
 #[must_use]
 pub fn missing_writes(writes: u64) -> String {
-    format!("{} missing from the new master", writes_are(writes))
+    format!("{} missing from the new master", writes_phrase(writes))
 }
 
-fn writes_are(writes: u64) -> String {
+fn writes_phrase(writes: u64) -> String {
     let are = if writes == 1 { "write is" } else { "writes are" };
     format!("{} acknowledged {are}", count(writes))
 }
 
 /// Describes the cause of a loss. `pronoun` is the pronoun for the lost writes.
 #[must_use]
-pub fn describe_loss(names: &Names, cause: WriteLossCause, pronoun: &str) -> String {
-    let name = |node: NodeNo| names.of_node(node);
+pub fn describe_loss(names: &DisplayNames, cause: WriteLossCause, pronoun: &str) -> String {
+    let name = |node: NodeNo| names.name(node);
     match cause {
         WriteLossCause::Failover { successor, .. } => {
             format!("{} was promoted without {pronoun}", name(successor))

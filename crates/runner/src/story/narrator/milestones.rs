@@ -15,8 +15,8 @@ pub const ALL_SERVED: &str = "all served";
 #[must_use]
 pub fn label(content: &RowContent) -> Option<&'static str> {
     Some(match content {
-        RowContent::Typed(_) => "command",
-        RowContent::Gone(how, _) => match how {
+        RowContent::Input(_) => "command",
+        RowContent::ProcessDown(how, _) => match how {
             StopCause::Killed => "kill",
             StopCause::Crashed | StopCause::Aborted => "crash",
             StopCause::PowerLost => "power failure",
@@ -24,16 +24,16 @@ pub fn label(content: &RowContent) -> Option<&'static str> {
             StopCause::Failed => "exit",
             StopCause::Paused => "pause",
         },
-        RowContent::Back(StartKind::Resumed, _) => "resume",
-        RowContent::Back(..) => "start",
-        RowContent::Disturbed(faults) => network_label(faults).unwrap_or("fault"),
-        RowContent::Suspects { .. } => FIRST_SUSPICION,
-        RowContent::Decides { .. } => MARKED_FAIL,
-        RowContent::Asks(..) => "election",
-        RowContent::Wins { .. } => "new master",
-        RowContent::Moves { .. } => SLOTS_MOVE,
-        RowContent::MovesAtOnce { begins: true, .. } => "keys move",
-        RowContent::Migrates { .. } => "new replica",
+        RowContent::ProcessUp(StartKind::Resumed, _) => "resume",
+        RowContent::ProcessUp(..) => "start",
+        RowContent::Fault(faults) => network_label(faults).unwrap_or("fault"),
+        RowContent::PfailSet { .. } => FIRST_SUSPICION,
+        RowContent::QuorumReached { .. } => MARKED_FAIL,
+        RowContent::VotesRequested(..) => "election",
+        RowContent::Promoted { .. } => "new master",
+        RowContent::SlotsMoved { .. } => SLOTS_MOVE,
+        RowContent::AtomicMigration { is_start: true, .. } => "keys move",
+        RowContent::ReplicaMigrated { .. } => "new replica",
         _ => return None,
     })
 }

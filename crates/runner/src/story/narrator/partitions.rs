@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::story::cuts::{Bundle, Cuts, PathSet, Sides, bundles};
+use crate::story::cuts::{Cuts, PartitionSides, PathGroup, PathSet, group_paths};
 use crate::story::narration::{join, verb};
-use crate::story::narrator::Narrator;
+use crate::story::narrator::EventFormatter;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 
@@ -29,22 +29,26 @@ impl PathChange {
     }
 }
 
-impl Narrator<'_> {
+impl EventFormatter<'_> {
     /// Describes simultaneous cuts. `result` is the partition that all cuts so far add up to.
-    pub(super) fn cuts(&self, faults: &[Fault], result: Option<&Sides>) -> String {
+    pub(super) fn describe_cuts(
+        &self,
+        faults: &[Fault],
+        result: Option<&PartitionSides>,
+    ) -> String {
         let mut cuts = Cuts::default();
         for fault in faults {
             cuts.apply(fault, self.roster.all());
         }
-        match result.cloned().or_else(|| Sides::of(cuts.paths(), self.roster)) {
-            Some(sides) => format!("the network is partitioned: {}", self.sides(&sides)),
-            None => self.paths(cuts.paths(), PathChange::Cut),
+        match result.cloned().or_else(|| PartitionSides::of(cuts.paths(), self.roster)) {
+            Some(sides) => format!("the network is partitioned: {}", self.describe_sides(&sides)),
+            None => self.describe_paths(cuts.paths(), PathChange::Cut),
         }
     }
 
     /// Describes PFAIL flags if they all cross a partition, and in both directions.
-    pub(in crate::story) fn flags_across(
-        sides: &Sides,
+    pub(in crate::story) fn describe_partition_flags(
+        sides: &PartitionSides,
         pairs: &[(NodeNo, NodeNo)],
     ) -> Option<&'static str> {
         let [first, _] = sides.groups() else { return None };
@@ -58,22 +62,26 @@ impl Narrator<'_> {
     }
 
     /// Describes simultaneous repairs. `result` is the partition that remains.
-    pub(super) fn repairs(&self, faults: &[Fault], result: Option<&Sides>) -> String {
+    pub(super) fn describe_repairs(
+        &self,
+        faults: &[Fault],
+        result: Option<&PartitionSides>,
+    ) -> String {
         let mut paths = PathSet::new();
         for fault in faults {
             let Fault::Mend(restored) = fault else { return "the network is healed".to_owned() };
             paths.extend(restored);
         }
-        let text = self.paths(&paths, PathChange::Restored);
+        let text = self.describe_paths(&paths, PathChange::Restored);
         match result {
-            Some(sides) => format!("{text}; still partitioned: {}", self.sides(sides)),
+            Some(sides) => format!("{text}; still partitioned: {}", self.describe_sides(sides)),
             None => text,
         }
     }
 
-    fn sides(&self, sides: &Sides) -> String {
+    fn describe_sides(&self, sides: &PartitionSides) -> String {
         let sides = sides.groups();
-        let mut names: Vec<String> = sides.iter().map(|side| self.sites(side)).collect();
+        let mut names: Vec<String> = sides.iter().map(|side| self.list_sites(side)).collect();
         if let [.., second, largest] = sides
             && largest.len() > second.len().max(NAMED_MAX)
         {
@@ -89,38 +97,40 @@ impl Narrator<'_> {
 
     /// Describes the paths that were cut or restored: first those in both directions, then the
     /// rest.
-    fn paths(&self, paths: &PathSet, change: PathChange) -> String {
+    fn describe_paths(&self, paths: &PathSet, change: PathChange) -> String {
         let (mut two_way, one_way): (PathSet, PathSet) =
             paths.iter().partition(|&&(from, to)| paths.contains(&(to, from)));
         let mut clauses = Vec::new();
 
         // Greedily take the sites with the most peers. Their clause covers both directions, so
         // remove all their paths before grouping again.
-        while let Some(bundle) = bundles(&two_way).into_iter().next() {
-            two_way.retain(|(from, to)| !bundle.from.contains(from) && !bundle.from.contains(to));
-            clauses.push(self.two_way(&bundle, change));
+        while let Some(path_group) = group_paths(&two_way).into_iter().next() {
+            two_way.retain(|(from, to)| {
+                !path_group.from.contains(from) && !path_group.from.contains(to)
+            });
+            clauses.push(self.describe_two_way_paths(&path_group, change));
         }
 
         let state = if change == PathChange::Cut { "cut" } else { "restored" };
-        for Bundle { from, to } in bundles(&one_way) {
+        for PathGroup { from, to } in group_paths(&one_way) {
             clauses.push(format!(
                 "traffic from {} to {} is {state}",
-                self.sites(&from),
-                self.sites(&to)
+                self.list_sites(&from),
+                self.list_sites(&to)
             ));
         }
         clauses.join("; ")
     }
 
-    fn two_way(&self, bundle: &Bundle, change: PathChange) -> String {
-        let from = self.sites(&bundle.from);
-        let to = self.sites(&bundle.to);
-        let is = match bundle.from[0] {
-            Site::Node(_) => verb(bundle.from.len(), "is", "are"),
+    fn describe_two_way_paths(&self, path_group: &PathGroup, change: PathChange) -> String {
+        let from = self.list_sites(&path_group.from);
+        let to = self.list_sites(&path_group.to);
+        let is = match path_group.from[0] {
+            Site::Node(_) => verb(path_group.from.len(), "is", "are"),
             Site::Clients | Site::Beside(_) => "are",
         };
         match change {
-            PathChange::Cut if bundle.to.len() == 1 => {
+            PathChange::Cut if path_group.to.len() == 1 => {
                 format!("{from} and {to} cannot reach each other")
             }
             PathChange::Cut => format!("{from} {is} cut off from {to}"),
@@ -128,7 +138,7 @@ impl Narrator<'_> {
         }
     }
 
-    fn sites(&self, sites: &[Site]) -> String {
+    fn list_sites(&self, sites: &[Site]) -> String {
         let nodes = sites.iter().filter(|site| matches!(site, Site::Node(_))).count();
         let mut names = Vec::new();
         let mut is_counted = false;

@@ -1,8 +1,8 @@
 //! Describes the state of the cluster between events.
 
-use crate::story::narration::{capitalize, duration, the_slots};
-use crate::story::narrator::Narrator;
-use crate::story::phases::Wait;
+use crate::story::narration::{capitalize, duration, slots_phrase};
+use crate::story::narrator::EventFormatter;
+use crate::story::phases::PhaseKind;
 use sim_engine::network::NodeNo;
 use sim_store::slot::SlotSet;
 use sim_store::time::Span;
@@ -10,8 +10,8 @@ use sim_store::time::Span;
 /// A fact that holds at the time shown.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
-pub enum Status<'a> {
-    NothingYet,
+pub enum StatusMessage<'a> {
+    NoEventsYet,
     NoCluster,
     /// Introduces the picture. Contains the programs that the nodes run.
     Introduction(&'a str),
@@ -23,7 +23,7 @@ pub enum Status<'a> {
     Partitioned,
     PartlyCut,
 
-    Unnoticed,
+    Undetected,
     /// Contains the timeout if all nodes have the same.
     NodeTimeout(Option<Span>),
     /// `waited` is text, so that an animation can pass a placeholder.
@@ -44,68 +44,68 @@ pub enum Status<'a> {
     AwaitingElection(&'a [NodeNo]),
     AwaitingVotes(&'a [NodeNo]),
     /// The current phase of an outage.
-    Phase(Wait),
+    Phase(PhaseKind),
 
-    Refusing(&'a [NodeNo]),
+    ClusterDown(&'a [NodeNo]),
     Unassigned(NodeNo, &'a SlotSet),
     SlotsMoving,
     Writable,
 }
 
-impl Narrator<'_> {
+impl EventFormatter<'_> {
     /// Returns one or more complete sentences.
     #[must_use]
-    pub fn status(&self, status: Status<'_>) -> String {
-        let are = |nodes| self.subject(nodes, "is", "are");
+    pub fn describe_status(&self, status: StatusMessage<'_>) -> String {
+        let are = |nodes| self.subject_with_verb(nodes, "is", "are");
         let text: &str = match status {
-            Status::NothingYet => "Nothing has happened yet.",
-            Status::Introduction(servers) => &self.introduction(servers),
-            Status::NoCluster => "No node of this scenario is in cluster mode.",
-            Status::NoneStarted => "No node has started yet.",
-            Status::Healthy => "All nodes are healthy.",
+            StatusMessage::NoEventsYet => "Nothing has happened yet.",
+            StatusMessage::Introduction(servers) => &self.introduction(servers),
+            StatusMessage::NoCluster => "No node of this scenario is in cluster mode.",
+            StatusMessage::NoneStarted => "No node has started yet.",
+            StatusMessage::Healthy => "All nodes are healthy.",
 
-            Status::Down(nodes) => &format!("{} down.", are(nodes)),
-            Status::Paused(nodes) => &format!("{} paused.", are(nodes)),
-            Status::Partitioned => "The network is partitioned.",
-            Status::PartlyCut => "Part of the network is cut.",
+            StatusMessage::Down(nodes) => &format!("{} down.", are(nodes)),
+            StatusMessage::Paused(nodes) => &format!("{} paused.", are(nodes)),
+            StatusMessage::Partitioned => "The network is partitioned.",
+            StatusMessage::PartlyCut => "Part of the network is cut.",
 
-            Status::Unnoticed => "No node has noticed yet.",
-            Status::NodeTimeout(timeout) => &format!(
+            StatusMessage::Undetected => "No node has noticed yet.",
+            StatusMessage::NodeTimeout(timeout) => &format!(
                 "A node flags a peer as PFAIL once a ping has gone unanswered for {}.",
                 timeout.map_or_else(|| "its node timeout".to_owned(), duration)
             ),
-            Status::UnansweredPing { node, peer, waited, timeout } => &format!(
+            StatusMessage::UnansweredPing { node, peer, waited, timeout } => &format!(
                 "{} has waited {waited} for a pong from {}. Its node timeout is {}.",
                 self.name(node),
                 self.name(peer),
                 duration(timeout)
             ),
-            Status::NoFlags => "No running node has a PFAIL or FAIL flag.",
-            Status::Flagged { peers, is_fail, by } => {
+            StatusMessage::NoFlags => "No running node has a PFAIL or FAIL flag.",
+            StatusMessage::Flagged { peers, is_fail, by } => {
                 let flag = if is_fail { "FAIL" } else { "PFAIL" };
                 let by = by.map_or_else(|| "some nodes".to_owned(), |nodes| self.names.list(nodes));
                 &format!("{} flagged as {flag} by {by}.", are(peers))
             }
 
-            Status::AwaitingElection(nodes) => {
+            StatusMessage::AwaitingElection(nodes) => {
                 &format!("{} waiting to start an election.", are(nodes))
             }
-            Status::AwaitingVotes(nodes) => &format!("{} waiting for votes.", are(nodes)),
-            Status::Phase(wait) => {
-                &format!("{}: {}.", capitalize(wait.name()), wait.reason(self.names))
+            StatusMessage::AwaitingVotes(nodes) => &format!("{} waiting for votes.", are(nodes)),
+            StatusMessage::Phase(kind) => {
+                &format!("{}: {}.", capitalize(kind.name()), kind.reason(self.names))
             }
 
-            Status::Refusing(nodes) => &format!("{} refusing clients.", are(nodes)),
-            Status::Unassigned(node, slots) => {
+            StatusMessage::ClusterDown(nodes) => &format!("{} refusing clients.", are(nodes)),
+            StatusMessage::Unassigned(node, slots) => {
                 let slots = if *slots == SlotSet::full() {
                     "any slots".to_owned()
                 } else {
-                    the_slots(slots)
+                    slots_phrase(slots)
                 };
                 &format!("In the view of {}, no master owns {slots}.", self.name(node))
             }
-            Status::SlotsMoving => "Slots are moving between masters.",
-            Status::Writable => "All clients can write again.",
+            StatusMessage::SlotsMoving => "Slots are moving between masters.",
+            StatusMessage::Writable => "All clients can write again.",
         };
         text.to_owned()
     }

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::story::narration::{Names, duration, verb};
+use crate::story::narration::{DisplayNames, duration, verb};
 use sim_engine::network::NodeNo;
 use sim_store::time::Span;
 
 /// An action that can be summarised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum Action {
+pub enum SummaryAction {
     FlagPfail,
     ClearPfail,
-    GetReports,
+    ReceiveReports,
     MissReports,
     MarkFail,
     MarkFailFirst,
@@ -20,9 +20,9 @@ pub enum Action {
     ClearFail,
     RefuseClients,
     StartServing,
-    ServeAgain,
+    ResumeServing,
     ScheduleElection,
-    FindDataTooOld,
+    DataTooOld,
     RequestVotes,
     Vote,
     DenyVote,
@@ -43,10 +43,10 @@ pub struct Participants {
     pub is_uniform: bool,
 }
 
-impl Action {
+impl SummaryAction {
     /// Describes the action as a clause.
     #[must_use]
-    pub fn describe(self, participants: &Participants, names: &Names) -> String {
+    pub fn describe(self, participants: &Participants, names: &DisplayNames) -> String {
         let nodes = Vec::from_iter(participants.nodes.iter().copied());
         let peers = Vec::from_iter(participants.peers.iter().copied());
         let is_uniform = participants.is_uniform || nodes.len() == 1 || peers.len() <= 1;
@@ -61,9 +61,14 @@ impl Action {
         )
     }
 
-    /// Like [`Action::describe`], with the time from the first event to the last.
+    /// Like [`SummaryAction::describe`], with the time from the first event to the last.
     #[must_use]
-    pub fn describe_over(self, period: Span, participants: &Participants, names: &Names) -> String {
+    pub fn describe_over_period(
+        self,
+        period: Span,
+        participants: &Participants,
+        names: &DisplayNames,
+    ) -> String {
         let clause = self.describe(participants, names);
         if period == Span::ZERO {
             return clause;
@@ -74,28 +79,28 @@ impl Action {
     /// Returns the verb in the singular and the plural, and the rest with `{}` for the peers.
     fn predicate(self) -> (&'static str, &'static str, &'static str) {
         match self {
-            Action::FlagPfail => ("flags", "flag", "{} as PFAIL"),
-            Action::ClearPfail => ("reaches", "reach", "{} again"),
-            Action::GetReports => ("gets", "get", "failure reports for {}"),
-            Action::MissReports => ("misses", "miss", "failure reports for {}"),
-            Action::MarkFail => ("marks", "mark", "{} as FAIL"),
-            Action::MarkFailFirst => ("is", "are", "first to mark {} as FAIL"),
-            Action::AlsoMarkFail => ("also marks", "also mark", "{} as FAIL"),
-            Action::ClearFail => ("clears", "clear", "FAIL for {}"),
-            Action::RefuseClients => ("refuses", "refuse", "clients"),
-            Action::StartServing => ("starts", "start", "serving clients"),
-            Action::ServeAgain => ("serves", "serve", "clients again"),
-            Action::ScheduleElection => ("schedules", "schedule", "elections"),
-            Action::FindDataTooOld => ("has", "have", "data too old for an election"),
-            Action::RequestVotes => ("requests", "request", "votes"),
-            Action::Vote => ("votes", "vote", "for {}"),
-            Action::DenyVote => ("denies", "deny", "votes to {}"),
-            Action::LoseElection => ("loses", "lose", "elections for lack of votes"),
-            Action::BecomeMaster => ("is", "are", "promoted to master"),
-            Action::Replicate => ("starts", "start", "replicating {}"),
-            Action::ChangeEpoch => ("gets", "get", "new config epochs"),
-            Action::Discover => ("learns", "learn", "of {}"),
-            Action::Forget => ("forgets", "forget", "{}"),
+            SummaryAction::FlagPfail => ("flags", "flag", "{} as PFAIL"),
+            SummaryAction::ClearPfail => ("reaches", "reach", "{} again"),
+            SummaryAction::ReceiveReports => ("gets", "get", "failure reports for {}"),
+            SummaryAction::MissReports => ("misses", "miss", "failure reports for {}"),
+            SummaryAction::MarkFail => ("marks", "mark", "{} as FAIL"),
+            SummaryAction::MarkFailFirst => ("is", "are", "first to mark {} as FAIL"),
+            SummaryAction::AlsoMarkFail => ("also marks", "also mark", "{} as FAIL"),
+            SummaryAction::ClearFail => ("clears", "clear", "FAIL for {}"),
+            SummaryAction::RefuseClients => ("refuses", "refuse", "clients"),
+            SummaryAction::StartServing => ("starts", "start", "serving clients"),
+            SummaryAction::ResumeServing => ("serves", "serve", "clients again"),
+            SummaryAction::ScheduleElection => ("schedules", "schedule", "elections"),
+            SummaryAction::DataTooOld => ("has", "have", "data too old for an election"),
+            SummaryAction::RequestVotes => ("requests", "request", "votes"),
+            SummaryAction::Vote => ("votes", "vote", "for {}"),
+            SummaryAction::DenyVote => ("denies", "deny", "votes to {}"),
+            SummaryAction::LoseElection => ("loses", "lose", "elections for lack of votes"),
+            SummaryAction::BecomeMaster => ("is", "are", "promoted to master"),
+            SummaryAction::Replicate => ("starts", "start", "replicating {}"),
+            SummaryAction::ChangeEpoch => ("gets", "get", "new config epochs"),
+            SummaryAction::Discover => ("learns", "learn", "of {}"),
+            SummaryAction::Forget => ("forgets", "forget", "{}"),
         }
     }
 
@@ -103,36 +108,45 @@ impl Action {
     #[must_use]
     pub fn rule(self) -> Option<&'static str> {
         Some(match self {
-            Action::FlagPfail => {
+            SummaryAction::FlagPfail => {
                 "PFAIL is one node's own suspicion. FAIL requires a quorum of masters."
             }
-            Action::ClearPfail => "A node clears its PFAIL flag when the peer replies to it.",
-            Action::GetReports | Action::MissReports => {
+            SummaryAction::ClearPfail => {
+                "A node clears its PFAIL flag when the peer replies to it."
+            }
+            SummaryAction::ReceiveReports | SummaryAction::MissReports => {
                 "Reports are gossiped in pings and pongs. A node counts only those that reach it."
             }
-            Action::MarkFail | Action::MarkFailFirst | Action::AlsoMarkFail => {
+            SummaryAction::MarkFail
+            | SummaryAction::MarkFailFirst
+            | SummaryAction::AlsoMarkFail => {
                 "A node that counts a quorum broadcasts FAIL, and the receivers adopt the flag."
             }
-            Action::ClearFail => {
+            SummaryAction::ClearFail => {
                 "A master with slots stays marked for at least twice the node timeout."
             }
-            Action::RefuseClients | Action::StartServing | Action::ServeAgain => {
+            SummaryAction::RefuseClients
+            | SummaryAction::StartServing
+            | SummaryAction::ResumeServing => {
                 "Each node derives the cluster state from its own view."
             }
-            Action::ScheduleElection => "Each replica chooses its own delay.",
-            Action::FindDataTooOld => "A replica needs recent data to start an election.",
-            Action::RequestVotes => {
+            SummaryAction::ScheduleElection => "Each replica chooses its own delay.",
+            SummaryAction::DataTooOld => "A replica needs recent data to start an election.",
+            SummaryAction::RequestVotes => {
                 "Each master has one vote per epoch, so simultaneous elections compete."
             }
-            Action::Vote => "A candidate needs the votes of a majority of the masters.",
-            Action::DenyVote => {
+            SummaryAction::Vote => "A candidate needs the votes of a majority of the masters.",
+            SummaryAction::DenyVote => {
                 "Each master checks a request against its own view and its earlier votes."
             }
-            Action::LoseElection => "Another attempt needs a new epoch.",
-            Action::BecomeMaster => {
+            SummaryAction::LoseElection => "Another attempt needs a new epoch.",
+            SummaryAction::BecomeMaster => {
                 "Other nodes update their views when a new master's claim reaches them."
             }
-            Action::Replicate | Action::ChangeEpoch | Action::Discover | Action::Forget => {
+            SummaryAction::Replicate
+            | SummaryAction::ChangeEpoch
+            | SummaryAction::Discover
+            | SummaryAction::Forget => {
                 return None;
             }
         })

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::story::operations::{ClusterChange, NodeChange, OperationLog, Unfinished};
+use crate::story::operations::{ClusterChange, NodeChange, OperationLog, UnfinishedOperation};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole, SwitchCause};
 use sim_store::id::NodeIx;
 
 #[derive(Default)]
-pub(super) struct Members {
+pub(super) struct MembershipTracker {
     /// The nodes that have known another one at any time.
-    acquainted: BTreeSet<NodeNo>,
+    nodes_with_peers: BTreeSet<NodeNo>,
     /// The IDs that have been recorded as new members, and have not left since.
     joined: BTreeSet<NodeIx>,
     /// The targets of CLUSTER FORGET.
@@ -29,9 +29,9 @@ struct Removal {
     position: Option<usize>,
 }
 
-impl Members {
-    pub(super) fn has_stayed_alone(&self, node: NodeNo) -> bool {
-        !self.acquainted.contains(&node)
+impl MembershipTracker {
+    pub(super) fn has_never_had_peers(&self, node: NodeNo) -> bool {
+        !self.nodes_with_peers.contains(&node)
     }
 
     /// Processes a notice. `is_loaded` is true for the state that a starting node reports.
@@ -43,18 +43,18 @@ impl Members {
         is_loaded: bool,
     ) {
         if let Notice::NodeAdded(id) = notice
-            && log.story.node(id) != Some(node)
+            && log.trace.node(id) != Some(node)
         {
-            self.acquainted.insert(node);
-            self.acquainted.extend(log.story.node(id));
+            self.nodes_with_peers.insert(node);
+            self.nodes_with_peers.extend(log.trace.node(id));
         }
         if is_loaded || log.is_creating() {
             return;
         }
 
         match notice {
-            Notice::NodeAdded(id) => self.record_meeting(log, node, id),
-            Notice::Forgotten(id) => self.record_forgetting(log, node, id),
+            Notice::NodeAdded(id) => self.record_meet(log, node, id),
+            Notice::Forgotten(id) => self.record_forget(log, node, id),
             Notice::AdminCommandReceived(AdminCommand::Meet) => self.last_meet = Some(log.index),
             Notice::AdminCommandReceived(AdminCommand::Forget(id)) => {
                 self.removals.entry(id).or_default();
@@ -76,7 +76,7 @@ impl Members {
             }
             Notice::ReplicaMigrated { to, .. } => {
                 self.reassigned.remove(&node);
-                if let Some(master) = log.story.node(to) {
+                if let Some(master) = log.trace.node(to) {
                     log.push_for(node, NodeChange::Migrated(master));
                 }
             }
@@ -86,7 +86,7 @@ impl Members {
 
     /// Notes the IDs that should have left the tables by the end of the run, but have not.
     pub(super) fn finish(&self, log: &mut OperationLog<'_>) {
-        for (&id, &node) in &log.story.names {
+        for (&id, &node) in &log.trace.node_by_id {
             let current_id = log.view.node(node).id();
             let position = self.removals.get(&id).and_then(|removal| removal.position);
             if position.is_none() && current_id.is_none_or(|current| current == id) {
@@ -102,7 +102,7 @@ impl Members {
                     *still_known_by = knowing;
                 }
                 None if !knowing.is_empty() => {
-                    log.operations.unfinished.push(Unfinished::OldId(node))
+                    log.operations.unfinished.push(UnfinishedOperation::OldId(node))
                 }
                 _ => {}
             }
@@ -110,53 +110,53 @@ impl Members {
     }
 
     /// Handles the addition of `id` to the table of `node`.
-    fn record_meeting(&mut self, log: &mut OperationLog<'_>, node: NodeNo, id: NodeIx) {
-        let Some(peer) = log.story.node(id).filter(|&peer| peer != node) else { return };
+    fn record_meet(&mut self, log: &mut OperationLog<'_>, node: NodeNo, id: NodeIx) {
+        let Some(peer) = log.trace.node(id).filter(|&peer| peer != node) else { return };
         let Some(own_id) = log.view.node(node).id() else { return };
         let is_peer_alone = log.view.named(id).is_some() && is_alone(log, peer);
         let has_slots = |node, id| log.view.node(node).owns_slots(id);
 
-        let mut newcomers = Vec::new();
+        let mut new_nodes = Vec::new();
         if is_peer_alone && !self.joined.contains(&id) {
-            newcomers.push((peer, id));
+            new_nodes.push((peer, id));
         }
         if is_alone(log, node) && !self.joined.contains(&own_id) {
-            newcomers.push((node, own_id));
+            new_nodes.push((node, own_id));
         }
 
         // Of two nodes that were alone, one with slots is the cluster that the other joins.
-        if let [(one, one_id), (other, other_id)] = newcomers[..]
+        if let [(one, one_id), (other, other_id)] = new_nodes[..]
             && has_slots(one, one_id) != has_slots(other, other_id)
         {
             self.joined.extend([one_id, other_id]);
-            newcomers.retain(|&(node, id)| !has_slots(node, id));
+            new_nodes.retain(|&(node, id)| !has_slots(node, id));
         }
-        if newcomers.is_empty() {
-            return self.record_reunion(log, node, id);
+        if new_nodes.is_empty() {
+            return self.record_cluster_merge(log, node, id);
         }
 
-        let is_forming = newcomers.len() == 2
+        let is_forming = new_nodes.len() == 2
             || matches!(
-                log.operations.done.last().map(|last| &last.change),
+                log.operations.completed.last().map(|last| &last.change),
                 Some(ClusterChange::Node(_, NodeChange::Formed))
             );
-        for (newcomer, id) in newcomers {
+        for (new_node, id) in new_nodes {
             self.joined.insert(id);
             let removal = self.removals.remove(&id);
             let removed_at = removal.and_then(|removal| removal.forgotten_by.into_values().min());
             let change = if removed_at.is_some() && self.last_meet < removed_at {
-                NodeChange::Returned
+                NodeChange::Rejoined
             } else if is_forming {
                 NodeChange::Formed
             } else {
                 NodeChange::Joined(None)
             };
-            log.push_for(newcomer, change);
+            log.push_for(new_node, change);
         }
     }
 
     /// Handles a meeting of two nodes that both have peers.
-    fn record_reunion(&mut self, log: &mut OperationLog<'_>, node: NodeNo, id: NodeIx) {
+    fn record_cluster_merge(&mut self, log: &mut OperationLog<'_>, node: NodeNo, id: NodeIx) {
         let Some(peer) = log.view.named(id) else { return };
         if let Some(removal) = self.removals.get_mut(&id)
             && let Some(forgotten) = removal.forgotten_by.remove(&node)
@@ -165,24 +165,24 @@ impl Members {
             if removal.position.is_some() {
                 removal.position = None;
                 let is_met = self.last_meet.is_some_and(|meet| meet > forgotten);
-                let change = if is_met { NodeChange::Joined(None) } else { NodeChange::Returned };
+                let change = if is_met { NodeChange::Joined(None) } else { NodeChange::Rejoined };
                 log.push_for(peer, change);
             }
             return;
         }
 
         let (own, other) = (log.view.node(node), log.view.node(peer));
-        let are_strangers = other.known().all(|known| !own.knows(known))
+        let are_disjoint = other.known().all(|known| !own.knows(known))
             && own.id().is_some_and(|own_id| !other.knows(own_id));
-        let last_change = log.operations.done.last().map(|last| &last.change);
+        let last_change = log.operations.completed.last().map(|last| &last.change);
         let is_repeat = matches!(last_change, Some(ClusterChange::Merged(..)));
-        if are_strangers && !is_alone(log, node) && !is_alone(log, peer) && !is_repeat {
+        if are_disjoint && !is_alone(log, node) && !is_alone(log, peer) && !is_repeat {
             log.push(ClusterChange::Merged(node.min(peer), node.max(peer)));
         }
     }
 
-    fn record_forgetting(&mut self, log: &mut OperationLog<'_>, node: NodeNo, id: NodeIx) {
-        let Some(target) = log.story.node(id) else { return };
+    fn record_forget(&mut self, log: &mut OperationLog<'_>, node: NodeNo, id: NodeIx) {
+        let Some(target) = log.trace.node(id) else { return };
         let Some(removal) = self.removals.get_mut(&id) else { return };
         if removal.position.is_none() {
             removal.forgotten_by.clear();
@@ -211,26 +211,26 @@ impl Members {
             self.joined.remove(&id);
         }
         // `del-node` resets the node that it has removed.
-        if !matches!(log.last_of(node), Some(NodeChange::Removed { .. })) {
+        if !matches!(log.last_change_mut(node), Some(NodeChange::Removed { .. })) {
             log.push_for(node, NodeChange::Reset);
         }
     }
 }
 
 fn record_new_master(log: &mut OperationLog<'_>, node: NodeNo, master: NodeIx) {
-    let Some(master) = log.story.node(master) else { return };
+    let Some(master) = log.trace.node(master) else { return };
     if let Some(ClusterChange::Node(last, NodeChange::Joined(first_master @ None))) =
-        log.operations.done.last_mut().map(|last| &mut last.change)
+        log.operations.completed.last_mut().map(|last| &mut last.change)
         && *last == node
     {
         *first_master = Some(master);
         return;
     }
-    log.push_for(node, NodeChange::Replicates(master));
+    log.push_for(node, NodeChange::MasterChanged(master));
 }
 
 /// Returns true if a node knows no other one. A handshake does not count.
 fn is_alone(log: &OperationLog<'_>, node: NodeNo) -> bool {
     let view = log.view.node(node);
-    view.known().all(|id| Some(id) == view.id() || log.story.node(id).is_none())
+    view.known().all(|id| Some(id) == view.id() || log.trace.node(id).is_none())
 }

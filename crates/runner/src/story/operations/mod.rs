@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::runner::record::PodChange;
 use crate::story::commands::{CliExit, CliOutcome};
-use crate::story::operations::members::Members;
-use crate::story::operations::processes::Processes;
+use crate::story::operations::members::MembershipTracker;
+use crate::story::operations::processes::ProcessTracker;
 use crate::story::operations::slots::SlotOwners;
-use crate::story::{Act, Observation, Story, StoryEvent};
+use crate::story::{EventKind, Observation, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
@@ -28,14 +28,14 @@ use sim_store::slot::Slot;
 #[derive(Debug, Default)]
 pub(super) struct Operations {
     /// In chronological order.
-    pub(super) done: Vec<Operation>,
-    pub(super) unfinished: Vec<Unfinished>,
+    pub(super) completed: Vec<RecordedOperation>,
+    pub(super) unfinished: Vec<UnfinishedOperation>,
     /// The events that do not count as faults: parts of an operation, and the exit after a crash.
-    pub(super) covered: BTreeSet<usize>,
+    pub(super) covered_events: BTreeSet<usize>,
 }
 
 #[derive(Debug)]
-pub(super) struct Operation {
+pub(super) struct RecordedOperation {
     pub(super) event: usize,
     pub(super) change: ClusterChange,
 }
@@ -49,7 +49,7 @@ pub(super) enum ClusterChange {
     },
     /// Two nodes of different clusters have met.
     Merged(NodeNo, NodeNo),
-    Moved(SlotMoves),
+    SlotsMoved(SlotMoves),
     FailedMigration(Migration),
     FailedFailover(NodeNo, FailoverFailure),
     Imported,
@@ -63,7 +63,7 @@ pub(super) enum NodeChange {
     FirstStart,
     Stopped,
     /// A start after a fault, or after a stop that other changes have followed.
-    Started(Comeback),
+    Started(RestartChanges),
     Restarted(Restart),
     /// A master has learnt that another one has taken its slots.
     Demoted,
@@ -71,13 +71,13 @@ pub(super) enum NodeChange {
     Formed,
     /// Contains the master that the node replicates from the beginning.
     Joined(Option<NodeNo>),
-    Replicates(NodeNo),
+    MasterChanged(NodeNo),
     /// Replica migration has given the node another master.
     Migrated(NodeNo),
     /// Contains the nodes that have forgotten it, while others have not.
     Forgotten(Vec<NodeNo>),
     /// Gossip has brought a forgotten node back.
-    Returned,
+    Rejoined,
     Removed {
         is_old_id: bool,
         /// The members that have missed the removal, or have lost it in a restart.
@@ -90,7 +90,7 @@ pub(super) enum NodeChange {
 
 /// The differences between a process and its predecessor.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Comeback {
+pub(super) struct RestartChanges {
     /// The old and the new version.
     pub(super) upgrade: Option<(Version, Version)>,
     pub(super) has_new_id: bool,
@@ -98,31 +98,31 @@ pub(super) struct Comeback {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Restart {
-    pub(super) comeback: Comeback,
+    pub(super) changes: RestartChanges,
     pub(super) is_pod: bool,
     /// True if another node was being restarted when this one stopped.
-    pub(super) overlaps: bool,
+    pub(super) is_concurrent: bool,
 }
 
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct SlotMoves {
     /// The number of slots by source and target.
     pub(super) counts: BTreeMap<(NodeNo, NodeNo), usize>,
-    pub(super) command: Option<MoveCommand>,
+    pub(super) command: Option<SlotMoveCommand>,
 }
 
 /// A `--cluster` command that moves slots.
 #[derive(Debug, PartialEq)]
-pub(super) struct MoveCommand {
+pub(super) struct SlotMoveCommand {
     pub(super) name: String,
     /// The value of `--cluster-slots`.
-    pub(super) wanted: Option<usize>,
+    pub(super) requested_slots: Option<usize>,
     /// `None` if it still runs at the end.
     pub(super) outcome: Option<CliOutcome>,
     /// The slot that it has begun to move, but not moved.
-    pub(super) open: Option<Slot>,
+    pub(super) open_slot: Option<Slot>,
     /// The last slot that it has closed without a move.
-    pub(super) closed: Option<Slot>,
+    pub(super) closed_slot: Option<Slot>,
 }
 
 /// An atomic slot migration.
@@ -134,7 +134,7 @@ pub(super) struct Migration {
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Unfinished {
+pub(super) enum UnfinishedOperation {
     /// Contains the description of the stall.
     Pod(String),
     Migration(Migration),
@@ -153,45 +153,49 @@ pub(super) enum FailoverFailure {
 }
 
 impl Operations {
-    pub(super) fn of(story: &Story<'_>) -> Operations {
+    pub(super) fn of(trace: &Trace<'_>) -> Operations {
         let mut log = OperationLog {
-            story,
-            view: story.initial_view().clone(),
+            trace,
+            view: trace.initial_view().clone(),
             index: 0,
             creation: None,
             operations: Operations::default(),
         };
-        let mut processes = Processes::new(&log.view);
-        let mut members = Members::default();
+        let mut tracker = ProcessTracker::new(&log.view);
+        let mut members = MembershipTracker::default();
         let mut owners = SlotOwners::new(&log.view);
         let mut requests = BTreeSet::new();
 
-        for (index, event) in story.turns.iter().enumerate() {
+        for (index, event) in trace.events.iter().enumerate() {
             log.index = index;
             log.record_command(event, &mut owners);
-            processes.record(&mut log, event);
-            if let Act::Notice(node, notice) = event.act {
-                members.record(&mut log, node, notice, event.is_found);
-                owners.record(&mut log, node, notice, event.is_found);
+            tracker.record(&mut log, event);
+            if let EventKind::Notice(node, notice) = event.kind {
+                members.record(&mut log, node, notice, event.is_loaded_state);
+                owners.record(&mut log, node, notice, event.is_loaded_state);
             }
             record_failover_request(&mut log, event, &mut requests);
-            event.act.apply_except_reports(&mut log.view);
+            event.kind.apply_except_reports(&mut log.view);
         }
 
         members.finish(&mut log);
         let mut operations = log.operations;
-        operations.unfinished.extend(owners.pending_migrations().map(Unfinished::Migration));
-        operations.unfinished.extend(requests.into_iter().map(Unfinished::Failover));
+        operations
+            .unfinished
+            .extend(owners.pending_migrations().map(UnfinishedOperation::Migration));
+        operations.unfinished.extend(requests.into_iter().map(UnfinishedOperation::Failover));
 
         // A join implies the node's first start. Without masters, the operator has declined.
-        operations.done.retain(|operation| match operation.change {
-            ClusterChange::Node(node, NodeChange::FirstStart) => members.has_stayed_alone(node),
+        operations.completed.retain(|operation| match operation.change {
+            ClusterChange::Node(node, NodeChange::FirstStart) => members.has_never_had_peers(node),
             ClusterChange::Created { masters, .. } => masters > 0,
             _ => true,
         });
-        operations.done.shared_sort_by_key(|operation| operation.event);
-        operations.done.dedup_by(|next, earlier| match (&mut earlier.change, &next.change) {
-            (ClusterChange::Moved(earlier), ClusterChange::Moved(next)) => earlier.absorb(next),
+        operations.completed.shared_sort_by_key(|operation| operation.event);
+        operations.completed.dedup_by(|next, earlier| match (&mut earlier.change, &next.change) {
+            (ClusterChange::SlotsMoved(earlier), ClusterChange::SlotsMoved(next)) => {
+                earlier.try_merge(next)
+            }
             _ => false,
         });
         operations
@@ -206,7 +210,8 @@ impl SlotMoves {
             Some(CliOutcome::Succeeded) => true,
             Some(CliOutcome::Piped) => {
                 let moved: usize = self.counts.values().sum();
-                command.open.is_none() && command.wanted.is_some_and(|wanted| moved >= wanted)
+                command.open_slot.is_none()
+                    && command.requested_slots.is_some_and(|wanted| moved >= wanted)
             }
             Some(CliOutcome::Failed | CliOutcome::Killed) | None => false,
         }
@@ -218,7 +223,7 @@ impl SlotMoves {
     }
 
     /// Adds later moves and returns true, if they are between the same masters.
-    fn absorb(&mut self, next: &SlotMoves) -> bool {
+    fn try_merge(&mut self, next: &SlotMoves) -> bool {
         if !self.is_plain() || !next.is_plain() || !self.counts.keys().eq(next.counts.keys()) {
             return false;
         }
@@ -231,7 +236,7 @@ impl SlotMoves {
 
 /// The operations so far, with the state before the current event.
 struct OperationLog<'s> {
-    story: &'s Story<'s>,
+    trace: &'s Trace<'s>,
     view: View,
     index: usize,
     /// The latest `--cluster create`.
@@ -254,8 +259,8 @@ impl OperationLog<'_> {
     }
 
     fn push_at(&mut self, event: usize, change: ClusterChange) -> usize {
-        self.operations.done.push(Operation { event, change });
-        self.operations.done.len() - 1
+        self.operations.completed.push(RecordedOperation { event, change });
+        self.operations.completed.len() - 1
     }
 
     fn push_for(&mut self, node: NodeNo, change: NodeChange) -> usize {
@@ -263,14 +268,16 @@ impl OperationLog<'_> {
     }
 
     fn change_mut(&mut self, position: usize) -> &mut ClusterChange {
-        &mut self.operations.done[position].change
+        &mut self.operations.completed[position].change
     }
 
     /// Returns the latest operation on one node.
-    fn last_of(&mut self, node: NodeNo) -> Option<&mut NodeChange> {
-        self.operations.done.iter_mut().rev().find_map(|operation| match &mut operation.change {
-            ClusterChange::Node(subject, change) if *subject == node => Some(change),
-            _ => None,
+    fn last_change_mut(&mut self, node: NodeNo) -> Option<&mut NodeChange> {
+        self.operations.completed.iter_mut().rev().find_map(|operation| {
+            match &mut operation.change {
+                ClusterChange::Node(subject, change) if *subject == node => Some(change),
+                _ => None,
+            }
         })
     }
 
@@ -279,17 +286,17 @@ impl OperationLog<'_> {
         self.creation.is_some_and(|command| self.index < command.end)
     }
 
-    fn record_command(&mut self, event: &StoryEvent, owners: &mut SlotOwners) {
-        match &event.act {
-            Act::Typed(input) => {
+    fn record_command(&mut self, event: &TraceEvent, owners: &mut SlotOwners) {
+        match &event.kind {
+            EventKind::Input(input) => {
                 if let Some((_, PodChange::Stalled { .. })) = input.pod_event {
-                    self.operations.unfinished.push(Unfinished::Pod(input.text.clone()));
+                    self.operations.unfinished.push(UnfinishedOperation::Pod(input.text.clone()));
                 }
                 if let Some(cli) = &input.cli {
                     self.record_cli(cli, input.exit, owners);
                 }
             }
-            &Act::Notice(_, Notice::AdminCommandSucceeded(command)) if self.is_creating() => {
+            &EventKind::Notice(_, Notice::AdminCommandSucceeded(command)) if self.is_creating() => {
                 let Some(RunningCommand { position, .. }) = self.creation else { return };
                 if let ClusterChange::Created { masters, replicas } = self.change_mut(position) {
                     *masters += usize::from(command == AdminCommand::ChangeSlots);
@@ -301,7 +308,7 @@ impl OperationLog<'_> {
     }
 
     fn record_cli(&mut self, cli: &RedisCli, exit: Option<CliExit>, owners: &mut SlotOwners) {
-        let end = exit.map_or(self.story.turns.len(), |exit| exit.events);
+        let end = exit.map_or(self.trace.events.len(), |exit| exit.event_count);
         let outcome = exit.map(|exit| exit.outcome);
         let has_failed = matches!(outcome, Some(CliOutcome::Failed | CliOutcome::Killed));
         let Some(name) = cli.cluster_command().filter(|&name| name != "call") else { return };
@@ -309,11 +316,17 @@ impl OperationLog<'_> {
         match cli.kind() {
             StepKind::Operation(OperationKind::MoveSlots) => {
                 let mut words = cli.words.iter().skip_while(|word| *word != "--cluster-slots");
-                let wanted = words.nth(1).and_then(|number| number.parse().ok());
+                let requested_slots = words.nth(1).and_then(|number| number.parse().ok());
                 let name = name.to_owned();
-                let command = Some(MoveCommand { name, wanted, outcome, open: None, closed: None });
+                let command = Some(SlotMoveCommand {
+                    name,
+                    requested_slots,
+                    outcome,
+                    open_slot: None,
+                    closed_slot: None,
+                });
                 let moves = SlotMoves { command, ..SlotMoves::default() };
-                let position = self.push_at(end, ClusterChange::Moved(moves));
+                let position = self.push_at(end, ClusterChange::SlotsMoved(moves));
                 owners.command = Some(RunningCommand { position, end });
             }
             StepKind::Operation(_) | StepKind::ClientCommand if has_failed => {
@@ -334,30 +347,31 @@ impl OperationLog<'_> {
 /// Records the manual failovers that fail, and keeps the nodes on which one is in progress.
 fn record_failover_request(
     log: &mut OperationLog<'_>,
-    event: &StoryEvent,
+    event: &TraceEvent,
     pending: &mut BTreeSet<NodeNo>,
 ) {
     use AdminCommand::{FailOver, ForceFailOver, TakeOver};
 
-    match event.act {
+    match event.kind {
         // The replies of real servers are not always observed.
-        Act::Notice(node, Notice::AdminCommandReceived(FailOver | ForceFailOver | TakeOver))
-            if !log.story.is_real() && !is_obeyed(log, node) =>
-        {
+        EventKind::Notice(
+            node,
+            Notice::AdminCommandReceived(FailOver | ForceFailOver | TakeOver),
+        ) if !log.trace.is_real() && !is_command_accepted(log, node) => {
             let is_master = log.view.node(node).role() == NodeRole::Master;
             let failure =
                 if is_master { FailoverFailure::OnMaster } else { FailoverFailure::Refused };
             log.push(ClusterChange::FailedFailover(node, failure));
         }
-        Act::Notice(node, Notice::ManualFailover(_)) => {
+        EventKind::Notice(node, Notice::ManualFailover(_)) => {
             pending.insert(node);
         }
-        Act::Notice(node, Notice::ManualFailoverExpired(_))
-        | Act::Observed(node, Observation::FailoverTimedOut { ends_pause: false }) => {
+        EventKind::Notice(node, Notice::ManualFailoverExpired(_))
+        | EventKind::Observed(node, Observation::FailoverTimedOut { ends_pause: false }) => {
             pending.remove(&node);
             log.push(ClusterChange::FailedFailover(node, FailoverFailure::TimedOut));
         }
-        Act::Notice(node, Notice::Promoted { .. }) => {
+        EventKind::Notice(node, Notice::Promoted { .. }) => {
             pending.remove(&node);
         }
         _ => {}
@@ -365,11 +379,11 @@ fn record_failover_request(
 }
 
 /// Returns true if a node accepts the command that it has received in the current event.
-fn is_obeyed(log: &OperationLog<'_>, node: NodeNo) -> bool {
-    let later = &log.story.turns[log.index + 1..];
-    let outcome = later.iter().find_map(|event| match event.act {
-        Act::Notice(actor, Notice::AdminCommandSucceeded(_)) if actor == node => Some(true),
-        Act::Notice(actor, Notice::AdminCommandReceived(_)) if actor == node => Some(false),
+fn is_command_accepted(log: &OperationLog<'_>, node: NodeNo) -> bool {
+    let later = &log.trace.events[log.index + 1..];
+    let outcome = later.iter().find_map(|event| match event.kind {
+        EventKind::Notice(actor, Notice::AdminCommandSucceeded(_)) if actor == node => Some(true),
+        EventKind::Notice(actor, Notice::AdminCommandReceived(_)) if actor == node => Some(false),
         _ => None,
     });
     outcome.unwrap_or(false)

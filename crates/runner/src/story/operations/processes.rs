@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::runner::record::PodChange;
 use crate::story::causes::is_repair;
 use crate::story::operations::{
-    ClusterChange, Comeback, NodeChange, Operation, OperationLog, Restart,
+    ClusterChange, NodeChange, OperationLog, RecordedOperation, Restart, RestartChanges,
 };
 use crate::story::shard::FailoverKind;
-use crate::story::{Act, StoryEvent};
+use crate::story::{EventKind, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, View};
 use sim_node::config::Mode;
@@ -18,7 +18,7 @@ use sim_store::id::NodeIx;
 use sim_store::rules::Version;
 
 #[derive(Default)]
-pub(super) struct Processes {
+pub(super) struct ProcessTracker {
     /// The ID and the version of each node's latest process.
     ids: BTreeMap<NodeNo, NodeIx>,
     versions: BTreeMap<NodeNo, Version>,
@@ -36,35 +36,37 @@ pub(super) struct Processes {
 struct PlannedStop {
     event: usize,
     position: usize,
-    overlaps: bool,
+    is_concurrent: bool,
 }
 
-impl Processes {
-    pub(super) fn new(view: &View) -> Processes {
-        let mut processes = Processes::default();
+impl ProcessTracker {
+    pub(super) fn new(view: &View) -> ProcessTracker {
+        let mut tracker = ProcessTracker::default();
         for (node, own) in view.nodes() {
             let Some(id) = own.id() else { continue };
-            processes.ids.insert(node, id);
-            processes.versions.insert(node, own.settings().version);
+            tracker.ids.insert(node, id);
+            tracker.versions.insert(node, own.settings().version);
         }
-        processes
+        tracker
     }
 
-    pub(super) fn record(&mut self, log: &mut OperationLog<'_>, event: &StoryEvent) {
-        match event.act {
-            Act::Typed(ref input) => {
+    pub(super) fn record(&mut self, log: &mut OperationLog<'_>, event: &TraceEvent) {
+        match event.kind {
+            EventKind::Input(ref input) => {
                 if let Some((node, PodChange::Deleted)) = input.pod_event {
                     self.deleted_pods.insert(node);
                 }
             }
-            Act::Fault(ref fault) => self.record_fault(log, fault),
-            Act::Crashed(node) => {
+            EventKind::Fault(ref fault) => self.record_fault(log, fault),
+            EventKind::Crashed(node) => {
                 self.crashed.insert(node);
                 self.last_fault = Some(log.index);
             }
-            Act::Ended(node, exit) => self.record_exit(log, node, exit),
-            Act::Started(node, Mode::Cluster) => self.record_start(log, node),
-            Act::Notice(node, notice) => self.record_notice(log, node, notice, event.is_found),
+            EventKind::Exited(node, exit) => self.record_exit(log, node, exit),
+            EventKind::Started(node, Mode::Cluster) => self.record_start(log, node),
+            EventKind::Notice(node, notice) => {
+                self.record_notice(log, node, notice, event.is_loaded_state)
+            }
             _ => {}
         }
     }
@@ -74,7 +76,7 @@ impl Processes {
             Fault::Move(node, _) | Fault::LoseDisk(node) | Fault::PowerOff(node)
                 if self.deleted_pods.contains(&node) =>
             {
-                log.operations.covered.insert(log.index);
+                log.operations.covered_events.insert(log.index);
             }
             // The exit shows whether a signal was planned.
             Fault::Start(_) | Fault::Terminate(_) | Fault::Kill(_) | Fault::Snapshot(_) => {}
@@ -87,7 +89,7 @@ impl Processes {
         self.starts.remove(&node);
         let has_crashed = self.crashed.remove(&node);
         if has_crashed || !log.view.node(node).is_running() {
-            log.operations.covered.insert(log.index);
+            log.operations.covered_events.insert(log.index);
             return;
         }
 
@@ -99,9 +101,10 @@ impl Processes {
             return;
         }
 
-        log.operations.covered.insert(log.index);
+        log.operations.covered_events.insert(log.index);
         let position = log.push_for(node, NodeChange::Stopped);
-        let stop = PlannedStop { event: log.index, position, overlaps: !self.stops.is_empty() };
+        let stop =
+            PlannedStop { event: log.index, position, is_concurrent: !self.stops.is_empty() };
         self.stops.insert(node, stop);
     }
 
@@ -113,22 +116,22 @@ impl Processes {
             return;
         }
 
-        let comeback = Comeback::default();
+        let changes = RestartChanges::default();
         let stop = self.stops.remove(&node);
         let position = match stop.filter(|stop| self.is_uninterrupted(log, stop)) {
-            Some(PlannedStop { position, overlaps, .. }) => {
-                let restart = NodeChange::Restarted(Restart { comeback, is_pod, overlaps });
+            Some(PlannedStop { position, is_concurrent, .. }) => {
+                let restart = NodeChange::Restarted(Restart { changes, is_pod, is_concurrent });
                 *log.change_mut(position) = ClusterChange::Node(node, restart);
                 position
             }
-            None => log.push_for(node, NodeChange::Started(comeback)),
+            None => log.push_for(node, NodeChange::Started(changes)),
         };
         self.starts.insert(node, position);
     }
 
     /// Returns true if only other stops and restarts have followed a stop.
     fn is_uninterrupted(&self, log: &OperationLog<'_>, stop: &PlannedStop) -> bool {
-        let mut later = log.operations.done[stop.position..].iter();
+        let mut later = log.operations.completed[stop.position..].iter();
         self.last_fault.is_none_or(|fault| fault < stop.event)
             && later.all(|operation| {
                 matches!(
@@ -155,26 +158,26 @@ impl Processes {
             log.push_for(node, NodeChange::Demoted);
         }
 
-        let mut ignored = Comeback::default();
-        let comeback = match self.starts.get(&node).map(|&position| log.change_mut(position)) {
+        let mut ignored = RestartChanges::default();
+        let changes = match self.starts.get(&node).map(|&position| log.change_mut(position)) {
             Some(ClusterChange::Node(
                 _,
-                NodeChange::Started(comeback) | NodeChange::Restarted(Restart { comeback, .. }),
-            )) => comeback,
+                NodeChange::Started(changes) | NodeChange::Restarted(Restart { changes, .. }),
+            )) => changes,
             _ => &mut ignored,
         };
 
         match notice {
             Notice::OwnId(id) => {
                 let old_id = self.ids.insert(node, id);
-                comeback.has_new_id |= is_loading && old_id != Some(id);
+                changes.has_new_id |= is_loading && old_id != Some(id);
             }
             Notice::Settings(settings) => {
                 let new = settings.version;
                 if let Some(old) =
                     self.versions.insert(node, new).filter(|old| old.release() != new.release())
                 {
-                    comeback.upgrade = Some((old, new));
+                    changes.upgrade = Some((old, new));
                 }
             }
             _ => {}
@@ -186,12 +189,12 @@ impl Processes {
 fn has_handed_over(log: &OperationLog<'_>, master: NodeNo) -> bool {
     use ManualFailoverKind::{Coordinated, MasterShutdown};
 
-    let failovers = &log.story.failures.failovers;
+    let failovers = &log.trace.failures.failovers;
     let earlier = &failovers[..failovers.partition_point(|failover| failover.event < log.index)];
     let failover = earlier.iter().rfind(|failover| failover.master == Some(master));
 
-    if let Some(Operation { event, change: ClusterChange::Moved(moves) }) =
-        log.operations.done.last()
+    if let Some(RecordedOperation { event, change: ClusterChange::SlotsMoved(moves) }) =
+        log.operations.completed.last()
         && moves.counts.keys().any(|&(source, _)| source == master)
         && failover.is_none_or(|failover| failover.event < *event)
     {

@@ -13,14 +13,14 @@ use sim_store::id::NodeIx;
 use sim_store::time::Span;
 
 /// The time within which the last request of a redis-cli that was killed arrives.
-const IN_FLIGHT: Span = Span::millis(2);
+const IN_FLIGHT_WINDOW: Span = Span::millis(2);
 
 #[derive(Default)]
 pub(super) struct SlotOwners {
     /// The master from which each node would inherit slots in a failover.
     predecessors: BTreeMap<NodeNo, NodeIx>,
     /// The last command that each node has received to change its own slots.
-    last_orders: BTreeMap<NodeNo, AdminCommand>,
+    last_commands: BTreeMap<NodeNo, AdminCommand>,
     /// The `--cluster` command to which moves belong.
     pub(super) command: Option<RunningCommand>,
     /// The number of slots in each atomic migration that is in progress, by source and target.
@@ -71,11 +71,11 @@ impl SlotOwners {
                 self.predecessors.remove(&node);
             }
             Notice::AdminCommandReceived(command) => {
-                self.last_orders.insert(node, command);
+                self.last_commands.insert(node, command);
                 self.command = self.command.filter(|running| is_sender(log, running, command));
             }
             Notice::SlotMigration { from, to, slots, is_start } => {
-                let (Some(from), Some(to)) = (log.story.node(from), log.story.node(to)) else {
+                let (Some(from), Some(to)) = (log.trace.node(from), log.trace.node(to)) else {
                     return;
                 };
                 self.record_migration(log, Migration { from, to, slots }, is_start);
@@ -84,7 +84,7 @@ impl SlotOwners {
                 let count = first.up_to(last).len();
                 let is_in_command = self.command.is_some_and(|command| log.index < command.end);
                 if to.is_some() && to == own_id {
-                    self.record_gain(log, node, from, count);
+                    self.record_slot_gain(log, node, from, count);
                 } else if to.is_none() && from == own_id && !is_in_command {
                     // `--cluster fix` only deletes a slot in order to assign it.
                     self.record_assignment(log, node, NodeChange::Unassigned(count));
@@ -97,17 +97,21 @@ impl SlotOwners {
     /// Follows the slot that the running `--cluster` command works on.
     fn record_open_slot(&self, log: &mut OperationLog<'_>, notice: Notice) {
         let Some(RunningCommand { position, .. }) = self.command else { return };
-        let ClusterChange::Moved(SlotMoves { command: Some(command), .. }) =
+        let ClusterChange::SlotsMoved(SlotMoves { command: Some(command), .. }) =
             log.change_mut(position)
         else {
             return;
         };
         match notice {
-            Notice::AdminCommandSucceeded(AdminCommand::Import(slot)) => command.open = Some(slot),
-            Notice::AdminCommandSucceeded(AdminCommand::SetSlotNode(..)) => command.open = None,
+            Notice::AdminCommandSucceeded(AdminCommand::Import(slot)) => {
+                command.open_slot = Some(slot)
+            }
+            Notice::AdminCommandSucceeded(AdminCommand::SetSlotNode(..)) => {
+                command.open_slot = None
+            }
             Notice::AdminCommandSucceeded(AdminCommand::SetSlotStable(slot)) => {
-                command.open = None;
-                command.closed = Some(slot);
+                command.open_slot = None;
+                command.closed_slot = Some(slot);
             }
             _ => {}
         }
@@ -126,7 +130,7 @@ impl SlotOwners {
         }
     }
 
-    fn record_gain(
+    fn record_slot_gain(
         &mut self,
         log: &mut OperationLog<'_>,
         node: NodeNo,
@@ -139,25 +143,25 @@ impl SlotOwners {
         if self.predecessors.get(&node) == Some(&from) {
             return;
         }
-        let Some(source) = log.story.node(from) else { return };
+        let Some(source) = log.trace.node(from) else { return };
         self.migrations.remove(&(source, node));
 
         let position = match self.command {
             Some(command) => command.position,
-            None if continues_last_moves(log, source, node) => log.operations.done.len() - 1,
-            None => log.push(ClusterChange::Moved(SlotMoves::default())),
+            None if continues_last_moves(log, source, node) => log.operations.completed.len() - 1,
+            None => log.push(ClusterChange::SlotsMoved(SlotMoves::default())),
         };
-        if let ClusterChange::Moved(moves) = log.change_mut(position) {
+        if let ClusterChange::SlotsMoved(moves) = log.change_mut(position) {
             *moves.counts.entry((source, node)).or_default() += count;
         }
     }
 
     /// Records the effect of ADDSLOTS or DELSLOTS, and adds it to that of the previous one.
     fn record_assignment(&self, log: &mut OperationLog<'_>, node: NodeNo, change: NodeChange) {
-        if self.last_orders.get(&node) != Some(&AdminCommand::ChangeSlots) {
+        if self.last_commands.get(&node) != Some(&AdminCommand::ChangeSlots) {
             return;
         }
-        let last = log.operations.done.last_mut().map(|last| &mut last.change);
+        let last = log.operations.completed.last_mut().map(|last| &mut last.change);
         if let Some(ClusterChange::Node(subject, earlier)) = last
             && *subject == node
             && let (NodeChange::Assigned(total), NodeChange::Assigned(count))
@@ -172,8 +176,8 @@ impl SlotOwners {
 
 /// Returns true if the last operation has moved single slots, and in no conflicting direction.
 fn continues_last_moves(log: &OperationLog<'_>, source: NodeNo, target: NodeNo) -> bool {
-    let last = log.operations.done.last().map(|last| &last.change);
-    let Some(ClusterChange::Moved(SlotMoves { counts, command: None })) = last else {
+    let last = log.operations.completed.last().map(|last| &last.change);
+    let Some(ClusterChange::SlotsMoved(SlotMoves { counts, command: None })) = last else {
         return false;
     };
     counts.keys().all(|&(from, to)| from != target && to != source)
@@ -181,8 +185,8 @@ fn continues_last_moves(log: &OperationLog<'_>, source: NodeNo, target: NodeNo) 
 
 /// Returns true if a `--cluster` command can have sent the order that a node is executing.
 fn is_sender(log: &OperationLog<'_>, command: &RunningCommand, order: AdminCommand) -> bool {
-    let events = &log.story.turns;
+    let events = &log.trace.events;
     log.index < command.end
         || matches!(order, AdminCommand::SetSlotNode(..))
-            && events[log.index].at <= events[command.end - 1].at + IN_FLIGHT
+            && events[log.index].at <= events[command.end - 1].at + IN_FLIGHT_WINDOW
 }

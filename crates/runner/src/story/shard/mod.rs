@@ -1,9 +1,9 @@
 //! Finds what a shard is waiting for at one time. The phases of an outage, `sim why` and the cause
 //! of a failed assertion all present this answer.
 //!
-//! A [`Ledger`] replays the nodes' state and decisions, and they select the [`Wait`]: the flags on
+//! A [`TraceCursor`] replays the nodes' state and decisions, and they select the [`PhaseKind`]: the flags on
 //! the master, the replica that may stand, its election, and the announcement. A fault only supplies
-//! the [`Silence`], which is the reason why one node gets no replies from another. It comes from
+//! the [`NoReplyCause`], which is the reason why one node gets no replies from another. It comes from
 //! the evidence in `causes`.
 
 mod episodes;
@@ -13,8 +13,8 @@ mod reachability;
 mod refusal;
 mod timers;
 
-pub(super) use episodes::{Episode, Failover, FailoverKind, Failures};
-pub(super) use ledger::Ledger;
+pub(super) use episodes::{Failover, FailoverKind, FailureEpisode, FailureHistory};
+pub(super) use ledger::TraceCursor;
 
 use sim_engine::network::NodeNo;
 use sim_engine::service::{PauseReason, SlotService, UnavailableCause};
@@ -24,19 +24,19 @@ use sim_store::rules::majority;
 use sim_store::slot::Slot;
 use sim_store::time::{Millis, Span, Time};
 
-use crate::story::causes::Silence;
-use crate::story::narration::FewNodes;
+use crate::story::causes::NoReplyCause;
+use crate::story::narration::ShortNodeList;
 
 /// The reason why slots are still not served, or a master has not been replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Wait {
+pub enum PhaseKind {
     /// Too few masters have flagged the master so far, but a quorum will (§6.1).
     NodeTimeout {
         master: NodeNo,
         timeout: Span,
         /// The reason for the missing replies, unless the master is plainly down or cut off.
-        silence: Option<Silence>,
+        cause: Option<NoReplyCause>,
     },
     /// The first part of a `NodeTimeout` or `LongerTimeout`: the master whose flag will complete the
     /// quorum has no ping pending, so its timer is not running yet (§7.4.3).
@@ -51,7 +51,7 @@ pub enum Wait {
         master: NodeNo,
         voter: NodeNo,
         timeout: Span,
-        silence: Option<Silence>,
+        cause: Option<NoReplyCause>,
     },
     /// Like `NodeTimeout`, if the quorum needs a master whose timeout is longer than another's.
     LongerTimeout {
@@ -62,7 +62,7 @@ pub enum Wait {
     /// The master returns, or the outage ends otherwise, before any node marks it as FAIL.
     Undetected {
         master: NodeNo,
-        flags: Tally,
+        flags: QuorumCount,
         /// The node timeout, or `None` if no fault affects the links from the other masters.
         timeout: Option<Span>,
     },
@@ -74,49 +74,49 @@ pub enum Wait {
     /// So many masters have forgotten the master that no quorum knows it.
     Forgotten {
         master: NodeNo,
-        by: FewNodes,
+        by: ShortNodeList,
     },
     /// The replica has not marked its master as FAIL yet (§6.3).
-    Quorum {
+    AwaitingQuorum {
         master: NodeNo,
         replica: NodeNo,
     },
     /// Other nodes mark the master as FAIL, but it still replies to the replica.
-    StillReplies {
+    MasterStillReachable {
         master: NodeNo,
         replica: NodeNo,
         /// The votes in the election that the replica has abandoned, if it held one.
-        votes: Option<Tally>,
+        votes: Option<QuorumCount>,
     },
     /// The replica has not requested votes yet (§8.2.4).
     ElectionDelay {
         replica: NodeNo,
-        follows_timeout: bool,
+        scales_with_timeout: bool,
     },
-    Votes {
+    AwaitingVotes {
         replica: NodeNo,
     },
     /// An election has failed, and the next one is not due yet (§8.2.3).
     ElectionRetry {
         replica: NodeNo,
         /// The votes in that election, unless the replica won it or never requested any.
-        votes: Option<Tally>,
+        votes: Option<QuorumCount>,
         interval: Span,
-        follows_timeout: bool,
+        scales_with_timeout: bool,
     },
     /// Like `ElectionRetry`, if several replicas asked for the same epoch in a version that does not
     /// stagger their elections.
     SplitVote {
         replica: NodeNo,
         interval: Span,
-        follows_timeout: bool,
+        scales_with_timeout: bool,
     },
     /// A former master holds writes although its manual failover is over (§8.5.4).
     LeftoverPause {
         node: NodeNo,
     },
     /// The node has not acted on a promotion yet.
-    Announcement {
+    PromotionPropagation {
         node: NodeNo,
         winner: NodeNo,
     },
@@ -126,13 +126,13 @@ pub enum Wait {
         master: NodeNo,
         slot: Slot,
         /// True if the node imports further slots of the master.
-        has_more: bool,
+        has_more_slots: bool,
     },
     /// The node keeps FAIL for a master that is back (§6.5.2).
-    FailHold {
+    FailUndoDelay {
         node: NodeNo,
         master: NodeNo,
-        hold: Span,
+        delay: Span,
     },
     /// The fault is over, but the node has not received a PONG yet.
     Reconnection {
@@ -147,7 +147,7 @@ pub enum Wait {
     RejoinDelay {
         node: NodeNo,
         delay: Span,
-        follows_timeout: bool,
+        scales_with_timeout: bool,
     },
     /// A timer has outlasted its setting, because the node's clock was set back.
     ClockSetBack {
@@ -156,24 +156,24 @@ pub enum Wait {
     NoReplica {
         master: NodeNo,
         /// The replicas that do not respond either.
-        silent: FewNodes,
+        unresponsive: ShortNodeList,
     },
     /// A majority of masters exists, but the replica does not reach it.
     ReplicaCutOff {
         master: NodeNo,
         replica: NodeNo,
-        reached: Tally,
+        reachable: QuorumCount,
     },
     /// Too few masters reply to the node.
     NoMajority {
         node: NodeNo,
-        reached: Tally,
+        reachable: QuorumCount,
     },
     /// The node gets no replies from a master that it needs.
     Partition {
         node: NodeNo,
         master: NodeNo,
-        silence: Silence,
+        cause: NoReplyCause,
     },
     DataTooOld {
         replica: NodeNo,
@@ -197,21 +197,21 @@ pub enum Wait {
     Unexplained,
 }
 
-impl Wait {
+impl PhaseKind {
     /// Returns true for a step towards the replacement of a master, or an obstacle to it.
     pub(super) fn is_about_failover(self) -> bool {
-        use Wait::{
-            AddressLost, DataTooOld, ElectionDelay, ElectionRetry, FailoverDisabled, Forgotten,
-            NoReplica, ReplicaCutOff, SplitVote, StillReplies, Undetected, Votes,
+        use PhaseKind::{
+            AddressLost, AwaitingVotes, DataTooOld, ElectionDelay, ElectionRetry, FailoverDisabled,
+            Forgotten, MasterStillReachable, NoReplica, ReplicaCutOff, SplitVote, Undetected,
         };
         matches!(
             self,
             Undetected { .. }
                 | AddressLost { .. }
                 | Forgotten { .. }
-                | StillReplies { .. }
+                | MasterStillReachable { .. }
                 | ElectionDelay { .. }
-                | Votes { .. }
+                | AwaitingVotes { .. }
                 | ElectionRetry { .. }
                 | SplitVote { .. }
                 | NoReplica { .. }
@@ -226,18 +226,18 @@ impl Wait {
     pub(super) fn is_obstacle(self) -> bool {
         use UnavailableCause::{Stopped, Suspended, Unreachable};
         match self {
-            Wait::NoReplica { .. }
-            | Wait::NoMajority { .. }
-            | Wait::ReplicaCutOff { .. }
-            | Wait::AddressLost { .. }
-            | Wait::ClockSetBack { .. }
-            | Wait::DataTooOld { .. }
-            | Wait::FailoverDisabled { .. }
-            | Wait::SplitVote { .. }
-            | Wait::Unassigned { .. } => true,
-            Wait::Undetected { flags, timeout, .. } => flags.count == 0 && timeout.is_some(),
-            Wait::ElectionRetry { votes, .. } => votes.is_some(),
-            Wait::Obstacle(service) => {
+            PhaseKind::NoReplica { .. }
+            | PhaseKind::NoMajority { .. }
+            | PhaseKind::ReplicaCutOff { .. }
+            | PhaseKind::AddressLost { .. }
+            | PhaseKind::ClockSetBack { .. }
+            | PhaseKind::DataTooOld { .. }
+            | PhaseKind::FailoverDisabled { .. }
+            | PhaseKind::SplitVote { .. }
+            | PhaseKind::Unassigned { .. } => true,
+            PhaseKind::Undetected { flags, timeout, .. } => flags.count == 0 && timeout.is_some(),
+            PhaseKind::ElectionRetry { votes, .. } => votes.is_some(),
+            PhaseKind::Obstacle(service) => {
                 !matches!(service.access.cause(), None | Some(Stopped | Suspended | Unreachable))
             }
             _ => false,
@@ -248,12 +248,14 @@ impl Wait {
     pub(crate) fn is_node_timeout(self) -> bool {
         matches!(
             self,
-            Wait::NodeTimeout { .. } | Wait::PendingPing { .. } | Wait::LongerTimeout { .. }
+            PhaseKind::NodeTimeout { .. }
+                | PhaseKind::PendingPing { .. }
+                | PhaseKind::LongerTimeout { .. }
         )
     }
 
     pub(super) fn is_failover_pause(self) -> bool {
-        let Wait::Obstacle(service) = self else { return false };
+        let PhaseKind::Obstacle(service) = self else { return false };
         service.access.cause() == Some(UnavailableCause::Pause(PauseReason::Failover))
     }
 
@@ -264,19 +266,19 @@ impl Wait {
         age: Millis,
         allowed: Millis,
         timeout: Millis,
-    ) -> Wait {
-        Wait::DataTooOld { replica, age: age + timeout, limit: allowed + timeout }
+    ) -> PhaseKind {
+        PhaseKind::DataTooOld { replica, age: age + timeout, limit: allowed + timeout }
     }
 }
 
 /// A number of masters, out of all those with slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Tally {
+pub struct QuorumCount {
     pub count: usize,
     pub masters: usize,
 }
 
-impl Tally {
+impl QuorumCount {
     #[must_use]
     pub fn quorum(self) -> usize {
         majority(self.masters)
@@ -288,16 +290,16 @@ impl Tally {
     }
 }
 
-pub(super) struct Finding {
-    pub(super) wait: Wait,
+pub(super) struct CurrentPhase {
+    pub(super) kind: PhaseKind,
     /// The time at which the wait ends even without any event.
     pub(super) until: Time,
     /// The failed master that the wait concerns.
     pub(super) master: Option<NodeIx>,
 }
 
-impl From<Wait> for Finding {
-    fn from(wait: Wait) -> Finding {
-        Finding { wait, until: NEVER, master: None }
+impl From<PhaseKind> for CurrentPhase {
+    fn from(kind: PhaseKind) -> CurrentPhase {
+        CurrentPhase { kind, until: NEVER, master: None }
     }
 }

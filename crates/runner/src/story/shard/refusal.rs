@@ -1,7 +1,7 @@
 //! Finds the failed master, the flag or the timer that makes a node refuse clients.
 
-use crate::story::shard::ledger::{Ledger, Series};
-use crate::story::shard::{Finding, Wait};
+use crate::story::shard::ledger::{SeriesKey, TraceCursor};
+use crate::story::shard::{CurrentPhase, PhaseKind};
 use crate::story::timeline::annotations::slots_of;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::{DownReason, OutagePeriod, PauseReason, UnavailableCause};
@@ -11,12 +11,14 @@ use sim_store::rules::{Rule, Timing, majority};
 use sim_store::slot::{SLOTS, Slot};
 use sim_store::time::Time;
 
-impl Ledger<'_> {
+impl TraceCursor<'_> {
     /// Explains the state of slots in an outage that lasts until `end`.
-    pub(in crate::story) fn find_wait(&self, period: &OutagePeriod, end: Time) -> Finding {
+    pub(in crate::story) fn find_phase(&self, period: &OutagePeriod, end: Time) -> CurrentPhase {
         let service = &period.service;
         let (Some(node), Some(cause)) = (service.node, service.access.cause()) else {
-            return self.unclaimed(period.first, end).unwrap_or(Wait::Obstacle(*service).into());
+            return self
+                .explain_unclaimed_slot(period.first, end)
+                .unwrap_or(PhaseKind::Obstacle(*service).into());
         };
 
         let view = self.view.node(node);
@@ -28,32 +30,40 @@ impl Ledger<'_> {
                 | UnavailableCause::Unreachable,
                 Some(id),
             ) if service.ask_source.is_none() && self.needs_replacement(node, id, cause) => {
-                Finding { master: Some(id), ..self.replacement(node, id, end) }
+                CurrentPhase { master: Some(id), ..self.explain_missing_replacement(node, id, end) }
             }
             (UnavailableCause::Pause(PauseReason::Failover), _)
                 if service.served_by.is_some()
                     && !view.settings().version.has(Rule::UnpauseAfterFailover) =>
             {
-                Wait::LeftoverPause { node }.into()
+                PhaseKind::LeftoverPause { node }.into()
             }
             (UnavailableCause::ClusterDown(_), _) if view.state_ok() => {
-                Wait::ConfigSave { node }.into()
+                PhaseKind::ConfigSave { node }.into()
             }
-            (UnavailableCause::ClusterDown(DownReason::Coverage), _) => self.coverage(node, end),
-            (UnavailableCause::ClusterDown(DownReason::Minority), _) => self.minority(node, end),
-            (UnavailableCause::ClusterDown(DownReason::Delay), _) => self.delay(node, period.from),
-            (UnavailableCause::ClusterDown(DownReason::Unknown), _) => Wait::Unexplained.into(),
-            _ => Wait::Obstacle(*service).into(),
+            (UnavailableCause::ClusterDown(DownReason::Coverage), _) => {
+                self.explain_missing_coverage(node, end)
+            }
+            (UnavailableCause::ClusterDown(DownReason::Minority), _) => {
+                self.explain_minority(node, end)
+            }
+            (UnavailableCause::ClusterDown(DownReason::Delay), _) => {
+                self.explain_serving_delay(node, period.from)
+            }
+            (UnavailableCause::ClusterDown(DownReason::Unknown), _) => {
+                PhaseKind::Unexplained.into()
+            }
+            _ => PhaseKind::Obstacle(*service).into(),
         }
     }
 
     /// Explains a slot without a claimant, if the other nodes still assign it to a lost ID.
-    fn unclaimed(&self, slot: Slot, end: Time) -> Option<Finding> {
+    fn explain_unclaimed_slot(&self, slot: Slot, end: Time) -> Option<CurrentPhase> {
         let views = self.view.nodes().filter(|(_, view)| view.is_responsive());
         let mut owners = views.filter_map(|(_, view)| view.slots().owner(slot));
         let id = owners.find(|&id| self.view.named(id).is_none())?;
-        let master = self.story.node(id)?;
-        Some(Finding { master: Some(id), ..self.replacement(master, id, end) })
+        let master = self.trace.node(id)?;
+        Some(CurrentPhase { master: Some(id), ..self.explain_missing_replacement(master, id, end) })
     }
 
     fn needs_replacement(&self, master: NodeNo, id: NodeIx, cause: UnavailableCause) -> bool {
@@ -65,86 +75,87 @@ impl Ledger<'_> {
 
     /// Returns true if a master is down, or a majority that can replace it gets no replies from it.
     pub(super) fn is_lost(&self, master: NodeNo, id: NodeIx) -> bool {
-        if self.responsive(id).is_none() {
+        if self.responsive_node(id).is_none() {
             return true;
         }
         let voters = self.view.node(master).voters();
         let running = voters.iter().filter_map(|&voter| {
-            self.responsive(voter).or(self.successor(voter).map(|(winner, _)| winner))
+            self.responsive_node(voter).or(self.successor(voter).map(|(winner, _)| winner))
         });
         running.filter(|&voter| !self.reaches(voter, id)).count() >= majority(voters.len())
     }
 
     /// Explains why no other node serves the slots of a lost master.
-    fn replacement(&self, master: NodeNo, id: NodeIx, end: Time) -> Finding {
+    fn explain_missing_replacement(&self, master: NodeNo, id: NodeIx, end: Time) -> CurrentPhase {
         // A successor that has been restored from an old disk may be a replica again.
         match self.successor(id).filter(|&(node, _)| !self.replicates(node, id)) {
             Some((node, promoted)) if self.view.node(node).is_responsive() => {
-                self.bounded(Wait::ConfigSave { node }, node, promoted + self.slack(node))
+                self.phase_until(PhaseKind::ConfigSave { node }, node, promoted + self.slack(node))
             }
-            _ => self.failover(master, id, end),
+            _ => self.explain_pending_failover(master, id, end),
         }
     }
 
     /// Explains why a node that could serve clients does not do so yet.
-    fn delay(&self, node: NodeNo, since: Time) -> Finding {
+    fn explain_serving_delay(&self, node: NodeNo, since: Time) -> CurrentPhase {
         let timing = self.view.node(node).timing();
         let slack = self.slack(node);
         let delay = timing.writable_delay().span();
-        if let Some(started) = self.last(Series::Starts(node))
+        if let Some(started) = self.last(SeriesKey::Starts(node))
             && self.now < started.at + delay + slack
         {
-            return self.bounded(
-                Wait::StartupDelay { node, delay },
+            return self.phase_until(
+                PhaseKind::StartupDelay { node, delay },
                 node,
                 started.at + delay + slack,
             );
         }
 
         // A clock that is set back prolongs either delay.
-        if self.happened_since(Series::ClockChanges(node), since) && self.is_clock_set_back(node) {
-            return Wait::ClockSetBack { node }.into();
+        if self.happened_since(SeriesKey::ClockChanges(node), since) && self.is_clock_set_back(node)
+        {
+            return PhaseKind::ClockSetBack { node }.into();
         }
 
         let delay = timing.rejoin_delay().span();
-        let follows_timeout = self.follows_timeout(node, Timing::rejoin_delay);
+        let scales_with_timeout = self.scales_with_timeout(node, Timing::rejoin_delay);
         // A minority that is too brief to change the node's reply still restarts the delay.
-        let since = since.max(self.last_time(Series::Timeouts(node)));
-        self.bounded(
-            Wait::RejoinDelay { node, delay, follows_timeout },
+        let since = since.max(self.last_time(SeriesKey::PfailsBy(node)));
+        self.phase_until(
+            PhaseKind::RejoinDelay { node, delay, scales_with_timeout },
             node,
             since + delay + slack,
         )
     }
 
     /// Explains why a node flags a majority of the masters.
-    fn minority(&self, node: NodeNo, end: Time) -> Finding {
-        let reached = self.reached(node);
-        if !self.is_quorum_for(node, reached) {
-            return Wait::NoMajority { node, reached }.into();
+    fn explain_minority(&self, node: NodeNo, end: Time) -> CurrentPhase {
+        let reachable = self.count_reachable_shards(node);
+        if !self.is_quorum_for(node, reachable) {
+            return PhaseKind::NoMajority { node, reachable }.into();
         }
 
         let view = self.view.node(node);
         let masters = view.voters().into_iter().filter(|&id| self.reaches_shard(node, id));
         let (mut failed, others): (Vec<NodeIx>, Vec<NodeIx>) =
             masters.partition(|&id| view.marks_failed(id));
-        let quorum = self.quorum_for(node, reached.masters);
+        let quorum = self.quorum_for(node, reachable.masters);
         if others.len() >= quorum {
-            return self.reconnection(node, Time::ZERO);
+            return self.explain_reconnection(node, Time::ZERO);
         }
 
         // Follow the master whose recovery completes the majority.
         failed.sort_unstable_by_key(|&id| (self.recovery_time(node, id), id));
-        self.failed_master(node, failed[quorum - others.len() - 1], end)
+        self.explain_failed_master(node, failed[quorum - others.len() - 1], end)
     }
 
-    fn reconnection(&self, node: NodeNo, since: Time) -> Finding {
-        let since = since.max(self.last_time(Series::Timeouts(node)));
-        self.awaiting_heartbeats(Wait::Reconnection { node }, node, since)
+    fn explain_reconnection(&self, node: NodeNo, since: Time) -> CurrentPhase {
+        let since = since.max(self.last_time(SeriesKey::PfailsBy(node)));
+        self.heartbeat_phase(PhaseKind::Reconnection { node }, node, since)
     }
 
     /// Explains why a node lacks full coverage, by following the master that recovers last.
-    fn coverage(&self, node: NodeNo, end: Time) -> Finding {
+    fn explain_missing_coverage(&self, node: NodeNo, end: Time) -> CurrentPhase {
         let view = self.view.node(node);
         let runs = view.slots().runs();
 
@@ -152,34 +163,39 @@ impl Ledger<'_> {
         let has_failed = |&id: &NodeIx| {
             view.marks_failed(id)
                 || !self.reaches(node, id)
-                    && self.next(Series::Failures(node, id)).is_some_and(|event| event.at < end)
+                    && self.next(SeriesKey::Failures(node, id)).is_some_and(|event| event.at < end)
         };
         let failed = runs.iter().map(|run| run.owner).filter(has_failed);
         if let Some(id) = failed.max_by_key(|&id| self.recovery_time(node, id)) {
-            return self.failed_master(node, id, end);
+            return self.explain_failed_master(node, id, end);
         }
 
         let assigned: usize = runs.iter().map(|run| run.first.up_to(run.last).len()).sum();
         if assigned < usize::from(SLOTS) {
-            Wait::Unassigned { node }.into()
+            PhaseKind::Unassigned { node }.into()
         } else {
-            self.overdue(node)
+            self.explain_overdue(node)
         }
     }
 
     fn recovery_time(&self, node: NodeNo, master: NodeIx) -> Time {
-        self.next(Series::Recoveries(node, master)).map_or(NEVER, |event| event.at)
+        self.next(SeriesKey::Recoveries(node, master)).map_or(NEVER, |event| event.at)
     }
 
-    fn failed_master(&self, node: NodeNo, id: NodeIx, end: Time) -> Finding {
-        Finding { master: Some(id), ..self.fail_flag(node, id, end) }
+    fn explain_failed_master(&self, node: NodeNo, id: NodeIx, end: Time) -> CurrentPhase {
+        CurrentPhase { master: Some(id), ..self.explain_fail_flag(node, id, end) }
     }
 
     /// Explains why `node` still lists a slot owner that it has marked as FAIL.
-    pub(in crate::story) fn fail_flag(&self, node: NodeNo, id: NodeIx, end: Time) -> Finding {
-        let Some(master) = self.story.node(id) else { return Wait::Unexplained.into() };
+    pub(in crate::story) fn explain_fail_flag(
+        &self,
+        node: NodeNo,
+        id: NodeIx,
+        end: Time,
+    ) -> CurrentPhase {
+        let Some(master) = self.trace.node(id) else { return PhaseKind::Unexplained.into() };
         if let Some((winner, promoted)) = self.successor(id) {
-            return self.announcement(node, master, id, winner, promoted);
+            return self.explain_stale_owner(node, master, id, winner, promoted);
         }
 
         let recovers = self.recovery_time(node, id).min(end);
@@ -188,47 +204,57 @@ impl Ledger<'_> {
             view.is_responsive() && view.marks_failed(id)
         });
         if is_being_replaced || self.is_lost(master, id) {
-            return self.failover(master, id, recovers);
+            return self.explain_pending_failover(master, id, recovers);
         }
-        if let Some(silence) = self.silence(node, id) {
-            return Wait::Partition { node, master, silence }.into();
+        if let Some(cause) = self.no_reply_cause(node, id) {
+            return PhaseKind::Partition { node, master, cause }.into();
         }
 
-        let Some(marked) = self.last(Series::Failures(node, id)) else {
-            return Wait::Unexplained.into();
+        let Some(marked) = self.last(SeriesKey::Failures(node, id)) else {
+            return PhaseKind::Unexplained.into();
         };
-        let hold = self.view.node(node).timing().fail_undo_time().span();
-        if self.now < marked.at + hold {
-            return self.bounded(Wait::FailHold { node, master, hold }, node, marked.at + hold);
+        let delay = self.view.node(node).timing().fail_undo_time().span();
+        if self.now < marked.at + delay {
+            return self.phase_until(
+                PhaseKind::FailUndoDelay { node, master, delay },
+                node,
+                marked.at + delay,
+            );
         }
-        self.reconnection(node, marked.at + hold)
+        self.explain_reconnection(node, marked.at + delay)
     }
 
     /// Explains why `node` still assigns slots to a master that `winner` has replaced.
-    fn announcement(
+    fn explain_stale_owner(
         &self,
         node: NodeNo,
         master: NodeNo,
         id: NodeIx,
         winner: NodeNo,
         promoted: Time,
-    ) -> Finding {
+    ) -> CurrentPhase {
         let view = self.view.node(node);
         let winner_view = self.view.node(winner);
-        let Some(winner_id) = winner_view.id() else { return Wait::Unexplained.into() };
+        let Some(winner_id) = winner_view.id() else { return PhaseKind::Unexplained.into() };
 
         let slots = slots_of(view, id);
         let slots = slots.runs().flat_map(|(first, last)| first.up_to(last));
-        let mut open = slots.filter(|&slot| self.last(Series::Imports(node, slot)).is_some());
+        let mut open = slots.filter(|&slot| self.last(SeriesKey::Imports(node, slot)).is_some());
         if view.config_epoch_of(winner_id) > view.config_epoch_of(id)
             && let Some(slot) = open.next()
         {
-            return Wait::OpenSlot { node, master, slot, has_more: open.next().is_some() }.into();
+            return PhaseKind::OpenSlot {
+                node,
+                master,
+                slot,
+                has_more_slots: open.next().is_some(),
+            }
+            .into();
         }
 
-        if let Some(silence) = self.silence(node, winner_id) {
-            return Wait::Partition { node, master: winner, silence }.into();
+        if let Some(cause) = self.no_reply_cause(node, winner_id) {
+            return PhaseKind::Partition { node, master: winner, cause }.into();
         }
-        self.awaiting_heartbeats(Wait::Announcement { node, winner }, node, promoted)
+        self.heartbeat_phase(PhaseKind::PromotionPropagation { node, winner }, node, promoted)
     }
 }

@@ -1,8 +1,8 @@
 //! Finds when the timer began that completed a quorum of PFAIL flags (§6.1).
 
 use crate::story::causes::silent_since;
-use crate::story::shard::ledger::{CRON_SLACK, Ledger, Series};
-use crate::story::{Act, StoryEvent};
+use crate::story::shard::ledger::{CRON_SLACK, SeriesKey, TraceCursor};
+use crate::story::{EventKind, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
@@ -19,7 +19,7 @@ pub(in crate::story) struct TimerStart {
     pub(in crate::story) is_late: bool,
 }
 
-impl Ledger<'_> {
+impl TraceCursor<'_> {
     /// Returns the later ping whose timeout makes a voter flag `master` at `flagged_at`. Returns
     /// `None` if that ping is already pending, or if something else may have started the timer.
     pub(in crate::story) fn next_ping(
@@ -27,31 +27,33 @@ impl Ledger<'_> {
         master: NodeNo,
         flagged_at: Time,
     ) -> Option<TimerStart> {
-        let events = &self.story.turns;
+        let events = &self.trace.events;
         let later = &events[events.partition_point(|event| event.at < flagged_at)..];
         let mut instant = later.iter().take_while(|event| event.at == flagged_at);
         instant.find_map(|event| self.timer_start(master, event))
     }
 
-    fn timer_start(&self, master: NodeNo, flag: &StoryEvent) -> Option<TimerStart> {
-        let Act::Notice(voter, Notice::Pfail { peer, reason }) = flag.act else { return None };
+    fn timer_start(&self, master: NodeNo, flag: &TraceEvent) -> Option<TimerStart> {
+        let EventKind::Notice(voter, Notice::Pfail { peer, reason }) = flag.kind else {
+            return None;
+        };
         let PfailReason::PingTimeout { elapsed, timeout: allowed } = reason else { return None };
-        if self.story.node(peer) != Some(master) || !self.is_reporter(voter) {
+        if self.trace.node(peer) != Some(master) || !self.is_reporter(voter) {
             return None;
         }
 
         // A stall or a change of the clock hides the time of the ping.
         let timeout = allowed.span();
-        let mut clock_changes = self.series(Series::ClockChanges(voter)).iter();
-        let has_changed_clock = clock_changes.any(|&event| self.story.turns[event].at <= flag.at);
+        let mut clock_changes = self.series(SeriesKey::ClockChanges(voter)).iter();
+        let has_changed_clock = clock_changes.any(|&event| self.trace.events[event].at <= flag.at);
         if elapsed.span() > timeout + CRON_SLACK || has_changed_clock {
             return None;
         }
 
         // Any packet from the master restarts the timer too, including one that is still in flight.
-        let last_packet = self.now + self.story.plan.header.network.latency_high;
+        let last_packet = self.now + self.trace.plan.header.network.latency_high;
         let is_after_last_packet = last_packet + elapsed.span() < flag.at;
-        if !is_after_last_packet || !self.is_mute(master, peer, voter, timeout) {
+        if !is_after_last_packet || !self.is_unreachable_for(master, peer, voter, timeout) {
             return None;
         }
 
@@ -68,14 +70,14 @@ impl Ledger<'_> {
 
     /// Returns true if there is a disturbance before `until`, other than the loss of another node.
     fn may_have_reset_timer(&self, voter: NodeNo, until: Time) -> bool {
-        let events = &self.story.turns;
-        let all = self.series(Series::Disturbances);
+        let events = &self.trace.events;
+        let all = self.series(SeriesKey::Faults);
         let later = &all[all.partition_point(|&event| events[event].at <= self.now)..];
         let mut before = later.iter().map(|&event| &events[event]).take_while(|it| it.at <= until);
-        before.any(|event| match event.act {
-            Act::Crashed(node)
-            | Act::Ended(node, _)
-            | Act::Fault(
+        before.any(|event| match event.kind {
+            EventKind::Crashed(node)
+            | EventKind::Exited(node, _)
+            | EventKind::Fault(
                 Fault::Kill(node)
                 | Fault::Crash(node)
                 | Fault::Terminate(node)
@@ -87,8 +89,8 @@ impl Ledger<'_> {
     }
 
     /// Returns true if nothing that `master` sends from now on reaches `voter` within `timeout`.
-    fn is_mute(&self, master: NodeNo, id: NodeIx, voter: NodeNo, timeout: Span) -> bool {
+    fn is_unreachable_for(&self, master: NodeNo, id: NodeIx, voter: NodeNo, timeout: Span) -> bool {
         let path = self.paths.between(master.into(), voter.into());
-        self.process_silence(id).is_some() || path.is_closed() || path.delay.low >= timeout
+        self.process_down_cause(id).is_some() || path.is_closed() || path.delay.low >= timeout
     }
 }

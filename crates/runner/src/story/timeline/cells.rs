@@ -12,17 +12,17 @@ use sim_store::id::NodeIx;
 
 /// What a node does in a timeline row. Variants are ordered from least to most significant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Activity {
+pub enum CellLabel {
     /// The node receives an admin command.
-    Told,
+    AdminCommand,
     /// The node discovers a new peer.
-    Meets,
+    PeerAdded,
     /// The node forgets a peer.
-    Forgets,
+    PeerForgotten,
     /// The node clears a peer's FAIL flag.
-    Clear,
+    FailCleared,
     /// The node clears a peer's PFAIL flag.
-    Hears,
+    PfailCleared,
     /// The node flags a peer as PFAIL.
     Pfail,
     /// The node receives a failure report. Contains the count so far and the quorum.
@@ -30,32 +30,32 @@ pub enum Activity {
     /// The node marks a peer as FAIL.
     Fail,
     /// Enters `cluster_state:fail`.
-    Down,
+    ClusterDown,
     /// Enters `cluster_state:ok`.
-    Ok,
+    ClusterOk,
     /// The node refuses a vote or a command, is ineligible for failover, or fails to import slots.
-    No,
+    Refusal,
     Votes,
     /// The node starts replicating a different master.
-    Replica,
+    MasterChanged,
     /// The node gets a new config epoch.
-    Epoch(Epoch),
+    EpochChanged(Epoch),
     /// The node pauses writes for a manual failover.
-    Holds,
-    Gives,
-    Gets,
+    WritesPaused,
+    Migrating,
+    Importing,
     /// The node schedules an election.
-    Waits,
-    Asks,
+    ElectionScheduled,
+    VotesRequested,
     /// The node loses an election.
-    Lost,
+    ElectionLost,
     /// The node is promoted to master.
-    Wins,
+    Promoted,
     Flush,
     /// The process starts or resumes.
     Up,
     /// The process is paused by SIGSTOP.
-    Stop,
+    Paused,
     /// The process exits or is killed.
     Dead,
 }
@@ -64,59 +64,59 @@ pub enum Activity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeSymbol {
     /// The process is down or paused.
-    Gone,
-    Well,
+    Down,
+    Healthy,
     /// The node has flagged a master as PFAIL.
-    Suspects,
+    SeesPfail,
     /// The node has marked a master as FAIL.
-    HasFailed,
+    SeesFail,
     /// The node is in `cluster_state:fail`.
-    Refuses,
+    ClusterDown,
 }
 
 /// The content of a node's column in one row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cell {
-    Sign(NodeSymbol),
-    Word(Activity),
+    Symbol(NodeSymbol),
+    Label(CellLabel),
 }
 
-impl Activity {
+impl CellLabel {
     /// Returns true for significant actions, such as a promotion. Nodes that take them get their
     /// own column even in a large cluster.
     #[must_use]
-    pub fn is_leading(self) -> bool {
-        self >= Activity::Holds || self == Activity::Replica
+    pub fn is_significant(self) -> bool {
+        self >= CellLabel::WritesPaused || self == CellLabel::MasterChanged
     }
 
     #[must_use]
     pub fn text(self) -> String {
         let word = match self {
-            Activity::Told => "told",
-            Activity::Meets => "meets",
-            Activity::Forgets => "drops",
-            Activity::Clear => "clear",
-            Activity::Hears => "hears",
-            Activity::Pfail => "PFAIL",
-            Activity::Reports(count, needed) => return format!("{count}/{needed}"),
-            Activity::Fail => "FAIL",
-            Activity::Down => "down",
-            Activity::Ok => "ok",
-            Activity::No => "no",
-            Activity::Votes => "votes",
-            Activity::Replica => "repl",
-            Activity::Epoch(epoch) => return format!("ep {epoch}"),
-            Activity::Holds => "holds",
-            Activity::Gives => "gives",
-            Activity::Gets => "gets",
-            Activity::Waits => "waits",
-            Activity::Asks => "asks",
-            Activity::Lost => "lost",
-            Activity::Wins => "wins",
-            Activity::Flush => "flush",
-            Activity::Up => "up",
-            Activity::Stop => "stop",
-            Activity::Dead => "dead",
+            CellLabel::AdminCommand => "told",
+            CellLabel::PeerAdded => "meets",
+            CellLabel::PeerForgotten => "drops",
+            CellLabel::FailCleared => "clear",
+            CellLabel::PfailCleared => "hears",
+            CellLabel::Pfail => "PFAIL",
+            CellLabel::Reports(count, needed) => return format!("{count}/{needed}"),
+            CellLabel::Fail => "FAIL",
+            CellLabel::ClusterDown => "down",
+            CellLabel::ClusterOk => "ok",
+            CellLabel::Refusal => "no",
+            CellLabel::Votes => "votes",
+            CellLabel::MasterChanged => "repl",
+            CellLabel::EpochChanged(epoch) => return format!("ep {epoch}"),
+            CellLabel::WritesPaused => "holds",
+            CellLabel::Migrating => "gives",
+            CellLabel::Importing => "gets",
+            CellLabel::ElectionScheduled => "waits",
+            CellLabel::VotesRequested => "asks",
+            CellLabel::ElectionLost => "lost",
+            CellLabel::Promoted => "wins",
+            CellLabel::Flush => "flush",
+            CellLabel::Up => "up",
+            CellLabel::Paused => "stop",
+            CellLabel::Dead => "dead",
         };
         word.to_owned()
     }
@@ -127,86 +127,91 @@ impl NodeSymbol {
     /// `shown_failures`.
     pub(super) fn of(node_view: &NodeView, shown_failures: &BTreeSet<NodeIx>) -> NodeSymbol {
         if !node_view.is_responsive() {
-            NodeSymbol::Gone
+            NodeSymbol::Down
         } else if !node_view.state_ok() {
-            NodeSymbol::Refuses
+            NodeSymbol::ClusterDown
         } else if shown_failures.iter().any(|&about| node_view.marks_failed(about)) {
-            NodeSymbol::HasFailed
+            NodeSymbol::SeesFail
         } else if shown_failures.iter().any(|&about| node_view.suspects(about)) {
-            NodeSymbol::Suspects
+            NodeSymbol::SeesPfail
         } else {
-            NodeSymbol::Well
+            NodeSymbol::Healthy
         }
     }
 
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self {
-            NodeSymbol::Gone => "",
-            NodeSymbol::Well => ".",
-            NodeSymbol::Suspects => "?",
-            NodeSymbol::HasFailed => "F",
-            NodeSymbol::Refuses => "!",
+            NodeSymbol::Down => "",
+            NodeSymbol::Healthy => ".",
+            NodeSymbol::SeesPfail => "?",
+            NodeSymbol::SeesFail => "F",
+            NodeSymbol::ClusterDown => "!",
         }
     }
 }
 
 /// Returns what each node does in a row.
-pub(super) fn words(content: &RowContent) -> Vec<(NodeNo, Activity)> {
+pub(super) fn cell_labels(content: &RowContent) -> Vec<(NodeNo, CellLabel)> {
     let each_node =
-        |nodes: &[NodeNo], activity: Activity| nodes.iter().map(|&node| (node, activity)).collect();
-    let each_observer = |pairs: &[(NodeNo, NodeNo)], activity| {
-        pairs.iter().map(|&(observer, _)| (observer, activity)).collect()
+        |nodes: &[NodeNo], label: CellLabel| nodes.iter().map(|&node| (node, label)).collect();
+    let each_observer = |pairs: &[(NodeNo, NodeNo)], label| {
+        pairs.iter().map(|&(observer, _)| (observer, label)).collect()
     };
     match content {
-        RowContent::Typed(_)
-        | RowContent::Disturbed(_)
-        | RowContent::Astray { .. }
+        RowContent::Input(_)
+        | RowContent::Fault(_)
+        | RowContent::StaleAddresses { .. }
         | RowContent::NewId(_) => Vec::new(),
-        RowContent::Told(nodes, _) => each_node(nodes, Activity::Told),
-        RowContent::Gone(how, nodes) => {
-            let activity = if *how == StopCause::Paused { Activity::Stop } else { Activity::Dead };
-            nodes.iter().map(|(node, _)| (*node, activity)).collect()
+        RowContent::AdminCommand(nodes, _) => each_node(nodes, CellLabel::AdminCommand),
+        RowContent::ProcessDown(how, nodes) => {
+            let label = if *how == StopCause::Paused { CellLabel::Paused } else { CellLabel::Dead };
+            nodes.iter().map(|(node, _)| (*node, label)).collect()
         }
-        RowContent::Back(StartKind::Started | StartKind::Restarted | StartKind::Resumed, nodes) => {
-            each_node(nodes, Activity::Up)
+        RowContent::ProcessUp(
+            StartKind::Started | StartKind::Restarted | StartKind::Resumed,
+            nodes,
+        ) => each_node(nodes, CellLabel::Up),
+        RowContent::PfailSet { pairs, .. } => each_observer(pairs, CellLabel::Pfail),
+        RowContent::PfailCleared { pairs } => each_observer(pairs, CellLabel::PfailCleared),
+        RowContent::FailureReports { to, count, .. } => {
+            vec![(*to, CellLabel::Reports(count.count, count.needed))]
         }
-        RowContent::Suspects { pairs, .. } => each_observer(pairs, Activity::Pfail),
-        RowContent::Relieved { pairs } => each_observer(pairs, Activity::Hears),
-        RowContent::Tells { to, tally, .. } => {
-            vec![(*to, Activity::Reports(tally.count, tally.needed))]
+        RowContent::QuorumReached { node, .. } => vec![(*node, CellLabel::Fail)],
+        RowContent::FailReceived { nodes, .. } => each_node(nodes, CellLabel::Fail),
+        RowContent::ClusterDown(nodes, _) => each_node(nodes, CellLabel::ClusterDown),
+        RowContent::ClusterOk(nodes) | RowContent::FirstOk(nodes) => {
+            each_node(nodes, CellLabel::ClusterOk)
         }
-        RowContent::Decides { node, .. } => vec![(*node, Activity::Fail)],
-        RowContent::Hears { nodes, .. } => each_node(nodes, Activity::Fail),
-        RowContent::Refuses(nodes, _) => each_node(nodes, Activity::Down),
-        RowContent::Serves(nodes) | RowContent::Begins(nodes) => each_node(nodes, Activity::Ok),
-        RowContent::Waits { node, .. } => vec![(*node, Activity::Waits)],
-        RowContent::TooOld { node, .. } => vec![(*node, Activity::No)],
-        RowContent::Asks(node, _) => vec![(*node, Activity::Asks)],
-        RowContent::Votes { from, .. } => each_node(from, Activity::Votes),
-        RowContent::Denies { from, .. } => each_node(from, Activity::No),
-        RowContent::GivesUp { nodes, .. } => each_node(nodes, Activity::Lost),
-        RowContent::Wins { node, .. } => vec![(*node, Activity::Wins)],
-        RowContent::Follows(nodes, _) => each_node(nodes, Activity::Replica),
-        RowContent::Migrates { node, .. } => vec![(*node, Activity::Replica)],
-        RowContent::Clears { nodes, .. } => each_node(nodes, Activity::Clear),
-        RowContent::Yields(node, _) => vec![(*node, Activity::Holds)],
-        RowContent::Moves { from, to, .. } => {
-            let from = from.map(|node| (node, Activity::Gives));
-            from.into_iter().chain(to.map(|node| (node, Activity::Gets))).collect()
+        RowContent::ElectionScheduled { node, .. } => vec![(*node, CellLabel::ElectionScheduled)],
+        RowContent::DataTooOld { node, .. } => vec![(*node, CellLabel::Refusal)],
+        RowContent::VotesRequested(node, _) => vec![(*node, CellLabel::VotesRequested)],
+        RowContent::VotesGranted { from, .. } => each_node(from, CellLabel::Votes),
+        RowContent::VotesDenied { from, .. } => each_node(from, CellLabel::Refusal),
+        RowContent::ElectionExpired { nodes, .. } => each_node(nodes, CellLabel::ElectionLost),
+        RowContent::Promoted { node, .. } => vec![(*node, CellLabel::Promoted)],
+        RowContent::MasterChanged(nodes, _) => each_node(nodes, CellLabel::MasterChanged),
+        RowContent::ReplicaMigrated { node, .. } => vec![(*node, CellLabel::MasterChanged)],
+        RowContent::FailCleared { nodes, .. } => each_node(nodes, CellLabel::FailCleared),
+        RowContent::WritesPaused(node, _) => vec![(*node, CellLabel::WritesPaused)],
+        RowContent::SlotsMoved { from, to, .. } => {
+            let from = from.map(|node| (node, CellLabel::Migrating));
+            from.into_iter().chain(to.map(|node| (node, CellLabel::Importing))).collect()
         }
-        RowContent::MovesAtOnce { from, to, begins: true, .. } => {
-            vec![(*from, Activity::Gives), (*to, Activity::Gets)]
+        RowContent::AtomicMigration { from, to, is_start: true, .. } => {
+            vec![(*from, CellLabel::Migrating), (*to, CellLabel::Importing)]
         }
-        RowContent::MovesAtOnce { to, begins: false, .. } => vec![(*to, Activity::No)],
-        RowContent::Epoch(node, epoch) => vec![(*node, Activity::Epoch(*epoch))],
-        RowContent::Meets(pairs) => each_observer(pairs, Activity::Meets),
-        RowContent::Forgets(pairs) => each_observer(pairs, Activity::Forgets),
-        RowContent::Rejects(node, ..) => vec![(*node, Activity::No)],
+        RowContent::AtomicMigration { to, is_start: false, .. } => vec![(*to, CellLabel::Refusal)],
+        RowContent::EpochChanged(node, epoch) => vec![(*node, CellLabel::EpochChanged(*epoch))],
+        RowContent::PeersAdded(pairs) => each_observer(pairs, CellLabel::PeerAdded),
+        RowContent::PeersForgotten(pairs) => each_observer(pairs, CellLabel::PeerForgotten),
+        RowContent::CommandRejected(node, ..) => vec![(*node, CellLabel::Refusal)],
         RowContent::Clients(..) => Vec::new(),
-        RowContent::Flushes(nodes) => each_node(nodes, Activity::Flush),
-        RowContent::Observed(node, Observation::DataTooOld) => vec![(*node, Activity::No)],
-        RowContent::Observed(node, Observation::ElectionExpired) => vec![(*node, Activity::Lost)],
+        RowContent::Flushed(nodes) => each_node(nodes, CellLabel::Flush),
+        RowContent::Observed(node, Observation::DataTooOld) => vec![(*node, CellLabel::Refusal)],
+        RowContent::Observed(node, Observation::ElectionExpired) => {
+            vec![(*node, CellLabel::ElectionLost)]
+        }
         RowContent::Observed(..) => Vec::new(),
     }
 }

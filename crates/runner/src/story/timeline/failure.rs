@@ -2,7 +2,7 @@
 
 use crate::story::row::{MasterCount, RowContent};
 use crate::story::timeline::builder::{MESSAGE_WINDOW, TimelineBuilder};
-use crate::story::{Act, StoryEvent};
+use crate::story::{EventKind, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PfailReason};
@@ -14,11 +14,11 @@ impl TimelineBuilder<'_> {
     /// Returns true if the message that triggered event `index` also makes the node mark the peer
     /// as FAIL.
     fn completes_quorum(&self, index: usize, node: NodeNo, peer: NodeIx) -> bool {
-        let event_id = self.story.turns[index].event;
+        let event_id = self.trace.events[index].event;
         let mut effects =
-            self.story.turns[index..].iter().take_while(|later| later.event == event_id);
-        effects.any(|effect| match effect.act {
-            Act::Notice(observer, Notice::Fail { peer: about, .. }) => {
+            self.trace.events[index..].iter().take_while(|later| later.event == event_id);
+        effects.any(|effect| match effect.kind {
+            EventKind::Notice(observer, Notice::Fail { peer: about, .. }) => {
                 observer == node && about == peer
             }
             _ => false,
@@ -57,26 +57,26 @@ impl TimelineBuilder<'_> {
     }
 
     /// Returns the row for a PFAIL event.
-    pub(super) fn suspects(
+    pub(super) fn pfail_row(
         &mut self,
         node: NodeNo,
         about: NodeIx,
-        why: PfailReason,
+        reason: PfailReason,
     ) -> Option<RowContent> {
         let is_full_timeline = self.selected_events.is_none();
         if !self.shows_flags(node, about) {
             return None;
         }
-        let peer = self.story.node(about)?;
+        let peer = self.trace.node(about)?;
 
         let shows_timeout = !is_full_timeline || self.is_first_detection(peer, about);
-        let node_timeout = match why {
+        let node_timeout = match reason {
             PfailReason::PingTimeout { timeout, .. } if shows_timeout => Some(timeout),
             PfailReason::PingTimeout { .. } | PfailReason::Inherited => None,
         };
 
         self.note_flag(node, about);
-        Some(RowContent::Suspects { pairs: vec![(node, peer)], allowed: node_timeout })
+        Some(RowContent::PfailSet { pairs: vec![(node, peer)], node_timeout })
     }
 
     /// Returns true if no node has detected this failure yet. Suspecting a responsive peer counts
@@ -93,7 +93,7 @@ impl TimelineBuilder<'_> {
         if !self.flagged.contains(&about) || self.is_marked_failed_anywhere(about) {
             return None;
         }
-        Some(RowContent::Relieved { pairs: vec![(node, self.story.node(about)?)] })
+        Some(RowContent::PfailCleared { pairs: vec![(node, self.trace.node(about)?)] })
     }
 
     /// Returns the row for a failure report that `node` receives. The full timeline shows only the
@@ -105,7 +105,7 @@ impl TimelineBuilder<'_> {
         about: NodeIx,
         reporter: NodeIx,
     ) -> Option<RowContent> {
-        let counted = self.hindsight.counted.get(&index).copied();
+        let counted = self.annotations.counted_reports.get(&index).copied();
         let is_shown =
             self.selected_events.map_or(counted.is_some(), |selected| selected.contains(&index));
         // The FAIL row describes the last report.
@@ -118,21 +118,21 @@ impl TimelineBuilder<'_> {
 
         // The view does not include this report yet.
         let reports = node_view.reporters(about).count() as u32 + 1;
-        let with_itself = node_view.role() == NodeRole::Master && node_view.suspects(about);
-        Some(RowContent::Tells {
+        let includes_self = node_view.role() == NodeRole::Master && node_view.suspects(about);
+        Some(RowContent::FailureReports {
             to: node,
-            by: vec![self.story.node(reporter)?],
-            about: vec![self.story.node(about)?],
-            tally: MasterCount { count: reports + u32::from(with_itself), needed, with_itself },
+            reporters: vec![self.trace.node(reporter)?],
+            peers: vec![self.trace.node(about)?],
+            count: MasterCount { count: reports + u32::from(includes_self), needed, includes_self },
         })
     }
 
-    /// Returns the row for a FAIL event: `Decides` for the node that reaches the quorum first, and
-    /// `Hears` for those that follow.
-    pub(super) fn fails(
+    /// Returns the row for a FAIL event: `QuorumReached` for the node that reaches the quorum first, and
+    /// `FailReceived` for those that follow.
+    pub(super) fn fail_row(
         &mut self,
         index: usize,
-        event: &StoryEvent,
+        event: &TraceEvent,
         node: NodeNo,
         peer: NodeIx,
         evidence: FailEvidence,
@@ -140,20 +140,20 @@ impl TimelineBuilder<'_> {
         if !self.shows_flags(node, peer) && !self.failures.contains(&peer) {
             return None;
         }
-        let about = vec![self.story.node(peer)?];
+        let peers = vec![self.trace.node(peer)?];
         self.note_flag(node, peer);
 
         // A real server may not log its evidence, so the first node to set FAIL counts as deciding.
-        if self.story.is_real() && !self.is_marked_failed_anywhere(peer) {
+        if self.trace.is_real() && !self.is_marked_failed_anywhere(peer) {
             // The number of reports is unknown. Without a reporter, the text omits the tally.
-            let tally = MasterCount { count: 0, needed: 0, with_itself: false };
-            return Some(RowContent::Decides {
+            let count = MasterCount { count: 0, needed: 0, includes_self: false };
+            return Some(RowContent::QuorumReached {
                 node,
-                by: None,
-                about,
-                tally,
-                again: false,
-                refuses: false,
+                last_reporter: None,
+                peers,
+                count,
+                is_duplicate_report: false,
+                is_cluster_down: false,
             });
         }
 
@@ -161,39 +161,50 @@ impl TimelineBuilder<'_> {
         let shows_quorum = self.selected_events.is_some() || !self.is_marked_failed_anywhere(peer);
         let (reporters, needed) = match evidence {
             FailEvidence::Majority { reporters, needed } if shows_quorum => {
-                (self.story.named(reporters), needed)
+                (self.trace.node_list(reporters), needed)
             }
-            _ => return Some(RowContent::Hears { nodes: vec![node], about, refusing: Vec::new() }),
+            _ => {
+                return Some(RowContent::FailReceived {
+                    nodes: vec![node],
+                    peers,
+                    down_nodes: Vec::new(),
+                });
+            }
         };
-        let tally = MasterCount {
+        let count = MasterCount {
             count: reporters.len() as u32,
             needed,
-            with_itself: node_view.id().is_some_and(|id| reporters.contains(&id)),
+            includes_self: node_view.id().is_some_and(|id| reporters.contains(&id)),
         };
 
         // The sender completed the quorum only if there was one. Valkey sets FAIL without it if a
         // different node answers at the address (`mark-noaddr-as-fail`).
-        let last_reporter = event.heard_from.filter(|&sender| {
-            let has_reported = reporters.iter().any(|&id| self.story.node(id) == Some(sender));
-            tally.count >= needed && sender != node && has_reported
+        let last_reporter = event.sender.filter(|&sender| {
+            let has_reported = reporters.iter().any(|&id| self.trace.node(id) == Some(sender));
+            count.count >= needed && sender != node && has_reported
         });
-        let is_repeated_report = self.hindsight.deciding.get(&index) == Some(&true);
-        Some(RowContent::Decides {
+        let is_repeated_report = self.annotations.first_fail_events.get(&index) == Some(&true);
+        Some(RowContent::QuorumReached {
             node,
-            by: last_reporter,
-            about,
-            tally,
-            again: is_repeated_report,
-            refuses: false,
+            last_reporter,
+            peers,
+            count,
+            is_duplicate_report: is_repeated_report,
+            is_cluster_down: false,
         })
     }
 
     /// Returns the row for a node entering `cluster_state:fail`, or `None` if the change was merged
     /// into the preceding FAIL row.
-    pub(super) fn refuses(&mut self, now: Time, node: NodeNo, why: Coverage) -> Option<RowContent> {
+    pub(super) fn cluster_down_row(
+        &mut self,
+        now: Time,
+        node: NodeNo,
+        reason: Coverage,
+    ) -> Option<RowContent> {
         // An explicitly selected event keeps its own row.
         if self.selected_events.is_some() {
-            return Some(RowContent::Refuses(vec![node], why));
+            return Some(RowContent::ClusterDown(vec![node], reason));
         }
 
         for draft in self.drafts.iter_mut().rev() {
@@ -201,19 +212,21 @@ impl TimelineBuilder<'_> {
                 break;
             }
             match &mut draft.content {
-                RowContent::Decides { node: decider, refuses, .. } if *decider == node => {
+                RowContent::QuorumReached { node: decider, is_cluster_down, .. }
+                    if *decider == node =>
+                {
                     let node_view = self.view.node(node);
                     let has_slots = node_view.id().is_some_and(|id| node_view.owns_slots(id));
-                    *refuses = node_view.role() == NodeRole::Master && has_slots;
+                    *is_cluster_down = node_view.role() == NodeRole::Master && has_slots;
                     return None;
                 }
-                RowContent::Hears { nodes, refusing, .. } if nodes.contains(&node) => {
-                    refusing.push(node);
+                RowContent::FailReceived { nodes, down_nodes, .. } if nodes.contains(&node) => {
+                    down_nodes.push(node);
                     return None;
                 }
                 _ => {}
             }
         }
-        Some(RowContent::Refuses(vec![node], why))
+        Some(RowContent::ClusterDown(vec![node], reason))
     }
 }

@@ -10,119 +10,135 @@ impl RowContent {
     ///
     /// Rows merge if they are of the same kind, and agree on the details that their sentence states
     /// only once.
-    pub(super) fn join(&mut self, new: RowContent) -> Result<(), RowContent> {
+    pub(super) fn try_merge(&mut self, new: RowContent) -> Result<(), RowContent> {
         match (self, new) {
-            (RowContent::Told(nodes, order), RowContent::Told(more, new_order))
-                if *order == new_order =>
-            {
+            (
+                RowContent::AdminCommand(nodes, command),
+                RowContent::AdminCommand(more, new_command),
+            ) if *command == new_command => {
                 extend_unique(nodes, more);
             }
-            (RowContent::Disturbed(faults), RowContent::Disturbed(more)) => faults.extend(more),
-            (RowContent::Gone(cause, nodes), RowContent::Gone(new_cause, more))
+            (RowContent::Fault(faults), RowContent::Fault(more)) => faults.extend(more),
+            (RowContent::ProcessDown(cause, nodes), RowContent::ProcessDown(new_cause, more))
                 if *cause == new_cause =>
             {
                 nodes.extend(more)
             }
-            (RowContent::Back(kind, nodes), RowContent::Back(new_kind, more))
+            (RowContent::ProcessUp(kind, nodes), RowContent::ProcessUp(new_kind, more))
                 if *kind == new_kind =>
             {
                 extend_unique(nodes, more)
             }
             (
-                RowContent::Suspects { pairs, allowed },
-                RowContent::Suspects { pairs: more, allowed: new_allowed },
-            ) if *allowed == new_allowed
+                RowContent::PfailSet { pairs, node_timeout },
+                RowContent::PfailSet { pairs: more, node_timeout: new_allowed },
+            ) if *node_timeout == new_allowed
                 || (new_allowed.is_none() && have_same_observer(pairs, &more)) =>
             {
                 extend_unique(pairs, more);
             }
-            (RowContent::Forgets(pairs), RowContent::Forgets(more))
+            (RowContent::PeersForgotten(pairs), RowContent::PeersForgotten(more))
             | (RowContent::NewId(pairs), RowContent::NewId(more))
                 if have_same_observer(pairs, &more) || have_same_peer(pairs, &more) =>
             {
                 extend_unique(pairs, more);
             }
-            (RowContent::Relieved { pairs }, RowContent::Relieved { pairs: more })
-            | (RowContent::Meets(pairs), RowContent::Meets(more)) => extend_unique(pairs, more),
-            (
-                RowContent::Tells { to, by, about, tally },
-                RowContent::Tells { to: new_to, by: new_by, about: new_about, tally: new_tally },
-            ) if *to == new_to && (*about == new_about || *by == new_by) => {
-                extend_unique(by, new_by);
-                extend_unique(about, new_about);
-                *tally = new_tally;
+            (RowContent::PfailCleared { pairs }, RowContent::PfailCleared { pairs: more })
+            | (RowContent::PeersAdded(pairs), RowContent::PeersAdded(more)) => {
+                extend_unique(pairs, more)
             }
             (
-                RowContent::Decides { node, by, about, refuses, .. },
-                RowContent::Decides {
+                RowContent::FailureReports { to, reporters: last_reporter, peers, count },
+                RowContent::FailureReports {
+                    to: new_to,
+                    reporters: new_by,
+                    peers: new_peers,
+                    count: new_count,
+                },
+            ) if *to == new_to && (*peers == new_peers || *last_reporter == new_by) => {
+                extend_unique(last_reporter, new_by);
+                extend_unique(peers, new_peers);
+                *count = new_count;
+            }
+            (
+                RowContent::QuorumReached { node, last_reporter, peers, is_cluster_down, .. },
+                RowContent::QuorumReached {
                     node: new_node,
-                    by: new_by,
-                    about: new_about,
-                    refuses: new_refuses,
+                    last_reporter: new_by,
+                    peers: new_peers,
+                    is_cluster_down: new_refuses,
                     ..
                 },
-            ) if *node == new_node && *by == new_by => {
-                extend_unique(about, new_about);
-                *refuses |= new_refuses;
+            ) if *node == new_node && *last_reporter == new_by => {
+                extend_unique(peers, new_peers);
+                *is_cluster_down |= new_refuses;
             }
             (
-                RowContent::Hears { nodes, about, refusing },
-                RowContent::Hears { nodes: new_nodes, about: new_about, refusing: new_refusing },
+                RowContent::FailReceived { nodes, peers, down_nodes },
+                RowContent::FailReceived {
+                    nodes: new_nodes,
+                    peers: new_peers,
+                    down_nodes: new_refusing,
+                },
             ) => {
                 extend_unique(nodes, new_nodes);
-                extend_unique(about, new_about);
-                extend_unique(refusing, new_refusing);
+                extend_unique(peers, new_peers);
+                extend_unique(down_nodes, new_refusing);
             }
-            (RowContent::Refuses(nodes, why), RowContent::Refuses(more, new_why))
-                if is_same_kind(*why, new_why) =>
+            (RowContent::ClusterDown(nodes, reason), RowContent::ClusterDown(more, new_reason))
+                if is_same_kind(*reason, new_reason) =>
             {
                 extend_unique(nodes, more);
             }
-            (RowContent::Serves(nodes), RowContent::Serves(more))
-            | (RowContent::Begins(nodes), RowContent::Begins(more))
-            | (RowContent::Flushes(nodes), RowContent::Flushes(more))
-            | (RowContent::GivesUp { nodes, .. }, RowContent::GivesUp { nodes: more, .. }) => {
+            (RowContent::ClusterOk(nodes), RowContent::ClusterOk(more))
+            | (RowContent::FirstOk(nodes), RowContent::FirstOk(more))
+            | (RowContent::Flushed(nodes), RowContent::Flushed(more))
+            | (
+                RowContent::ElectionExpired { nodes, .. },
+                RowContent::ElectionExpired { nodes: more, .. },
+            ) => {
                 extend_unique(nodes, more);
             }
             (
-                RowContent::Votes { to, epoch, from, .. },
-                RowContent::Votes { to: new_to, epoch: new_epoch, from: more, .. },
+                RowContent::VotesGranted { to, epoch, from, .. },
+                RowContent::VotesGranted { to: new_to, epoch: new_epoch, from: more, .. },
             ) if (*to, *epoch) == (new_to, new_epoch) => extend_unique(from, more),
             (
-                RowContent::Denies { to, epoch, from, why, rival },
-                RowContent::Denies {
+                RowContent::VotesDenied { to, epoch, from, reason, voted_for },
+                RowContent::VotesDenied {
                     to: new_to,
                     epoch: new_epoch,
                     from: more,
-                    why: new_why,
-                    rival: new_rival,
+                    reason: new_reason,
+                    voted_for: new_rival,
                 },
-            ) if (*to, *epoch, *rival) == (new_to, new_epoch, new_rival)
-                && std::mem::discriminant(why) == std::mem::discriminant(&new_why) =>
+            ) if (*to, *epoch, *voted_for) == (new_to, new_epoch, new_rival)
+                && std::mem::discriminant(reason) == std::mem::discriminant(&new_reason) =>
             {
                 extend_unique(from, more);
             }
             (
-                RowContent::Astray { pairs, finds },
-                RowContent::Astray { pairs: more, finds: new_finds },
-            ) if *finds == new_finds => {
+                RowContent::StaleAddresses { pairs, occupant },
+                RowContent::StaleAddresses { pairs: more, occupant: new_occupant },
+            ) if *occupant == new_occupant => {
                 extend_unique(pairs, more);
             }
-            (RowContent::Follows(nodes, master), RowContent::Follows(more, new_master))
-                if *master == new_master =>
-            {
+            (
+                RowContent::MasterChanged(nodes, master),
+                RowContent::MasterChanged(more, new_master),
+            ) if *master == new_master => {
                 extend_unique(nodes, more);
             }
             (
-                RowContent::Clears { nodes, about },
-                RowContent::Clears { nodes: new_nodes, about: new_about },
+                RowContent::FailCleared { nodes, peers },
+                RowContent::FailCleared { nodes: new_nodes, peers: new_peers },
             ) => {
                 extend_unique(nodes, new_nodes);
-                extend_unique(about, new_about);
+                extend_unique(peers, new_peers);
             }
             (
-                RowContent::Moves { from, to, slots },
-                RowContent::Moves { from: new_from, to: new_to, slots: more },
+                RowContent::SlotsMoved { from, to, slots },
+                RowContent::SlotsMoved { from: new_from, to: new_to, slots: more },
             ) if (*from, *to) == (new_from, new_to) => slots.union_with(&more),
             (_, new) => return Err(new),
         }
@@ -134,41 +150,46 @@ impl RowContent {
     ///
     /// The events of one protocol phase interleave across nodes, and would otherwise form many
     /// rows.
-    pub(super) fn may_skip(&self, between: &RowContent) -> bool {
+    pub(super) fn can_merge_across(&self, between: &RowContent) -> bool {
         match self {
-            RowContent::Suspects { .. } => {
+            RowContent::PfailSet { .. } => {
                 matches!(
                     between,
-                    RowContent::Tells { .. }
-                        | RowContent::Decides { .. }
-                        | RowContent::Hears { .. }
+                    RowContent::FailureReports { .. }
+                        | RowContent::QuorumReached { .. }
+                        | RowContent::FailReceived { .. }
                 )
             }
-            RowContent::Tells { .. } => matches!(between, RowContent::Suspects { .. }),
-            RowContent::Hears { .. } => {
-                matches!(between, RowContent::Waits { .. } | RowContent::Suspects { .. })
-            }
-            RowContent::Votes { .. } => {
+            RowContent::FailureReports { .. } => matches!(between, RowContent::PfailSet { .. }),
+            RowContent::FailReceived { .. } => {
                 matches!(
                     between,
-                    RowContent::Denies { .. } | RowContent::Votes { .. } | RowContent::Wins { .. }
+                    RowContent::ElectionScheduled { .. } | RowContent::PfailSet { .. }
                 )
             }
-            RowContent::Denies { .. } => {
-                matches!(between, RowContent::Denies { .. } | RowContent::Votes { .. })
-            }
-            RowContent::Serves(_)
-            | RowContent::Begins(_)
-            | RowContent::Clears { .. }
-            | RowContent::Follows(..)
-            | RowContent::Relieved { .. } => {
+            RowContent::VotesGranted { .. } => {
                 matches!(
                     between,
-                    RowContent::Serves(_)
-                        | RowContent::Clears { .. }
-                        | RowContent::Follows(..)
-                        | RowContent::Relieved { .. }
-                        | RowContent::Hears { .. }
+                    RowContent::VotesDenied { .. }
+                        | RowContent::VotesGranted { .. }
+                        | RowContent::Promoted { .. }
+                )
+            }
+            RowContent::VotesDenied { .. } => {
+                matches!(between, RowContent::VotesDenied { .. } | RowContent::VotesGranted { .. })
+            }
+            RowContent::ClusterOk(_)
+            | RowContent::FirstOk(_)
+            | RowContent::FailCleared { .. }
+            | RowContent::MasterChanged(..)
+            | RowContent::PfailCleared { .. } => {
+                matches!(
+                    between,
+                    RowContent::ClusterOk(_)
+                        | RowContent::FailCleared { .. }
+                        | RowContent::MasterChanged(..)
+                        | RowContent::PfailCleared { .. }
+                        | RowContent::FailReceived { .. }
                         | RowContent::Observed(
                             _,
                             Observation::FullResync | Observation::PartialResync
@@ -176,9 +197,12 @@ impl RowContent {
                 )
             }
             RowContent::NewId(_) => {
-                matches!(between, RowContent::Decides { .. } | RowContent::Hears { .. })
+                matches!(
+                    between,
+                    RowContent::QuorumReached { .. } | RowContent::FailReceived { .. }
+                )
             }
-            RowContent::Moves { .. } => matches!(between, RowContent::Moves { .. }),
+            RowContent::SlotsMoved { .. } => matches!(between, RowContent::SlotsMoved { .. }),
             _ => false,
         }
     }

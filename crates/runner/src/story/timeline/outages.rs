@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::story::Story;
+use crate::story::Trace;
 use crate::story::clients::ClientRow;
-use crate::story::narration::{Names, the_slots};
+use crate::story::narration::{DisplayNames, slots_phrase};
 use crate::story::service_text;
 use sim_engine::service::{
     Access, Downtime, OutagePeriod, PauseReason, SlotService, UnavailableCause,
@@ -15,10 +15,10 @@ use sim_store::time::Time;
 
 /// Returns rows for the outages that no fault or protocol event shows: one for the start, and one
 /// for the end if service resumes then. Brief outages are omitted unless they are ongoing.
-pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
+pub(super) fn rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientRow> {
     // Group the periods by their cause.
     let mut groups: BTreeMap<SlotService, Vec<OutagePeriod>> = BTreeMap::new();
-    for period in story.service.clients.outages() {
+    for period in trace.service.clients.outages() {
         if !has_own_rows(&period.service) {
             let mut service = period.service;
             service.served_by = None;
@@ -44,7 +44,7 @@ pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
             if service.access
                 != Access::WritesPostponed(UnavailableCause::Pause(PauseReason::Failover))
             {
-                let slots = the_slots(&outage.filter(|period| period.from == from).slots());
+                let slots = slots_phrase(&outage.filter(|period| period.from == from).slots());
                 let reason = service_text::reason(&service, service.node.as_slice(), names);
                 let text = format!("{slots} not served: {reason}");
                 rows.push(ClientRow { at: from, until: from, kind: "outage-starts", text });
@@ -53,21 +53,21 @@ pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
         }
     }
 
-    rows.extend(recovery_rows(story, outage_ends));
+    rows.extend(recovery_rows(trace, outage_ends));
     rows
 }
 
 /// Returns a row for each end of an outage at which some of its slots are served again.
-fn recovery_rows(story: &Story<'_>, mut ends: Vec<(Time, Downtime)>) -> Vec<ClientRow> {
+fn recovery_rows(trace: &Trace<'_>, mut ends: Vec<(Time, Downtime)>) -> Vec<ClientRow> {
     ends.shared_sort_by_key(|(at, _)| *at);
 
     let mut rows = Vec::new();
-    let mut cursor = story.service.clients.cursor();
+    let mut cursor = trace.service.clients.cursor();
     for (at, outage) in ends {
         let slots =
             cursor.seek(at).slots_where(SlotService::is_served).intersection(&outage.slots());
         if !slots.is_empty() {
-            let text = format!("{} served again", the_slots(&slots));
+            let text = format!("{} served again", slots_phrase(&slots));
             rows.push(ClientRow { at, until: at, kind: "outage-ends", text });
         }
     }

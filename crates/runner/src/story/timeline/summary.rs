@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::story::narration::{Names, count};
-use crate::story::narrator::{Action, Participants};
-use crate::story::timeline::{Cell, Line, RowContent, Timeline};
+use crate::story::narration::{DisplayNames, count};
+use crate::story::narrator::{Participants, SummaryAction};
+use crate::story::timeline::{Cell, RowContent, Timeline, TimelineRow};
 use sim_engine::network::NodeNo;
 use sim_store::time::Span;
 
@@ -13,7 +13,7 @@ const ROWS_MAX: usize = 30;
 /// A silence of this length ends an episode.
 const EPISODE_GAP: Span = Span::secs(10);
 
-struct Group {
+struct RowGroup {
     /// The position of the merged row.
     position: usize,
     rows: usize,
@@ -26,72 +26,73 @@ impl Timeline {
     ///
     /// A merged row keeps the `plot` of its first event, so the result is only fit for printing.
     pub fn summarise(&mut self) -> bool {
-        let lines = std::mem::take(&mut self.lines);
-        let is_same_episode = |previous: &Line, next: &Line| {
-            !is_external(&next.plot) && next.at < previous.until + EPISODE_GAP
+        let rows = std::mem::take(&mut self.rows);
+        let is_same_episode = |previous: &TimelineRow, next: &TimelineRow| {
+            !is_external(&next.content) && next.at < previous.until + EPISODE_GAP
         };
-        for episode in lines.chunk_by(is_same_episode) {
+        for episode in rows.chunk_by(is_same_episode) {
             if episode.len() <= ROWS_MAX {
-                self.lines.extend_from_slice(episode);
+                self.rows.extend_from_slice(episode);
             } else {
-                self.lines.extend(merged(episode, &self.names));
+                self.rows.extend(merge_rows(episode, &self.names));
             }
         }
-        self.lines.len() < lines.len()
+        self.rows.len() < rows.len()
     }
 }
 
 fn is_external(content: &RowContent) -> bool {
     matches!(
         content,
-        RowContent::Typed(_)
-            | RowContent::Disturbed(_)
-            | RowContent::Gone(..)
-            | RowContent::Back(..)
+        RowContent::Input(_)
+            | RowContent::Fault(_)
+            | RowContent::ProcessDown(..)
+            | RowContent::ProcessUp(..)
     )
 }
 
-fn merged(episode: &[Line], names: &Names) -> Vec<Line> {
-    let mut lines: Vec<Line> = Vec::new();
-    let mut groups: BTreeMap<Action, Group> = BTreeMap::new();
-    for line in episode {
-        let Some((action, participants)) = action_of(&line.plot) else {
-            lines.push(line.clone());
+fn merge_rows(episode: &[TimelineRow], names: &DisplayNames) -> Vec<TimelineRow> {
+    let mut rows: Vec<TimelineRow> = Vec::new();
+    let mut groups: BTreeMap<SummaryAction, RowGroup> = BTreeMap::new();
+    for row in episode {
+        let Some((action, participants)) = action_of(&row.content) else {
+            rows.push(row.clone());
             continue;
         };
         let Some(group) = groups.get_mut(&action) else {
-            groups.insert(action, Group { position: lines.len(), rows: 1, participants });
-            lines.push(line.clone());
+            groups.insert(action, RowGroup { position: rows.len(), rows: 1, participants });
+            rows.push(row.clone());
             continue;
         };
 
         group.rows += 1;
         group.participants.nodes.extend(participants.nodes);
         group.participants.peers.extend(participants.peers);
-        let first = &mut lines[group.position];
-        first.until = first.until.max(line.until);
-        for (cell, &later) in first.cells.iter_mut().zip(&line.cells) {
-            if matches!((*cell, later), (Cell::Sign(_), Cell::Word(_))) {
+        let first = &mut rows[group.position];
+        first.until = first.until.max(row.until);
+        for (cell, &later) in first.cells.iter_mut().zip(&row.cells) {
+            if matches!((*cell, later), (Cell::Symbol(_), Cell::Label(_))) {
                 *cell = later;
             }
         }
 
         // The share of served slots is that just before the next row that is shown.
-        let shown = lines.last_mut().expect("the group has a row");
-        shown.served = line.served;
+        let shown = rows.last_mut().expect("the group has a row");
+        shown.served_slots = row.served_slots;
     }
 
     for (action, group) in groups.into_iter().filter(|(_, group)| group.rows > 1) {
         let clause = action.describe(&group.participants, names);
-        lines[group.position].text = format!("{clause} [{} rows]", count(group.rows));
+        rows[group.position].text = format!("{clause} [{} rows]", count(group.rows));
     }
-    lines
+    rows
 }
 
-fn action_of(content: &RowContent) -> Option<(Action, Participants)> {
+fn action_of(content: &RowContent) -> Option<(SummaryAction, Participants)> {
     use RowContent::{
-        Asks, Clears, Decides, Denies, Epoch, Follows, Forgets, GivesUp, Hears, Meets, Refuses,
-        Relieved, Serves, Suspects, Tells, TooOld, Votes, Waits, Wins,
+        ClusterDown, ClusterOk, DataTooOld, ElectionExpired, ElectionScheduled, EpochChanged,
+        FailCleared, FailReceived, FailureReports, MasterChanged, PeersAdded, PeersForgotten,
+        PfailCleared, PfailSet, Promoted, QuorumReached, VotesDenied, VotesGranted, VotesRequested,
     };
 
     let of = |nodes: &[NodeNo], peers: &[NodeNo]| Participants {
@@ -104,25 +105,29 @@ fn action_of(content: &RowContent) -> Option<(Action, Participants)> {
         Participants { nodes, peers, is_uniform: false }
     };
     Some(match content {
-        Suspects { pairs, .. } => (Action::FlagPfail, of_pairs(pairs)),
-        Relieved { pairs } => (Action::ClearPfail, of_pairs(pairs)),
-        Tells { to, about, .. } => (Action::GetReports, of(&[*to], about)),
-        Decides { node, about, .. } => (Action::MarkFailFirst, of(&[*node], about)),
-        Hears { nodes, about, .. } => (Action::AlsoMarkFail, of(nodes, about)),
-        Refuses(nodes, _) => (Action::RefuseClients, of(nodes, &[])),
-        Serves(nodes) => (Action::ServeAgain, of(nodes, &[])),
-        Waits { node, .. } => (Action::ScheduleElection, of(&[*node], &[])),
-        TooOld { node, .. } => (Action::FindDataTooOld, of(&[*node], &[])),
-        Asks(node, _) => (Action::RequestVotes, of(&[*node], &[])),
-        Votes { to, from, .. } => (Action::Vote, of(from, &[*to])),
-        Denies { to, from, .. } => (Action::DenyVote, of(from, &[*to])),
-        GivesUp { nodes, .. } => (Action::LoseElection, of(nodes, &[])),
-        Wins { node, .. } => (Action::BecomeMaster, of(&[*node], &[])),
-        Follows(nodes, master) => (Action::Replicate, of(nodes, &[*master])),
-        Clears { nodes, about } => (Action::ClearFail, of(nodes, about)),
-        Epoch(node, _) => (Action::ChangeEpoch, of(&[*node], &[])),
-        Meets(pairs) => (Action::Discover, of_pairs(pairs)),
-        Forgets(pairs) => (Action::Forget, of_pairs(pairs)),
+        PfailSet { pairs, .. } => (SummaryAction::FlagPfail, of_pairs(pairs)),
+        PfailCleared { pairs } => (SummaryAction::ClearPfail, of_pairs(pairs)),
+        FailureReports { to, peers: about, .. } => {
+            (SummaryAction::ReceiveReports, of(&[*to], about))
+        }
+        QuorumReached { node, peers: about, .. } => {
+            (SummaryAction::MarkFailFirst, of(&[*node], about))
+        }
+        FailReceived { nodes, peers: about, .. } => (SummaryAction::AlsoMarkFail, of(nodes, about)),
+        ClusterDown(nodes, _) => (SummaryAction::RefuseClients, of(nodes, &[])),
+        ClusterOk(nodes) => (SummaryAction::ResumeServing, of(nodes, &[])),
+        ElectionScheduled { node, .. } => (SummaryAction::ScheduleElection, of(&[*node], &[])),
+        DataTooOld { node, .. } => (SummaryAction::DataTooOld, of(&[*node], &[])),
+        VotesRequested(node, _) => (SummaryAction::RequestVotes, of(&[*node], &[])),
+        VotesGranted { to, from, .. } => (SummaryAction::Vote, of(from, &[*to])),
+        VotesDenied { to, from, .. } => (SummaryAction::DenyVote, of(from, &[*to])),
+        ElectionExpired { nodes, .. } => (SummaryAction::LoseElection, of(nodes, &[])),
+        Promoted { node, .. } => (SummaryAction::BecomeMaster, of(&[*node], &[])),
+        MasterChanged(nodes, master) => (SummaryAction::Replicate, of(nodes, &[*master])),
+        FailCleared { nodes, peers: about } => (SummaryAction::ClearFail, of(nodes, about)),
+        EpochChanged(node, _) => (SummaryAction::ChangeEpoch, of(&[*node], &[])),
+        PeersAdded(pairs) => (SummaryAction::Discover, of_pairs(pairs)),
+        PeersForgotten(pairs) => (SummaryAction::Forget, of_pairs(pairs)),
         _ => return None,
     })
 }

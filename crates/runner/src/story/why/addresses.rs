@@ -1,6 +1,6 @@
 //! Explains outages caused by stale addresses after nodes have moved.
 
-use crate::story::Act;
+use crate::story::EventKind;
 use crate::story::why::Explainer;
 use crate::story::why::no_failover::Blocker;
 use crate::story::why::subject::Subject;
@@ -23,22 +23,22 @@ fn master_link_owner(subject: &Subject) -> Option<NodeNo> {
 
 impl Explainer<'_> {
     /// Explains why a replication link is down, if the replica has a stale address for its master.
-    pub(super) fn lost_master(
+    pub(super) fn explain_stale_master_link(
         &self,
         subject: &Subject,
         interval: &ConditionInterval,
     ) -> Option<Blocker> {
         let replica = master_link_owner(subject)?;
-        let end = self.events_until(interval.to.unwrap_or(self.story.ended));
+        let end = self.events_until(interval.to.unwrap_or(self.trace.ended_at));
         let master = self.master_of(replica, end)?;
 
         // The last record of the stale address must fall within the interval.
-        let events = &self.story.turns;
-        let (event, occupant) = (0..end).rev().find_map(|event| match events[event].act {
-            Act::Astray { node, ref about, there }
-                if node == replica && about.contains(&master) =>
+        let events = &self.trace.events;
+        let (event, occupant) = (0..end).rev().find_map(|event| match events[event].kind {
+            EventKind::StaleAddresses { node, ref peers, occupant: node_at_address }
+                if node == replica && peers.contains(&master) =>
             {
-                Some((event, there))
+                Some((event, node_at_address))
             }
             _ => None,
         })?;
@@ -46,7 +46,7 @@ impl Explainer<'_> {
             return None;
         }
 
-        let master_name = self.names.of_node(master);
+        let master_name = self.names.name(master);
         let because = match occupant {
             Some(node) if node == replica => {
                 format!(
@@ -54,7 +54,7 @@ impl Explainer<'_> {
                 )
             }
             Some(other) => {
-                let other = self.names.of_node(other);
+                let other = self.names.name(other);
                 format!(
                     "it tries to reach its master {master_name} at its old address, now used by {other}"
                 )
@@ -70,8 +70,8 @@ impl Explainer<'_> {
         node: NodeNo,
         events: impl IntoIterator<Item = usize>,
     ) -> bool {
-        events.into_iter().any(|event| match self.story.turns[event].act {
-            Act::Astray { node: affected, .. } => affected == node,
+        events.into_iter().any(|event| match self.trace.events[event].kind {
+            EventKind::StaleAddresses { node: affected, .. } => affected == node,
             _ => false,
         })
     }
@@ -83,7 +83,7 @@ impl Explainer<'_> {
     ) -> Option<String> {
         let mut events = events.into_iter();
         events
-            .find(|&at| matches!(self.story.turns[at].act, Act::Astray { .. }))
+            .find(|&at| matches!(self.trace.events[at].kind, EventKind::StaleAddresses { .. }))
             .map(|_| "CLUSTER MEET with a node's new address reconnects it".to_owned())
     }
 }

@@ -1,6 +1,6 @@
 //! Finds out what still prevents a promotion or a FAIL flag at the end of a run.
 
-use crate::story::Act;
+use crate::story::EventKind;
 use crate::story::timeline::annotations::slots_of;
 use crate::story::why::no_failover::Blocker;
 use crate::story::why::target::ConditionInterval;
@@ -20,19 +20,18 @@ impl Explainer<'_> {
                 let is_observer_behind =
                     observer != node && self.view_before(end).node(node).role() == NodeRole::Master;
                 if !is_observer_behind {
-                    return self.no_failover(node, end);
+                    return self.explain_no_failover(node, end);
                 }
-                let because =
-                    format!("it has not learned that {} is one", self.names.of_node(node));
+                let because = format!("it has not learned that {} is one", self.names.name(node));
                 Some(Blocker::new(because, self.last_promotion(node, end)))
             }
-            Condition::SlotOwner(slot, Some(node)) => self.not_the_owner(node, slot, end),
+            Condition::SlotOwner(slot, Some(node)) => self.explain_not_owner(node, slot, end),
             Condition::PeerStatus(observer, node, PeerStatus::Fail) if observer == node => {
                 Some(Blocker::new("a node never flags itself".to_owned(), Vec::new()))
             }
             Condition::PeerStatus(_, node, PeerStatus::Fail) => Some(
-                self.failed_elsewhere(node, self.hindsight.first_action, end)
-                    .unwrap_or_else(|| self.no_failure(node, end)),
+                self.fail_on_other_node(node, self.annotations.first_action, end)
+                    .unwrap_or_else(|| self.explain_no_fail_flag(node, end)),
             ),
             _ => None,
         }
@@ -51,40 +50,42 @@ impl Explainer<'_> {
         }
 
         let begin = interval.events_before?;
-        let end = self.story.turns.len();
+        let end = self.trace.events.len();
         let Subject::Condition(condition) = subject else { return None };
         let (node, outcome, blocker) = match *condition {
             Condition::PeerStatus(_, node, PeerStatus::Master) => {
                 (node, "does not take over", self.failover_obstacle(node, end)?)
             }
-            Condition::SlotOwner(slot, Some(node)) if self.could_inherit(node, slot, end) => {
+            Condition::SlotOwner(slot, Some(node))
+                if self.replicates_slot_owner(node, slot, end) =>
+            {
                 (node, "does not take over", self.failover_obstacle(node, end)?)
             }
             Condition::PeerStatus(_, node, PeerStatus::Fail)
-                if self.failed_elsewhere(node, begin, end).is_none() =>
+                if self.fail_on_other_node(node, begin, end).is_none() =>
             {
-                let blocker = self.no_failure_since(node, begin, end)?;
+                let blocker = self.explain_no_fail_flag_since(node, begin, end)?;
                 (node, "is not marked as FAIL again", blocker)
             }
             _ => return None,
         };
 
-        let claim = format!("{} {outcome}", self.names.of_node(node));
-        let Blocker { because, events } = blocker;
-        let because = because.or_else(|| self.recorded_obstacle(&claim, &events))?;
+        let claim = format!("{} {outcome}", self.names.name(node));
+        let Blocker { reason, events } = blocker;
+        let because = reason.or_else(|| self.recorded_obstacle(&claim, &events))?;
         Some((claim, Blocker::new(because, events)))
     }
 
     /// Returns true if `node` replicates the owner of `slot` just before event `end`.
-    fn could_inherit(&self, node: NodeNo, slot: Slot, end: usize) -> bool {
+    fn replicates_slot_owner(&self, node: NodeNo, slot: Slot, end: usize) -> bool {
         let view = self.view_before(end);
         let NodeRole::Replica(Some(master)) = view.node(node).role() else { return false };
         slots_of(view.node(node), master).contains(slot)
     }
 
     /// Explains why not all nodes see `node` as the owner of `slot` before event `end`.
-    fn not_the_owner(&self, node: NodeNo, slot: Slot, end: usize) -> Option<Blocker> {
-        let name = self.names.of_node(node);
+    fn explain_not_owner(&self, node: NodeNo, slot: Slot, end: usize) -> Option<Blocker> {
+        let name = self.names.name(node);
         let view = self.view_before(end);
         let own_view = view.node(node);
         if own_view.id().is_some_and(|id| slots_of(own_view, id).contains(slot)) {
@@ -94,39 +95,40 @@ impl Explainer<'_> {
 
         // A failover would only bring the slots of the node's own master.
         let master = self.master_id_of(node, end)?;
-        let view_before_faults = self.view_before(self.hindsight.first_action.min(end));
+        let view_before_faults = self.view_before(self.annotations.first_action.min(end));
         let master_had_slot = [view_before_faults.node(node), own_view]
             .iter()
             .any(|view| slots_of(view, master).contains(slot));
         if master_had_slot {
-            return self.no_failover(node, end);
+            return self.explain_no_failover(node, end);
         }
         // No failover could have given the node this slot, so there is no evidence to show.
-        Some(Blocker { because: None, events: Vec::new() })
+        Some(Blocker { reason: None, events: Vec::new() })
     }
 
     /// Returns a `Blocker` if any node marked `node` as FAIL between two events.
-    fn failed_elsewhere(&self, node: NodeNo, begin: usize, end: usize) -> Option<Blocker> {
-        let (event, marker) = (begin..end).find_map(|event| match self.story.turns[event].act {
-            Act::Notice(marker, Notice::Fail { peer, .. })
-                if self.story.node(peer) == Some(node) =>
-            {
-                Some((event, marker))
-            }
-            _ => None,
-        })?;
+    fn fail_on_other_node(&self, node: NodeNo, begin: usize, end: usize) -> Option<Blocker> {
+        let (event, marker) =
+            (begin..end).find_map(|event| match self.trace.events[event].kind {
+                EventKind::Notice(marker, Notice::Fail { peer, .. })
+                    if self.trace.node(peer) == Some(node) =>
+                {
+                    Some((event, marker))
+                }
+                _ => None,
+            })?;
         let because = format!(
             "it has neither counted a quorum itself nor accepted a FAIL message, although {} marked {} as FAIL",
-            self.names.of_node(marker),
-            self.names.of_node(node)
+            self.names.name(marker),
+            self.names.name(node)
         );
         Some(Blocker::new(because, vec![event]))
     }
 
     fn last_promotion(&self, node: NodeNo, end: usize) -> Vec<usize> {
-        let mut events = self.story.turns[..end].iter();
+        let mut events = self.trace.events[..end].iter();
         let found = events.rposition(
-            |it| matches!(it.act, Act::Notice(who, Notice::Promoted { .. }) if who == node),
+            |it| matches!(it.kind, EventKind::Notice(subject_name, Notice::Promoted { .. }) if subject_name == node),
         );
         found.into_iter().collect()
     }

@@ -7,12 +7,12 @@ use sim_scenario::step::Step;
 
 impl Explainer<'_> {
     /// Returns a sentence stating that a condition holds or does not hold.
-    pub(super) fn condition(&self, condition: &Condition, holds: bool) -> String {
-        let name = |node| self.names.of_node(node);
+    pub(super) fn describe_condition(&self, condition: &Condition, holds: bool) -> String {
+        let name = |node| self.names.name(node);
         match condition {
-            Condition::Not(inner) => self.condition(inner, !holds),
+            Condition::Not(inner) => self.describe_condition(inner, !holds),
             Condition::PeerStatus(observer, peer, status) => {
-                self.peer_status(*observer, *peer, status, holds)
+                self.describe_peer_status(*observer, *peer, status, holds)
             }
             Condition::State(node, state) => {
                 let is_ok = (*state == ClusterInfoState::Ok) == holds;
@@ -43,12 +43,12 @@ impl Explainer<'_> {
                 let belongs = if holds { "belongs" } else { "does not belong" };
                 format!("slot {slot} {belongs} to {} in every node's view", name(*owner))
             }
-            other => self.quoted(Step::Expect(other.clone()), holds),
+            other => self.quote_condition(Step::Expect(other.clone()), holds),
         }
     }
 
     /// Returns a sentence stating that `peer` has or lacks a status in the view of `observer`.
-    fn peer_status(
+    fn describe_peer_status(
         &self,
         observer: NodeNo,
         peer: NodeNo,
@@ -56,7 +56,7 @@ impl Explainer<'_> {
         holds: bool,
     ) -> String {
         let is_itself = observer == peer;
-        let peer = self.names.of_node(peer);
+        let peer = self.names.name(peer);
         let has = if holds { "has" } else { "does not have" };
         let is = if holds { "is" } else { "is not" };
         let sees = if holds { "sees" } else { "does not see" };
@@ -73,11 +73,11 @@ impl Explainer<'_> {
             PeerStatus::Master => format!("{has_role} a master"),
             PeerStatus::Replica => format!("{has_role} a replica"),
             PeerStatus::ReplicaOf(master) => {
-                format!("{has_role} a replica of {}", self.names.of_node(*master))
+                format!("{has_role} a replica of {}", self.names.name(*master))
             }
             PeerStatus::Unknown if holds => format!("does not know {peer}"),
             PeerStatus::Unknown => format!("knows {peer}"),
         };
-        format!("{} {predicate}", self.names.of_node(observer))
+        format!("{} {predicate}", self.names.name(observer))
     }
 }

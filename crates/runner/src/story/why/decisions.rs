@@ -1,8 +1,8 @@
 //! Looks up the recorded decision behind an event.
 
-use crate::story::Act;
+use crate::story::EventKind;
 use crate::story::why::Explainer;
-use crate::story::why::chain::Chain;
+use crate::story::why::chain::CausalChain;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{NodeRole, SwitchCause};
@@ -12,20 +12,22 @@ use sim_store::time::Time;
 impl Explainer<'_> {
     /// Returns the number of events up to and including the time `until`.
     pub(super) fn events_until(&self, until: Time) -> usize {
-        self.story.turns.partition_point(|event| event.at <= until)
+        self.trace.events.partition_point(|event| event.at <= until)
     }
 
     /// Returns a node's notices between time zero and event `end`, with their indices. State that
     /// was loaded from disk is left out.
-    pub(super) fn decisions_of(
+    pub(super) fn notices_of(
         &self,
         node: NodeNo,
         end: usize,
     ) -> impl DoubleEndedIterator<Item = (usize, Notice)> {
-        (self.hindsight.first_action..end).filter_map(move |index| {
-            let event = &self.story.turns[index];
-            match event.act {
-                Act::Notice(by, notice) if by == node && !event.is_found => Some((index, notice)),
+        (self.annotations.first_action..end).filter_map(move |index| {
+            let event = &self.trace.events[index];
+            match event.kind {
+                EventKind::Notice(by, notice) if by == node && !event.is_loaded_state => {
+                    Some((index, notice))
+                }
                 _ => None,
             }
         })
@@ -33,14 +35,14 @@ impl Explainer<'_> {
 
     /// Returns a node's notices before event `before`, latest first.
     fn earlier_notices(&self, node: NodeNo, before: usize) -> impl Iterator<Item = Notice> {
-        self.story.turns[..before].iter().rev().filter_map(move |event| match event.act {
-            Act::Notice(by, notice) if by == node => Some(notice),
+        self.trace.events[..before].iter().rev().filter_map(move |event| match event.kind {
+            EventKind::Notice(by, notice) if by == node => Some(notice),
             _ => None,
         })
     }
 
     /// Explains why `node`, called `subject` in the text, became a replica of `master` in `event`.
-    pub(super) fn switch_reason(
+    pub(super) fn explain_master_switch(
         &self,
         node: NodeNo,
         master: NodeIx,
@@ -83,11 +85,16 @@ impl Explainer<'_> {
     }
 
     /// Explains a FAIL flag that was set without a quorum (`mark-noaddr-as-fail`).
-    pub(super) fn other_id(&self, failed: NodeIx, chain: &Chain<'_, '_>) -> Option<String> {
-        let lost_address = chain.events().iter().any(|&event| match self.story.turns[event].act {
-            Act::Notice(_, Notice::AddressLost { peer, .. }) => peer == failed,
-            _ => false,
-        });
+    pub(super) fn explain_id_mismatch(
+        &self,
+        failed: NodeIx,
+        chain: &CausalChain<'_, '_>,
+    ) -> Option<String> {
+        let lost_address =
+            chain.events().iter().any(|&event| match self.trace.events[event].kind {
+                EventKind::Notice(_, Notice::AddressLost { peer, .. }) => peer == failed,
+                _ => false,
+            });
         if !lost_address {
             return None;
         }

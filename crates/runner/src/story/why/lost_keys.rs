@@ -1,8 +1,8 @@
 //! Adds the record of data to the questions and answers about losses.
 
 use crate::story::data_loss;
-use crate::story::why::suggestions::Prompt;
-use crate::story::why::{Answer, Explainer, NoAnswer, Reason};
+use crate::story::why::suggestions::SuggestedQuestion;
+use crate::story::why::{Answer, ChainStep, Explainer, UnanswerableQuestion};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{WriteLossCause, WriteLossEvent};
 use sim_engine::world::data::{KeyName, LostKeyGroup};
@@ -14,12 +14,15 @@ use sim_store::time::Time;
 impl Explainer<'_> {
     /// Explains the loss of a key or of a write to it. Also locates the key if it is stranded,
     /// which means that it survives only on nodes that do not serve it.
-    pub(super) fn lost_data(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
-        let loss_answer = self.lost_write_or_key(key);
+    pub(super) fn explain_data_loss(
+        &self,
+        key: Option<&str>,
+    ) -> Result<Answer, UnanswerableQuestion> {
+        let loss_answer = self.explain_lost_write_or_key(key);
         let is_match = |name: &&KeyName| key.is_none_or(|key| *name.bytes == *key.as_bytes());
-        let Some(name) = self.story.data.stranded.iter().find(is_match) else { return loss_answer };
+        let Some(name) = self.trace.data.stranded.iter().find(is_match) else { return loss_answer };
 
-        let copies = self.story.data.stranded_on.iter();
+        let copies = self.trace.data.stranded_on.iter();
         let holders: Vec<NodeNo> =
             copies.filter(|(_, keys)| keys.contains(name)).map(|(&node, _)| node).collect();
         let claim = format!("the key {} ends up stranded", String::from_utf8_lossy(&name.bytes));
@@ -33,15 +36,15 @@ impl Explainer<'_> {
             return Ok(answer);
         }
         let mut answer = self.answer(claim, &[]);
-        answer.because = Some(location);
+        answer.reason = Some(location);
         Ok(answer)
     }
 
     /// Explains a lost write, and the event that dropped the last copy of its key. Without `key`,
     /// the first loss of each kind is used.
-    fn lost_write_or_key(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
-        let write_answer = self.lost(key);
-        let key_loss = self.story.data.losses.iter().find(|group| {
+    fn explain_lost_write_or_key(&self, key: Option<&str>) -> Result<Answer, UnanswerableQuestion> {
+        let write_answer = self.explain_lost_write(key);
+        let key_loss = self.trace.data.losses.iter().find(|group| {
             key.is_none_or(|key| group.keys.iter().any(|name| *name.bytes == *key.as_bytes()))
         });
         let Some(group) = key_loss else { return write_answer };
@@ -57,8 +60,8 @@ impl Explainer<'_> {
         // Do not call the key lost while the write audit is undecided: a copy may still be in
         // flight, and the audit waits for a new master.
         if let Some(key) = key
-            && let Some(clients) = &self.story.clients
-            && clients.undecided.contains(key)
+            && let Some(clients) = &self.trace.clients
+            && clients.undecided_keys.contains(key)
         {
             return write_answer;
         }
@@ -66,20 +69,20 @@ impl Explainer<'_> {
         let claim =
             key.map_or_else(|| "a key is lost".to_owned(), |key| format!("the key {key} is lost"));
         let mut answer = self.answer(claim, &[]);
-        answer.because = Some(format!("{} drops its last copy", self.names.of_node(event.node)));
-        answer.reasons.push(Reason {
+        answer.reason = Some(format!("{} drops its last copy", self.names.name(event.node)));
+        answer.chain.push(ChainStep {
             at: event.at,
             until: event.at,
             text: drop_description,
-            after: Vec::new(),
+            causes: Vec::new(),
         });
         Ok(answer)
     }
 
     /// Returns notes on what happened to the copies of the writes that were lost in `event`.
-    pub(super) fn fate_of_data(&self, event: WriteLossEvent) -> Vec<String> {
+    pub(super) fn notes_on_copies(&self, event: WriteLossEvent) -> Vec<String> {
         let mut lost_writes = Vec::new();
-        for summary in &self.story.workloads {
+        for summary in &self.trace.workloads {
             let losses = summary.losses.iter();
             lost_writes.extend(losses.filter(|group| summary.events[group.event].at == event.at));
         }
@@ -92,7 +95,7 @@ impl Explainer<'_> {
             |name: &KeyName| lost_writes.iter().any(|write| *name.bytes == *write.key.as_bytes());
 
         // Find the events that dropped the last copy of an affected key after it was written.
-        let data = &self.story.data;
+        let data = &self.trace.data;
         let mut drops = Vec::new();
         for group in data.losses.iter().filter(|group| group.keys.iter().any(is_affected)) {
             if let Some(dropped) = group.event.filter(|dropped| dropped.at >= acknowledged_at) {
@@ -106,13 +109,13 @@ impl Explainer<'_> {
             if drops.iter().any(|(_, dropped)| dropped.node == node && dropped.at == at) {
                 continue;
             }
-            let node = self.names.of_node(node);
-            let at = offset(at, self.zero);
+            let node = self.names.name(node);
+            let at = offset(at, self.time_origin);
             notes.push(format!("{node} replaces its data in a full resync at {at}"));
         }
         for (group, dropped) in drops {
             let text = data_loss::describe(group, dropped, &self.names);
-            notes.push(format!("{text} (at {})", offset(dropped.at, self.zero)));
+            notes.push(format!("{text} (at {})", offset(dropped.at, self.time_origin)));
         }
         if data.stranded.iter().any(is_affected) {
             notes.push(
@@ -140,7 +143,7 @@ impl Explainer<'_> {
         if matches!(
             loss.cause,
             WriteLossCause::Failover { .. } | WriteLossCause::StaleMaster { .. }
-        ) && let Some(at) = self.first_resync(writer, loss.at, self.story.ended)
+        ) && let Some(at) = self.first_resync(writer, loss.at, self.trace.ended_at)
         {
             resyncs.push((writer, at));
         }
@@ -149,31 +152,37 @@ impl Explainer<'_> {
 
     /// Returns the time of a node's first full resync after `after`, up to and including `until`.
     fn first_resync(&self, node: NodeNo, after: Time, until: Time) -> Option<Time> {
-        self.decisions_of(node, self.events_until(until))
+        self.notices_of(node, self.events_until(until))
             .filter(|(_, notice)| *notice == Notice::Loaded)
-            .map(|(index, _)| self.story.turns[index].at)
+            .map(|(index, _)| self.trace.events[index].at)
             .find(|&at| at > after)
     }
 
-    pub(super) fn key_losses(&self) -> Vec<Prompt> {
-        let dropped = self.story.data.losses.iter().filter_map(|group| self.key_loss_prompt(group));
-        dropped.chain(self.stranded_prompt()).collect()
+    pub(super) fn key_loss_questions(&self) -> Vec<SuggestedQuestion> {
+        let dropped =
+            self.trace.data.losses.iter().filter_map(|group| self.key_loss_question(group));
+        dropped.chain(self.stranded_key_question()).collect()
     }
 
-    fn key_loss_prompt(&self, group: &LostKeyGroup) -> Option<Prompt> {
+    fn key_loss_question(&self, group: &LostKeyGroup) -> Option<SuggestedQuestion> {
         let event = group.event?;
         let key = group.keys.iter().find_map(|name| str::from_utf8(&name.bytes).ok())?;
-        let node = self.names.of_node(event.node);
-        let what = format!("{node} drops the last copy of {}", data_loss::keys(group.keys.len()));
-        Some(Prompt { at: event.at, what, question: format!("lost {}", quote_word(key)) })
+        let node = self.names.name(event.node);
+        let description =
+            format!("{node} drops the last copy of {}", data_loss::keys(group.keys.len()));
+        Some(SuggestedQuestion {
+            at: event.at,
+            description,
+            question: format!("lost {}", quote_word(key)),
+        })
     }
 
-    fn stranded_prompt(&self) -> Option<Prompt> {
-        let stranded = &self.story.data.stranded;
+    fn stranded_key_question(&self) -> Option<SuggestedQuestion> {
+        let stranded = &self.trace.data.stranded;
         let key = stranded.iter().find_map(|name| str::from_utf8(&name.bytes).ok())?;
-        Some(Prompt {
-            at: self.story.ended,
-            what: format!("the run ends with {} stranded", data_loss::keys(stranded.len())),
+        Some(SuggestedQuestion {
+            at: self.trace.ended_at,
+            description: format!("the run ends with {} stranded", data_loss::keys(stranded.len())),
             question: format!("lost {}", quote_word(key)),
         })
     }

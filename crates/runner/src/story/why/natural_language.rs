@@ -12,7 +12,7 @@ use sim_scenario::roster::NodeDirectory;
 use sim_store::slot::Slot;
 
 /// Words that do not affect the meaning of a question.
-const FILLERS: &str = "why did do does was were is are has have had been be being am there a an the that this these \
+const FILLER_WORDS: &str = "why did do does was were is are has have had been be being am there a an the that this these \
     those it its it's itself own to in of on for from as at by all any some one each \
     i we you me us my our your mine ours \
     can could would will should able ever yet still now again anymore more longer just so suddenly please really \
@@ -25,7 +25,7 @@ const FILLERS: &str = "why did do does was were is are has have had been be bein
 const NEGATIONS: &str = "not no never nobody none nothing cannot can't cant couldn't didn't didnt doesn't doesnt don't \
     dont won't wouldn't wasn't weren't isn't aren't hasn't haven't unable";
 /// Phrases that count as a negation, as in "failed to take over".
-const FAILED_TO: [&str; 4] = [" fail to ", " fails to ", " failed to ", " failing to "];
+const NEGATING_PHRASES: [&str; 4] = [" fail to ", " fails to ", " failed to ", " failing to "];
 /// The keywords for each topic.
 const TOPICS: [(QuestionTopic, &str); 17] = [
     (
@@ -73,7 +73,7 @@ const TOPICS: [(QuestionTopic, &str); 17] = [
 
 /// The reason why a text is not a question in plain English.
 #[derive(Debug)]
-pub(super) enum NotUnderstood {
+pub(super) enum QuestionParseError {
     /// The first word that is not recognised.
     UnknownWord(String),
     /// All words are known, but they do not form a supported question.
@@ -81,7 +81,7 @@ pub(super) enum NotUnderstood {
 }
 
 /// Returns true if a space-separated list contains the word.
-fn is_in(list: &str, word: &str) -> bool {
+fn contains_word(list: &str, word: &str) -> bool {
     list.split_whitespace().any(|known| known == word)
 }
 
@@ -107,9 +107,12 @@ enum QuestionTopic {
 }
 
 /// Parses a question in plain English.
-pub(super) fn read(text: &str, directory: &NodeDirectory) -> Result<Question, NotUnderstood> {
+pub(super) fn parse_query(
+    text: &str,
+    directory: &NodeDirectory,
+) -> Result<Question, QuestionParseError> {
     if let Some(key) = lost_key(text, directory) {
-        return Ok(Question::Lost(Some(key.to_owned())));
+        return Ok(Question::LostWrite(Some(key.to_owned())));
     }
 
     let mut words = normalised_words(text);
@@ -120,15 +123,16 @@ pub(super) fn read(text: &str, directory: &NodeDirectory) -> Result<Question, No
     let mut nodes = Vec::new();
     let mut topics = Vec::new();
     let mut is_negated = false;
-    for word in words.iter().filter(|word| !word.is_empty() && !is_in(FILLERS, word)) {
+    for word in words.iter().filter(|word| !word.is_empty() && !contains_word(FILLER_WORDS, word)) {
         if let Ok(node) = directory.find(word.strip_suffix("'s").unwrap_or(word)) {
             nodes.push(node);
-        } else if is_in(NEGATIONS, word) {
+        } else if contains_word(NEGATIONS, word) {
             is_negated = !is_negated;
         } else {
-            let Some(&(topic, _)) = TOPICS.iter().find(|(_, keywords)| is_in(keywords, word))
+            let Some(&(topic, _)) =
+                TOPICS.iter().find(|(_, keywords)| contains_word(keywords, word))
             else {
-                return Err(NotUnderstood::UnknownWord(word.clone()));
+                return Err(QuestionParseError::UnknownWord(word.clone()));
             };
             if !topics.contains(&topic) {
                 topics.push(topic);
@@ -151,19 +155,19 @@ pub(super) fn read(text: &str, directory: &NodeDirectory) -> Result<Question, No
         return Ok(Question::Outage(slot));
     }
     if slot.is_some() {
-        return Err(NotUnderstood::UnsupportedQuestion);
+        return Err(QuestionParseError::UnsupportedQuestion);
     }
     if has_duration {
         topics.retain(|&topic| topic != QuestionTopic::Slowness);
         topics.push(QuestionTopic::Slowness);
     }
-    question(&nodes, &topics, is_negated)
-        .or(further_question(&nodes, &topics, is_negated))
-        .ok_or(NotUnderstood::UnsupportedQuestion)
+    build_question(&nodes, &topics, is_negated)
+        .or(parse_state_question(&nodes, &topics, is_negated))
+        .ok_or(QuestionParseError::UnsupportedQuestion)
 }
 
 /// Builds a question about PFAIL, an epoch, the length of a failover or a recovery.
-fn further_question(
+fn parse_state_question(
     nodes: &[NodeNo],
     topics: &[QuestionTopic],
     is_negated: bool,
@@ -194,7 +198,7 @@ fn further_question(
 /// "failed to" become one word.
 fn normalised_words(text: &str) -> Vec<String> {
     let mut text = text.to_lowercase().replace('’', "'").replace(" over", "-over");
-    for phrase in FAILED_TO {
+    for phrase in NEGATING_PHRASES {
         text = text.replace(phrase, " not ");
     }
     text.split_whitespace()
@@ -214,19 +218,22 @@ fn take_slot(words: &mut Vec<String>) -> Option<Slot> {
 /// answer states the actual duration.
 fn take_duration(words: &mut Vec<String>) -> bool {
     const VERBS: &str = "take takes took last lasts lasted for";
-    const HEDGES: &str = "about around almost nearly";
+    const APPROXIMATION_WORDS: &str = "about around almost nearly";
     const UNITS: &str = "ms milliseconds s sec secs second seconds m min minute minutes";
 
     for verb in 0..words.len() {
-        let is_hedged = words.get(verb + 1).is_some_and(|word| is_in(HEDGES, word));
-        let number = verb + 1 + usize::from(is_hedged);
-        let Some(word) = words.get(number).filter(|_| is_in(VERBS, &words[verb])) else { continue };
+        let is_approximate =
+            words.get(verb + 1).is_some_and(|word| contains_word(APPROXIMATION_WORDS, word));
+        let number = verb + 1 + usize::from(is_approximate);
+        let Some(word) = words.get(number).filter(|_| contains_word(VERBS, &words[verb])) else {
+            continue;
+        };
 
         let suffix = word.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
         let unit = number + usize::from(suffix.is_empty());
         let name =
             if suffix.is_empty() { words.get(unit).map_or("", String::as_str) } else { suffix };
-        if suffix.len() < word.len() && is_in(UNITS, name) {
+        if suffix.len() < word.len() && contains_word(UNITS, name) {
             words.drain(verb..=unit);
             return true;
         }
@@ -254,7 +261,8 @@ fn lost_key<'t>(text: &'t str, directory: &NodeDirectory) -> Option<&'t str> {
     let words = text.trim_end_matches(['?', ' ']).split_whitespace();
     let words: Vec<&str> = words.skip_while(|word| word.to_lowercase() == "why").collect();
     let [verb, subject @ .., state] = words.as_slice() else { return None };
-    if !is_in("was is", &verb.to_lowercase()) || !is_in("lost gone missing", &state.to_lowercase())
+    if !contains_word("was is", &verb.to_lowercase())
+        || !contains_word("lost gone missing", &state.to_lowercase())
     {
         return None;
     }
@@ -281,11 +289,17 @@ fn is_reserved(word: &str) -> bool {
         !matches!(topic, Recovery | Suspicion | Epoch | Change | Slowness)
     };
     let keywords = TOPICS.iter().filter(is_about_data).map(|(_, keywords)| *keywords);
-    keywords.chain([FILLERS, NEGATIONS, "anything something"]).any(|list| is_in(list, &word))
+    keywords
+        .chain([FILLER_WORDS, NEGATIONS, "anything something"])
+        .any(|list| contains_word(list, &word))
 }
 
 /// Builds the question for the nodes and topics that were mentioned, in order of appearance.
-fn question(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Option<Question> {
+fn build_question(
+    nodes: &[NodeNo],
+    topics: &[QuestionTopic],
+    is_negated: bool,
+) -> Option<Question> {
     use QuestionTopic::{
         Cluster, Data, Failover, Failure, Loss, Master, Migration, Refusal, Replica, Service, Slots,
     };
@@ -297,16 +311,18 @@ fn question(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Opt
     };
     if let Some(incident) = incident(node, topics) {
         return Some(if is_negated {
-            Question::Missing(incident)
+            Question::MissingIncident(incident)
         } else {
             Question::Incident(incident)
         });
     }
 
-    let ask = |condition, negated| Question::about(Subject::Condition(condition), negated);
+    let ask = |condition, negated| Question::for_subject(Subject::Condition(condition), negated);
     Some(match (node, topics) {
         // "Why did the failover fail?" asks why there was no failover.
-        (None, [Failover, Failure]) if !is_negated => Question::Missing(Incident::Failover(None)),
+        (None, [Failover, Failure]) if !is_negated => {
+            Question::MissingIncident(Incident::Failover(None))
+        }
 
         // Slot migrations.
         (_, [Migration, Failure]) if !is_negated => {
@@ -333,12 +349,12 @@ fn question(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Opt
         }
 
         // Refused commands and lost writes.
-        (None, [Data, Refusal | Failure] | [Refusal, Data]) if !is_negated => Question::Refusal,
-        (None, [Data]) if is_negated => Question::Refusal,
+        (None, [Data, Refusal | Failure] | [Refusal, Data]) if !is_negated => Question::AnyRefusal,
+        (None, [Data]) if is_negated => Question::AnyRefusal,
         (Some(node), [Data, Refusal] | [Refusal, Data]) if !is_negated => {
-            Question::Refused(node, String::new())
+            Question::RefusedCommand(node, String::new())
         }
-        (None, [Loss] | [Loss, Data] | [Data, Loss]) if !is_negated => Question::Lost(None),
+        (None, [Loss] | [Loss, Data] | [Data, Loss]) if !is_negated => Question::LostWrite(None),
         _ => return None,
     })
 }

@@ -1,6 +1,6 @@
 //! Explains why no replica migrates to an orphaned master (§8.7).
 
-use crate::story::Act;
+use crate::story::EventKind;
 use crate::story::why::Explainer;
 use crate::story::why::views::ViewEvidence;
 use sim_engine::network::NodeNo;
@@ -22,7 +22,7 @@ impl Explainer<'_> {
         let orphan_id = view.node(orphan).id()?;
         let candidate = self.migration_candidate(view, orphan)?;
         let candidate_view = view.node(candidate);
-        let orphan_name = self.names.of_node(orphan);
+        let orphan_name = self.names.name(orphan);
 
         let replicas = listed_replicas(candidate_view, orphan_id);
         let obstacle = if !candidate_view.is_responsive() {
@@ -43,7 +43,7 @@ impl Explainer<'_> {
         };
         Some(ViewEvidence::from_note(format!(
             "the spare replica with the lowest node ID is the one to migrate; that is {}, and {obstacle}",
-            self.names.of_node(candidate)
+            self.names.name(candidate)
         )))
     }
 
@@ -73,7 +73,7 @@ impl Explainer<'_> {
 
         // Only current IDs are recorded, so the order is unknown if a spare has a former ID.
         let spares: Option<Vec<NodeNo>> = spares.into_iter().map(|id| view.named(id)).collect();
-        spares?.into_iter().min_by_key(|&spare| self.story.id(spare))
+        spares?.into_iter().min_by_key(|&spare| self.trace.id(spare))
     }
 
     /// Describes the event that cleared the candidate's `MIGRATE_TO` flag for `orphan`. The flag is
@@ -84,13 +84,15 @@ impl Explainer<'_> {
         orphan: NodeIx,
         end: usize,
     ) -> Option<&'static str> {
-        let mut view = self.story.initial_view().clone();
+        let mut view = self.trace.initial_view().clone();
         let mut cleared_by = None;
-        for event in &self.story.turns[..end] {
-            match event.act {
-                Act::Started(node, _) if node == candidate => cleared_by = Some("its own start"),
-                Act::Notice(node, Notice::Role { node: of, .. } | Notice::Forgotten(of))
-                    if node == candidate && !event.is_found =>
+        for event in &self.trace.events[..end] {
+            match event.kind {
+                EventKind::Started(node, _) if node == candidate => {
+                    cleared_by = Some("its own start")
+                }
+                EventKind::Notice(node, Notice::Role { node: of, .. } | Notice::Forgotten(of))
+                    if node == candidate && !event.is_loaded_state =>
                 {
                     let old_role = view.node(node).role_of(of);
                     let orphan_was_replica =
@@ -104,7 +106,7 @@ impl Explainer<'_> {
                 }
                 _ => {}
             }
-            event.act.apply_except_reports(&mut view);
+            event.kind.apply_except_reports(&mut view);
         }
         cleared_by
     }

@@ -1,9 +1,11 @@
 //! Explains PFAIL flags, epoch changes, slow failovers and recoveries.
 
 use crate::story::causes::is_repair;
-use crate::story::phases::{Outage, Phase};
-use crate::story::why::{Answer, Explainer, Incident, NoAnswer, SEE_TIMELINE, UNKNOWN_CAUSE};
-use crate::story::{Act, account};
+use crate::story::phases::{Outage, OutagePhase};
+use crate::story::why::{
+    Answer, Explainer, Incident, SEE_TIMELINE, UNKNOWN_CAUSE, UnanswerableQuestion,
+};
+use crate::story::{EventKind, account};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
@@ -13,19 +15,24 @@ use sim_store::time::{Span, Time};
 const SAVE_TIME: Span = Span::millis(20);
 const IMPORTED: &str = "it imported a slot, and its claim to that slot must be the newest";
 
-fn not_found(message: &str, until: Option<Time>) -> NoAnswer {
+fn not_found(message: &str, until: Option<Time>) -> UnanswerableQuestion {
     let period = if until.is_some() { "by that time" } else { "in this run" };
-    NoAnswer { message: format!("{message} {period}"), hint: SEE_TIMELINE.to_owned() }
+    UnanswerableQuestion { message: format!("{message} {period}"), hint: SEE_TIMELINE.to_owned() }
 }
 
 impl Explainer<'_> {
     /// Explains the first timeout on a node, or the last one up to `at`.
-    pub(super) fn suspicion(&self, node: NodeNo, at: Option<Time>) -> Result<Answer, NoAnswer> {
-        let name = self.names.of_node(node);
-        let found = self.find_event(at, |event| match event.act {
-            Act::Notice(_, Notice::Pfail { peer, reason: PfailReason::PingTimeout { .. } }) => {
-                self.story.node(peer) == Some(node)
-            }
+    pub(super) fn explain_pfail(
+        &self,
+        node: NodeNo,
+        at: Option<Time>,
+    ) -> Result<Answer, UnanswerableQuestion> {
+        let name = self.names.name(node);
+        let found = self.find_event(at, |event| match event.kind {
+            EventKind::Notice(
+                _,
+                Notice::Pfail { peer, reason: PfailReason::PingTimeout { .. } },
+            ) => self.trace.node(peer) == Some(node),
             _ => false,
         });
         let Some(event) = found else {
@@ -33,8 +40,8 @@ impl Explainer<'_> {
         };
 
         let observer =
-            self.story.turns[event].act.node().map_or("a node", |by| self.names.of_node(by));
-        let mut answer = self.moment(format!("{observer} flags {name} as PFAIL"), event);
+            self.trace.events[event].kind.node().map_or("a node", |by| self.names.name(by));
+        let mut answer = self.explain_event(format!("{observer} flags {name} as PFAIL"), event);
         answer.notes.push(
             "PFAIL is one node's suspicion; it becomes FAIL once a majority of the masters share it"
                 .to_owned(),
@@ -43,37 +50,38 @@ impl Explainer<'_> {
     }
 
     /// Explains the first change of a master's config epoch, or the last one up to `at`.
-    pub(super) fn epoch_change(
+    pub(super) fn explain_epoch_change(
         &self,
         node: Option<NodeNo>,
         at: Option<Time>,
-    ) -> Result<Answer, NoAnswer> {
-        let found = self.find_event(at, |event| match event.act {
-            Act::Notice(by, Notice::ConfigEpoch { node: of, .. }) => {
-                self.story.node(of) == Some(by) && node.is_none_or(|node| node == by)
+    ) -> Result<Answer, UnanswerableQuestion> {
+        let found = self.find_event(at, |event| match event.kind {
+            EventKind::Notice(by, Notice::ConfigEpoch { node: of, .. }) => {
+                self.trace.node(of) == Some(by) && node.is_none_or(|node| node == by)
             }
             _ => false,
         });
-        let change = found.map(|event| (event, &self.story.turns[event].act));
-        let Some((event, &Act::Notice(master, Notice::ConfigEpoch { epoch, .. }))) = change else {
+        let change = found.map(|event| (event, &self.trace.events[event].kind));
+        let Some((event, &EventKind::Notice(master, Notice::ConfigEpoch { epoch, .. }))) = change
+        else {
             let denial = match node {
                 Some(node) => {
-                    format!("the config epoch of {} did not change", self.names.of_node(node))
+                    format!("the config epoch of {} did not change", self.names.name(node))
                 }
                 None => "no master's config epoch changed".to_owned(),
             };
-            return self.failed_election(node, at).ok_or_else(|| not_found(&denial, at));
+            return self.explain_failed_election(node, at).ok_or_else(|| not_found(&denial, at));
         };
 
-        let name = self.names.of_node(master);
+        let name = self.names.name(master);
         let claim = format!("{name} gets config epoch {}", epoch.0);
-        let promotion = self.decisions_of(master, self.story.turns.len()).find(
+        let promotion = self.notices_of(master, self.trace.events.len()).find(
             |(_, notice)| matches!(*notice, Notice::Promoted { epoch: won, .. } if won == epoch),
         );
         let Some((promotion, Notice::Promoted { basis, .. })) = promotion else {
-            let because = self.reason_for_bump(master, event);
-            let mut answer = Answer { because, ..self.moment(claim, event) };
-            if answer.because.is_none() {
+            let reason = self.explain_epoch_bump(master, event);
+            let mut answer = Answer { reason, ..self.explain_event(claim, event) };
+            if answer.reason.is_none() {
                 answer.notes.push(UNKNOWN_CAUSE.to_owned());
             }
             return Ok(answer);
@@ -88,14 +96,14 @@ impl Explainer<'_> {
                 "CLUSTER FAILOVER TAKEOVER takes a new epoch without an election".to_owned()
             }
         };
-        Ok(Answer { because: Some(because), ..self.moment(claim, promotion) })
+        Ok(Answer { reason: Some(because), ..self.explain_event(claim, promotion) })
     }
 
     /// Explains a new config epoch that no promotion has brought.
-    fn reason_for_bump(&self, master: NodeNo, event: usize) -> Option<String> {
+    fn explain_epoch_bump(&self, master: NodeNo, event: usize) -> Option<String> {
         // The notices of a command and of its effect follow the same save of nodes.conf.
-        let events = &self.story.turns;
-        let earlier = self.decisions_of(master, event).rev();
+        let events = &self.trace.events;
+        let earlier = self.notices_of(master, event).rev();
         let recent =
             earlier.take_while(|&(index, _)| events[index].at + SAVE_TIME >= events[event].at);
         let mut recent = recent.map(|(_, notice)| notice);
@@ -133,24 +141,27 @@ impl Explainer<'_> {
     }
 
     /// Explains a new current epoch that has not become any config epoch.
-    fn failed_election(&self, node: Option<NodeNo>, at: Option<Time>) -> Option<Answer> {
-        let event = self.find_event(at, |event| match event.act {
-            Act::Notice(by, Notice::Election { .. }) => node.is_none_or(|node| node == by),
+    fn explain_failed_election(&self, node: Option<NodeNo>, at: Option<Time>) -> Option<Answer> {
+        let event = self.find_event(at, |event| match event.kind {
+            EventKind::Notice(by, Notice::Election { .. }) => node.is_none_or(|node| node == by),
             _ => false,
         })?;
-        let Act::Notice(replica, Notice::Election { epoch, .. }) = self.story.turns[event].act
+        let EventKind::Notice(replica, Notice::Election { epoch, .. }) =
+            self.trace.events[event].kind
         else {
             return None;
         };
-        let claim =
-            format!("{} raises the current epoch to {}", self.names.of_node(replica), epoch.0);
-        let because = Some("each election takes a new epoch, even if it fails".to_owned());
-        Some(Answer { because, ..self.moment(claim, event) })
+        let claim = format!("{} raises the current epoch to {}", self.names.name(replica), epoch.0);
+        let reason = Some("each election takes a new epoch, even if it fails".to_owned());
+        Some(Answer { reason, ..self.explain_event(claim, event) })
     }
 
     /// Explains the end of the longest outage, or of the last one that ended up to `at`.
-    pub(super) fn recovery(&self, at: Option<Time>) -> Result<Answer, NoAnswer> {
-        let outages = Outage::all(self.story);
+    pub(super) fn explain_recovery(
+        &self,
+        at: Option<Time>,
+    ) -> Result<Answer, UnanswerableQuestion> {
+        let outages = Outage::all(self.trace);
         let mut ended = outages.iter().filter(|outage| !outage.is_ongoing);
         let found = match at {
             Some(at) => ended.rfind(|outage| outage.to <= at),
@@ -161,38 +172,41 @@ impl Explainer<'_> {
         // The chain leads to the last change of state on the node that clients waited for.
         let last = outage.downtime.periods().iter().max_by_key(|period| period.to);
         let node = last.and_then(|period| period.service.node);
-        let event = self.find_event(Some(outage.to), |event| match event.act {
+        let event = self.find_event(Some(outage.to), |event| match event.kind {
             _ if event.at <= outage.from => false,
-            Act::Notice(by, Notice::State { ok: true, .. }) => Some(by) == node,
-            Act::Notice(_, notice) => matches!(notice, Notice::Promoted { .. } | Notice::Serving),
-            Act::Fault(ref fault) => is_repair(fault) || matches!(fault, Fault::Resume(_)),
+            EventKind::Notice(by, Notice::State { ok: true, .. }) => Some(by) == node,
+            EventKind::Notice(_, notice) => {
+                matches!(notice, Notice::Promoted { .. } | Notice::Serving)
+            }
+            EventKind::Fault(ref fault) => is_repair(fault) || matches!(fault, Fault::Resume(_)),
             _ => false,
         });
         let answer = self.answer("the outage ends".to_owned(), event.as_slice());
-        Ok(Answer { from: Some(outage.to), is_moment: true, ..answer })
+        Ok(Answer { from: Some(outage.to), is_instant: true, ..answer })
     }
 
     /// Explains a failover by the longest phase before the promotion.
-    pub(super) fn slow_failover(
+    pub(super) fn explain_slow_failover(
         &self,
         node: Option<NodeNo>,
         at: Option<Time>,
-    ) -> Result<Answer, NoAnswer> {
-        let mut answer = self.happened(Incident::Failover(node), at)?;
-        let Some(promoted) = answer.from.filter(|_| answer.is_moment) else { return Ok(answer) };
-        let Some(outage) = Outage::at(self.story, promoted) else {
+    ) -> Result<Answer, UnanswerableQuestion> {
+        let mut answer = self.explain_incident(Incident::Failover(node), at)?;
+        let Some(promoted) = answer.from.filter(|_| answer.is_instant) else { return Ok(answer) };
+        let Some(outage) = Outage::at(self.trace, promoted) else {
             answer.notes.push("clients had no outage at that time".to_owned());
             return Ok(answer);
         };
 
-        let phases = outage.steps().into_iter().filter(|phase| phase.from < promoted);
-        let clipped = phases.map(|phase| Phase { to: phase.to.min(promoted), ..phase });
-        let Some(longest) = clipped.max_by_key(Phase::length) else { return Ok(answer) };
-        answer.claim += &format!(" after {}", account::length(promoted.since(outage.from)));
-        answer.because = Some(format!(
+        let phases = outage.rounded_phases().into_iter().filter(|phase| phase.from < promoted);
+        let clipped = phases.map(|phase| OutagePhase { to: phase.to.min(promoted), ..phase });
+        let Some(longest) = clipped.max_by_key(OutagePhase::length) else { return Ok(answer) };
+        answer.claim +=
+            &format!(" after {}", account::format_duration(promoted.since(outage.from)));
+        answer.reason = Some(format!(
             "{} of that went to the phase `{}`",
-            account::length(longest.length()),
-            longest.wait.name()
+            account::format_duration(longest.length()),
+            longest.kind.name()
         ));
         Ok(answer)
     }

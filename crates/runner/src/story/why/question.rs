@@ -6,7 +6,7 @@
 use crate::story::RecordingOptions;
 use crate::story::why::incident::Incident;
 use crate::story::why::natural_language;
-use crate::story::why::natural_language::NotUnderstood;
+use crate::story::why::natural_language::QuestionParseError;
 use crate::story::why::service::CLUSTER_OK;
 use crate::story::why::subject::Subject;
 use sim_engine::invariants::Invariant;
@@ -30,15 +30,15 @@ pub enum Question {
     /// Asks why an incident occurred.
     Incident(Incident),
     /// Asks why an incident did not happen.
-    Missing(Incident),
+    MissingIncident(Incident),
     /// Asks why a write was lost. The question can be limited to one key.
-    Lost(Option<String>),
+    LostWrite(Option<String>),
     /// Asks why a node refused a command. The string is a prefix of the command.
-    Refused(NodeNo, String),
+    RefusedCommand(NodeNo, String),
     /// Asks why any node refused a command.
-    Refusal,
+    AnyRefusal,
     /// Asks why an invariant was violated.
-    Broken(Invariant),
+    Violation(Invariant),
     /// Asks why clients could not read or write. The question can be limited to one slot.
     Outage(Option<Slot>),
     /// Asks why any node flagged this one as PFAIL.
@@ -58,7 +58,7 @@ pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; any
 
 impl Question {
     /// Asks why the subject is true or, if negated, why it is false.
-    pub(super) fn about(subject: Subject, is_negated: bool) -> Question {
+    pub(super) fn for_subject(subject: Subject, is_negated: bool) -> Question {
         if is_negated { Question::WhyNot(subject) } else { Question::Why(subject) }
     }
 
@@ -68,13 +68,13 @@ impl Question {
         match self {
             Question::Why(subject) | Question::WhyNot(subject) => subject.recording_options(),
             Question::Outage(_) => CLUSTER_OK.recording_options(),
-            Question::Refused(..) | Question::Refusal => {
-                RecordingOptions { refusals: true, ..RecordingOptions::default() }
+            Question::RefusedCommand(..) | Question::AnyRefusal => {
+                RecordingOptions { records_rejections: true, ..RecordingOptions::default() }
             }
             Question::Incident(_)
-            | Question::Missing(_)
-            | Question::Lost(_)
-            | Question::Broken(_)
+            | Question::MissingIncident(_)
+            | Question::LostWrite(_)
+            | Question::Violation(_)
             | Question::Suspicion(_)
             | Question::EpochChange(_)
             | Question::SlowFailover(_)
@@ -85,7 +85,7 @@ impl Question {
     /// Returns true if the run must check invariants.
     #[must_use]
     pub fn needs_checker(&self) -> bool {
-        matches!(self, Question::Broken(_))
+        matches!(self, Question::Violation(_))
     }
 
     /// Returns true if a text that also parses as a condition, such as "cluster recovers", means
@@ -121,33 +121,34 @@ impl Question {
         let needs_no_escapes = !text.contains(['"', '\\', '\n']);
         let shown = if needs_no_escapes { format!("\"{text}\"") } else { text.to_owned() };
         let source = Source::new("the question", shown);
-        if let Ok(question) = read(text, &source, plan, condition) {
+        if let Ok(question) = parse_formal(text, &source, plan, parse_condition_question) {
             return Ok(question);
         }
 
         // Try plain English before the synonyms for conditions, so that "7002 failed" is read as a
         // question about an incident and not about a flag.
-        let plain_english = match natural_language::read(text, &plan.roster) {
+        let plain_english = match natural_language::parse_query(text, &plan.roster) {
             Ok(question) if !question.yields_to_condition() => return Ok(question),
             other => other,
         };
-        let with_synonyms =
-            read(text, &source, plan, |cursor| phrases::parse_condition(cursor, condition));
+        let with_synonyms = parse_formal(text, &source, plan, |cursor| {
+            phrases::parse_condition(cursor, parse_condition_question)
+        });
         let mut diagnostic = match with_synonyms {
             Ok(question) => return Ok(question),
             Err(diagnostic) => diagnostic,
         };
         let unknown_word = match plain_english {
             Ok(question) => return Ok(question),
-            Err(NotUnderstood::UnknownWord(word)) => Some(word),
-            Err(NotUnderstood::UnsupportedQuestion) => None,
+            Err(QuestionParseError::UnknownWord(word)) => Some(word),
+            Err(QuestionParseError::UnsupportedQuestion) => None,
         };
 
         // An error about the syntax of conditions would not help with a plain-English question.
         if text.trim_start().to_lowercase().starts_with("why") {
             diagnostic = unknown_word
-                .and_then(|word| not_understood(text, &word, &source, plan))
-                .unwrap_or_else(|| unrecognised(&source));
+                .and_then(|word| unknown_word_error(text, &word, &source, plan))
+                .unwrap_or_else(|| unrecognised_error(&source));
         }
         if !matches!(diagnostic.topic, Topic::UnknownNode | Topic::AmbiguousPhrase) {
             diagnostic = diagnostic.hint(format!("supported questions: {FORMS}"));
@@ -156,13 +157,13 @@ impl Question {
     }
 }
 
-fn unrecognised(source: &Source) -> Diagnostic {
+fn unrecognised_error(source: &Source) -> Diagnostic {
     let label = "if the question is about a node, name that node";
     Diagnostic::new("unrecognised question", 0..source.file().text.len(), label)
 }
 
 /// Builds the diagnostic for an unknown word in a plain-English question.
-fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Option<Diagnostic> {
+fn unknown_word_error(text: &str, word: &str, source: &Source, plan: &Plan) -> Option<Diagnostic> {
     let line = Line::new(text.to_owned(), 0..source.file().text.len(), source);
     let words = line.words().ok()?;
     let found =
@@ -177,7 +178,7 @@ fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Optio
 
 /// Parses `lost KEY`, `broken INVARIANT` or `NODE refused COMMAND`. Any other text is passed to the
 /// parser `parse_condition`.
-fn read(
+fn parse_formal(
     text: &str,
     source: &Source,
     plan: &Plan,
@@ -188,21 +189,21 @@ fn read(
     let mut cursor = Cursor::new(&line, &words, &plan.roster);
     if cursor.take_if("lost").is_some() {
         let key = cursor.rest_words().first().map(|word| word.text.clone());
-        return Ok(Question::Lost(key));
+        return Ok(Question::LostWrite(key));
     }
     if cursor.take_if("broken").is_some() {
-        return cursor.invariant("the name of an invariant").map(Question::Broken);
+        return cursor.invariant("the name of an invariant").map(Question::Violation);
     }
     if words.get(1).is_some_and(|word| word.text == "refused") {
         let node = cursor.node()?;
         cursor.keyword("refused")?;
-        return Ok(Question::Refused(node, cursor.rest().trim().to_owned()));
+        return Ok(Question::RefusedCommand(node, cursor.rest().trim().to_owned()));
     }
     parse_condition(&mut cursor)
 }
 
 /// Parses a query or a condition as a "why" question, or as "why not" if it is negated.
-fn condition(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
+fn parse_condition_question(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
     if inquiry::is_at_query(cursor) {
         let query = inquiry::parse(cursor)?;
         let is_negated = query.negated;
@@ -210,7 +211,7 @@ fn condition(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
             Some(condition) => Subject::Condition(condition),
             None => Subject::Reply(ClientQuery { negated: false, ..query }),
         };
-        return Ok(Question::about(subject, is_negated));
+        return Ok(Question::for_subject(subject, is_negated));
     }
 
     let condition = condition::parse(cursor)?;

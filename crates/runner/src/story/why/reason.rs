@@ -1,11 +1,11 @@
 //! Builds the "because" clause of an answer from the evidence behind a decision.
 
-use crate::story::Act;
-use crate::story::narration::{millis, the_slots};
-use crate::story::shard::{Failover, FailoverKind, Wait};
+use crate::story::EventKind;
+use crate::story::narration::{millis, slots_phrase};
+use crate::story::shard::{Failover, FailoverKind, PhaseKind};
 use crate::story::timeline::annotations::slots_of;
 use crate::story::why::Explainer;
-use crate::story::why::chain::Chain;
+use crate::story::why::chain::CausalChain;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
@@ -17,9 +17,9 @@ use sim_store::id::NodeIx;
 impl Explainer<'_> {
     /// Returns the view of every node just before an event.
     pub(super) fn view_before(&self, event: usize) -> View {
-        let mut view = self.story.initial_view().clone();
-        for earlier in &self.story.turns[..event] {
-            earlier.act.apply_except_reports(&mut view);
+        let mut view = self.trace.initial_view().clone();
+        for earlier in &self.trace.events[..event] {
+            earlier.kind.apply_except_reports(&mut view);
         }
         view
     }
@@ -27,32 +27,36 @@ impl Explainer<'_> {
     /// Returns a node's master at time zero. If the node was not a replica at that time, returns
     /// its master just before event `before`.
     pub(super) fn master_of(&self, node: NodeNo, before: usize) -> Option<NodeNo> {
-        self.story.node(self.master_id_of(node, before)?)
+        self.trace.node(self.master_id_of(node, before)?)
     }
 
     /// Like [`Self::master_of`], but returns the ID, which the master may have lost since.
     pub(super) fn master_id_of(&self, node: NodeNo, before: usize) -> Option<NodeIx> {
-        [self.hindsight.first_action.min(before), before].into_iter().find_map(|event| {
-            match self.view_before(event).node(node).role() {
-                NodeRole::Replica(master) => master,
-                _ => None,
-            }
+        [self.annotations.first_action.min(before), before].into_iter().find_map(|event| match self
+            .view_before(event)
+            .node(node)
+            .role()
+        {
+            NodeRole::Replica(master) => master,
+            _ => None,
         })
     }
 
     pub(super) fn name_of(&self, name: NodeIx) -> &str {
-        self.story.node(name).map_or("an unknown node", |node| self.names.of_node(node))
+        self.trace.node(name).map_or("an unknown node", |node| self.names.name(node))
     }
 
     /// Explains that another replica was promoted first, in `event`.
-    pub(super) fn rival(&self, event: usize) -> Option<String> {
-        let Act::Notice(rival, Notice::Promoted { basis, .. }) = self.story.turns[event].act else {
+    pub(super) fn explain_rival_promotion(&self, event: usize) -> Option<String> {
+        let EventKind::Notice(rival, Notice::Promoted { basis, .. }) =
+            self.trace.events[event].kind
+        else {
             return None;
         };
-        let rival = self.names.of_node(rival);
+        let rival = self.names.name(rival);
         Some(match basis {
             PromotionBasis::Votes { from, needed } => {
-                let count = self.story.named(from).len();
+                let count = self.trace.node_list(from).len();
                 format!("{rival} won the election first, with {count} of the {needed} votes needed")
             }
             PromotionBasis::Takeover => format!("{rival} took over with CLUSTER FAILOVER TAKEOVER"),
@@ -61,34 +65,34 @@ impl Explainer<'_> {
 
     /// Explains the events in `targets`. If `claim` starts with a node's name, the explanation
     /// refers to that node as "it".
-    pub(super) fn because(
+    pub(super) fn reason_for(
         &self,
         claim: &str,
         targets: &[usize],
-        chain: &Chain<'_, '_>,
+        chain: &CausalChain<'_, '_>,
     ) -> Option<String> {
         let first_target = *targets.first()?;
         let last_target = *targets.last()?;
 
         // A refused command carries no evidence itself, so try its causes first, newest first.
-        let refusal_causes = match self.story.turns[last_target].act {
-            Act::Refused(..) => self.causes.because(last_target),
+        let refusal_causes = match self.trace.events[last_target].kind {
+            EventKind::CommandRejected(..) => self.causes.direct_causes(last_target),
             _ => &[],
         };
         for &event in refusal_causes.iter().rev().chain([&first_target]) {
-            let Act::Notice(node, notice) = self.story.turns[event].act else { continue };
+            let EventKind::Notice(node, notice) = self.trace.events[event].kind else { continue };
             let subject = self.name_or_pronoun(claim, node);
             if let Some(reason) = self.evidence(event, node, notice, chain, subject) {
                 return Some(reason);
             }
         }
 
-        chain.nearest(targets)
+        chain.describe_nearest_cause(targets)
     }
 
     /// Returns "it" if `claim` starts with the node's name, and otherwise the name.
     fn name_or_pronoun(&self, claim: &str, node: NodeNo) -> &str {
-        let name = self.names.of_node(node);
+        let name = self.names.name(node);
         if claim.split(' ').next() == Some(name) { "it" } else { name }
     }
 
@@ -96,48 +100,48 @@ impl Explainer<'_> {
     /// protocol got, so its causes would explain the opposite of `claim`.
     pub(super) fn recorded_obstacle(&self, claim: &str, events: &[usize]) -> Option<String> {
         let last = *events.last()?;
-        match self.story.turns[last].act {
-            Act::Ended(..)
-            | Act::Crashed(_)
-            | Act::Notice(
+        match self.trace.events[last].kind {
+            EventKind::Exited(..)
+            | EventKind::Crashed(_)
+            | EventKind::Notice(
                 _,
                 Notice::DataTooOld { .. }
                 | Notice::ElectionExpired { .. }
                 | Notice::State { ok: false, .. },
-            ) => self.because(claim, &[last], &Chain::of(self, &[last])),
+            ) => self.reason_for(claim, &[last], &CausalChain::of(self, &[last])),
             _ => None,
         }
     }
 
     /// Returns true if a recovery is traced only to the failure that it ends, which is no reason.
-    fn follows_only_its_failure(&self, recovery: usize) -> bool {
-        self.causes.because(recovery).iter().all(|&cause| {
+    fn is_caused_only_by_failure(&self, recovery: usize) -> bool {
+        self.causes.direct_causes(recovery).iter().all(|&cause| {
             matches!(
-                self.story.turns[cause].act,
-                Act::Notice(_, Notice::Pfail { .. } | Notice::Fail { .. })
+                self.trace.events[cause].kind,
+                EventKind::Notice(_, Notice::Pfail { .. } | Notice::Fail { .. })
             )
         })
     }
 
     /// Returns an explanation if the node refuses clients because it has just started.
     pub(super) fn explain_startup_refusal(&self, claim: &str, event: usize) -> Option<String> {
-        let events = &self.story.turns;
-        let node = events[event].act.node()?;
+        let events = &self.trace.events;
+        let node = events[event].kind.node()?;
 
         // Find the process start, skipping the notices for state that was loaded from disk.
         let start = events[..=event]
             .iter()
-            .rposition(|earlier| earlier.act.node() == Some(node) && !earlier.is_found)?;
-        if !matches!(events[start].act, Act::Started(..)) {
+            .rposition(|earlier| earlier.kind.node() == Some(node) && !earlier.is_loaded_state)?;
+        if !matches!(events[start].kind, EventKind::Started(..)) {
             return None;
         }
 
         // Apply the loaded state, up to the node's first event of another kind.
         let mut view = self.view_before(start + 1);
         for later in &events[start + 1..] {
-            if later.is_found {
-                later.act.apply_except_reports(&mut view);
-            } else if later.act.node() == Some(node) {
+            if later.is_loaded_state {
+                later.kind.apply_except_reports(&mut view);
+            } else if later.kind.node() == Some(node) {
                 break;
             }
         }
@@ -160,7 +164,7 @@ impl Explainer<'_> {
         event: usize,
         node: NodeNo,
         notice: Notice,
-        chain: &Chain<'_, '_>,
+        chain: &CausalChain<'_, '_>,
         subject: &str,
     ) -> Option<String> {
         Some(match notice {
@@ -171,7 +175,7 @@ impl Explainer<'_> {
                 format!("{subject} got no reply from {} {silence}", self.name_of(peer))
             }
             Notice::PfailCleared(peer) | Notice::FailCleared(peer)
-                if self.follows_only_its_failure(event) =>
+                if self.is_caused_only_by_failure(event) =>
             {
                 format!("{subject} got a reply from {}", self.name_of(peer))
             }
@@ -191,21 +195,22 @@ impl Explainer<'_> {
 
             // Role changes.
             Notice::Promoted { old_master, basis: PromotionBasis::Votes { from, .. }, .. } => {
-                let votes = self.story.named(from).len();
+                let votes = self.trace.node_list(from).len();
                 self.evidence_of_election(event, node, old_master, votes, subject)
             }
             Notice::Promoted { .. } => format!("{subject} received CLUSTER FAILOVER TAKEOVER"),
             Notice::Role { node: of, role: NodeRole::Replica(Some(master)) }
-                if self.story.node(of) == Some(node) =>
+                if self.trace.node(of) == Some(node) =>
             {
-                self.switch_reason(node, master, event, subject)?
+                self.explain_master_switch(node, master, event, subject)?
             }
 
             // Unsuccessful failovers.
             Notice::DataTooOld { age, max_age } => {
                 let timeout = self.view_before(event).node(node).node_timeout();
                 let pronoun = (subject == "it").then_some(node);
-                Wait::data_too_old(node, age, max_age, timeout).reason_about(pronoun, &self.names)
+                PhaseKind::data_too_old(node, age, max_age, timeout)
+                    .reason_with_subject(pronoun, &self.names)
             }
             Notice::ElectionExpired { votes, needed, .. } => {
                 format!(
@@ -222,20 +227,20 @@ impl Explainer<'_> {
         event: usize,
         node: NodeNo,
         peer: NodeIx,
-        chain: &Chain<'_, '_>,
+        chain: &CausalChain<'_, '_>,
     ) -> Option<String> {
-        if let Some(reason) = self.other_id(peer, chain) {
+        if let Some(reason) = self.explain_id_mismatch(peer, chain) {
             return Some(reason);
         }
 
         // Another node may have counted the quorum, so search the whole chain.
         for &cause in chain.events().iter().rev() {
-            if let Act::Notice(_, Notice::Fail { peer: about, evidence }) =
-                self.story.turns[cause].act
+            if let EventKind::Notice(_, Notice::Fail { peer: about, evidence }) =
+                self.trace.events[cause].kind
                 && about == peer
                 && let FailEvidence::Majority { reporters, .. } = evidence
             {
-                let count = self.story.named(reporters).len();
+                let count = self.trace.node_list(reporters).len();
                 let masters = self.view_before(event).node(node).voters().len();
                 return Some(format!("{count} of {masters} masters could not reach it"));
             }
@@ -249,7 +254,7 @@ impl Explainer<'_> {
         event: usize,
         node: NodeNo,
         coverage: Coverage,
-        chain: &Chain<'_, '_>,
+        chain: &CausalChain<'_, '_>,
         subject: &str,
     ) -> Option<String> {
         Some(match coverage {
@@ -273,7 +278,7 @@ impl Explainer<'_> {
                 format!("{subject} reaches {reachable} of {masters} masters{kind}, not a majority")
             }
             Coverage::OwnerFailed(owner) => {
-                let slots = the_slots(&slots_of(self.view_before(event).node(node), owner));
+                let slots = slots_phrase(&slots_of(self.view_before(event).node(node), owner));
                 let master = self.name_of(owner);
                 format!("{slots} are not served: their master {master} is marked as FAIL")
             }
@@ -296,7 +301,7 @@ impl Explainer<'_> {
         let result = format!("{votes} of {} masters voted for {subject}", node_view.voters().len());
 
         let master = self.name_of(old_master);
-        let mut failovers = self.story.failures.failovers.iter();
+        let mut failovers = self.trace.failures.failovers.iter();
         let request = match failovers.find(|failover| failover.event == event) {
             Some(&Failover { kind: FailoverKind::Manual(request), .. }) => Some(request),
             _ => None,

@@ -1,9 +1,11 @@
 //! Answers questions about outages from the [record of service](sim_engine::service).
 
 use crate::story::account;
-use crate::story::narration::{the_slots, verb};
-use crate::story::why::{Answer, Explainer, NoAnswer, Reason, SEE_TIMELINE, Subject};
-use crate::story::{Act, StoryEvent, service_text};
+use crate::story::narration::{slots_phrase, verb};
+use crate::story::why::{
+    Answer, ChainStep, Explainer, SEE_TIMELINE, Subject, UnanswerableQuestion,
+};
+use crate::story::{EventKind, TraceEvent, service_text};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::{
     Access, Downtime, OutageCause, OutagePeriod, PauseReason, UnavailableCause,
@@ -19,9 +21,13 @@ pub(super) const CLUSTER_OK: Subject = Subject::Condition(Condition::Cluster(Clu
 
 impl Explainer<'_> {
     /// Explains the worst outage, optionally of one slot or at one time.
-    pub(super) fn outage(&self, slot: Option<Slot>, at: Option<Time>) -> Result<Answer, NoAnswer> {
+    pub(super) fn explain_worst_outage(
+        &self,
+        slot: Option<Slot>,
+        at: Option<Time>,
+    ) -> Result<Answer, UnanswerableQuestion> {
         // The majority's outage explains a failover, but clients that stay behind can have others.
-        let record = &self.story.service;
+        let record = &self.trace.service;
         let mut downtime = record.majority_history().downtime();
         let is_asked = |period: &OutagePeriod| {
             at.is_none_or(|at| is_during(period, at))
@@ -31,15 +37,15 @@ impl Explainer<'_> {
             downtime = record.clients.downtime();
         }
         if let Some(slot) = slot {
-            downtime = of_slot(&downtime, slot);
+            downtime = slot_downtime(&downtime, slot);
         }
         let selected = downtime.filter(|period| at.is_none_or(|at| is_during(period, at)));
         let mut answer = match selected.by_cause().first() {
-            Some(worst) => self.of_outage(worst),
-            None => return Err(self.no_outage(slot, at)),
+            Some(worst) => self.explain_outage(worst),
+            None => return Err(self.no_outage_error(slot, at)),
         };
 
-        let remarks = account::remarks(self.story, &self.names);
+        let remarks = account::remarks(self.trace, &self.names);
         answer.notes.extend(remarks.iter().map(|sentence| as_note(sentence)));
         // Otherwise, the phases that precede the answer give the figures.
         if slot.is_some() || downtime.intervals().len() > 1 {
@@ -48,7 +54,7 @@ impl Explainer<'_> {
 
         // The final cluster state may explain why the outage never ends.
         if selected.is_ongoing()
-            && let Ok(state_answer) = self.why_not(&CLUSTER_OK, Some(self.story.ended))
+            && let Ok(state_answer) = self.explain_false(&CLUSTER_OK, Some(self.trace.ended_at))
         {
             answer.notes.extend(state_answer.notes);
         }
@@ -56,20 +62,21 @@ impl Explainer<'_> {
     }
 
     /// Explains the ongoing interval of a cause, or else its longest one.
-    fn of_outage(&self, cause: &OutageCause) -> Answer {
+    fn explain_outage(&self, cause: &OutageCause) -> Answer {
         // The order is reversed so that the earliest interval wins a tie.
         let intervals = cause.downtime.intervals().into_iter().rev();
         let (from, to) = intervals
             .max_by_key(|&(from, to)| {
-                let is_ongoing = cause.downtime.is_ongoing() && to == self.story.ended;
+                let is_ongoing = cause.downtime.is_ongoing() && to == self.trace.ended_at;
                 (is_ongoing, to.since(from))
             })
             .expect("a cause has at least one outage");
         let mut downtime = cause.downtime.filter(|period| (from..=to).contains(&period.from));
         if downtime.is_ongoing() {
             // The answer says "onwards", which is false for slots that have recovered.
-            let lasting = downtime.filter(|period| period.is_ongoing).slots();
-            downtime = downtime.filter(|period| lasting.overlaps_range(period.first, period.last));
+            let ongoing_slots = downtime.filter(|period| period.is_ongoing).slots();
+            downtime =
+                downtime.filter(|period| ongoing_slots.overlaps_range(period.first, period.last));
         }
         let from = downtime.periods().first().map_or(from, |period| period.from);
         let mut nodes: Vec<NodeNo> =
@@ -80,16 +87,17 @@ impl Explainer<'_> {
         let slots = downtime.slots();
         let were = verb(slots.len().into(), "was", "were");
         let claim = match cause.service.access {
-            Access::WritesPostponed(_) => format!("writes to {} were held", the_slots(&slots)),
-            Access::WritesRefused(_) => format!("writes to {} were refused", the_slots(&slots)),
-            Access::Down(_) | Access::Served => format!("{} {were} down", the_slots(&slots)),
+            Access::WritesPostponed(_) => format!("writes to {} were held", slots_phrase(&slots)),
+            Access::WritesRefused(_) => format!("writes to {} were refused", slots_phrase(&slots)),
+            Access::Down(_) | Access::Served => format!("{} {were} down", slots_phrase(&slots)),
         };
         let earliest = downtime.periods().iter().take_while(|period| period.from == from);
-        let triggers: Vec<usize> = earliest.flat_map(|period| self.triggers(period)).collect();
+        let triggers: Vec<usize> =
+            earliest.flat_map(|period| self.trigger_events(period)).collect();
 
         let mut answer = self.answer(claim, &triggers);
-        answer.because = Some(service_text::reason(&cause.service, &nodes, &self.names));
-        let are_clients_cut_off = self.story.service.clients.outages().iter().any(|period| {
+        answer.reason = Some(service_text::reason(&cause.service, &nodes, &self.names));
+        let are_clients_cut_off = self.trace.service.clients.outages().iter().any(|period| {
             period.service.access == cause.service.access
                 && is_during(period, from)
                 && period.service.node.is_some_and(|node| nodes.contains(&node))
@@ -97,7 +105,7 @@ impl Explainer<'_> {
         if cause.service.access == Access::Down(UnavailableCause::Unreachable)
             && !are_clients_cut_off
         {
-            answer.because = Some(format!(
+            answer.reason = Some(format!(
                 "the majority got no replies in time from {}",
                 self.names.list(&nodes)
             ));
@@ -106,19 +114,19 @@ impl Explainer<'_> {
         answer.to = if downtime.is_ongoing() { None } else { Some(to) };
 
         // Extend the chain to the start of the outage if it stops short of it.
-        if answer.reasons.last().is_some_and(|last| last.until < from) {
-            let earlier = self.story.service.majority_history().outages();
+        if answer.chain.last().is_some_and(|last| last.until < from) {
+            let earlier = self.trace.service.majority_history().outages();
             let is_continued = earlier.iter().any(|period| period.from < from && from <= period.to);
             let text =
                 if is_continued { "this part of the outage begins" } else { "the outage begins" };
-            let after = vec![answer.reasons.len() - 1];
-            answer.reasons.push(Reason { at: from, until: from, text: text.to_owned(), after });
+            let causes = vec![answer.chain.len() - 1];
+            answer.chain.push(ChainStep { at: from, until: from, text: text.to_owned(), causes });
         }
         answer
     }
 
-    fn no_outage(&self, slot: Option<Slot>, at: Option<Time>) -> NoAnswer {
-        let clients = &self.story.service.clients;
+    fn no_outage_error(&self, slot: Option<Slot>, at: Option<Time>) -> UnanswerableQuestion {
+        let clients = &self.trace.service.clients;
         let subject = slot.map_or("all slots were".to_owned(), |slot| format!("slot {slot} was"));
         let message = match at {
             _ if clients.is_empty() => "no slots were assigned in this run".to_owned(),
@@ -128,38 +136,40 @@ impl Explainer<'_> {
             Some(_) => format!("{subject} served at that time"),
             None => format!("{subject} served throughout the run"),
         };
-        NoAnswer { message, hint: SEE_TIMELINE.to_owned() }
+        UnanswerableQuestion { message, hint: SEE_TIMELINE.to_owned() }
     }
 
     /// Returns the downtime of each slot range, as in `sim timeline --full`.
     fn service_summary(&self) -> String {
-        as_note(&service_text::summary(&self.story.service.clients))
+        as_note(&service_text::summary(&self.trace.service.clients))
     }
 
     /// Adds the clients' downtime to the result of a question about `cluster_state`. That state can
     /// be `ok` during an outage, and its periods are not those of the outages.
     pub(super) fn with_downtime(
         &self,
-        result: Result<Answer, NoAnswer>,
-    ) -> Result<Answer, NoAnswer> {
-        let causes = self.story.service.clients.downtime().by_cause();
+        result: Result<Answer, UnanswerableQuestion>,
+    ) -> Result<Answer, UnanswerableQuestion> {
+        let causes = self.trace.service.clients.downtime().by_cause();
         let mut notes = vec![self.service_summary()];
-        notes.extend(causes.first().map(|worst| as_note(&service_text::cause(worst, &self.names))));
+        notes.extend(
+            causes.first().map(|worst| as_note(&service_text::describe_cause(worst, &self.names))),
+        );
         match result {
             Ok(mut answer) => {
                 answer.notes.extend(notes);
                 Ok(answer)
             }
             Err(error) if causes.is_empty() => Err(error),
-            Err(NoAnswer { message, .. }) => {
+            Err(UnanswerableQuestion { message, .. }) => {
                 let hint = format!("ask \"why was there an outage?\". {}", notes.join(". "));
-                Err(NoAnswer { message, hint })
+                Err(UnanswerableQuestion { message, hint })
             }
         }
     }
 
     /// Returns the outage in which `node` replied with `error`, unless a notice explains the error.
-    pub(super) fn outage_behind(
+    pub(super) fn outage_for_error(
         &self,
         node: NodeNo,
         error: &str,
@@ -171,7 +181,7 @@ impl Explainer<'_> {
             "BUSY" => UnavailableCause::BusyScript,
             _ => return None,
         };
-        self.story.service.clients.outages().into_iter().find(|period| {
+        self.trace.service.clients.outages().into_iter().find(|period| {
             period.service.node == Some(node)
                 && period.service.access.cause() == Some(cause)
                 && is_during(period, at)
@@ -179,8 +189,8 @@ impl Explainer<'_> {
     }
 
     /// Returns the recorded events that began an outage. Some obstacles have none.
-    pub(super) fn triggers(&self, period: &OutagePeriod) -> Vec<usize> {
-        let earlier = &self.story.turns[..self.events_until(period.from)];
+    pub(super) fn trigger_events(&self, period: &OutagePeriod) -> Vec<usize> {
+        let earlier = &self.trace.events[..self.events_until(period.from)];
         let (Some(node), Some(cause)) = (period.service.node, period.service.access.cause()) else {
             return Vec::new();
         };
@@ -200,7 +210,7 @@ impl Explainer<'_> {
         let mut replicas =
             view.nodes().filter(|(_, node)| node.role() == replica_of_master).peekable();
         if replicas.peek().is_none() {
-            let mut decisions = self.decisions_of(master, end);
+            let mut decisions = self.notices_of(master, end);
             let promotion =
                 decisions.rfind(|(_, notice)| matches!(notice, Notice::Promoted { .. }));
             return Vec::from_iter(promotion.map(|(index, _)| index));
@@ -208,10 +218,10 @@ impl Explainer<'_> {
 
         let mut exits = Vec::new();
         for (replica, _) in replicas.filter(|(_, node)| !node.is_running()) {
-            let mut events = self.story.turns[..end].iter();
-            exits.extend(
-                events.rposition(|event| event.act.ends() && event.act.node() == Some(replica)),
-            );
+            let mut events = self.trace.events[..end].iter();
+            exits.extend(events.rposition(|event| {
+                event.kind.is_crash_or_exit() && event.kind.node() == Some(replica)
+            }));
         }
         exits
     }
@@ -219,51 +229,55 @@ impl Explainer<'_> {
 
 /// Returns true if an event puts `cause` in the way of the clients of `node`.
 fn causes_obstacle(
-    event: &StoryEvent,
+    event: &TraceEvent,
     cause: UnavailableCause,
     node: NodeNo,
     period: &OutagePeriod,
 ) -> bool {
     let client_paths = [(Site::Clients, Site::Node(node)), (Site::Node(node), Site::Clients)];
-    match (cause, &event.act) {
-        (UnavailableCause::StaleAddress, Act::Fault(Fault::Move(moved, _))) => *moved == node,
-        (UnavailableCause::Suspended, Act::Fault(Fault::Pause(paused))) => *paused == node,
-        (UnavailableCause::Pause(PauseReason::Shutdown), Act::Fault(Fault::Terminate(stopped))) => {
-            *stopped == node
-        }
-        (UnavailableCause::Unreachable, Act::Fault(Fault::Partition(_) | Fault::Cut(_)))
+    match (cause, &event.kind) {
+        (UnavailableCause::StaleAddress, EventKind::Fault(Fault::Move(moved, _))) => *moved == node,
+        (UnavailableCause::Suspended, EventKind::Fault(Fault::Pause(paused))) => *paused == node,
+        (
+            UnavailableCause::Pause(PauseReason::Shutdown),
+            EventKind::Fault(Fault::Terminate(stopped)),
+        ) => *stopped == node,
+        (UnavailableCause::Unreachable, EventKind::Fault(Fault::Partition(_) | Fault::Cut(_)))
             if event.at == period.from =>
         {
             true
         }
-        (UnavailableCause::Unreachable, Act::Fault(Fault::Cut(paths))) => {
+        (UnavailableCause::Unreachable, EventKind::Fault(Fault::Cut(paths))) => {
             client_paths.iter().any(|path| paths.contains(path))
         }
-        (UnavailableCause::Unreachable, &Act::Fault(Fault::Loss(from, to, _))) => {
+        (UnavailableCause::Unreachable, &EventKind::Fault(Fault::Loss(from, to, _))) => {
             client_paths.contains(&(from, to))
         }
         (
             UnavailableCause::RedirectLoop,
-            Act::Notice(_, Notice::AdminCommandReceived(AdminCommand::Migrate(slot))),
+            EventKind::Notice(_, Notice::AdminCommandReceived(AdminCommand::Migrate(slot))),
         ) => *slot == period.first,
 
         // The remaining obstacles arise on the node itself.
-        (_, act) if act.node() != Some(node) => false,
-        (UnavailableCause::Stopped, act) => act.ends(),
-        (UnavailableCause::Blocked, Act::Notice(_, Notice::DebugSleep(span))) => {
+        (_, kind) if kind.node() != Some(node) => false,
+        (UnavailableCause::Stopped, kind) => kind.is_crash_or_exit(),
+        (UnavailableCause::Blocked, EventKind::Notice(_, Notice::DebugSleep(span))) => {
             event.at + *span > period.from
         }
-        (UnavailableCause::Loading | UnavailableCause::ClusterDown(_), Act::Started(..))
-        | (UnavailableCause::ClusterDown(_), Act::Notice(_, Notice::State { ok: false, .. }))
+        (UnavailableCause::Loading | UnavailableCause::ClusterDown(_), EventKind::Started(..))
+        | (
+            UnavailableCause::ClusterDown(_),
+            EventKind::Notice(_, Notice::State { ok: false, .. }),
+        )
         | (
             UnavailableCause::Pause(PauseReason::Failover),
-            Act::Notice(_, Notice::WritesPaused(_)),
+            EventKind::Notice(_, Notice::WritesPaused(_)),
         ) => true,
         _ => false,
     }
 }
 
-fn of_slot(downtime: &Downtime, slot: Slot) -> Downtime {
+fn slot_downtime(downtime: &Downtime, slot: Slot) -> Downtime {
     let mut periods = downtime.periods().to_vec();
     periods.retain(|period| (period.first..=period.last).contains(&slot));
     for period in &mut periods {

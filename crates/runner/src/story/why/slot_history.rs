@@ -2,7 +2,7 @@
 
 use crate::story::why::Explainer;
 use crate::story::why::views::ViewEvidence;
-use crate::story::{Act, StoryEvent};
+use crate::story::{EventKind, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_engine::world::view::NodeView;
@@ -22,16 +22,16 @@ impl Explainer<'_> {
         observers: &[NodeNo],
         end: usize,
     ) -> ViewEvidence {
-        let begin = self.hindsight.first_action.min(end);
+        let begin = self.annotations.first_action.min(end);
         let mut view = self.view_before(begin);
         let mut evidence = ViewEvidence::default();
 
         // A view is only consistent between simulation events.
         for batch in
-            self.story.turns[begin..end].chunk_by(|a, b| a.event == b.event && a.at == b.at)
+            self.trace.events[begin..end].chunk_by(|a, b| a.event == b.event && a.at == b.at)
         {
             for event in batch {
-                event.act.apply_except_reports(&mut view);
+                event.kind.apply_except_reports(&mut view);
             }
             for event in batch {
                 if let Some(text) = self.slot_change(&view, event, slot, observers) {
@@ -55,12 +55,12 @@ impl Explainer<'_> {
     fn slot_change(
         &self,
         view: &View,
-        event: &StoryEvent,
+        event: &TraceEvent,
         slot: Slot,
         observers: &[NodeNo],
     ) -> Option<String> {
-        let Act::Notice(node, notice) = event.act else { return None };
-        let name = self.names.of_node(node);
+        let EventKind::Notice(node, notice) = event.kind else { return None };
+        let name = self.names.name(node);
         if notice == Notice::AdminCommandSucceeded(AdminCommand::Import(slot)) {
             return Some(format!("{name} marks slot {slot} as importing"));
         }
@@ -84,17 +84,17 @@ impl Explainer<'_> {
                 node_view.config_epoch_of(owner)
             ),
         };
-        if event.is_found {
+        if event.is_loaded_state {
             text += " as it starts";
-        } else if let Some(sender) = event.heard_from {
-            text += &format!(", on a message from {}", self.names.of_node(sender));
+        } else if let Some(sender) = event.sender {
+            text += &format!(", on a message from {}", self.names.name(sender));
         }
         Some(text)
     }
 
     /// Describes the owner of `slot` in the view of `observer`, and whether that owner disagrees.
     fn listed_owner(&self, view: &View, observer: NodeNo, slot: Slot) -> String {
-        let name = self.names.of_node(observer);
+        let name = self.names.name(observer);
         let node_view = view.node(observer);
         let Some(owner) = node_view.slots().owner(slot) else {
             return format!("{name} lists no owner for slot {slot}");
@@ -126,7 +126,7 @@ impl Explainer<'_> {
     fn claims_on(&self, view: &View, slot: Slot, observers: &[NodeNo]) -> Vec<String> {
         let mut notes = Vec::new();
         for (claimant, node_view) in view.nodes().filter(|(_, node_view)| claims(node_view, slot)) {
-            let name = self.names.of_node(claimant);
+            let name = self.names.name(claimant);
             let epoch = node_view.config_epoch();
             if !node_view.is_responsive() {
                 notes.push(format!(
@@ -138,10 +138,10 @@ impl Explainer<'_> {
 
             let mut note = format!("{name} claims slot {slot} with config epoch {epoch}");
             for &observer in observers.iter().filter(|&&observer| observer != claimant) {
-                if let Some(doubt) =
-                    node_view.id().and_then(|id| describe_doubt(view.node(observer), id))
+                if let Some(uncertainty) =
+                    node_view.id().and_then(|id| describe_uncertainty(view.node(observer), id))
                 {
-                    note += &format!("; {} {doubt}", self.names.of_node(observer));
+                    note += &format!("; {} {uncertainty}", self.names.name(observer));
                 }
             }
             notes.push(note);
@@ -159,7 +159,7 @@ fn claims(view: &NodeView, slot: Slot) -> bool {
 }
 
 /// Describes how `observer` sees a claimant, unless it sees a healthy peer.
-fn describe_doubt(observer: &NodeView, claimant: NodeIx) -> Option<&'static str> {
+fn describe_uncertainty(observer: &NodeView, claimant: NodeIx) -> Option<&'static str> {
     if !observer.knows(claimant) {
         Some("does not know that node")
     } else if observer.marks_failed(claimant) {

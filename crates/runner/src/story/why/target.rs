@@ -3,7 +3,7 @@
 
 use crate::story::why::subject::Subject;
 use crate::story::why::{Explainer, MAX_SUGGESTIONS};
-use crate::story::{Act, Story, StoryEvent};
+use crate::story::{EventKind, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
@@ -27,20 +27,20 @@ pub(super) struct ConditionInterval {
 }
 
 impl ConditionInterval {
-    pub(super) fn lasts_at(&self, at: Time) -> bool {
+    pub(super) fn contains(&self, at: Time) -> bool {
         self.from <= at && self.to.is_none_or(|to| at < to)
     }
 }
 
 /// Splits a run into the intervals in which the watched condition was true or false.
-pub(super) fn intervals(story: &Story<'_>) -> Vec<ConditionInterval> {
-    let mut intervals = Vec::with_capacity(story.changes.len());
-    for (index, change) in story.changes.iter().enumerate() {
+pub(super) fn intervals(trace: &Trace<'_>) -> Vec<ConditionInterval> {
+    let mut intervals = Vec::with_capacity(trace.condition_changes.len());
+    for (index, change) in trace.condition_changes.iter().enumerate() {
         intervals.push(ConditionInterval {
             holds: change.holds,
             from: change.at,
-            to: story.changes.get(index + 1).map(|next| next.at),
-            events_before: if index == 0 { None } else { Some(change.turns) },
+            to: trace.condition_changes.get(index + 1).map(|next| next.at),
+            events_before: if index == 0 { None } else { Some(change.event_count) },
         });
     }
     intervals
@@ -53,13 +53,13 @@ pub(super) fn triggering_event(
     interval: &ConditionInterval,
     events_before: usize,
 ) -> Option<usize> {
-    let story = explainer.story;
-    let events = &story.turns;
+    let trace = explainer.trace;
+    let events = &trace.events;
     let is_relevant = |&index: &usize| match subject {
         Subject::Condition(condition) => {
-            could_cause(story, condition, interval.holds, &events[index])
+            could_cause(trace, condition, interval.holds, &events[index])
         }
-        Subject::Reply(inquiry) => explainer.may_change(inquiry, index),
+        Subject::Reply(query) => explainer.may_change(query, index),
     };
 
     // Prefer the latest relevant event at the very moment of the change.
@@ -70,7 +70,7 @@ pub(super) fn triggering_event(
     }
 
     // A process that starts or ends changes its whole view without a notice.
-    if let Some(trigger) = simultaneous.find(|&index| events[index].act.ends_or_begins()) {
+    if let Some(trigger) = simultaneous.find(|&index| events[index].kind.is_start_or_exit()) {
         return Some(trigger);
     }
 
@@ -91,70 +91,77 @@ pub(super) fn triggering_event(
 }
 
 /// Returns true if an event could have changed the condition's value to `holds`.
-fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &StoryEvent) -> bool {
-    match (condition, &event.act) {
+fn could_cause(trace: &Trace<'_>, condition: &Condition, holds: bool, event: &TraceEvent) -> bool {
+    match (condition, &event.kind) {
         // Compound conditions.
-        (Condition::Not(inner), _) => could_cause(story, inner, !holds, event),
+        (Condition::Not(inner), _) => could_cause(trace, inner, !holds, event),
         (Condition::EachRunning(per_node) | Condition::Each(per_node), _) => {
-            per_node.iter().any(|(_, inner)| could_cause(story, inner, holds, event))
+            per_node.iter().any(|(_, inner)| could_cause(trace, inner, holds, event))
         }
         (Condition::All(parts), _) => {
-            parts.iter().any(|part| could_cause(story, part, holds, event))
+            parts.iter().any(|part| could_cause(trace, part, holds, event))
         }
 
         // The state of a process or of the cluster.
-        (Condition::Running(node, expects_running), act) => match act {
-            Act::Started(actor, _) | Act::Fault(Fault::Resume(actor)) => {
+        (Condition::Running(node, expects_running), kind) => match kind {
+            EventKind::Started(actor, _) | EventKind::Fault(Fault::Resume(actor)) => {
                 actor == node && *expects_running == holds
             }
-            Act::Notice(actor, Notice::Serving) => actor == node && *expects_running == holds,
-            Act::Crashed(stopped) | Act::Ended(stopped, _) | Act::Fault(Fault::Pause(stopped)) => {
+            EventKind::Notice(actor, Notice::Serving) => actor == node && *expects_running == holds,
+            EventKind::Crashed(stopped)
+            | EventKind::Exited(stopped, _)
+            | EventKind::Fault(Fault::Pause(stopped)) => {
                 stopped == node && *expects_running != holds
             }
             _ => false,
         },
-        (Condition::State(node, _), Act::Ended(stopped, _) | Act::Crashed(stopped)) => {
-            !holds && stopped == node
-        }
-        (Condition::State(node, state), Act::Notice(actor, Notice::State { ok, .. })) => {
+        (
+            Condition::State(node, _),
+            EventKind::Exited(stopped, _) | EventKind::Crashed(stopped),
+        ) => !holds && stopped == node,
+        (Condition::State(node, state), EventKind::Notice(actor, Notice::State { ok, .. })) => {
             let is_in_state = *ok == (*state == ClusterInfoState::Ok);
             actor == node && is_in_state == holds
         }
-        (Condition::Cluster(state), Act::Notice(_, Notice::State { ok, .. })) => {
+        (Condition::Cluster(state), EventKind::Notice(_, Notice::State { ok, .. })) => {
             let is_in_state = *ok == (*state == ClusterInfoState::Ok);
             is_in_state == holds
         }
-        (Condition::Healthy | Condition::Served, act) => match act {
-            Act::Notice(_, Notice::State { ok, .. }) => *ok == holds,
-            Act::Notice(_, Notice::Slots { .. }) | Act::Fault(_) => true,
-            Act::Notice(_, Notice::Serving) => holds,
-            Act::Crashed(_) | Act::Ended(..) => !holds,
+        (Condition::Healthy | Condition::Served, kind) => match kind {
+            EventKind::Notice(_, Notice::State { ok, .. }) => *ok == holds,
+            EventKind::Notice(_, Notice::Slots { .. }) | EventKind::Fault(_) => true,
+            EventKind::Notice(_, Notice::Serving) => holds,
+            EventKind::Crashed(_) | EventKind::Exited(..) => !holds,
             _ => false,
         },
 
         // One node's view, which only its own notices change.
-        (Condition::PeerStatus(observer, peer, status), Act::Notice(actor, notice)) => {
+        (Condition::PeerStatus(observer, peer, status), EventKind::Notice(actor, notice)) => {
             actor == observer
-                && affected_peer(story, *observer, *notice, status, holds) == Some(*peer)
+                && affected_peer(trace, *observer, *notice, status, holds) == Some(*peer)
         }
-        (Condition::KnownNodes(node, _), Act::Notice(actor, notice)) => {
+        (Condition::KnownNodes(node, _), EventKind::Notice(actor, notice)) => {
             actor == node && changes_membership(*notice)
         }
-        (Condition::Field(node, field, ..), Act::Notice(actor, notice)) => {
+        (Condition::Field(node, field, ..), EventKind::Notice(actor, notice)) => {
             actor == node && changes_info_field(*notice, field.0.as_str())
         }
-        (Condition::SlotCount(node, ..), Act::Notice(actor, Notice::Slots { .. })) => actor == node,
+        (Condition::SlotCount(node, ..), EventKind::Notice(actor, Notice::Slots { .. })) => {
+            actor == node
+        }
 
         // Slots, epochs and data.
-        (Condition::RangeOwner(from, to, _), Act::Notice(_, Notice::Slots { first, last, .. })) => {
-            first <= to && from <= last
-        }
-        (Condition::SlotOwner(slot, _), Act::Notice(_, Notice::Slots { first, last, .. })) => {
-            (first..=last).contains(&slot)
-        }
-        (Condition::NodesAgree, Act::Notice(_, Notice::Slots { .. })) => true,
-        (Condition::EpochsDiffer, Act::Notice(_, Notice::ConfigEpoch { .. })) => true,
-        (Condition::Key(..) | Condition::Output(_), Act::Typed(_)) => true,
+        (
+            Condition::RangeOwner(from, to, _),
+            EventKind::Notice(_, Notice::Slots { first, last, .. }),
+        ) => first <= to && from <= last,
+        (
+            Condition::SlotOwner(slot, _),
+            EventKind::Notice(_, Notice::Slots { first, last, .. }),
+        ) => (first..=last).contains(&slot),
+        (Condition::NodesAgree, EventKind::Notice(_, Notice::Slots { .. })) => true,
+        (Condition::EpochsDiffer, EventKind::Notice(_, Notice::ConfigEpoch { .. })) => true,
+        (Condition::Key(..) | Condition::Output(_), EventKind::Input(_)) => true,
         _ => false,
     }
 }
@@ -162,7 +169,7 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
 /// Returns the peer that may have gained `status` through a notice of `observer`, or lost it if
 /// `gained` is false.
 fn affected_peer(
-    story: &Story<'_>,
+    trace: &Trace<'_>,
     observer: NodeNo,
     notice: Notice,
     status: &PeerStatus,
@@ -194,7 +201,7 @@ fn affected_peer(
         (_, Forgotten(peer)) if gained == (*status == PeerStatus::Unknown) => peer,
         _ => return None,
     };
-    story.node(id)
+    trace.node(id)
 }
 
 fn changes_membership(notice: Notice) -> bool {
@@ -220,10 +227,14 @@ fn changes_info_field(notice: Notice, field: &str) -> bool {
 }
 
 /// Returns the events that kept a condition false before `until`.
-pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Time) -> Vec<usize> {
+pub(super) fn blocking_events(
+    explainer: &Explainer<'_>,
+    subject: &Subject,
+    until: Time,
+) -> Vec<usize> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
-    let end = explainer.story.turns.partition_point(|event| event.at < until);
-    let earlier = &explainer.story.turns[..end];
+    let end = explainer.trace.events.partition_point(|event| event.at < until);
+    let earlier = &explainer.trace.events[..end];
 
     match *condition {
         Condition::State(node, ClusterInfoState::Ok) => {
@@ -246,39 +257,39 @@ pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Tim
 
 /// Returns the index of the last matching notice.
 pub(super) fn last_notice(
-    events: &[StoryEvent],
+    events: &[TraceEvent],
     is_match: impl Fn(NodeNo, Notice) -> bool,
 ) -> Option<usize> {
-    events.iter().rposition(|event| match event.act {
-        Act::Notice(node, notice) => is_match(node, notice),
+    events.iter().rposition(|event| match event.kind {
+        EventKind::Notice(node, notice) => is_match(node, notice),
         _ => false,
     })
 }
 
 /// Returns the index of a node's last exit, unless it has started again since.
-fn final_exit(events: &[StoryEvent], node: NodeNo) -> Option<usize> {
+fn final_exit(events: &[TraceEvent], node: NodeNo) -> Option<usize> {
     let last = events
         .iter()
-        .rposition(|event| event.act.node() == Some(node) && event.act.ends_or_begins())?;
-    if matches!(events[last].act, Act::Started(..)) { None } else { Some(last) }
+        .rposition(|event| event.kind.node() == Some(node) && event.kind.is_start_or_exit())?;
+    if matches!(events[last].kind, EventKind::Started(..)) { None } else { Some(last) }
 }
 
 /// Suggests similar conditions that were true at some point in the run.
-pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<String> {
+pub(super) fn similar_conditions(explainer: &Explainer<'_>, subject: &Subject) -> Vec<String> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
-    let story = explainer.story;
-    let name = |node| explainer.names.of_node(node);
+    let trace = explainer.trace;
+    let name = |node| explainer.names.name(node);
 
     // Each notice of the kind that the question is about yields a suggestion.
     let mut suggestions: Vec<String> = Vec::new();
-    for event in story.turns.iter().filter(|event| !event.is_found) {
-        let Act::Notice(node, notice) = event.act else { continue };
+    for event in trace.events.iter().filter(|event| !event.is_loaded_state) {
+        let EventKind::Notice(node, notice) = event.kind else { continue };
         let text = match (condition, notice) {
             (Condition::PeerStatus(_, _, PeerStatus::Fail), Notice::Fail { peer: about, .. }) => {
-                story.node(about).map(|peer| format!("`{} sees {} fail`", name(node), name(peer)))
+                trace.node(about).map(|peer| format!("`{} sees {} fail`", name(node), name(peer)))
             }
             (Condition::PeerStatus(_, _, PeerStatus::Pfail), Notice::Pfail { peer: about, .. }) => {
-                story.node(about).map(|peer| format!("`{} sees {} pfail`", name(node), name(peer)))
+                trace.node(about).map(|peer| format!("`{} sees {} pfail`", name(node), name(peer)))
             }
             (Condition::PeerStatus(_, _, PeerStatus::Master), Notice::Promoted { .. }) => {
                 Some(format!("`{0} sees {0} master`", name(node)))

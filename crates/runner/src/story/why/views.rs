@@ -1,8 +1,8 @@
 //! Explains a violation by the views of the nodes involved, and the events that set those views.
 
 use crate::story::narration::duration;
-use crate::story::why::{Explainer, Reason};
-use crate::story::{Act, StoryEvent};
+use crate::story::why::{ChainStep, Explainer};
+use crate::story::{EventKind, TraceEvent};
 use sim_engine::invariants::{Violation, ViolationKind};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
@@ -17,7 +17,7 @@ pub(super) struct ViewEvidence {
     /// Statements about the moment of the violation.
     pub(super) notes: Vec<String>,
     /// The events that led to it, in chronological order.
-    pub(super) rows: Vec<Reason>,
+    pub(super) rows: Vec<ChainStep>,
 }
 
 impl ViewEvidence {
@@ -25,16 +25,16 @@ impl ViewEvidence {
         ViewEvidence { notes: vec![note], rows: Vec::new() }
     }
 
-    pub(super) fn add_row(&mut self, event: &StoryEvent, text: String) {
+    pub(super) fn add_row(&mut self, event: &TraceEvent, text: String) {
         let position = self.rows.partition_point(|row| row.at <= event.at);
-        let row = Reason { at: event.at, until: event.at, text, after: Vec::new() };
+        let row = ChainStep { at: event.at, until: event.at, text, causes: Vec::new() };
         self.rows.insert(position, row);
     }
 }
 
 impl Explainer<'_> {
     /// Returns the facts that explain a violation, or `None` if the views do not explain it.
-    pub(super) fn evidence_in_views(&self, violation: &Violation) -> Option<ViewEvidence> {
+    pub(super) fn view_evidence(&self, violation: &Violation) -> Option<ViewEvidence> {
         use ViolationKind as Kind;
 
         let kind = violation.kind;
@@ -80,9 +80,9 @@ impl Explainer<'_> {
         node: NodeNo,
         end: usize,
         matches: impl Fn(Notice) -> bool,
-    ) -> Option<&StoryEvent> {
-        let (index, _) = self.decisions_of(node, end).rfind(|&(_, notice)| matches(notice))?;
-        Some(&self.story.turns[index])
+    ) -> Option<&TraceEvent> {
+        let (index, _) = self.notices_of(node, end).rfind(|&(_, notice)| matches(notice))?;
+        Some(&self.trace.events[index])
     }
 
     /// Describes the slot that `node` reassigned to a claimant without a higher config epoch.
@@ -93,17 +93,17 @@ impl Explainer<'_> {
         node: NodeNo,
     ) -> Option<ViewEvidence> {
         let batch_start =
-            self.story.turns.iter().position(|event| event.event == violation.event)?;
+            self.trace.events.iter().position(|event| event.event == violation.event)?;
         let old_view = self.view_before(batch_start);
-        let batch = self.story.turns[batch_start..]
+        let batch = self.trace.events[batch_start..]
             .iter()
             .take_while(|event| event.event == violation.event);
 
         for event in batch {
-            let Act::Notice(
+            let EventKind::Notice(
                 actor,
                 Notice::Slots { first: slot, from: Some(from), to: Some(to), .. },
-            ) = event.act
+            ) = event.kind
             else {
                 continue;
             };
@@ -113,7 +113,7 @@ impl Explainer<'_> {
                 return Some(ViewEvidence::from_note(format!(
                     "{} reassigns slot {slot} from {} (config epoch {old_epoch}) to {} (config \
                      epoch {new_epoch})",
-                    self.names.of_node(node),
+                    self.names.name(node),
                     self.name_of(from),
                     self.name_of(to)
                 )));
@@ -134,7 +134,7 @@ impl Explainer<'_> {
         let names: Vec<&str> = masters.iter().map(|&master| self.name_of(master)).collect();
         let mut note = format!(
             "{} lists {} with slots",
-            self.names.of_node(node),
+            self.names.name(node),
             plural(masters.len(), "master")
         );
         if !names.is_empty() {
@@ -154,21 +154,21 @@ impl Explainer<'_> {
         node: NodeNo,
         end: usize,
     ) -> Option<ViewEvidence> {
-        if self.story.turns.first().is_none_or(|first| violation.at < first.at) {
+        if self.trace.events.first().is_none_or(|first| violation.at < first.at) {
             let note = "the delay is cut short while the cluster first starts, before the script";
             return Some(ViewEvidence::from_note(note.to_owned()));
         }
 
         let is_startup_delay = violation.kind == ViolationKind::ServedEarlyAfterStart;
-        let delay_start = self.story.turns[..end].iter().rfind(|event| match event.act {
-            Act::Started(started, _) => is_startup_delay && started == node,
-            Act::Notice(actor, Notice::State { ok: false, .. }) => {
+        let delay_start = self.trace.events[..end].iter().rfind(|event| match event.kind {
+            EventKind::Started(started, _) => is_startup_delay && started == node,
+            EventKind::Notice(actor, Notice::State { ok: false, .. }) => {
                 !is_startup_delay && actor == node
             }
             _ => false,
         })?;
 
-        let name = self.names.of_node(node);
+        let name = self.names.name(node);
         let waited = duration(violation.at.since(delay_start.at));
         let note = if is_startup_delay {
             format!("{name} serves clients {waited} after it started, without the startup delay")
@@ -187,15 +187,15 @@ impl Explainer<'_> {
         let followed = view.named(followed_id)?;
         let NodeRole::Replica(Some(master_id)) = view.node(followed).role() else { return None };
 
-        let name = self.names.of_node(replica);
-        let followed_name = self.names.of_node(followed);
-        let belief = if view.node(replica).role_of(followed_id) == NodeRole::Master {
+        let name = self.names.name(replica);
+        let followed_name = self.names.name(followed);
+        let view_text = if view.node(replica).role_of(followed_id) == NodeRole::Master {
             "still lists it as a master"
         } else {
             "lists it as a replica, but does not switch"
         };
         let mut evidence = ViewEvidence::from_note(format!(
-            "{name} follows {followed_name}, which is a replica of {}; {name} {belief}",
+            "{name} follows {followed_name}, which is a replica of {}; {name} {view_text}",
             self.name_of(master_id)
         ));
 
@@ -203,7 +203,7 @@ impl Explainer<'_> {
             let change =
                 Notice::Role { node: view.node(node).id()?, role: NodeRole::Replica(Some(master)) };
             if let Some(event) = self.last_notice(node, end, |notice| notice == change) {
-                let node = self.names.of_node(node);
+                let node = self.names.name(node);
                 evidence.add_row(
                     event,
                     format!("{node} becomes a replica of {}", self.name_of(master)),
@@ -225,40 +225,40 @@ impl Explainer<'_> {
         other: NodeNo,
         end: usize,
     ) -> Option<ViewEvidence> {
-        // `stranger` knows `unaware`, but is missing from its node table.
-        let (stranger, unaware) =
+        // `unknown_node` knows `unaware`, but is missing from its node table.
+        let (unknown_node, unaware) =
             if view.node(one).knows(view.node(other).id()?) { (one, other) } else { (other, one) };
-        let stranger_id = view.node(stranger).id()?;
+        let unknown_id = view.node(unknown_node).id()?;
         let unaware_id = view.node(unaware).id()?;
-        let stranger_name = self.names.of_node(stranger);
-        let unaware_name = self.names.of_node(unaware);
+        let unknown_name = self.names.name(unknown_node);
+        let unaware_name = self.names.name(unaware);
 
         let added =
-            self.last_notice(unaware, end, |notice| notice == Notice::NodeAdded(stranger_id));
+            self.last_notice(unaware, end, |notice| notice == Notice::NodeAdded(unknown_id));
         let was_known = added.is_some()
             || self
-                .view_before(self.hindsight.first_action.min(end))
+                .view_before(self.annotations.first_action.min(end))
                 .node(unaware)
-                .knows(stranger_id);
+                .knows(unknown_id);
         let state = if was_known { "no longer lists" } else { "has never added" };
         let mut evidence = ViewEvidence::from_note(format!(
-            "{stranger_name} knows {unaware_name}, but {unaware_name} {state} the current ID of {stranger_name}"
+            "{unknown_name} knows {unaware_name}, but {unaware_name} {state} the current ID of {unknown_name}"
         ));
 
         let mut peers = view.node(unaware).known().filter_map(|peer| view.named(peer));
-        if !peers.any(|peer| view.node(peer).knows(stranger_id)) {
+        if !peers.any(|peer| view.node(peer).knows(unknown_id)) {
             evidence.notes.push(format!(
                 "no peer of {unaware_name} knows that ID, so gossip cannot introduce it"
             ));
         }
 
         if let Some(event) = added {
-            evidence.add_row(event, format!("{unaware_name} discovers {stranger_name}"));
+            evidence.add_row(event, format!("{unaware_name} discovers {unknown_name}"));
         }
         if let Some(event) =
-            self.last_notice(stranger, end, |notice| notice == Notice::NodeAdded(unaware_id))
+            self.last_notice(unknown_node, end, |notice| notice == Notice::NodeAdded(unaware_id))
         {
-            evidence.add_row(event, format!("{stranger_name} discovers {unaware_name}"));
+            evidence.add_row(event, format!("{unknown_name} discovers {unaware_name}"));
         }
         Some(evidence)
     }
@@ -278,8 +278,8 @@ impl Explainer<'_> {
             |notice| matches!(notice, Notice::AddressLost { peer, .. } if peer == master_id),
         )?;
 
-        let replica = self.names.of_node(replica);
-        let master = self.names.of_node(master);
+        let replica = self.names.name(replica);
+        let master = self.names.name(master);
         let mut evidence = ViewEvidence::default();
         evidence.add_row(
             event,

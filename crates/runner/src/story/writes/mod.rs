@@ -9,6 +9,6 @@ mod layout;
 mod read_back;
 mod script;
 
-pub use ancestry::{AppliedWrite, HistoryFork, HistoryNo, HistoryTree, WriteFate};
+pub use ancestry::{AppliedWrite, HistoryFork, HistoryId, HistoryTree, WriteStatus};
 pub use layout::ShardLayout;
-pub(super) use script::{LostStep, ScriptWrites, WriteLog};
+pub(super) use script::{LostScriptWrite, ScriptWrites, WriteLog};

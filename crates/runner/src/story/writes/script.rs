@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::story::clients::{ClientLoss, ClientTraffic};
 use crate::story::writes::read_back::WrittenValues;
-use crate::story::writes::{AppliedWrite, HistoryTree, ShardLayout, WriteFate};
+use crate::story::writes::{AppliedWrite, HistoryTree, ShardLayout, WriteStatus};
 use sim_engine::network::{ClientNo, NodeNo};
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::traffic::TrafficRecord;
@@ -20,7 +20,7 @@ use sim_store::slot::Slot;
 use sim_store::time::Time;
 
 /// A command is quoted up to this many characters.
-const QUOTED_MAX: usize = 40;
+const QUOTED_CHARS_MAX: usize = 40;
 /// A longer value is not kept for the comparison at the end of the run.
 const VALUE_MAX: usize = 256;
 
@@ -31,21 +31,21 @@ pub(in crate::story) struct ScriptWrites {
     /// The writes that are known to have survived.
     pub(in crate::story) kept: usize,
     /// In the order in which they were sent.
-    pub(in crate::story) lost: Vec<LostStep>,
-    pub(in crate::story) undecided: Vec<UndecidedStep>,
+    pub(in crate::story) lost: Vec<LostScriptWrite>,
+    pub(in crate::story) undecided: Vec<UndecidedWrite>,
     /// True after a write without a key, such as FLUSHALL, whose fate is not followed.
     pub(in crate::story) is_incomplete: bool,
 }
 
 /// A write that may or may not have survived.
 #[derive(Debug)]
-pub(in crate::story) struct UndecidedStep {
+pub(in crate::story) struct UndecidedWrite {
     pub(in crate::story) text: String,
     pub(in crate::story) keys: Vec<Vec<u8>>,
 }
 
 #[derive(Debug)]
-pub(in crate::story) struct LostStep {
+pub(in crate::story) struct LostScriptWrite {
     /// The command with its arguments, which may be shortened.
     pub(in crate::story) text: String,
     name: &'static str,
@@ -60,7 +60,7 @@ pub(in crate::story) struct LostStep {
 #[derive(Debug, Default)]
 pub(in crate::story) struct WriteLog {
     histories: HistoryTree,
-    connections: BTreeMap<ClientNo, Connection>,
+    connections: BTreeMap<ClientNo, ScriptConnection>,
     writes: Vec<SentWrite>,
     values: WrittenValues,
     /// The servers that are not in cluster mode. Their keys belong to no slot owner.
@@ -72,18 +72,18 @@ pub(in crate::story) struct WriteLog {
 type WriteIndices = Vec<usize>;
 
 #[derive(Debug, Default)]
-struct SentCommand {
+struct SentScriptCommand {
     writes: WriteIndices,
     /// The key of a read, if the script has written to it.
     read_key: Option<Vec<u8>>,
 }
 
 #[derive(Debug, Default)]
-struct Connection {
-    unanswered: VecDeque<SentCommand>,
+struct ScriptConnection {
+    unanswered: VecDeque<SentScriptCommand>,
     /// The messages on their way to the client, each with the command that it answers, and the
     /// time and node of the answer.
-    in_flight: VecDeque<(SentCommand, Time, NodeNo)>,
+    in_flight: VecDeque<(SentScriptCommand, Time, NodeNo)>,
     /// The writes since MULTI.
     transaction: Option<WriteIndices>,
 }
@@ -109,8 +109,8 @@ enum KeyState {
 }
 
 impl WriteLog {
-    pub(in crate::story) fn absorb(&mut self, at: Time, payload: &RecordPayload<'_>) {
-        self.histories.absorb(at, payload);
+    pub(in crate::story) fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
+        self.histories.record(at, payload);
         match *payload {
             RecordPayload::Traffic(traffic) => self.record_traffic(at, traffic),
             RecordPayload::Started { node, mode: Mode::Standalone, .. } => {
@@ -131,7 +131,7 @@ impl WriteLog {
     fn record_traffic(&mut self, at: Time, record: TrafficRecord<'_>) {
         match record {
             TrafficRecord::Opened { client, owner: Some(ClientOwner::Cli(_)) | None, .. } => {
-                self.connections.insert(client, Connection::default());
+                self.connections.insert(client, ScriptConnection::default());
             }
             TrafficRecord::Opened { client, .. } | TrafficRecord::Closed(client) => {
                 self.connections.remove(&client);
@@ -191,7 +191,7 @@ impl WriteLog {
             },
         }
         let read_key = read_key.map(<[u8]>::to_vec);
-        connection.unanswered.push_back(SentCommand { writes: indices, read_key });
+        connection.unanswered.push_back(SentScriptCommand { writes: indices, read_key });
     }
 
     fn record_reply(&mut self, at: Time, client: ClientNo, event: &ClientEvent) {
@@ -210,7 +210,7 @@ impl WriteLog {
             for index in self.values.found_in(key, reply) {
                 let write = &mut self.writes[index];
                 write.read_back = write.applied.and_then(|applied| {
-                    self.histories.place_of_read(applied, Slot::of_key(key), answered_at, node)
+                    self.histories.position_of_read(applied, Slot::of_key(key), answered_at, node)
                 });
             }
         }
@@ -246,37 +246,37 @@ impl WriteLog {
             let is_rolled_back = index == value.last_write
                 && write.result.is_some()
                 && value
-                    .shown
+                    .last_visible_write
                     .is_some_and(|shown| shown < index && self.writes[shown].sets_string());
 
-            let fork = match self.fate_of(applied, write.read_back, slot, &layout) {
-                WriteFate::Lost(fork) => fork,
-                WriteFate::Kept if !is_rolled_back => {
+            let fork = match self.write_status(applied, write.read_back, slot, &layout) {
+                WriteStatus::Lost(fork) => fork,
+                WriteStatus::Kept if !is_rolled_back => {
                     outcome.kept += 1;
                     continue;
                 }
 
                 // A migration or a power loss hides the history, so the final value decides. The
                 // fate of a write that a later one has replaced makes no difference.
-                WriteFate::Unknown if value.shown >= Some(index) => {
-                    outcome.kept += usize::from(value.shown == Some(index));
+                WriteStatus::Unknown if value.last_visible_write >= Some(index) => {
+                    outcome.kept += usize::from(value.last_visible_write == Some(index));
                     continue;
                 }
                 _ if is_rolled_back && !self.has_keyless_write => {
-                    self.histories.doubtful_restart(applied, owner)
+                    self.histories.possibly_lossy_restart(applied, owner)
                 }
                 _ => {
                     let (text, keys) = (write.text.clone(), write.keys.clone());
-                    outcome.undecided.push(UndecidedStep { text, keys });
+                    outcome.undecided.push(UndecidedWrite { text, keys });
                     continue;
                 }
             };
-            outcome.lost.push(LostStep {
+            outcome.lost.push(LostScriptWrite {
                 text: write.text.clone(),
                 name: write.name,
                 keys: write.keys.clone(),
                 acknowledged: (acknowledged_at, applied.node),
-                cause: self.histories.cause(applied, fork, owner),
+                cause: self.histories.loss_cause(applied, fork, owner),
                 lost_at: fork.map(|fork| fork.at).filter(|&at| at >= applied.at),
             });
         }
@@ -284,18 +284,18 @@ impl WriteLog {
     }
 
     /// A read of the write's value settles the doubts about everything before the read.
-    fn fate_of(
+    fn write_status(
         &self,
         applied: AppliedWrite,
         read_back: Option<AppliedWrite>,
         slot: Slot,
         layout: &ShardLayout,
-    ) -> WriteFate {
-        let fate = self.histories.fate_of(applied, slot, layout);
-        let since_read = read_back.map(|place| self.histories.fate_of(place, slot, layout));
-        match (fate, since_read) {
-            (WriteFate::Unknown, Some(WriteFate::Kept)) => WriteFate::Kept,
-            _ => fate,
+    ) -> WriteStatus {
+        let status = self.histories.write_status(applied, slot, layout);
+        let since_read = read_back.map(|place| self.histories.write_status(place, slot, layout));
+        match (status, since_read) {
+            (WriteStatus::Unknown, Some(WriteStatus::Kept)) => WriteStatus::Kept,
+            _ => status,
         }
     }
 
@@ -310,7 +310,7 @@ impl WriteLog {
                 let value = values.entry(key).or_default();
                 value.last_write = index;
                 if owner.is_some_and(|server| write.is_visible_on(server, key)) {
-                    value.shown = Some(index);
+                    value.last_visible_write = Some(index);
                 }
             }
         }
@@ -323,7 +323,7 @@ impl WriteLog {
 struct FinalValue {
     last_write: usize,
     /// The last write whose result the key has at the end.
-    shown: Option<usize>,
+    last_visible_write: Option<usize>,
 }
 
 impl SentWrite {
@@ -345,7 +345,7 @@ impl SentWrite {
             _ => None,
         };
         Some(SentWrite {
-            text: quoted(args),
+            text: format_command(args),
             name,
             keys,
             result,
@@ -372,12 +372,12 @@ impl SentWrite {
 }
 
 /// Formats a command as it could be typed, with its name in uppercase.
-fn quoted(args: &[Vec<u8>]) -> String {
+fn format_command(args: &[Vec<u8>]) -> String {
     let mut text = String::from_utf8_lossy(&args[0]).to_uppercase();
     for word in &args[1..] {
         let word = quote_word(&String::from_utf8_lossy(&word[..word.len().min(VALUE_MAX)]));
         let word = Escaped(&word).to_string();
-        if text.len() + word.len() >= QUOTED_MAX {
+        if text.len() + word.len() >= QUOTED_CHARS_MAX {
             return text + " …";
         }
         text = format!("{text} {word}");
@@ -406,7 +406,8 @@ impl ScriptWrites {
             }
         }
 
-        traffic.undecided = self.undecided.iter().flat_map(|write| &write.keys).map(text).collect();
+        traffic.undecided_keys =
+            self.undecided.iter().flat_map(|write| &write.keys).map(text).collect();
         traffic
     }
 }

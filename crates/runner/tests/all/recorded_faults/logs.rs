@@ -62,9 +62,9 @@ impl Sink for LogCollector {
                 }
                 self.lines.push((record.at, line.text.clone()));
             }
-            RecordEvent::Step(text, took) => {
+            RecordEvent::Step(text, elapsed) => {
                 let word = text.split(' ').next().unwrap_or_default();
-                let began = Time(record.at.0 - took.time.0);
+                let began = Time(record.at.0 - elapsed.time.0);
                 if word == self.word {
                     self.fault.get_or_insert(began);
                 } else if self.fault.is_some() && ENDS.contains(&word) {

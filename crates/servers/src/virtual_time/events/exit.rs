@@ -5,7 +5,7 @@ use std::process::ExitStatus;
 use crate::virtual_time::events::BUG_REPORT_START;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Exit;
-use sim_runner::story::{AbortStatus, Act, Observation};
+use sim_runner::story::{AbortStatus, EventKind, Observation};
 
 const SIGSEGV: i32 = 11;
 /// The maximum number of lines taken from a bug report.
@@ -14,20 +14,20 @@ const REPORT_LINES_MAX: usize = 12;
 const TAIL_LINES: usize = 3;
 
 /// Returns the events for the exit of a process that wrote `log`.
-pub(super) fn acts(node: NodeNo, status: ExitStatus, log: &[String]) -> Vec<Act> {
+pub(super) fn acts(node: NodeNo, status: ExitStatus, log: &[String]) -> Vec<EventKind> {
     let (status, exit) = match status.code() {
-        Some(0) => return vec![Act::Ended(node, Some(Exit::Shutdown))],
+        Some(0) => return vec![EventKind::Exited(node, Some(Exit::Shutdown))],
         Some(code) => (AbortStatus::Code(code), Exit::Fatal),
         None => (AbortStatus::Signal(signal(status)), Exit::Crash),
     };
 
-    let mut acts = Vec::new();
+    let mut kinds = Vec::new();
     if status == AbortStatus::Signal(SIGSEGV) {
-        acts.push(Act::Crashed(node));
+        kinds.push(EventKind::Crashed(node));
     }
-    acts.push(Act::Ended(node, Some(exit)));
-    acts.push(Act::Observed(node, Observation::Aborted { status, log: excerpt(log) }));
-    acts
+    kinds.push(EventKind::Exited(node, Some(exit)));
+    kinds.push(EventKind::Observed(node, Observation::Aborted { status, log: excerpt(log) }));
+    kinds
 }
 
 #[cfg(unix)]

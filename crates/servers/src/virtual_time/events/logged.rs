@@ -6,7 +6,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole, VoteDenial};
 use sim_node::wire::packet::Epoch;
 use sim_runner::server_log::event::LogEvent;
-use sim_runner::story::{Act, Observation};
+use sim_runner::story::{EventKind, Observation};
 use sim_store::id::NodeId;
 use sim_store::rules::{Rule, majority};
 use sim_store::time::{Millis, Time};
@@ -18,7 +18,7 @@ impl<S: EventSink> TraceReader<'_, S> {
         match event {
             // Failure detection.
             LogEvent::QuorumReached(peer) => self.logged_quorum(at, node, peer),
-            LogEvent::FailReceived { from, about } => {
+            LogEvent::FailReceived { from, peer: about } => {
                 let evidence = FailEvidence::Message(self.ids.intern(from));
                 self.logged_fail(at, node, about, evidence);
             }
@@ -38,7 +38,7 @@ impl<S: EventSink> TraceReader<'_, S> {
                 self.notice(node, Notice::Election { epoch, rank: 0, delay: Millis(0), offset: 0 });
             }
             LogEvent::Vote { to, epoch } => self.logged_vote(node, to, epoch),
-            LogEvent::VoteDenied { to, why } => self.logged_denial(node, to, why),
+            LogEvent::VoteDenied { to, reason } => self.logged_denial(node, to, reason),
             LogEvent::FailoverRequested(replica) => {
                 let replica = self.ids.intern(replica);
                 self.notice(node, Notice::WritesPaused(replica));
@@ -48,11 +48,11 @@ impl<S: EventSink> TraceReader<'_, S> {
             // Servers repeat these lines, so only the first is reported.
             LogEvent::ElectionExpired if process.is_electing => {
                 process.is_electing = false;
-                self.act(Act::Observed(node, Observation::ElectionExpired));
+                self.act(EventKind::Observed(node, Observation::ElectionExpired));
             }
             LogEvent::DataTooOld if !process.is_too_old => {
                 process.is_too_old = true;
-                self.act(Act::Observed(node, Observation::DataTooOld));
+                self.act(EventKind::Observed(node, Observation::DataTooOld));
             }
             LogEvent::ElectionExpired | LogEvent::DataTooOld => {}
 
@@ -61,7 +61,7 @@ impl<S: EventSink> TraceReader<'_, S> {
                 process.role_change = Some(RoleChange::Elected);
                 process.is_electing = false;
             }
-            LogEvent::TookOver => process.role_change = Some(RoleChange::TookOver),
+            LogEvent::Takeover => process.role_change = Some(RoleChange::TookOver),
             LogEvent::Migrating(master) => {
                 process.role_change = Some(RoleChange::Migrated(self.ids.intern(master)));
             }
@@ -70,11 +70,11 @@ impl<S: EventSink> TraceReader<'_, S> {
             // Replication.
             LogEvent::FullResync => {
                 process.is_too_old = false;
-                self.act(Act::Observed(node, Observation::FullResync));
+                self.act(EventKind::Observed(node, Observation::FullResync));
             }
             LogEvent::PartialResync => {
                 process.is_too_old = false;
-                self.act(Act::Observed(node, Observation::PartialResync));
+                self.act(EventKind::Observed(node, Observation::PartialResync));
             }
         }
     }
@@ -137,6 +137,6 @@ impl<S: EventSink> TraceReader<'_, S> {
         let view = self.view.node(node);
         let ends_pause = view.role() == NodeRole::Master
             && view.settings().version.has(Rule::UnpauseAfterFailover);
-        self.act(Act::Observed(node, Observation::FailoverTimedOut { ends_pause }));
+        self.act(EventKind::Observed(node, Observation::FailoverTimedOut { ends_pause }));
     }
 }

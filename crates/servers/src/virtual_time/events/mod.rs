@@ -24,7 +24,7 @@ use sim_node::effect::admission::PauseReason;
 use sim_node::effect::notice::AdminCommand;
 use sim_node::wire::packet::Epoch;
 use sim_runner::server_log::event::LogEvent;
-use sim_runner::story::Act;
+use sim_runner::story::EventKind;
 use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::resp::Args;
@@ -40,7 +40,7 @@ pub(super) trait EventSink {
     fn begin(&mut self, at: Time, event: &TraceEvent, ids: &Ids);
 
     /// Receives an act. `is_initial_state` marks state that a node had when it started.
-    fn push(&mut self, act: Act, is_initial_state: bool, ids: &Ids);
+    fn push(&mut self, kind: EventKind, is_initial_state: bool, ids: &Ids);
 
     fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids);
 }
@@ -131,8 +131,8 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
             }
             TraceEvent::Exit(node, status) => {
                 let Some(process) = self.processes.remove(node) else { return };
-                for act in exit::acts(*node, *status, &process.log) {
-                    self.act(act);
+                for kind in exit::acts(*node, *status, &process.log) {
+                    self.act(kind);
                 }
             }
             TraceEvent::Command(node, args) => self.command(*node, args),
@@ -154,15 +154,15 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
     }
 
     fn fault(&mut self, fault: &Fault) {
-        self.act(Act::Fault(fault.clone()));
+        self.act(EventKind::Fault(fault.clone()));
         match *fault {
             Fault::Start(node) => {
                 self.processes.insert(node, TracedProcess::default());
-                self.act(Act::Started(node, self.plan.nodes[node.index()].config.mode));
+                self.act(EventKind::Started(node, self.plan.nodes[node.index()].config.mode));
             }
             Fault::Kill(node) | Fault::PowerOff(node) if self.processes.contains_key(&node) => {
                 self.processes.remove(&node);
-                self.act(Act::Ended(node, None));
+                self.act(EventKind::Exited(node, None));
             }
             _ => {}
         }
@@ -192,15 +192,15 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
     }
 
     fn notice(&mut self, node: NodeNo, notice: Notice) {
-        self.act(Act::Notice(node, notice));
+        self.act(EventKind::Notice(node, notice));
     }
 
-    fn act(&mut self, act: Act) {
-        self.push(act, false);
+    fn act(&mut self, kind: EventKind) {
+        self.push(kind, false);
     }
 
-    fn push(&mut self, act: Act, is_initial_state: bool) {
-        act.apply_to(&mut self.view);
-        self.sink.push(act, is_initial_state, &self.ids);
+    fn push(&mut self, kind: EventKind, is_initial_state: bool) {
+        kind.apply_to(&mut self.view);
+        self.sink.push(kind, is_initial_state, &self.ids);
     }
 }

@@ -10,7 +10,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PfailReason, PromotionBasis};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
-use sim_runner::story::Act;
+use sim_runner::story::EventKind;
 use sim_scenario::listing::NodeLine;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::majority;
@@ -208,11 +208,11 @@ impl<S: EventSink> TraceReader<'_, S> {
         let is_initial_state = !process.has_snapshot;
         process.has_snapshot = true;
         if is_initial_state || self.view.node(node).id() != Some(table.myself) {
-            self.push(Act::Notice(node, Notice::OwnId(table.myself)), is_initial_state);
+            self.push(EventKind::Notice(node, Notice::OwnId(table.myself)), is_initial_state);
         }
         if is_initial_state {
             let config = &self.plan.nodes[node.index()].config;
-            self.push(Act::Notice(node, Notice::Settings(config.into())), is_initial_state);
+            self.push(EventKind::Notice(node, Notice::Settings(config.into())), is_initial_state);
         }
 
         // Finish comparing before reporting anything else, because each notice updates the view.
@@ -228,7 +228,7 @@ impl<S: EventSink> TraceReader<'_, S> {
         let coverage = table.coverage(is_ok, view.settings().require_full_coverage);
 
         for notice in notices {
-            self.push(Act::Notice(node, notice), is_initial_state);
+            self.push(EventKind::Notice(node, notice), is_initial_state);
         }
         if is_ok != was_ok {
             self.notice(node, Notice::State { ok: is_ok, reason: coverage });

@@ -9,7 +9,8 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::{Transport, WorkloadSummary};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{
-    Backend, ClusterView, Observed, ScriptEvent, ScriptState, TerminalHost, Terminals, WaitGoal,
+    Backend, ClusterView, ScriptEvent, ScriptState, StateAtFailure, TerminalHost, Terminals,
+    WaitGoal,
 };
 use sim_runner::runner::record::{RecordEvent, Sink};
 use sim_runner::runner::{Halt, RunResult};
@@ -48,7 +49,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         // Reading nodes.conf does not affect a server, whereas a query could.
         self.sink.hooks().identify_nodes(&|node| self.net.nodes.saved_id(node));
         match event {
-            ScriptEvent::Reached(index) => {
+            ScriptEvent::StepReached(index) => {
                 self.net.nodes.refresh();
                 self.net.nodes.record(TraceEvent::Step(index));
                 if let Some(checks) = &mut self.properties {
@@ -78,11 +79,11 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     }
 
     fn advance(&mut self, time: Time) -> RunResult {
-        let horizon = self.script.horizon;
+        let horizon = self.script.time_limit;
         while !self.can_end_early() {
             if !self.next_event(time.min(horizon))? {
                 if time > horizon {
-                    return Err(Halt::TimeUp);
+                    return Err(Halt::TimeLimit);
                 }
                 break;
             }
@@ -94,7 +95,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     /// Runs until `goal` is reached, and returns false if `deadline` comes first. Halts the run if
     /// its overall time limit comes before both.
     fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
-        let run_time_limit = self.script.horizon;
+        let run_time_limit = self.script.time_limit;
         let mut evaluated_version = None;
         loop {
             self.net.nodes.watch_closely();
@@ -118,7 +119,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         self.net.nodes.refresh();
         let is_reached = goal.is_reached(&RealView::new(&self.net.nodes));
         if !is_reached && deadline > run_time_limit {
-            return Err(Halt::TimeUp);
+            return Err(Halt::TimeLimit);
         }
         Ok(is_reached)
     }
@@ -158,7 +159,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
                 self.script.check_clock_jump(wall, by)?;
             }
             let result = self.apply(fault);
-            self.script.accept(self.plan, fault.nodes().first().copied(), result)?;
+            self.script.check_fault_result(self.plan, fault.nodes().first().copied(), result)?;
         }
         Ok(())
     }
@@ -167,7 +168,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         self.actions.start_when_down(&mut self.net.nodes, node);
     }
 
-    fn change_machine(&mut self, step: &Step, stays_down: bool) -> RunResult {
+    fn begin_machine_step(&mut self, step: &Step, stays_down: bool) -> RunResult {
         self.begin_machine_step(step, stays_down)
     }
 
@@ -202,19 +203,19 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     }
 
     fn background_is_running(&self) -> Option<bool> {
-        (self as &dyn TerminalHost<'_>).background_tool_is_running()
+        (self as &dyn TerminalHost<'_>).is_background_cli_running()
     }
 
     fn any_redis_cli_is_running(&self) -> bool {
-        self.tools().any_running()
+        self.cli_processes().any_running()
     }
 
-    fn describe_background(&self) -> Observed {
-        (self as &dyn TerminalHost<'_>).describe_background_tool()
+    fn describe_background(&self) -> StateAtFailure {
+        (self as &dyn TerminalHost<'_>).describe_background_cli()
     }
 
     fn end_background(&mut self) -> RunResult {
-        self.terminal_host().conclude_background()
+        self.terminal_host().finish_background_cli()
     }
 
     fn start_workload(&mut self, name: &str) {
@@ -231,8 +232,8 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
             workload.stop();
         }
         while self.workloads.named(name).is_some_and(|workload| !workload.is_idle()) {
-            if !self.next_event(self.script.horizon)? {
-                return Err(Halt::TimeUp);
+            if !self.next_event(self.script.time_limit)? {
+                return Err(Halt::TimeLimit);
             }
         }
         if let Some(workload) = self.workloads.named(name) {
@@ -263,11 +264,11 @@ impl<'a> TerminalHost<'a> for VirtualRun<'a> {
         self.sink.hooks().pipe_input(output)
     }
 
-    fn tools(&self) -> &CliProcesses {
+    fn cli_processes(&self) -> &CliProcesses {
         &self.tools
     }
 
-    fn tools_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport) {
+    fn cli_processes_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport) {
         (&mut self.tools, &mut self.net)
     }
 }

@@ -12,7 +12,7 @@ use sanitizer::{SanitizerReport, reporting_tool};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_runner::runner::record::Ending;
-use sim_runner::server_log::line::{LogLevel, Writer, parse as parse_line};
+use sim_runner::server_log::line::{LogLevel, LogRole, parse as parse_line};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
@@ -115,7 +115,7 @@ enum CrashEnd {
 }
 
 /// Returns the role of the process if a log line announces its crash.
-fn crashing_role(line: &str) -> Option<Writer> {
+fn crashing_role(line: &str) -> Option<LogRole> {
     let record = parse_line(line)?;
     if record.level != LogLevel::Warning {
         return None;
@@ -125,7 +125,7 @@ fn crashing_role(line: &str) -> Option<Writer> {
     let is_crash = text.contains(" crashed by signal: ")
         || text.starts_with("Guru Meditation: ")
         || text == "=== ASSERTION FAILED ===";
-    is_crash.then_some(record.writer)
+    is_crash.then_some(record.role)
 }
 
 /// Removes the headers and the quoting of any `log-format` from the lines of a log.
@@ -161,7 +161,7 @@ impl RealNodes {
         let state = &mut self.states[node.index()];
 
         // The log marks a forked child with `C`, but also a server that is still starting.
-        let is_forked_child = role == Writer::Child && state.phase != ProcessStatus::Starting;
+        let is_forked_child = role == LogRole::Child && state.phase != ProcessStatus::Starting;
         if is_forked_child {
             let is_known = self.crashes.iter().any(|crash| crash.node == node && crash.at == now);
             if !is_known {
@@ -302,8 +302,8 @@ mod tests {
     fn a_crash_is_recognised_in_the_log() {
         let line = |role, text| format!("12:{role} 27 May 2021 05:17:36.206 # {text}");
         let segfault = line('C', "Redis 7.0.15 crashed by signal: 11, si_code: 2");
-        assert_eq!(crashing_role(&segfault), Some(Writer::Child));
-        assert_eq!(crashing_role(&line('M', "=== ASSERTION FAILED ===")), Some(Writer::Master));
+        assert_eq!(crashing_role(&segfault), Some(LogRole::Child));
+        assert_eq!(crashing_role(&line('M', "=== ASSERTION FAILED ===")), Some(LogRole::Master));
         assert_eq!(crashing_role(&line('C', "Configuration loaded")), None);
     }
 
@@ -314,7 +314,7 @@ mod tests {
             r#"{"pid":12,"role":"RDB/AOF","timestamp":"27 May 2021 05:17:36.206","level":"warning","message":"TEXT"}"#,
         ] {
             let line = |text: &str| template.replace("TEXT", text);
-            assert_eq!(crashing_role(&line("=== ASSERTION FAILED ===")), Some(Writer::Child));
+            assert_eq!(crashing_role(&line("=== ASSERTION FAILED ===")), Some(LogRole::Child));
             assert_eq!(reporting_tool(&line("script: runtime error: x")), None);
 
             let log = format!("{REPORT_START}\n{}", line("==> db.c:5 'x' is not true"));

@@ -230,9 +230,9 @@ impl<'a> VirtualRun<'a> {
         // From here on, ignore cancellation by the sink, since the run is over anyway.
         if !matches!(result, Err(Halt::Cancelled)) {
             let _ = self.show_live_logs();
-            self.terminal_host().show_rest_of_background();
+            self.terminal_host().flush_background_output();
         }
-        let (script_ending, failure) = self.script.ending(self.plan, result);
+        let (script_ending, failure) = self.script.run_outcome(self.plan, result);
         let summary = self.summary(script_ending, failure);
         self.into_finished(summary, script_ending)
     }

@@ -158,8 +158,8 @@ impl VirtualRun<'_> {
         while self.actions.next_fault().is_some()
             || nodes.iter().any(|&node| self.status(node) == ProcessStatus::Starting)
         {
-            if !self.next_event(self.script.horizon)? {
-                return Err(Halt::TimeUp);
+            if !self.next_event(self.script.time_limit)? {
+                return Err(Halt::TimeLimit);
             }
         }
 

@@ -3,12 +3,13 @@
 //! A description only states facts, so the same text is correct for a condition and for its
 //! negation.
 
-use crate::runner::interpreter::conditions::health::{Redirects, Unserved};
+use crate::runner::interpreter::conditions::health::{RedirectScope, UnservedReason};
 use crate::runner::interpreter::conditions::{
-    WatchedCondition, entries_for, epochs_differ, has_status, is_frozen, number, status_word,
+    WatchedCondition, entries_for, epochs_differ, has_status, is_frozen, numeric_info_field,
+    status_name,
 };
-use crate::runner::interpreter::output_check::{CheckedOutput, Search};
-use crate::runner::interpreter::reasons::{DownReason, listed, name_of};
+use crate::runner::interpreter::output_check::{CheckedOutput, OutputSearchResult};
+use crate::runner::interpreter::reasons::{ClusterDownReason, format_names, name_of};
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry};
 use sim_engine::network::NodeNo;
@@ -19,8 +20,8 @@ use sim_scenario::units::plural;
 use sim_store::slot::Slot;
 
 /// The number of nodes to describe if none of them fails the condition.
-const DESCRIBED_MAX: usize = 3;
-const NONE_RUNS: &str = "no node is running";
+const DESCRIBED_NODES_MAX: usize = 3;
+const NO_RUNNING_NODES: &str = "no node is running";
 
 impl WatchedCondition<'_> {
     /// Describes the part of the cluster's state that a condition refers to.
@@ -33,15 +34,18 @@ impl WatchedCondition<'_> {
             }
 
             // Conditions on the whole cluster.
-            Condition::Cluster(_) => {
-                self.tally(view, |node| DownReason::of(self.plan, view, node), describe_state)
-            }
+            Condition::Cluster(_) => self.group_by_answer(
+                view,
+                |node| ClusterDownReason::of(self.plan, view, node),
+                describe_state,
+            ),
             Condition::Healthy => self.describe_health(view),
-            Condition::Served => match Unserved::find(self.plan, view, Redirects::OfServingMasters)
-            {
-                Some(unserved) => unserved.describe(self.plan, view),
-                None => "all slots are served".to_owned(),
-            },
+            Condition::Served => {
+                match UnservedReason::find(self.plan, view, RedirectScope::ServingMasters) {
+                    Some(unserved) => unserved.describe(self.plan, view),
+                    None => "all slots are served".to_owned(),
+                }
+            }
             Condition::Settled | Condition::NodesAgree => self.describe_agreement(view),
             Condition::EpochsDiffer => self.describe_epochs(view),
             Condition::SlotOwner(slot, _) => self.describe_owners(view, *slot),
@@ -53,7 +57,7 @@ impl WatchedCondition<'_> {
 
             // Conditions on one node.
             Condition::Running(node, _) => {
-                format!("{} is {}", self.plan.name(*node), status_word(view.status(*node)))
+                format!("{} is {}", self.plan.name(*node), status_name(view.status(*node)))
             }
             Condition::State(node, _)
             | Condition::SlotCount(node, ..)
@@ -66,7 +70,7 @@ impl WatchedCondition<'_> {
                 self.describe(view, &Condition::Running(*node, true))
             }
             Condition::State(node, _) => self.describe_node(view, *node, &|| {
-                let reason = DownReason::of(self.plan, view, *node);
+                let reason = ClusterDownReason::of(self.plan, view, *node);
                 format!("reports {}", describe_state(&reason, false))
             }),
             Condition::SlotCount(node, ..) => self.describe_node(view, *node, &|| {
@@ -133,7 +137,7 @@ impl WatchedCondition<'_> {
     fn describe_health(&self, view: &dyn ClusterView) -> String {
         let is_ok = Condition::Cluster(ClusterInfoState::Ok);
         if self.value_of(view, &is_ok) == Truth::True
-            && let Some(unserved) = Unserved::find(self.plan, view, Redirects::OfAllNodes)
+            && let Some(unserved) = UnservedReason::find(self.plan, view, RedirectScope::AllNodes)
         {
             return unserved.describe(self.plan, view);
         }
@@ -141,7 +145,7 @@ impl WatchedCondition<'_> {
     }
 
     fn describe_epochs(&self, view: &dyn ClusterView) -> String {
-        self.tally(
+        self.group_by_answer(
             view,
             |node| epochs_differ(view, node),
             |differ, _| {
@@ -158,10 +162,10 @@ impl WatchedCondition<'_> {
         }
 
         let mut parts =
-            super::parts(self.plan, view, condition).map(|part| self.describe(view, part));
-        let mut described: Vec<String> = parts.by_ref().take(DESCRIBED_MAX).collect();
+            super::subconditions(self.plan, view, condition).map(|part| self.describe(view, part));
+        let mut described: Vec<String> = parts.by_ref().take(DESCRIBED_NODES_MAX).collect();
         if described.is_empty() {
-            return NONE_RUNS.to_owned();
+            return NO_RUNNING_NODES.to_owned();
         }
         if parts.next().is_some() {
             described.push("…".to_owned());
@@ -186,7 +190,7 @@ impl WatchedCondition<'_> {
     }
 
     fn describe_owners(&self, view: &dyn ClusterView, slot: Slot) -> String {
-        self.tally(
+        self.group_by_answer(
             view,
             |node| view.owner(node, slot),
             |owner, _| owner.map_or_else(|| "none".to_owned(), |id| name_of(self.plan, view, id)),
@@ -197,7 +201,9 @@ impl WatchedCondition<'_> {
     /// agree.
     fn describe_agreement(&self, view: &dyn ClusterView) -> String {
         let nodes: Vec<NodeNo> = self.responding_nodes(view).collect();
-        let Some((&first, others)) = nodes.split_first() else { return NONE_RUNS.to_owned() };
+        let Some((&first, others)) = nodes.split_first() else {
+            return NO_RUNNING_NODES.to_owned();
+        };
 
         for slot in Slot::all() {
             let owner = view.owner(first, slot);
@@ -210,7 +216,7 @@ impl WatchedCondition<'_> {
             return format!("only {} is running", self.plan.name(first));
         }
         let names: Vec<String> = nodes.iter().map(|&node| self.plan.name(node)).collect();
-        format!("{} agree", listed(&names))
+        format!("{} agree", format_names(&names))
     }
 
     fn responding_nodes(&self, view: &dyn ClusterView) -> impl Iterator<Item = NodeNo> {
@@ -221,7 +227,7 @@ impl WatchedCondition<'_> {
 
     /// Groups the running nodes by their answer, as in `7000, 7001 report ok; 7002 reports fail`.
     /// The second argument of `describe` selects the plural form.
-    fn tally<T: PartialEq>(
+    fn group_by_answer<T: PartialEq>(
         &self,
         view: &dyn ClusterView,
         answer_of: impl Fn(NodeNo) -> T,
@@ -237,14 +243,14 @@ impl WatchedCondition<'_> {
             }
         }
         if groups.is_empty() {
-            return NONE_RUNS.to_owned();
+            return NO_RUNNING_NODES.to_owned();
         }
 
         let mut clauses = Vec::new();
         for (answer, names) in &groups {
             let is_plural = names.len() > 1;
             let verb = if is_plural { "report" } else { "reports" };
-            clauses.push(format!("{} {verb} {}", listed(names), describe(answer, is_plural)));
+            clauses.push(format!("{} {verb} {}", format_names(names), describe(answer, is_plural)));
         }
         clauses.join("; ")
     }
@@ -252,14 +258,14 @@ impl WatchedCondition<'_> {
 
 /// Quotes the CLUSTER INFO fields on both sides of a comparison.
 fn describe_fields(info: &str, field: &Field, operand: &FieldOperand) -> String {
-    let mut text = format!("has {}:{}", field.0, number(info, field));
+    let mut text = format!("has {}:{}", field.0, numeric_info_field(info, field));
     if let FieldOperand::Field(other) = operand {
-        text += &format!(" and {}:{}", other.0, number(info, other));
+        text += &format!(" and {}:{}", other.0, numeric_info_field(info, other));
     }
     text
 }
 
-fn describe_state(reason: &Option<DownReason>, several: bool) -> String {
+fn describe_state(reason: &Option<ClusterDownReason>, several: bool) -> String {
     match reason {
         None => "ok".to_owned(),
         Some(reason) => format!("fail: {}", reason.describe(several)),
@@ -270,11 +276,11 @@ fn describe_state(reason: &Option<DownReason>, several: bool) -> String {
 fn describe_output(output: CheckedOutput<'_>, text: &str) -> String {
     let lines: Vec<&str> = output.text.trim_end().lines().collect();
     match (output.search(text), lines.iter().find(|line| line.contains(text))) {
-        (Search::Found | Search::FoundInError(..), Some(line)) => {
+        (OutputSearchResult::Found | OutputSearchResult::FoundInError(..), Some(line)) => {
             return format!("the output contains the line: {line}");
         }
         (_, Some(line)) => return format!("the text is in no regular reply, only in: {line}"),
-        (Search::Failed(error), None) if !lines.contains(&error) => {
+        (OutputSearchResult::Failed(error), None) if !lines.contains(&error) => {
             return format!("the command failed: {error}");
         }
         _ => {}

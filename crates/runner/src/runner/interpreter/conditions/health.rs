@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::runner::interpreter::conditions::{is_active, status_word};
-use crate::runner::interpreter::in_shard;
+use crate::runner::interpreter::conditions::{is_active, status_name};
+use crate::runner::interpreter::find_in_shard;
 use crate::runner::interpreter::queries::PROBE_TIMEOUT;
-use crate::runner::interpreter::reasons::{DownReason, is_cut_either_way, name_of};
+use crate::runner::interpreter::reasons::{ClusterDownReason, is_cut_either_way, name_of};
 use crate::runner::interpreter::view::{ClusterView, PeerEntry};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::{
@@ -26,14 +26,14 @@ const ALL_SLOTS: (Slot, Slot) = (Slot::FIRST, Slot::LAST);
 
 /// The nodes that must redirect clients to a working master.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Redirects {
-    OfServingMasters,
-    OfAllNodes,
+pub(crate) enum RedirectScope {
+    ServingMasters,
+    AllNodes,
 }
 
 /// The reason why not all slots are served.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Unserved {
+pub(crate) enum UnservedReason {
     Outage(Slot, SlotService),
     CutFromMajority(Slot, NodeNo),
     /// This node knows no owner, or one that clients cannot use.
@@ -47,7 +47,7 @@ pub(crate) enum Unserved {
 }
 
 /// The nodes that clients can use, in a cluster in which every slot has a working master.
-pub(crate) struct Serving {
+pub(crate) struct ServingTopology {
     /// The masters that serve slots, in ascending order.
     masters: Vec<NodeNo>,
     /// The IDs to which a redirect may point, in ascending order.
@@ -56,28 +56,28 @@ pub(crate) struct Serving {
     moved: Vec<NodeNo>,
 }
 
-impl Serving {
+impl ServingTopology {
     /// Checks everything but the redirects.
     pub(crate) fn find<V: ClusterView + ?Sized>(
         plan: &Plan,
         view: &V,
-    ) -> Result<Serving, Unserved> {
+    ) -> Result<ServingTopology, UnservedReason> {
         let mut first_slots = BTreeMap::new();
         let outage = first_unserved(&node_services(plan, view, None), ALL_SLOTS, &mut first_slots);
         if let Some((slot, service)) = outage {
-            return Err(Unserved::Outage(slot, service));
+            return Err(UnservedReason::Outage(slot, service));
         }
 
         let masters: Vec<NodeNo> = first_slots.keys().copied().collect();
         for (&master, &slot) in &first_slots {
             if is_cut_from_majority(view, master, &masters) {
-                return Err(Unserved::CutFromMajority(slot, master));
+                return Err(UnservedReason::CutFromMajority(slot, master));
             }
         }
 
         let mut moved = masters.clone();
         moved.retain(|&master| view.address(master) != plan.roster.address(master));
-        let mut serving = Serving { masters, targets: Vec::new(), moved };
+        let mut serving = ServingTopology { masters, targets: Vec::new(), moved };
         for node in plan.roster.members() {
             if let Some(unserved) = writes_held_by_former_master(view, node) {
                 return Err(unserved);
@@ -90,7 +90,7 @@ impl Serving {
     /// Decides whether a redirect may point to a node. A node that has just lost a slot is a valid
     /// target, because it redirects the client again.
     pub(crate) fn update_target<V: ClusterView + ?Sized>(&mut self, view: &V, node: NodeNo) {
-        let is_target = is_open_to_clients(view, node)
+        let is_target = accepts_clients(view, node)
             && view.state_ok(node) == Some(true)
             && !view.is_stalled(node)
             && !is_cut_from_majority(view, node, &self.masters);
@@ -106,34 +106,34 @@ impl Serving {
     }
 
     /// Returns the first wrong redirect of a node, if it is among those that `redirects` selects.
-    pub(crate) fn misrouted_by<V: ClusterView + ?Sized>(
+    pub(crate) fn find_bad_redirect<V: ClusterView + ?Sized>(
         &self,
         plan: &Plan,
         view: &V,
-        redirects: Redirects,
+        redirects: RedirectScope,
         node: NodeNo,
-    ) -> Option<Unserved> {
+    ) -> Option<UnservedReason> {
         let is_selected = match redirects {
-            Redirects::OfServingMasters => self.masters.binary_search(&node).is_ok(),
-            Redirects::OfAllNodes => is_active(plan, view, node),
+            RedirectScope::ServingMasters => self.masters.binary_search(&node).is_ok(),
+            RedirectScope::AllNodes => is_active(plan, view, node),
         };
         if !is_selected {
             return None;
         }
         if let Some(slot) = first_misrouted(view, node, &self.targets) {
-            return Some(Unserved::Misrouted(slot, node, view.owner(node, slot)));
+            return Some(UnservedReason::Misrouted(slot, node, view.owner(node, slot)));
         }
 
         if !self.depends_on_addresses(redirects) {
             return None;
         }
         let master = self.moved.iter().find(|&&master| has_stale_address(view, node, master))?;
-        Some(Unserved::StaleAddress(node, *master))
+        Some(UnservedReason::StaleAddress(node, *master))
     }
 
     /// Returns true if the addresses in a node's table can make its redirects wrong.
-    pub(crate) fn depends_on_addresses(&self, redirects: Redirects) -> bool {
-        redirects == Redirects::OfAllNodes && !self.moved.is_empty()
+    pub(crate) fn depends_on_addresses(&self, redirects: RedirectScope) -> bool {
+        redirects == RedirectScope::AllNodes && !self.moved.is_empty()
     }
 }
 
@@ -142,18 +142,18 @@ impl Serving {
 fn writes_held_by_former_master<V: ClusterView + ?Sized>(
     view: &V,
     node: NodeNo,
-) -> Option<Unserved> {
+) -> Option<UnservedReason> {
     let reason = long_pause(view, node)?;
-    if !is_open_to_clients(view, node) {
+    if !accepts_clients(view, node) {
         return None;
     }
     if !view.own_slots(node).is_empty() {
-        return Some(Unserved::PausedBeforeStepDown(node));
+        return Some(UnservedReason::PausedBeforeStepDown(node));
     }
 
     // A node without slots redirects new writes despite its pause.
     if reason == PauseReason::Failover && view.holds_client_command(node) {
-        return Some(Unserved::HeldAfterFailover(node));
+        return Some(UnservedReason::HeldAfterFailover(node));
     }
     None
 }
@@ -165,33 +165,36 @@ fn has_stale_address<V: ClusterView + ?Sized>(view: &V, node: NodeNo, master: No
     node != master && entry.is_some_and(|entry| entry.slot_count > 0 && is_stale(entry))
 }
 
-fn is_open_to_clients<V: ClusterView + ?Sized>(view: &V, node: NodeNo) -> bool {
+fn accepts_clients<V: ClusterView + ?Sized>(view: &V, node: NodeNo) -> bool {
     view.is_up(node) && can_reach(view, node, Site::Clients)
 }
 
-impl Unserved {
+impl UnservedReason {
     pub(super) fn find<V: ClusterView + ?Sized>(
         plan: &Plan,
         view: &V,
-        redirects: Redirects,
-    ) -> Option<Unserved> {
-        let serving = match Serving::find(plan, view) {
+        redirects: RedirectScope,
+    ) -> Option<UnservedReason> {
+        let serving = match ServingTopology::find(plan, view) {
             Ok(serving) => serving,
             Err(unserved) => return Some(unserved),
         };
-        plan.roster.members().find_map(|node| serving.misrouted_by(plan, view, redirects, node))
+        plan.roster
+            .members()
+            .find_map(|node| serving.find_bad_redirect(plan, view, redirects, node))
     }
 
     pub(super) fn slot(self) -> Option<Slot> {
         match self {
-            Unserved::Outage(slot, _) => Some(slot),
+            UnservedReason::Outage(slot, _) => Some(slot),
             _ => None,
         }
     }
 
     /// Returns the slot's owner, if it is not running.
     pub(super) fn absent_owner(self, plan: &Plan, view: &dyn ClusterView) -> Option<NodeNo> {
-        in_shard(plan, view, ShardRole::Master, self.slot()?).filter(|&owner| !view.is_up(owner))
+        find_in_shard(plan, view, ShardRole::Master, self.slot()?)
+            .filter(|&owner| !view.is_up(owner))
     }
 
     pub(super) fn describe(self, plan: &Plan, view: &dyn ClusterView) -> String {
@@ -199,12 +202,12 @@ impl Unserved {
             format!("slot {slot} is assigned to {}, which {predicate}", plan.name(owner))
         };
         match self {
-            Unserved::Outage(slot, service) => {
+            UnservedReason::Outage(slot, service) => {
                 if let Some(owner) = self.absent_owner(plan, view) {
                     return assigned(
                         slot,
                         owner,
-                        &format!("is {}", status_word(view.status(owner))),
+                        &format!("is {}", status_name(view.status(owner))),
                     );
                 }
                 let predicate = describe_obstacle(plan, view, service);
@@ -218,27 +221,27 @@ impl Unserved {
                     (None, None) => format!("no running node lists slot {slot} as its own"),
                 }
             }
-            Unserved::CutFromMajority(slot, owner) => {
+            UnservedReason::CutFromMajority(slot, owner) => {
                 assigned(slot, owner, "is cut off from the majority of masters")
             }
-            Unserved::Misrouted(slot, node, None) => {
+            UnservedReason::Misrouted(slot, node, None) => {
                 format!("{} knows no owner of slot {slot}", plan.name(node))
             }
-            Unserved::Misrouted(slot, node, Some(owner)) => format!(
+            UnservedReason::Misrouted(slot, node, Some(owner)) => format!(
                 "{} redirects slot {slot} to {}, which cannot serve it",
                 plan.name(node),
                 name_of(plan, view, owner)
             ),
-            Unserved::StaleAddress(node, master) => format!(
+            UnservedReason::StaleAddress(node, master) => format!(
                 "{} redirects clients to a former address of {}",
                 plan.name(node),
                 plan.name(master)
             ),
-            Unserved::PausedBeforeStepDown(node) => format!(
+            UnservedReason::PausedBeforeStepDown(node) => format!(
                 "{} has been replaced, but still claims its slots and holds writes to them",
                 plan.name(node)
             ),
-            Unserved::HeldAfterFailover(node) => format!(
+            UnservedReason::HeldAfterFailover(node) => format!(
                 "{} still holds writes that it received during its manual failover",
                 plan.name(node)
             ),
@@ -246,7 +249,7 @@ impl Unserved {
     }
 }
 
-/// Checks a single slot, which is much cheaper than [`Unserved::find`] in a large cluster.
+/// Checks a single slot, which is much cheaper than [`UnservedReason::find`] in a large cluster.
 pub(crate) fn is_unserved<V: ClusterView + ?Sized>(plan: &Plan, view: &V, slot: Slot) -> bool {
     let nodes = node_services(plan, view, Some(slot));
     first_unserved(&nodes, (slot, slot), &mut BTreeMap::new()).is_some()
@@ -312,7 +315,7 @@ fn describe_obstacle(plan: &Plan, view: &dyn ClusterView, service: SlotService) 
     let Some(cause) = service.access.cause() else { return "serves it".to_owned() };
     let predicate = match cause {
         UnavailableCause::ClusterDown(_) => {
-            return match service.node.and_then(|node| DownReason::of(plan, view, node)) {
+            return match service.node.and_then(|node| ClusterDownReason::of(plan, view, node)) {
                 Some(reason) => format!("replies CLUSTERDOWN: {}", reason.describe(false)),
                 None => "replies CLUSTERDOWN".to_owned(),
             };

@@ -1,8 +1,8 @@
 //! Finds the part of a condition that keeps it from holding, and suggests a remedy.
 
-use crate::runner::interpreter::conditions::health::{Redirects, Unserved};
-use crate::runner::interpreter::conditions::{WatchedCondition, is_active, parts};
-use crate::runner::interpreter::reasons::{self, DownReason, Observed};
+use crate::runner::interpreter::conditions::health::{RedirectScope, UnservedReason};
+use crate::runner::interpreter::conditions::{WatchedCondition, is_active, subconditions};
+use crate::runner::interpreter::reasons::{self, ClusterDownReason, StateAtFailure};
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::view::ClusterView;
 use sim_engine::network::NodeNo;
@@ -11,14 +11,14 @@ use sim_store::slot::Slot;
 
 impl WatchedCondition<'_> {
     /// Describes the actual state for an error message, and adds a hint if one applies.
-    pub(crate) fn found(&self, view: &dyn ClusterView) -> Observed {
+    pub(crate) fn observed_state(&self, view: &dyn ClusterView) -> StateAtFailure {
         let hint = self.advice(view, self.condition);
-        Observed { hint, ..Observed::found(&self.describe(view, self.condition)) }
+        StateAtFailure { hint, ..StateAtFailure::description(&self.describe(view, self.condition)) }
     }
 
     /// Explains why a wait returned immediately. Adds a warning if the cluster looks healthy only
     /// because a failure has not been detected yet.
-    pub(crate) fn already(&self, view: &dyn ClusterView) -> String {
+    pub(crate) fn already_true_remark(&self, view: &dyn ClusterView) -> String {
         let is_about_health = match self.condition {
             Condition::Healthy
             | Condition::Cluster(ClusterInfoState::Ok)
@@ -29,7 +29,9 @@ impl WatchedCondition<'_> {
             _ => false,
         };
 
-        if is_about_health && let Some(warning) = reasons::undetected(self.plan, view) {
+        if is_about_health
+            && let Some(warning) = reasons::describe_undetected_fault(self.plan, view)
+        {
             return format!("already true: {warning}");
         }
         "already true".to_owned()
@@ -37,7 +39,11 @@ impl WatchedCondition<'_> {
 
     /// Returns a running node that keeps a condition on the slot map false, because it has not
     /// joined the cluster that the others form.
-    pub(crate) fn outsider(&self, view: &dyn ClusterView, condition: &Condition) -> Option<NodeNo> {
+    pub(crate) fn find_non_member(
+        &self,
+        view: &dyn ClusterView,
+        condition: &Condition,
+    ) -> Option<NodeNo> {
         if !matches!(
             condition,
             Condition::NodesAgree
@@ -57,19 +63,19 @@ impl WatchedCondition<'_> {
 
     /// Returns a hint for a condition that does not hold.
     fn advice(&self, view: &dyn ClusterView, condition: &Condition) -> Option<String> {
-        if let Some(node) = self.outsider(view, condition) {
+        if let Some(node) = self.find_non_member(view, condition) {
             let name = self.plan.name(node);
             return Some(format!(
                 "this condition includes {name}, which is running but has not joined the cluster"
             ));
         }
 
-        if let Some(hint) = self.join_of_down_cluster(view, condition) {
+        if let Some(hint) = self.cluster_down_join_hint(view, condition) {
             return Some(hint);
         }
 
         match condition {
-            Condition::Not(inner) if self.value_of(view, inner) == Truth::Unanswered => {
+            Condition::Not(inner) if self.value_of(view, inner) == Truth::Unknown => {
                 Some("a check that gets no answer fails even with `not`".to_owned())
             }
             Condition::Healthy if self.value_of(view, &Condition::Served) == Truth::True => {
@@ -80,15 +86,15 @@ impl WatchedCondition<'_> {
             Condition::Cluster(ClusterInfoState::Ok) | Condition::Healthy => {
                 let node =
                     self.plan.roster.members().find(|&node| self.reports_fail(view, node))?;
-                DownReason::of(self.plan, view, node)?.hint(self.plan, view)
+                ClusterDownReason::of(self.plan, view, node)?.hint(self.plan, view)
             }
             Condition::State(node, ClusterInfoState::Ok) if self.reports_fail(view, *node) => {
-                DownReason::of(self.plan, view, *node)?.hint(self.plan, view)
+                ClusterDownReason::of(self.plan, view, *node)?.hint(self.plan, view)
             }
             Condition::KnownNodes(node, _) | Condition::PeerStatus(node, ..)
                 if view.known_nodes(*node) == Some(1) =>
             {
-                DownReason::Alone.hint(self.plan, view)
+                ClusterDownReason::NoPeers.hint(self.plan, view)
             }
             Condition::PeerStatus(node, subject, PeerStatus::Pfail | PeerStatus::Fail)
                 if node == subject =>
@@ -101,7 +107,7 @@ impl WatchedCondition<'_> {
             Condition::State(node, ClusterInfoState::Fail)
             | Condition::PeerStatus(node, _, PeerStatus::Pfail | PeerStatus::Fail) => {
                 // Waiting longer only helps if there is a failure left to detect.
-                reasons::undetected(self.plan, view)?;
+                reasons::describe_undetected_fault(self.plan, view)?;
                 reasons::detection_hint(view, *node)
             }
             Condition::EachRunning(_) | Condition::Each(_) | Condition::All(_) => {
@@ -112,7 +118,7 @@ impl WatchedCondition<'_> {
     }
 
     /// Returns a hint if the condition is `NODE joined`, and only the node's state keeps it false.
-    fn join_of_down_cluster(
+    fn cluster_down_join_hint(
         &self,
         view: &dyn ClusterView,
         condition: &Condition,
@@ -148,9 +154,13 @@ impl WatchedCondition<'_> {
     }
 
     /// Narrows a false condition down to an elementary one that makes it false.
-    pub(crate) fn obstacle(&self, view: &dyn ClusterView, condition: &Condition) -> Condition {
+    pub(crate) fn blocking_condition(
+        &self,
+        view: &dyn ClusterView,
+        condition: &Condition,
+    ) -> Condition {
         if let Some(part) = self.first_false_part(view, condition) {
-            return self.obstacle(view, part);
+            return self.blocking_condition(view, part);
         }
 
         match condition {
@@ -176,15 +186,15 @@ impl WatchedCondition<'_> {
                 if self.value_of(view, &is_ok) != Truth::True {
                     return is_ok;
                 }
-                self.obstacle_to_service(view).unwrap_or(Condition::Healthy)
+                self.unserved_slot_condition(view).unwrap_or(Condition::Healthy)
             }
-            Condition::Served => self.obstacle_to_service(view).unwrap_or(Condition::Served),
-            Condition::Not(inner) if self.value_of(view, inner) == Truth::Unanswered => {
-                self.obstacle(view, inner)
+            Condition::Served => self.unserved_slot_condition(view).unwrap_or(Condition::Served),
+            Condition::Not(inner) if self.value_of(view, inner) == Truth::Unknown => {
+                self.blocking_condition(view, inner)
             }
-            Condition::Not(inner) => match parts(self.plan, view, inner).next() {
+            Condition::Not(inner) => match subconditions(self.plan, view, inner).next() {
                 // `not (not a and not b)` stands for `a or b`. Both are false, so explain `a`.
-                Some(Condition::Not(alternative)) => self.obstacle(view, alternative),
+                Some(Condition::Not(alternative)) => self.blocking_condition(view, alternative),
                 Some(part) => Condition::Not(Box::new(part.clone())),
                 None => condition.clone(),
             },
@@ -193,12 +203,12 @@ impl WatchedCondition<'_> {
     }
 
     /// Returns a false condition on the owner of the first slot that is not served.
-    fn obstacle_to_service(&self, view: &dyn ClusterView) -> Option<Condition> {
-        let unserved = Unserved::find(self.plan, view, Redirects::OfServingMasters)?;
+    fn unserved_slot_condition(&self, view: &dyn ClusterView) -> Option<Condition> {
+        let unserved = UnservedReason::find(self.plan, view, RedirectScope::ServingMasters)?;
         if let Some(owner) = unserved.absent_owner(self.plan, view) {
             return Some(Condition::Running(owner, true));
         }
-        let Unserved::Outage(_, service) = unserved else { return None };
+        let UnservedReason::Outage(_, service) = unserved else { return None };
         let owner = service.node.filter(|&owner| self.reports_fail(view, owner))?;
         Some(Condition::State(owner, ClusterInfoState::Ok))
     }
@@ -227,6 +237,7 @@ impl WatchedCondition<'_> {
         view: &dyn ClusterView,
         condition: &'c Condition,
     ) -> Option<&'c Condition> {
-        parts(self.plan, view, condition).find(|part| self.value_of(view, part) != Truth::True)
+        subconditions(self.plan, view, condition)
+            .find(|part| self.value_of(view, part) != Truth::True)
     }
 }

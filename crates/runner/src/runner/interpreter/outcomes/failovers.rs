@@ -1,6 +1,6 @@
 //! Finds the manual failovers that time out. CLUSTER FAILOVER replies with OK before it begins.
 
-use crate::runner::failed_step::{FailedStep, FailureCause};
+use crate::runner::failed_step::{FailedStep, StepFailureCause};
 use crate::runner::interpreter::Backend;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
@@ -18,12 +18,12 @@ pub(super) struct PendingFailover {
     span: ByteSpan,
     at: Time,
     /// The number of the node's failovers that had expired before.
-    expired_before: usize,
+    earlier_timeouts: usize,
 }
 
 impl dyn Backend<'_> + '_ {
     /// Watches the nodes to which a redis-cli that is about to start sends CLUSTER FAILOVER.
-    pub(in crate::runner::interpreter) fn watch_failover_of(&mut self, cli: &RedisCli) {
+    pub(in crate::runner::interpreter) fn watch_cli_failover(&mut self, cli: &RedisCli) {
         if !self.script().outcomes.is_enabled {
             return;
         }
@@ -42,7 +42,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Watches the nodes to which a `send`, `expect` or `wait until` is about to send CLUSTER FAILOVER.
-    pub(in crate::runner::interpreter) fn watch_failover_in(&mut self, step: &Step) {
+    pub(in crate::runner::interpreter) fn watch_step_failover(&mut self, step: &Step) {
         if let Step::Send(query) | Step::ExpectReply(query) | Step::WaitReply(query, _) = step
             && self.script().outcomes.is_enabled
             && step.kind() == FAILOVER
@@ -55,8 +55,8 @@ impl dyn Backend<'_> + '_ {
     fn watch_failovers(&mut self, nodes: &[NodeNo], span: &ByteSpan) {
         self.poll_failovers();
         for &node in nodes {
-            let expired_before = self.expired_failovers(node);
-            let pending = PendingFailover { span: span.clone(), at: self.now(), expired_before };
+            let earlier_timeouts = self.expired_failovers(node);
+            let pending = PendingFailover { span: span.clone(), at: self.now(), earlier_timeouts };
             self.script_mut().outcomes.failovers.insert(node, pending);
         }
     }
@@ -64,7 +64,7 @@ impl dyn Backend<'_> + '_ {
     /// Records the watched failovers that have expired, and forgets those that no longer can.
     pub fn poll_failovers(&mut self) {
         for (node, pending) in std::mem::take(&mut self.script_mut().outcomes.failovers) {
-            if self.expired_failovers(node) > pending.expired_before {
+            if self.expired_failovers(node) > pending.earlier_timeouts {
                 self.record_expiry(node, pending);
                 continue;
             }
@@ -88,7 +88,7 @@ impl dyn Backend<'_> + '_ {
             at,
             name: "cluster failover".to_owned(),
             kind: FAILOVER,
-            cause: FailureCause::FailoverExpired,
+            cause: StepFailureCause::FailoverExpired,
             message: format!("the manual failover of {name} timed out"),
             hint: format!(
                 "if it is meant to time out, add `expect {name} is replica` after the wait"

@@ -17,10 +17,10 @@ const UNRESOLVED_NAME: &str = "Invalid node address specified: ";
 pub(super) const UNKNOWN_OPTION: &str = "Unrecognized option or bad number of args for: ";
 
 /// The time for which CLUSTER FORGET keeps a node from being learned again.
-pub(crate) const FORGET_BAN: Span = Span::secs(60);
+pub(crate) const FORGET_BLACKLIST_TTL: Span = Span::secs(60);
 
 /// Returns the step that accepts an error.
-pub(in crate::runner::interpreter) fn check_for(error: &str) -> String {
+pub(in crate::runner::interpreter) fn suggested_check(error: &str) -> String {
     format!("`expect output contains {}`", name_of_error(error))
 }
 
@@ -52,7 +52,7 @@ impl dyn Backend<'_> + '_ {
         if let Some(hint) = needless_password_hint(error) {
             return Some(hint.to_owned());
         }
-        if let Some(reason) = self.pending_meet(error) {
+        if let Some(reason) = self.pending_meet_hint(error) {
             return Some(format!("{reason}; add `wait until cluster settles` before this step"));
         }
         if let Some(hint) = unknown_ids::hint(self.plan(), &*self.view(), error) {
@@ -72,10 +72,10 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Returns the reason for the last command's error, if gossip will remove it.
-    fn pending_meet(&self, error: &str) -> Option<String> {
+    fn pending_meet_hint(&self, error: &str) -> Option<String> {
         let script = self.script();
         // The node may be unknown because the script has removed it.
-        if script.outcomes.last_removal.is_some_and(|at| self.now() < at + FORGET_BAN) {
+        if script.outcomes.last_removal.is_some_and(|at| self.now() < at + FORGET_BLACKLIST_TTL) {
             return None;
         }
         pending_meets::describe(self.plan(), &*self.view(), script.checked_output().cli()?, error)

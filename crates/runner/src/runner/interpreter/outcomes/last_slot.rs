@@ -7,7 +7,7 @@ use sim_scenario::plan::Plan;
 pub(crate) const SETSLOT_ON_REPLICA: &str = "Please use SETSLOT only with masters";
 
 /// The advice that holds for every seed.
-pub(crate) const LAST_SLOT_CURE: &str =
+pub(crate) const LAST_SLOT_HINT: &str =
     "redis-cli 7.0 tolerates this, so set `version = \"redis-7.0\"` or later in `[cluster]`";
 
 /// Returns a hint if a reshard has failed because its source has become a replica of its target.
@@ -27,7 +27,7 @@ pub(super) fn hint(plan: &Plan, view: &dyn ClusterView, output: &str) -> Option<
     }
     Some(format!(
         "the slot has moved, but it was the last one of {}, which became a replica before SETSLOT \
-         reached it. The seed decides this race; {LAST_SLOT_CURE}",
+         reached it. The seed decides this race; {LAST_SLOT_HINT}",
         plan.name(source)
     ))
 }

@@ -12,18 +12,18 @@ mod unknown_ids;
 
 use std::collections::BTreeMap;
 
-use crate::runner::failed_step::{FailedStep, FailureCause};
+use crate::runner::failed_step::{FailedStep, StepFailureCause};
 use crate::runner::interpreter::output_check::StoredOutput;
 use crate::runner::interpreter::printed_errors::message;
-use crate::runner::interpreter::warnings::Origin;
+use crate::runner::interpreter::warnings::CommandOrigin;
 use crate::runner::interpreter::{Backend, ScriptState};
 use crate::runner::record::Sink;
 pub(crate) use commands::short_name;
-pub(super) use commands::{CommandError, CommandOutcome};
+pub(super) use commands::{CliCommandError, CliCommandOutcome};
 use failovers::PendingFailover;
-pub(crate) use hints::FORGET_BAN;
-pub(super) use hints::check_for;
-pub(crate) use last_slot::{LAST_SLOT_CURE, SETSLOT_ON_REPLICA};
+pub(crate) use hints::FORGET_BLACKLIST_TTL;
+pub(super) use hints::suggested_check;
+pub(crate) use last_slot::{LAST_SLOT_HINT, SETSLOT_ON_REPLICA};
 pub(crate) use pending_meets::unknown_node_in;
 use sim_engine::network::NodeNo;
 use sim_scenario::condition::Condition;
@@ -53,7 +53,7 @@ impl Outcomes {
     }
 
     /// Drops the failed writes to `key` for which `is_settled` returns true.
-    fn settle_writes(&mut self, key: &str, is_settled: impl Fn(&FailedStep) -> bool) {
+    fn clear_failed_writes(&mut self, key: &str, is_settled: impl Fn(&FailedStep) -> bool) {
         let Some(offsets) = self.failed_writes.get_mut(key) else { return };
         let (settled, open) = offsets.iter().partition::<Vec<usize>, _>(|offset| {
             self.failures.get(offset).is_none_or(|it| is_settled(it) && !it.has_warning)
@@ -118,15 +118,15 @@ impl ScriptState {
             return;
         }
         let output = StoredOutput::new(cli, shown, piped, exit_code);
-        let outcomes = CommandOutcome::all_of(output.checked(), span);
+        let outcomes = CliCommandOutcome::from_cli(output.as_checked(), span);
         for outcome in &outcomes {
             let hint = outcome.error.as_ref().map(|error| {
-                let check = check_for(&error.text);
+                let check = suggested_check(&error.text);
                 format!("if it is meant to fail, run it in the foreground, and add {check}")
             });
             self.outcomes.record_command(outcome, at, hint);
         }
-        self.review_commands(outcomes, Origin::Timer);
+        self.review_commands(outcomes, CommandOrigin::Timer);
     }
 
     pub(super) fn set_failure_hint(&mut self, hint: Option<String>) {
@@ -160,7 +160,7 @@ impl dyn Backend<'_> + '_ {
         let script = self.script();
         let output = script.checked_output();
         let is_session = output.cli().is_some_and(RedisCli::is_session);
-        let mut outcomes = CommandOutcome::all_of(output, script.span.clone());
+        let mut outcomes = CliCommandOutcome::from_cli(output, script.span.clone());
 
         let mut unchecked = Vec::new();
         for outcome in &mut outcomes {
@@ -171,7 +171,7 @@ impl dyn Backend<'_> + '_ {
             let is_about_error = |text: &&str| !is_session || error.text.contains(text);
             if !checked_texts(self.steps_after(&script.span)).iter().any(is_about_error) {
                 let hint = error.fix.clone().or(backend_hint.clone()).unwrap_or_else(|| {
-                    format!("if it is meant to fail, add {} after it", check_for(&error.text))
+                    format!("if it is meant to fail, add {} after it", suggested_check(&error.text))
                 });
                 unchecked.push((outcome.span.clone(), hint));
             }
@@ -183,7 +183,7 @@ impl dyn Backend<'_> + '_ {
             let hint = unchecked.iter().find(|(span, _)| *span == outcome.span);
             script.outcomes.record_command(outcome, now, hint.map(|(_, hint)| hint.clone()));
         }
-        script.review_commands(outcomes, Origin::Latest);
+        script.review_commands(outcomes, CommandOrigin::Latest);
     }
 
     /// Settles the failed writes to a key whose value an assertion has confirmed.
@@ -201,7 +201,7 @@ impl dyn Backend<'_> + '_ {
             }
         }
         for key in keys {
-            self.script_mut().outcomes.settle_writes(&key, |_| true);
+            self.script_mut().outcomes.clear_failed_writes(&key, |_| true);
         }
     }
 
@@ -220,7 +220,7 @@ impl dyn Backend<'_> + '_ {
             at: self.now(),
             name: step.text.clone(),
             kind: step.step.kind(),
-            cause: FailureCause::Stalled,
+            cause: StepFailureCause::Stalled,
             message: text.to_owned(),
             hint: format!(
                 "if it is meant to stall, add `expect output contains '{evidence}'` after it"
@@ -242,12 +242,12 @@ impl dyn Backend<'_> + '_ {
 
 impl Outcomes {
     /// Records a command. `hint` is `None` if it has succeeded, or if a step checks its error.
-    fn record_command(&mut self, outcome: &CommandOutcome, at: Time, hint: Option<String>) {
-        let CommandOutcome { span, name, kind, key, error, .. } = outcome;
+    fn record_command(&mut self, outcome: &CliCommandOutcome, at: Time, hint: Option<String>) {
+        let CliCommandOutcome { span, name, kind, key, error, .. } = outcome;
         let Some(error) = error else {
             // The script has repeated a failed write.
             if let Some(key) = key {
-                self.settle_writes(key, |failure| failure.name == *name);
+                self.clear_failed_writes(key, |failure| failure.name == *name);
             }
             return;
         };

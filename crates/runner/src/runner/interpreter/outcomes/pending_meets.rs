@@ -39,14 +39,14 @@ pub(super) fn describe(
         _ => others
             .find(|&node| view.known_nodes(node) > Some(1) && view.find(node, id).is_none())?,
     };
-    if !will_learn_of(plan, view, server, unknown) {
+    if !will_discover(plan, view, server, unknown) {
         return None;
     }
     Some(format!("{} did not know {} yet", plan.name(server), plan.name(unknown)))
 }
 
 /// Returns true if a chain of running, connected nodes can introduce `subject` to `node`.
-fn will_learn_of(plan: &Plan, view: &dyn ClusterView, node: NodeNo, subject: NodeNo) -> bool {
+fn will_discover(plan: &Plan, view: &dyn ClusterView, node: NodeNo, subject: NodeNo) -> bool {
     let mut unreached: Vec<NodeNo> =
         plan.roster.members().filter(|&other| other != node && view.is_up(other)).collect();
     let mut pending = vec![node];

@@ -5,7 +5,7 @@ use crate::runner::interpreter::outcomes::pending_meets::unknown_node_in;
 use sim_scenario::plan::{Plan, PlannedStep};
 
 /// Parts of the errors that are certain to be about a node ID, even if that is malformed.
-const ABOUT_AN_ID: [&str; 4] =
+const NODE_ID_ERRORS: [&str; 4] =
     ["Unknown node ", "I don't know about node ", "No such node ID ", "No such master ID "];
 
 /// Returns a hint if `error` rejects an ID that the script spells out, and that no node has.
@@ -21,7 +21,7 @@ pub(super) fn hint(plan: &Plan, view: &dyn ClusterView, error: &str) -> Option<S
             }
             "no node has this ID"
         }
-        None if ABOUT_AN_ID.iter().any(|part| error.contains(part)) => "this is not a node ID",
+        None if NODE_ID_ERRORS.iter().any(|part| error.contains(part)) => "this is not a node ID",
         None => return None,
     };
 

@@ -15,15 +15,15 @@ struct PodStatus {
 }
 
 impl dyn Backend<'_> + '_ {
-    pub(super) fn deletion_obstacle(&self, step: &PodStep, node: NodeNo) -> Option<String> {
+    pub(super) fn deletion_blocker(&self, step: &PodStep, node: NodeNo) -> Option<String> {
         match step.action {
             PodAction::Delete => None,
-            PodAction::Drain => self.eviction_obstacle(step, node),
-            PodAction::RollingRestart => self.update_obstacle(step, node),
+            PodAction::Drain => self.eviction_blocker(step, node),
+            PodAction::RollingRestart => self.update_blocker(step, node),
         }
     }
 
-    fn eviction_obstacle(&self, step: &PodStep, node: NodeNo) -> Option<String> {
+    fn eviction_blocker(&self, step: &PodStep, node: NodeNo) -> Option<String> {
         let (budget, mut pods) = if step.options.is_sequential {
             (Budget::ONE_AT_A_TIME, self.all_pods(step))
         } else {
@@ -36,7 +36,7 @@ impl dyn Backend<'_> + '_ {
         if pods.len() < allowed {
             return None;
         }
-        let reason = match unready(&pods) {
+        let reason = match describe_unready(&pods) {
             Some(unready) if allowed > 0 => format!("is used up, because {unready}"),
             _ => "allows no eviction".to_owned(),
         };
@@ -45,7 +45,7 @@ impl dyn Backend<'_> + '_ {
 
     /// With `OrderedReady`, the controller updates no pod while any is unready. With `Parallel`, it
     /// only waits for the pods that it has updated.
-    fn update_obstacle(&self, step: &PodStep, node: NodeNo) -> Option<String> {
+    fn update_blocker(&self, step: &PodStep, node: NodeNo) -> Option<String> {
         let position = step.nodes.iter().position(|&other| other == node)?;
         let mut awaited = self.stateful_set(step, node);
         if !step.options.is_ordered {
@@ -56,12 +56,12 @@ impl dyn Backend<'_> + '_ {
             awaited.retain(|pod| pod.node.is_none_or(|other| step.nodes.contains(&other)));
         }
 
-        let reason = unready(&awaited)?;
+        let reason = describe_unready(&awaited)?;
         Some(format!("is not replaced: the rollout has stalled, because {reason}"))
     }
 
     /// With `OrderedReady`, the controller creates a pod once all lower ordinals are ready.
-    pub(super) fn creation_obstacle(&self, step: &PodStep, node: NodeNo) -> Option<String> {
+    pub(super) fn creation_blocker(&self, step: &PodStep, node: NodeNo) -> Option<String> {
         if !step.options.is_ordered {
             return None;
         }
@@ -70,7 +70,7 @@ impl dyn Backend<'_> + '_ {
         let mut awaited = self.stateful_set(step, node);
         awaited.retain(|pod| split_pod_name(&pod.name).is_some_and(|(_, other)| other < ordinal));
 
-        let reason = unready(&awaited)?;
+        let reason = describe_unready(&awaited)?;
         Some(format!("is not created again, because {reason}"))
     }
 
@@ -115,7 +115,7 @@ impl dyn Backend<'_> + '_ {
             return false;
         }
         if let Some(&(_, probe)) = history.stalled.iter().find(|(other, _)| *other == node) {
-            return self.probe(node, probe).is_ok();
+            return self.probe_readiness(node, probe).is_ok();
         }
         let is_original = history.replaced.iter().all(|(other, _)| *other != node);
         if is_original && self.plan().roster.unready_pods.contains(&self.pod_name(node)) {
@@ -123,12 +123,12 @@ impl dyn Backend<'_> + '_ {
         }
 
         // A ready pod has to fail several probes in a row, so it stays ready during a failover.
-        self.probe(node, readiness.min(Readiness::Ping)).is_ok()
+        self.probe_readiness(node, readiness.min(Readiness::Ping)).is_ok()
     }
 }
 
 /// Returns a clause such as `cache-4 is not ready`, or `None` if all pods are ready.
-fn unready(pods: &[PodStatus]) -> Option<String> {
+fn describe_unready(pods: &[PodStatus]) -> Option<String> {
     let names: Vec<&str> =
         pods.iter().filter(|pod| !pod.is_ready).map(|pod| pod.name.as_str()).collect();
     match names[..] {

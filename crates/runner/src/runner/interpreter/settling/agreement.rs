@@ -16,7 +16,7 @@ use sim_store::slot::Slot;
 
 /// The inconsistencies between the nodes that can still trigger a state change.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Agreement {
+pub(super) struct ViewConsistency {
     /// True if a view is out of date, a handshake is pending, or two masters share a config epoch.
     pub(super) has_stale_view: bool,
     /// True if two nodes that are linked know different members, as after CLUSTER FORGET.
@@ -31,7 +31,7 @@ pub(super) struct Agreement {
 }
 
 /// A running node, as it sees itself.
-struct Member {
+struct RunningMember {
     node: NodeNo,
     myself: ListedPeer,
     /// The index of the node's [`SharedView`] among the distinct ones.
@@ -47,10 +47,10 @@ struct SharedView {
     slots: Vec<(Slot, Slot, NodeId)>,
 }
 
-impl Agreement {
-    pub(super) fn of(plan: &Plan, view: &dyn ClusterView) -> Agreement {
+impl ViewConsistency {
+    pub(super) fn of(plan: &Plan, view: &dyn ClusterView) -> ViewConsistency {
         let members = running_members(plan, view);
-        let mut agreement = Agreement::default();
+        let mut consistency = ViewConsistency::default();
         let mut suspicions = Vec::new();
         let mut failures: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
         for member in members.values() {
@@ -60,28 +60,33 @@ impl Agreement {
                 } else if entry.flags.any(Flags::FAIL) && member.myself.flags.is_master() {
                     failures.entry(entry.id).or_default().push(member.myself.id);
                 }
-                agreement.check_entry(member, &entry, members.get(&entry.id));
+                consistency.check_entry(member, &entry, members.get(&entry.id));
             }
             if let Some(master) = member.myself.master {
-                agreement.check_replica(view, member.node, master, members.get(&master));
+                consistency.check_replica(view, member.node, master, members.get(&master));
             }
         }
 
-        agreement.has_missed_failure = suspicions.into_iter().any(|(node, suspect)| {
+        consistency.has_missed_failure = suspicions.into_iter().any(|(node, suspect)| {
             let mut masters = failures.get(&suspect).into_iter().flatten();
             masters.any(|&id| view.find(node, id).is_some_and(|entry| !entry.flags.is_failing()))
         });
-        agreement
+        consistency
     }
 
     /// Returns true if every running node has the true state of its peers, and no failover or
     /// synchronisation is due.
     pub(super) fn is_complete(self) -> bool {
-        self == Agreement::default()
+        self == ViewConsistency::default()
     }
 
     /// Checks an entry in a member's table. `subject` is the node that it describes, if that runs.
-    fn check_entry(&mut self, member: &Member, entry: &PeerEntry, subject: Option<&Member>) {
+    fn check_entry(
+        &mut self,
+        member: &RunningMember,
+        entry: &PeerEntry,
+        subject: Option<&RunningMember>,
+    ) {
         let Some(subject) = subject else {
             // A node without an address is never pinged, so it gets no other flag.
             self.has_stale_view |= !entry.flags.any(Flags::FAIL | Flags::NOADDR);
@@ -107,7 +112,7 @@ impl Agreement {
         view: &dyn ClusterView,
         replica: NodeNo,
         master_id: NodeId,
-        master: Option<&Member>,
+        master: Option<&RunningMember>,
     ) {
         if view.find(replica, master_id).is_some_and(|entry| entry.flags.any(Flags::FAIL)) {
             self.candidates += 1;
@@ -119,7 +124,7 @@ impl Agreement {
     }
 }
 
-fn running_members(plan: &Plan, view: &dyn ClusterView) -> BTreeMap<NodeId, Member> {
+fn running_members(plan: &Plan, view: &dyn ClusterView) -> BTreeMap<NodeId, RunningMember> {
     let mut members = BTreeMap::new();
     let mut shared_views = Vec::new();
     for node in plan.roster.members().filter(|&node| view.is_up(node)) {
@@ -135,7 +140,8 @@ fn running_members(plan: &Plan, view: &dyn ClusterView) -> BTreeMap<NodeId, Memb
 
         let hasher = BuildHasherDefault::<SiteHasher>::default();
         let membership = peers(view, node).fold(0, |hash, entry| hash ^ hasher.hash_one(entry.id));
-        let member = Member { node, myself: ListedPeer::of(&myself), shared_view, membership };
+        let member =
+            RunningMember { node, myself: ListedPeer::of(&myself), shared_view, membership };
         members.insert(myself.id, member);
     }
     members

@@ -16,12 +16,12 @@ mod listing;
 mod node_state;
 mod quiet_period;
 
-use agreement::Agreement;
+use agreement::ViewConsistency;
 pub(crate) use listing::ListingSample;
 use node_state::{NodeState, StateChange};
 
 use crate::runner::interpreter::{
-    Already, Backend, ClusterView, Observed, ScriptState, long_pause, status_word,
+    Backend, ClusterView, ScriptState, StateAtFailure, StepRemark, long_pause, status_name,
 };
 use crate::runner::record::Ending;
 use crate::runner::{Halt, RunResult};
@@ -36,13 +36,13 @@ use sim_store::time::{Span, Time};
 const SAMPLE_INTERVAL: Span = Span::millis(100);
 /// A shorter stall or transfer does not count, because it can recur forever, like an fsync or a sync
 /// that fails.
-const LONG_TASK: Span = Span::secs(1);
+const LONG_TASK_THRESHOLD: Span = Span::secs(1);
 /// The number of table entries to keep for describing changes. This covers a cluster of 64 nodes.
-const KEPT_ENTRIES: usize = 4_096;
+const TABLE_ENTRIES_MAX: usize = 4_096;
 
 /// Follows a cluster until it settles.
 #[derive(Debug)]
-pub(crate) struct SettlingWatch {
+pub(crate) struct SettleDetector {
     /// The latest sample of each node. It is empty before the first sample.
     nodes: Vec<NodeState>,
     /// The time since which each node has been stalled or syncing.
@@ -70,9 +70,9 @@ enum Activity {
     Change(NodeNo, StateChange),
 }
 
-impl SettlingWatch {
-    pub(crate) fn new(now: Time) -> SettlingWatch {
-        SettlingWatch {
+impl SettleDetector {
+    pub(crate) fn new(now: Time) -> SettleDetector {
+        SettleDetector {
             nodes: Vec::new(),
             busy_since: Vec::new(),
             next_sample: now,
@@ -115,7 +115,7 @@ impl SettlingWatch {
             return false;
         }
 
-        if now < self.quiet_since + quiet_period::shortest(plan, &*view) {
+        if now < self.quiet_since + quiet_period::min_quiet_period(plan, &*view) {
             return false;
         }
         let quiet_until = *self.quiet_until.get_or_insert_with(|| {
@@ -127,7 +127,7 @@ impl SettlingWatch {
     /// Samples every node, and returns the first change since the previous sample.
     fn sample_nodes(&mut self, plan: &Plan, view: &dyn ClusterView) -> Option<Activity> {
         if self.nodes.is_empty() {
-            let detailed = (KEPT_ENTRIES / plan.nodes.len().max(1)).max(1);
+            let detailed = (TABLE_ENTRIES_MAX / plan.nodes.len().max(1)).max(1);
             for node in plan.roster.all() {
                 self.nodes.push(NodeState::of(view, node, node.index() < detailed));
             }
@@ -162,7 +162,7 @@ impl SettlingWatch {
             let is_stalled = view.is_stalled(node);
             let is_busy = is_stalled || view.is_syncing(node);
             *busy_since = if is_busy { busy_since.or(Some(now)) } else { None };
-            let has_long_task = busy_since.is_some_and(|since| now >= since + LONG_TASK);
+            let has_long_task = busy_since.is_some_and(|since| now >= since + LONG_TASK_THRESHOLD);
             if ongoing.is_some() {
                 continue;
             }
@@ -183,20 +183,25 @@ impl SettlingWatch {
     }
 
     /// Describes what has kept the cluster from settling.
-    pub(crate) fn describe(&self, plan: &Plan, view: &dyn ClusterView, now: Time) -> Observed {
+    pub(crate) fn describe(
+        &self,
+        plan: &Plan,
+        view: &dyn ClusterView,
+        now: Time,
+    ) -> StateAtFailure {
         let quiet_for = now.since(self.quiet_since);
         let Some(activity) = &self.last_activity else {
             let text = format!(
                 "no change for {}, but a timer may still be running",
                 human_readable(quiet_for)
             );
-            return Observed::found(&text);
+            return StateAtFailure::description(&text);
         };
 
         let what = match activity {
             Activity::Step(text) => format!("`{text}` is not over"),
             Activity::Process(node, status) => {
-                format!("{} is {}", plan.name(*node), status_word(*status))
+                format!("{} is {}", plan.name(*node), status_name(*status))
             }
             Activity::Loading(node) => format!("{} is loading its data", plan.name(*node)),
             Activity::Sync(node) => format!("{} is syncing with its master", plan.name(*node)),
@@ -212,34 +217,34 @@ impl SettlingWatch {
         } else {
             format!("the last change, {} ago: {what}", human_readable(quiet_for))
         };
-        Observed::found(&text)
+        StateAtFailure::description(&text)
     }
 }
 
 impl dyn Backend<'_> + '_ {
     /// Executes `wait until cluster settles`, and returns the remark for the transcript. `within`
     /// limits the time of the last change, so the quiet period may end later.
-    pub(super) fn wait_until_settled(&mut self, within: Option<Span>) -> RunResult<Already> {
+    pub(super) fn wait_until_settled(&mut self, within: Option<Span>) -> RunResult<StepRemark> {
         let (begin, deadline) = self.begin_wait(within);
-        let mut watch = SettlingWatch::new(begin);
-        let outcome = self.advance_until_settled(&mut watch, deadline);
+        let mut detector = SettleDetector::new(begin);
+        let outcome = self.advance_until_settled(&mut detector, deadline);
 
         if !matches!(outcome, Ok(true)) {
-            let error = self.unsettled(&watch, begin, deadline, outcome);
-            self.script_mut().failed_settling = Some(watch);
+            let error = self.not_settled_error(&detector, begin, deadline, outcome);
+            self.script_mut().failed_settle_wait = Some(detector);
             return Err(error);
         }
 
         let unchanged =
-            format!("no change for {}", human_readable(self.now().since(watch.quiet_since)));
-        if watch.quiet_since == begin {
+            format!("no change for {}", human_readable(self.now().since(detector.quiet_since)));
+        if detector.quiet_since == begin {
             return Ok(Some(unchanged));
         }
-        Ok(Some(format!("{}, then {unchanged}", human_readable(watch.quiet_since.since(begin)))))
+        Ok(Some(format!("{}, then {unchanged}", human_readable(detector.quiet_since.since(begin)))))
     }
 
     /// Executes a wait that `auto-wait` has inserted, and returns the remark for the transcript.
-    pub(super) fn wait_automatically(&mut self) -> RunResult<Already> {
+    pub(super) fn auto_wait(&mut self) -> RunResult<StepRemark> {
         match self.wait_until_settled(None) {
             Ok(remark) => Ok(remark.map(|remark| format!("auto: {remark}"))),
             Err(Halt::Failed(Ending::Limit, failure)) => {
@@ -254,17 +259,17 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Builds the error for a wait that has ended before the cluster has settled.
-    fn unsettled(
+    fn not_settled_error(
         &self,
-        watch: &SettlingWatch,
+        detector: &SettleDetector,
         begin: Time,
         deadline: Time,
         outcome: RunResult<bool>,
     ) -> Halt {
-        let observed = watch.describe(self.plan(), &*self.view(), self.now());
+        let observed = detector.describe(self.plan(), &*self.view(), self.now());
         match outcome {
-            Err(Halt::TimeUp) if !self.script().stops_on_request() => {
-                self.timed_out(begin, true, observed)
+            Err(Halt::TimeLimit) if !self.script().has_requested_stop() => {
+                self.timeout_error(begin, true, observed)
             }
             Err(halt) => halt,
             Ok(_) => {
@@ -273,7 +278,8 @@ impl dyn Backend<'_> + '_ {
                     human_readable(deadline.since(begin)),
                     human_readable(self.now().since(begin))
                 );
-                let failure = Diagnostic::new(message, self.script().span.clone(), observed.found);
+                let failure =
+                    Diagnostic::new(message, self.script().span.clone(), observed.description);
                 Halt::Failed(Ending::InVain, failure)
             }
         }
@@ -282,18 +288,18 @@ impl dyn Backend<'_> + '_ {
     /// Advances time until the cluster has settled. Returns false at a change after `deadline`.
     pub(crate) fn advance_until_settled(
         &mut self,
-        watch: &mut SettlingWatch,
+        detector: &mut SettleDetector,
         deadline: Time,
     ) -> RunResult<bool> {
         loop {
-            let has_settled = watch.poll(self);
+            let has_settled = detector.poll(self);
             if has_settled {
                 return Ok(true);
             }
-            if watch.quiet_since > deadline {
+            if detector.quiet_since > deadline {
                 return Ok(false);
             }
-            self.advance(watch.next_sample)?;
+            self.advance(detector.next_sample)?;
         }
     }
 }

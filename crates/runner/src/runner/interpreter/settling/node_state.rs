@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use crate::runner::interpreter::reasons::name_of;
 use crate::runner::interpreter::view::peers;
-use crate::runner::interpreter::{ClusterView, PeerEntry, status_word};
+use crate::runner::interpreter::{ClusterView, PeerEntry, status_name};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_node::wire::flags::Flags;
@@ -24,11 +24,11 @@ pub(crate) struct NodeState {
     has_master_link: bool,
     revision: Option<u64>,
     /// Is `None` if only the revision is followed, which saves time and memory in a large cluster.
-    table: Option<NodeTable>,
+    table: Option<TableSample>,
 }
 
 #[derive(Debug, Clone)]
-struct NodeTable {
+struct TableSample {
     /// Sorted by ID.
     entries: Vec<ListedPeer>,
     slots: Vec<(Slot, Slot, NodeId)>,
@@ -95,7 +95,7 @@ impl NodeState {
     pub(crate) fn of(view: &dyn ClusterView, node: NodeNo, is_detailed: bool) -> NodeState {
         let mut state = NodeState::without_table(view, node);
         if is_detailed || state.revision.is_none() {
-            state.table = Some(NodeTable::of(view, node));
+            state.table = Some(TableSample::of(view, node));
         }
         state
     }
@@ -145,16 +145,16 @@ impl NodeState {
 
     fn update_table(&mut self, view: &dyn ClusterView, node: NodeNo) -> Option<StateChange> {
         let Some(table) = &mut self.table else { return Some(StateChange::Table) };
-        let before = std::mem::replace(table, NodeTable::of(view, node));
+        let before = std::mem::replace(table, TableSample::of(view, node));
         table.change_since(&before)
     }
 }
 
-impl NodeTable {
-    fn of(view: &dyn ClusterView, node: NodeNo) -> NodeTable {
+impl TableSample {
+    fn of(view: &dyn ClusterView, node: NodeNo) -> TableSample {
         let mut entries: Vec<_> = peers(view, node).map(|entry| ListedPeer::of(&entry)).collect();
         entries.shared_sort_by_key(|entry| entry.id);
-        NodeTable { entries, slots: view.slot_ranges(node) }
+        TableSample { entries, slots: view.slot_ranges(node) }
     }
 
     fn find(&self, id: NodeId) -> Option<ListedPeer> {
@@ -162,7 +162,7 @@ impl NodeTable {
         Some(self.entries[index])
     }
 
-    fn change_since(&self, earlier: &NodeTable) -> Option<StateChange> {
+    fn change_since(&self, earlier: &TableSample) -> Option<StateChange> {
         for &after in &self.entries {
             match earlier.find(after.id) {
                 None => return Some(StateChange::Added(after)),
@@ -190,7 +190,7 @@ impl StateChange {
     pub(crate) fn describe(self, plan: &Plan, view: &dyn ClusterView) -> String {
         let name = |peer: ListedPeer| peer.name(plan, view);
         match self {
-            StateChange::Process(status) => format!("the process is {}", status_word(status)),
+            StateChange::Process(status) => format!("the process is {}", status_name(status)),
             StateChange::Added(peer) if peer.flags.any(Flags::HANDSHAKE) => {
                 format!("a handshake with {} begins", name(peer))
             }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::runner::Halt;
 use crate::runner::interpreter::terminals::{Terminal, TerminalHost, prompts};
-use crate::runner::interpreter::{ClusterView, Observed, reasons, status_word};
+use crate::runner::interpreter::{ClusterView, StateAtFailure, reasons, status_name};
 use crate::runner::record::{Ending, Job};
 use sim_engine::admin::tools::{BlockedOn, resolve};
 use sim_engine::admin::{Address, initial_addresses};
@@ -14,7 +14,7 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::step::InputLine;
 
 /// The hint for a redis-cli that is waiting for nodes that cannot reach each other.
-const ENDLESS_JOIN: &str = "redis-cli waits forever here; `heal` lets the nodes meet, and `abort after N:` interrupts \
+const STUCK_JOIN_HINT: &str = "redis-cli waits forever here; `heal` lets the nodes meet, and `abort after N:` interrupts \
     redis-cli like Ctrl-C";
 
 pub(crate) const PASSWORD_HINT: &str =
@@ -29,8 +29,8 @@ pub(crate) fn needless_password_hint(output: &str) -> Option<&'static str> {
 impl dyn TerminalHost<'_> + '_ {
     /// Returns the error for an `abort after` that never triggered, which indicates a mistake in
     /// the scenario.
-    pub(super) fn never_aborted(&self, terminal: &Terminal) -> Halt {
-        let requests = self.tools().requests(terminal.tool);
+    pub(super) fn missed_abort_error(&self, terminal: &Terminal) -> Halt {
+        let requests = self.cli_processes().requests(terminal.cli_id);
         let label = match requests {
             0 => "it sent no requests".to_owned(),
             1 => "it sent only 1 request".to_owned(),
@@ -53,14 +53,14 @@ impl dyn TerminalHost<'_> + '_ {
         last_typed: Option<&InputLine>,
     ) -> Halt {
         // Reaching an end time that the user requested is not an error.
-        if !matches!(halt, Halt::TimeUp) || self.script().stops_on_request() {
+        if !matches!(halt, Halt::TimeLimit) || self.script().has_requested_stop() {
             return halt;
         }
 
         let mut diagnostic = self.script().limit_reached(self.plan());
         let Some(line) = last_typed else {
-            let Observed { found, hint } = self.awaited_by(terminal);
-            diagnostic.label = found;
+            let StateAtFailure { description, hint } = self.describe_cli_wait(terminal);
+            diagnostic.label = description;
             return Halt::Failed(Ending::Limit, diagnostic.maybe_hint(hint));
         };
 
@@ -76,9 +76,9 @@ impl dyn TerminalHost<'_> + '_ {
     }
 
     /// Describes what a running redis-cli is waiting for, and why it is stuck.
-    pub(super) fn awaited_by(&self, terminal: &Terminal) -> Observed {
+    pub(super) fn describe_cli_wait(&self, terminal: &Terminal) -> StateAtFailure {
         let view = self.view();
-        match self.tools().blocked_on(terminal.tool) {
+        match self.cli_processes().blocked_on(terminal.cli_id) {
             Some(BlockedOn::Join) => self.describe_pending_join(&*view, terminal),
             Some(BlockedOn::Connection(to)) => {
                 let status = self.status_suffix(&*view, &to);
@@ -86,26 +86,30 @@ impl dyn TerminalHost<'_> + '_ {
             }
             Some(BlockedOn::Reply(sent)) => {
                 let status = self.status_suffix(&*view, &sent.to);
-                let found = format!("redis-cli is still waiting for a reply ({sent}){status}");
+                let description =
+                    format!("redis-cli is still waiting for a reply ({sent}){status}");
                 let blocks_script = !status.is_empty() && terminal.job == Job::Foreground;
                 let hint = "to let the script continue, put `in background:` before this step";
-                Observed { found, hint: blocks_script.then(|| hint.to_owned()) }
+                StateAtFailure { description, hint: blocks_script.then(|| hint.to_owned()) }
             }
             None => "redis-cli is still running".into(),
         }
     }
 
-    fn describe_pending_join(&self, view: &dyn ClusterView, terminal: &Terminal) -> Observed {
+    fn describe_pending_join(&self, view: &dyn ClusterView, terminal: &Terminal) -> StateAtFailure {
         let nodes: Vec<NodeNo> = initial_addresses(&terminal.cli.words)
             .iter()
             .filter_map(|address| self.node_at(view, address))
             .collect();
 
         let waiting = "redis-cli is still waiting for the nodes to join";
-        let Some(reason) = reasons::why_not_connected(self.plan(), view, &nodes) else {
+        let Some(reason) = reasons::explain_not_connected(self.plan(), view, &nodes) else {
             return waiting.into();
         };
-        Observed { found: format!("{waiting}: {reason}"), hint: Some(ENDLESS_JOIN.to_owned()) }
+        StateAtFailure {
+            description: format!("{waiting}: {reason}"),
+            hint: Some(STUCK_JOIN_HINT.to_owned()),
+        }
     }
 
     /// Returns a suffix such as `: 7001 is paused` if the node at `address` is not running.
@@ -113,7 +117,7 @@ impl dyn TerminalHost<'_> + '_ {
         let Some(node) = self.node_at(view, address) else { return String::new() };
         match self.status(node) {
             ProcessStatus::Running => String::new(),
-            status => format!(": {} is {}", self.plan().name(node), status_word(status)),
+            status => format!(": {} is {}", self.plan().name(node), status_name(status)),
         }
     }
 
@@ -172,7 +176,7 @@ pub fn unread_input_hint(output: &str, has_failed: bool) -> String {
     }
 }
 
-pub(super) fn unanswered(terminal: &Terminal, question: &str) -> Halt {
+pub(super) fn unanswered_prompt_error(terminal: &Terminal, question: &str) -> Halt {
     let label = format!("it prompts with `{}`", question.trim_end());
     let diagnostic =
         Diagnostic::new("redis-cli is waiting for input", terminal.span.clone(), label);

@@ -21,7 +21,7 @@ impl dyn TerminalHost<'_> + '_ {
             return Ok(code);
         }
 
-        let output: Vec<u8> = self.tools().with_output(terminal.tool, |chunks| {
+        let output: Vec<u8> = self.cli_processes().with_output(terminal.cli_id, |chunks| {
             let stdout = chunks.iter().filter(|chunk| chunk.source == TextSource::Stdout);
             stdout.flat_map(|chunk| chunk.text.iter().copied()).collect()
         });
@@ -47,28 +47,30 @@ impl dyn TerminalHost<'_> + '_ {
     }
 
     /// Shows the output that redis-cli has produced since the last call.
-    pub(super) fn show(&mut self, terminal: &mut Terminal) -> RunResult {
-        if terminal.job == Job::Background && self.tools().status(terminal.tool).is_alive() {
+    pub(super) fn show_output(&mut self, terminal: &mut Terminal) -> RunResult {
+        if terminal.job == Job::Background
+            && self.cli_processes().status(terminal.cli_id).is_alive()
+        {
             return self.show_whole_lines(terminal);
         }
         self.take_printed(terminal);
-        self.print_held_back(terminal, Vec::new())
+        self.print_buffered(terminal, Vec::new())
     }
 
     /// Like `show`, but holds back an unfinished line, such as a prompt.
     pub(super) fn show_whole_lines(&mut self, terminal: &mut Terminal) -> RunResult {
         self.take_printed(terminal);
-        let rest = unfinished_line(&mut terminal.held_back);
-        self.print_held_back(terminal, rest)
+        let rest = take_partial_line(&mut terminal.buffered);
+        self.print_buffered(terminal, rest)
     }
 
     /// Prints the buffered output and replaces it with `rest`.
-    pub(super) fn print_held_back(
+    pub(super) fn print_buffered(
         &mut self,
         terminal: &mut Terminal,
         rest: Vec<(TextSource, String)>,
     ) -> RunResult {
-        for (source, text) in std::mem::replace(&mut terminal.held_back, rest) {
+        for (source, text) in std::mem::replace(&mut terminal.buffered, rest) {
             if source == TextSource::Stdout && !terminal.cli.filters.is_empty() {
                 continue;
             }
@@ -86,27 +88,28 @@ impl dyn TerminalHost<'_> + '_ {
 
     /// Moves the output that has not been read yet into the terminal's buffer.
     pub(super) fn take_printed(&self, terminal: &mut Terminal) {
-        self.tools().with_output(terminal.tool, |chunks| {
+        self.cli_processes().with_output(terminal.cli_id, |chunks| {
             let Some(last) = chunks.last() else { return };
 
             // The chunk that was read last may have grown, so continue in the middle of it.
-            let mut start = terminal.taken.byte;
-            for chunk in &chunks[terminal.taken.chunk..] {
+            let mut start = terminal.read_position.byte;
+            for chunk in &chunks[terminal.read_position.chunk..] {
                 let unread = &chunk.text[start..];
                 if !unread.is_empty() {
                     let text = String::from_utf8_lossy(unread).into_owned();
-                    terminal.held_back.push((chunk.source, text));
+                    terminal.buffered.push((chunk.source, text));
                 }
                 start = 0;
             }
 
-            terminal.taken = OutputPosition { chunk: chunks.len() - 1, byte: last.text.len() };
+            terminal.read_position =
+                OutputPosition { chunk: chunks.len() - 1, byte: last.text.len() };
         });
     }
 }
 
 /// Removes and returns the text after the last newline.
-fn unfinished_line(pieces: &mut Vec<(TextSource, String)>) -> Vec<(TextSource, String)> {
+fn take_partial_line(pieces: &mut Vec<(TextSource, String)>) -> Vec<(TextSource, String)> {
     let Some(last) = pieces.iter().rposition(|(_, text)| text.contains('\n')) else {
         return std::mem::take(pieces);
     };

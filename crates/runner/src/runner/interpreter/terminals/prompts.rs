@@ -28,7 +28,7 @@ pub(super) fn answer_hint(question: &str) -> &'static str {
 
 impl dyn TerminalHost<'_> + '_ {
     /// Adds a note about an optional answer that redis-cli has not read, unless it was implied.
-    pub(super) fn note_unread(&mut self, line: &InputLine) {
+    pub(super) fn note_unread_input(&mut self, line: &InputLine) {
         if !line.span.is_empty() {
             let note = "this `yes` was not used, because redis-cli exited without asking for it";
             self.script_mut().note_input(&line.span, note.to_owned());
@@ -36,7 +36,7 @@ impl dyn TerminalHost<'_> + '_ {
     }
 
     /// Adds a note if `line` was pasted with the prompt of another node than the session's.
-    pub(super) fn note_other_node(&mut self, prompt: &str, line: &InputLine) {
+    pub(super) fn note_prompt_mismatch(&mut self, prompt: &str, line: &InputLine) {
         let Some(expected) = line.prompt_node else { return };
         let Some((host, port)) = redis_prompt(prompt).and_then(|prompt| prompt.address) else {
             return;

@@ -3,10 +3,10 @@
 //! A scenario may run a command just to show its error, so a failure only becomes a warning once an
 //! assertion could rely on the command's effect.
 
-use crate::runner::failed_step::FailureCause;
+use crate::runner::failed_step::StepFailureCause;
 use crate::runner::interpreter::ScriptState;
 use crate::runner::interpreter::error_match::name_of_error;
-use crate::runner::interpreter::outcomes::{CommandError, CommandOutcome, check_for};
+use crate::runner::interpreter::outcomes::{CliCommandError, CliCommandOutcome, suggested_check};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::ReplyCheck;
@@ -15,20 +15,20 @@ use sim_scenario::step::Step;
 const UNCHECKED_FAILURE: &str = "this command failed, and no step checks for that";
 
 /// The errors that show a mistake in the command, rather than the state of the cluster.
-const MISTAKES: [&str; 4] = ["ERR", "MOVED", "CROSSSLOT", "WRONGTYPE"];
+const USAGE_ERRORS: [&str; 4] = ["ERR", "MOVED", "CROSSSLOT", "WRONGTYPE"];
 
-pub(super) struct FailedCommand {
+pub(super) struct FailedCommandWarning {
     warning: Diagnostic,
     /// Set if the cluster refused a valid write. Only a check of that key can rely on it.
     refused_key: Option<String>,
-    origin: Origin,
+    origin: CommandOrigin,
     is_operation: bool,
     /// True as long as only commands have followed.
     is_in_batch: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::runner::interpreter) enum Origin {
+pub(in crate::runner::interpreter) enum CommandOrigin {
     /// The command that `expect output` refers to.
     Latest,
     Earlier,
@@ -36,12 +36,12 @@ pub(in crate::runner::interpreter) enum Origin {
     Timer,
 }
 
-impl FailedCommand {
+impl FailedCommandWarning {
     /// Returns `None` unless the failure of a command can become a warning.
-    fn of(outcome: CommandOutcome, origin: Origin) -> Option<FailedCommand> {
-        let CommandError { cause, text, fix } = outcome.error?;
-        let is_manager = cause == FailureCause::GaveUp;
-        let is_mistake = is_manager || MISTAKES.contains(&name_of_error(&text).as_str());
+    fn of(outcome: CliCommandOutcome, origin: CommandOrigin) -> Option<FailedCommandWarning> {
+        let CliCommandError { cause, text, fix } = outcome.error?;
+        let is_manager = cause == StepFailureCause::ClusterManagerFailed;
+        let is_mistake = is_manager || USAGE_ERRORS.contains(&name_of_error(&text).as_str());
         // A command in the background may have succeeded many times before its error.
         if outcome.is_read || (!is_manager && (outcome.is_in_background || !outcome.has_own_error))
         {
@@ -49,20 +49,20 @@ impl FailedCommand {
         }
         let refused_key = if is_mistake { None } else { Some(outcome.key?) };
 
-        let check = check_for(&text);
+        let check = suggested_check(&text);
         let hint = match fix.filter(|_| is_mistake) {
             Some(fix) => fix,
-            None if origin == Origin::Timer => {
+            None if origin == CommandOrigin::Timer => {
                 format!("if it is meant to fail, run it without `after`, and add {check}")
             }
             None => format!("if it is meant to fail, add {check} after it"),
         };
-        Some(FailedCommand {
+        Some(FailedCommandWarning {
             warning: Diagnostic::new(UNCHECKED_FAILURE, outcome.span, text).hint(hint),
             refused_key,
             origin,
             is_operation: is_manager || outcome.kind.changes_cluster(),
-            is_in_batch: origin == Origin::Latest,
+            is_in_batch: origin == CommandOrigin::Latest,
         })
     }
 }
@@ -71,16 +71,16 @@ impl ScriptState {
     /// Remembers the failures of a redis-cli on which an assertion might come to rely.
     pub(in crate::runner::interpreter) fn review_commands(
         &mut self,
-        outcomes: Vec<CommandOutcome>,
-        origin: Origin,
+        outcomes: Vec<CliCommandOutcome>,
+        origin: CommandOrigin,
     ) {
         if !self.warnings.is_enabled {
             return;
         }
         let commands = &mut self.warnings.failed_commands;
         for command in commands.iter_mut() {
-            if origin == Origin::Latest && command.origin == Origin::Latest {
-                command.origin = Origin::Earlier;
+            if origin == CommandOrigin::Latest && command.origin == CommandOrigin::Latest {
+                command.origin = CommandOrigin::Earlier;
             }
         }
 
@@ -89,14 +89,14 @@ impl ScriptState {
             if outcome.key.is_some() && !outcome.is_in_background {
                 commands.retain(|command| command.refused_key != outcome.key);
             }
-            if let Some(failure) = FailedCommand::of(outcome, origin) {
+            if let Some(failure) = FailedCommandWarning::of(outcome, origin) {
                 commands.retain(|command| command.warning.span != failure.warning.span);
                 commands.push(failure);
             }
         }
     }
 
-    fn warn_about(&mut self, command: FailedCommand) {
+    fn warn_about(&mut self, command: FailedCommandWarning) {
         self.outcomes.mark_as_warned(&command.warning.span);
         self.warnings.add(command.warning);
     }
@@ -143,12 +143,12 @@ impl ScriptState {
             matches!(assertion.condition(), Some(Condition::Output(text)) if text == "OK");
 
         for command in std::mem::take(&mut self.warnings.failed_commands) {
-            if command.origin == Origin::Latest && checks_output {
+            if command.origin == CommandOrigin::Latest && checks_output {
                 continue;
             }
             // Commands race with the faults of a schedule, and invariants hold whichever wins.
-            let is_exempt =
-                command.origin == Origin::Timer && matches!(assertion, Step::ExpectInvariants(_));
+            let is_exempt = command.origin == CommandOrigin::Timer
+                && matches!(assertion, Step::ExpectInvariants(_));
             let may_matter = command.refused_key.is_none()
                 || command.refused_key == loosely_checked_key
                 || (command.is_in_batch && checks_for_ok);

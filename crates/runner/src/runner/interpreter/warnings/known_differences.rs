@@ -1,7 +1,7 @@
 //! Warns when a run on the model reaches a situation in which real servers behave differently.
 
 use crate::runner::interpreter::ScriptState;
-use crate::runner::interpreter::warnings::Doubt;
+use crate::runner::interpreter::warnings::PendingWarning;
 use crate::runner::interpreter::warnings::notes::RunNote;
 use sim_engine::world::Fault;
 use sim_engine::world::points::DeathKind;
@@ -35,7 +35,7 @@ impl ScriptState {
 
         // A step has only one warning, and this one puts the rest of the run in doubt.
         self.warnings.found.retain(|warning| warning.span != self.span);
-        self.warn(Some(Doubt {
+        self.warn(Some(PendingWarning {
             message: "the model can differ from a real server from this step on",
             label: descriptions.join("; "),
             hint: hint(&names.join(" and ")),

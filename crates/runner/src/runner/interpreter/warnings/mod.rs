@@ -11,8 +11,8 @@ mod undetected;
 
 use crate::runner::interpreter::{Backend, ClusterView, ScriptState};
 use crate::runner::record::Sink;
-use failed_commands::FailedCommand;
-pub(super) use failed_commands::Origin;
+pub(super) use failed_commands::CommandOrigin;
+use failed_commands::FailedCommandWarning;
 pub(crate) use notes::RunNote;
 use notes::RunNotes;
 use pod_exits::PodExits;
@@ -21,27 +21,31 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step, quote_word};
 use sim_store::time::Time;
 use stale_roles::StaleRole;
-pub(crate) use undetected::ENDS_UNDETECTED;
+pub(crate) use undetected::UNDETECTED_FAULT_WARNING;
 use undetected::{EarlyCheck, LastAction};
 
 /// A warning that does not have its location yet.
 #[derive(Debug, Clone)]
-pub struct Doubt {
+pub struct PendingWarning {
     pub(super) message: &'static str,
     pub(super) label: String,
     /// Names the step to write instead.
     pub(super) hint: String,
 }
 
-impl Doubt {
+impl PendingWarning {
     /// Returns a warning if a search of a command's reply could hardly have had another result.
-    pub(super) fn about_search(command: &[String], reply: &str, expected: &str) -> Option<Doubt> {
+    pub(super) fn weak_search(
+        command: &[String],
+        reply: &str,
+        expected: &str,
+    ) -> Option<PendingWarning> {
         if reply.contains(expected) {
             let is_listing = command.join(" ").eq_ignore_ascii_case("cluster nodes");
             if !is_listing || !["master", "connected", "myself"].contains(&expected) {
                 return None;
             }
-            return Some(Doubt {
+            return Some(PendingWarning {
                 message: "this check matches any line of CLUSTER NODES",
                 label: format!("even a broken cluster lists `{expected}`"),
                 hint: "write `expect NODE is master` or `expect NODE sees PEER connected`"
@@ -51,16 +55,16 @@ impl Doubt {
 
         let mut words = reply.split(|c: char| !c.is_alphanumeric());
         let word = words.find(|word| word.eq_ignore_ascii_case(expected))?;
-        Some(Doubt {
+        Some(PendingWarning {
             message: "this text is only absent because the search is case-sensitive",
             label: format!("the reply has `{word}`"),
             hint: format!("write `contains {word}`"),
         })
     }
 
-    pub(super) fn about_fragment(reply: &str, expected: &str) -> Option<Doubt> {
+    pub(super) fn fragment_match(reply: &str, expected: &str) -> Option<PendingWarning> {
         let word = fragments::enclosing_word(reply, expected)?;
-        Some(Doubt {
+        Some(PendingWarning {
             message: "this text only matches part of a longer word or number",
             label: format!("found in `{word}`"),
             hint: format!(
@@ -71,9 +75,9 @@ impl Doubt {
     }
 
     /// `cli` is the invocation whose reply lacks the text.
-    pub(super) fn about_other_node(cli: &RedisCli, expected: &str) -> Doubt {
+    pub(super) fn wrong_node(cli: &RedisCli, expected: &str) -> PendingWarning {
         let command: Vec<_> = cli.command().iter().map(|word| quote_word(word)).collect();
-        Doubt {
+        PendingWarning {
             message: "this check passes as soon as one of the nodes prints the text",
             label: format!("`{}` got no such reply", cli.line),
             hint: format!(
@@ -84,8 +88,8 @@ impl Doubt {
         }
     }
 
-    pub(super) fn about_error(error: &str, better_check: &str) -> Doubt {
-        Doubt {
+    pub(super) fn error_reply(error: &str, better_check: &str) -> PendingWarning {
+        PendingWarning {
             message: "this check passes on an error that it does not name",
             label: format!("the command failed: {error}"),
             hint: format!("if you expect this error, write `{better_check}`"),
@@ -99,7 +103,7 @@ pub(super) struct Warnings {
     found: Vec<Diagnostic>,
     /// The checks that have passed before a fault was detected. A later check can justify them.
     early_checks: Vec<EarlyCheck>,
-    failed_commands: Vec<FailedCommand>,
+    failed_commands: Vec<FailedCommandWarning>,
     stale_roles: Vec<StaleRole>,
     last_action: LastAction,
     reviewed_differences: usize,
@@ -143,13 +147,13 @@ impl ScriptState {
     }
 
     /// Adds a warning about the current step.
-    pub(super) fn warn(&mut self, doubt: Option<Doubt>) {
-        if let Some(doubt) = doubt {
-            self.warnings.add(self.locate(doubt));
+    pub(super) fn warn(&mut self, warning: Option<PendingWarning>) {
+        if let Some(warning) = warning {
+            self.warnings.add(self.locate(warning));
         }
     }
 
-    fn locate(&self, Doubt { message, label, hint }: Doubt) -> Diagnostic {
+    fn locate(&self, PendingWarning { message, label, hint }: PendingWarning) -> Diagnostic {
         Diagnostic::new(message, self.span.clone(), label).hint(hint)
     }
 }
@@ -183,8 +187,8 @@ impl dyn Backend<'_> + '_ {
             assertion if assertion.is_assertion() => {
                 self.script_mut().report_failed_commands(assertion);
                 if let Step::Expect(condition) = assertion {
-                    let doubt = negations::review(self.plan(), &*self.view(), condition);
-                    self.script_mut().warn(doubt);
+                    let warning = negations::review(self.plan(), &*self.view(), condition);
+                    self.script_mut().warn(warning);
                 }
                 self.review_timing(step, begin);
                 self.review_roles(step);

@@ -16,20 +16,20 @@ pub(crate) struct RunNote {
 /// The texts by the offset of their step, so that a step in a loop has only one.
 #[derive(Default)]
 pub(super) struct RunNotes {
-    about_timing: BTreeMap<usize, String>,
-    about_input: BTreeMap<usize, String>,
+    timing_notes: BTreeMap<usize, String>,
+    input_notes: BTreeMap<usize, String>,
 }
 
 impl ScriptState {
     pub(crate) fn add_notes(&mut self, notes: impl IntoIterator<Item = RunNote>) {
         for RunNote { span, text } in notes {
-            self.warnings.notes.about_timing.entry(span.start).or_insert(text);
+            self.warnings.notes.timing_notes.entry(span.start).or_insert(text);
         }
     }
 
     /// Adds a note about the input of redis-cli.
     pub(in crate::runner::interpreter) fn note_input(&mut self, span: &ByteSpan, text: String) {
-        self.warnings.notes.about_input.entry(span.start).or_insert(text);
+        self.warnings.notes.input_notes.entry(span.start).or_insert(text);
     }
 
     /// Passes the run's failed steps and notes to a sink, if it collects them.
@@ -38,15 +38,15 @@ impl ScriptState {
             reported.extend(self.failed_steps().cloned());
         }
         let Some(reported) = sink.hooks().notes() else { return };
-        let RunNotes { about_timing, about_input } = std::mem::take(&mut self.warnings.notes);
+        let RunNotes { timing_notes, input_notes } = std::mem::take(&mut self.warnings.notes);
 
         // A warning or the timing says more than that a step has failed.
         let failures = self.failed_steps().filter(|failure| !failure.has_warning);
         let mut notes: BTreeMap<usize, String> =
             failures.map(|failure| (failure.span.start, failure.describe(""))).collect();
-        notes.extend(about_timing);
+        notes.extend(timing_notes);
 
-        let mut notes: BTreeSet<(usize, String)> = notes.into_iter().chain(about_input).collect();
+        let mut notes: BTreeSet<(usize, String)> = notes.into_iter().chain(input_notes).collect();
         for RunNote { span, text } in self.warnings.pod_exits.notes(plan) {
             notes.insert((span.start, text));
         }

@@ -17,21 +17,21 @@ const RESTART_DELAY: Span = Span::secs(2);
 #[derive(Default)]
 pub(super) struct PodExits {
     /// The running servers that a current `kubectl exec` can reach.
-    watched: BTreeMap<NodeNo, Exec>,
+    watched: BTreeMap<NodeNo, KubectlExec>,
     exits: Vec<PodExit>,
 }
 
 #[derive(Clone)]
-struct Exec {
+struct KubectlExec {
     span: ByteSpan,
     /// The start of the command, if the script does not wait for its end.
-    unawaited_since: Option<Time>,
+    background_since: Option<Time>,
     node_timeout: Span,
 }
 
 struct PodExit {
     node: NodeNo,
-    exec: Exec,
+    exec: KubectlExec,
     /// Until this time, the script can make up for the missing restart.
     deadline: Time,
     has_late_start: bool,
@@ -57,7 +57,7 @@ fn note(plan: &Plan, exits: &BTreeMap<NodeNo, &PodExit>) -> Option<RunNote> {
     };
 
     let steps = format!("`wait {RESTART_DELAY}` and `start {}`", names.join(" "));
-    let mut hint = if exec.unawaited_since.is_some() {
+    let mut hint = if exec.background_since.is_some() {
         format!("run the command in the foreground, and add {steps} right after it")
     } else {
         format!("add {steps} right after the command")
@@ -90,9 +90,9 @@ impl dyn Backend<'_> + '_ {
                 self.unwatch_pod(node);
                 continue;
             }
-            let exec = Exec {
+            let exec = KubectlExec {
                 span: self.script().span.clone(),
-                unawaited_since: (!is_awaited).then(|| self.now()),
+                background_since: (!is_awaited).then(|| self.now()),
                 node_timeout: self.view().node_timeout(node).unwrap_or_default(),
             };
             self.script_mut().warnings.pod_exits.watched.insert(node, exec);
@@ -113,7 +113,7 @@ impl dyn Backend<'_> + '_ {
             if self.has_exited(node) {
                 // A restart only differs from that of the kubelet if the peers can detect the exit.
                 let tolerance = exec.node_timeout.max(RESTART_DELAY + Span::secs(1));
-                let deadline = exec.unawaited_since.unwrap_or(self.now()) + tolerance;
+                let deadline = exec.background_since.unwrap_or(self.now()) + tolerance;
                 let exit = PodExit { node, exec, deadline, has_late_start: false };
                 self.script_mut().warnings.pod_exits.exits.push(exit);
             } else {
@@ -166,7 +166,7 @@ impl dyn Backend<'_> + '_ {
     fn is_being_stopped(&self, node: NodeNo) -> bool {
         let timers = &self.script().timers;
         self.is_shutting_down(node)
-            || self.is_armed(node)
+            || self.has_crash_point(node)
             || timers.is_replacing(node)
             || timers.awaits_exit(node)
     }

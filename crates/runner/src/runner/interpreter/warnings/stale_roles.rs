@@ -3,7 +3,7 @@
 //! Such a check is only reported if no assertion follows once the node has caught up.
 
 use crate::runner::interpreter::conditions::is_cut_from_majority;
-use crate::runner::interpreter::warnings::Doubt;
+use crate::runner::interpreter::warnings::PendingWarning;
 use crate::runner::interpreter::{Backend, ClusterView};
 use sim_engine::network::NodeNo;
 use sim_scenario::condition::{Condition, PeerStatus};
@@ -28,7 +28,7 @@ impl dyn Backend<'_> + '_ {
             }
             let Some(successor) = successor(plan, &*self.view(), node) else { continue };
             let name = plan.name(node);
-            let warning = self.script().locate(Doubt {
+            let warning = self.script().locate(PendingWarning {
                 message: "this check passes on a role that is out of date",
                 label: format!(
                     "{name} has yet to learn that {} has replaced it",

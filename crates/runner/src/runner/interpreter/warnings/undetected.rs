@@ -4,8 +4,8 @@
 //! An early check is therefore only reported if no later one does.
 
 use crate::runner::interpreter::queries::PERIOD;
-use crate::runner::interpreter::victims::{Detection, Victim};
-use crate::runner::interpreter::warnings::Doubt;
+use crate::runner::interpreter::victims::{Detection, UnreachableNode};
+use crate::runner::interpreter::warnings::PendingWarning;
 use crate::runner::interpreter::{Backend, ClusterView, ScriptState};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Counter;
@@ -18,7 +18,8 @@ use sim_scenario::units::human_readable;
 use sim_store::resp::args;
 use sim_store::time::Time;
 
-pub(crate) const ENDS_UNDETECTED: &str = "the script ends before the cluster has detected a fault";
+pub(crate) const UNDETECTED_FAULT_WARNING: &str =
+    "the script ends before the cluster has detected a fault";
 
 /// An assertion that passed while `victim` was down or cut off, but not yet marked as FAIL.
 pub(super) struct EarlyCheck {
@@ -59,7 +60,7 @@ impl LastAction {
 
 /// The part of the cluster's state that an assertion reads.
 #[derive(Clone, Copy)]
-enum Subject {
+enum AssertedState {
     /// `cluster_state:ok`, which a node can report until the victim is marked as FAIL.
     StateOk,
     /// Anything else that the failure of a master changes.
@@ -68,32 +69,37 @@ enum Subject {
     Role(NodeNo),
 }
 
-impl Victim {
+impl UnreachableNode {
     /// Returns true if detecting this failure has yet to affect the subject.
-    fn will_affect(&self, subject: Subject) -> bool {
+    fn will_affect(&self, subject: AssertedState) -> bool {
         let is_unsuspected = self.detection == Detection::None;
         match subject {
-            Subject::StateOk => self.owns_slots && self.detection != Detection::Fail,
-            Subject::Topology => self.owns_slots && is_unsuspected,
-            Subject::Flags(node) => node == self.node && is_unsuspected,
-            Subject::Role(node) => {
+            AssertedState::StateOk => self.owns_slots && self.detection != Detection::Fail,
+            AssertedState::Topology => self.owns_slots && is_unsuspected,
+            AssertedState::Flags(node) => node == self.node && is_unsuspected,
+            AssertedState::Role(node) => {
                 let is_in_shard = node == self.node || self.replicas.contains(&node);
                 is_in_shard && self.owns_slots && is_unsuspected
             }
         }
     }
 
-    fn doubt(&self, plan: &Plan, view: &dyn ClusterView, subject: Subject) -> Doubt {
+    fn warning(
+        &self,
+        plan: &Plan,
+        view: &dyn ClusterView,
+        subject: AssertedState,
+    ) -> PendingWarning {
         let timeout = view.node_timeout(self.observer).unwrap_or_default();
         let mut hint = format!(
             "cluster-node-timeout is {}, so put `wait {}` before this step",
             human_readable(timeout),
             human_readable(timeout.times(3))
         );
-        if matches!(subject, Subject::StateOk) {
+        if matches!(subject, AssertedState::StateOk) {
             hint += ", or write `wait until cluster recovers`";
         }
-        Doubt {
+        PendingWarning {
             message: "this check passes before the cluster has detected a fault",
             label: self.describe(plan, view),
             hint,
@@ -101,8 +107,8 @@ impl Victim {
     }
 }
 
-impl Subject {
-    fn of_step(step: &PlannedStep, script: &ScriptState) -> Vec<Subject> {
+impl AssertedState {
+    fn from_step(step: &PlannedStep, script: &ScriptState) -> Vec<AssertedState> {
         // Only a claim about the whole cluster also covers a fault before the intervention.
         let is_about_cluster =
             step.step.condition() == Some(&Condition::Cluster(ClusterInfoState::Ok));
@@ -114,17 +120,19 @@ impl Subject {
             Step::Expect(condition) | Step::WaitUntil(condition, _) => {
                 let parts = condition.elementary_parts().into_iter();
                 let mut subjects: Vec<_> =
-                    parts.filter_map(|part| Subject::of_condition(part, script)).collect();
+                    parts.filter_map(|part| AssertedState::from_condition(part, script)).collect();
                 // `expect 7000 sees 7002 ok for 1s` states that detection takes at least this long.
                 if step.duration.is_some() {
-                    subjects.retain(|subject| !matches!(subject, Subject::Flags(_)));
+                    subjects.retain(|subject| !matches!(subject, AssertedState::Flags(_)));
                 }
                 subjects
             }
             Step::ExpectReply(query) | Step::WaitReply(query, _) => {
                 let subject = match query.role_condition() {
-                    Some(role) => Subject::of_condition(&role, script),
-                    None => Subject::of_command(&query.command_at(0).take(2).collect::<Vec<_>>()),
+                    Some(role) => AssertedState::from_condition(&role, script),
+                    None => AssertedState::from_command(
+                        &query.command_at(0).take(2).collect::<Vec<_>>(),
+                    ),
                 };
                 subject.into_iter().collect()
             }
@@ -135,42 +143,42 @@ impl Subject {
                     ..
                 },
             )
-            | Step::ExpectInvariants(_) => vec![Subject::Topology],
+            | Step::ExpectInvariants(_) => vec![AssertedState::Topology],
             _ => Vec::new(),
         }
     }
 
-    fn of_condition(condition: &Condition, script: &ScriptState) -> Option<Subject> {
+    fn from_condition(condition: &Condition, script: &ScriptState) -> Option<AssertedState> {
         use PeerStatus::{Fail, Master, Pfail, Replica, ReplicaOf};
 
         match *condition {
             Condition::Cluster(ClusterInfoState::Ok)
-            | Condition::State(_, ClusterInfoState::Ok) => Some(Subject::StateOk),
+            | Condition::State(_, ClusterInfoState::Ok) => Some(AssertedState::StateOk),
             Condition::Cluster(ClusterInfoState::Fail)
             | Condition::State(_, ClusterInfoState::Fail)
-            | Condition::NodesAgree => Some(Subject::Topology),
+            | Condition::NodesAgree => Some(AssertedState::Topology),
             Condition::Field(_, ref field, ..) if field.reflects_failures() => {
-                Some(Subject::Topology)
+                Some(AssertedState::Topology)
             }
             Condition::PeerStatus(_, node, PeerStatus::Ok | Pfail | Fail) => {
-                Some(Subject::Flags(node))
+                Some(AssertedState::Flags(node))
             }
             Condition::PeerStatus(_, node, Master | Replica | ReplicaOf(_))
             | Condition::SlotOwner(_, Some(node))
             | Condition::RangeOwner(.., Some(node))
-            | Condition::SlotCount(node, ..) => Some(Subject::Role(node)),
+            | Condition::SlotCount(node, ..) => Some(AssertedState::Role(node)),
             Condition::Output(_) if !script.checked_output().expects_error() => {
-                Subject::of_command(script.checked_output().cli()?.command())
+                AssertedState::from_command(script.checked_output().cli()?.command())
             }
             _ => None,
         }
     }
 
-    fn of_command(words: &[String]) -> Option<Subject> {
+    fn from_command(words: &[String]) -> Option<AssertedState> {
         let [name, subcommand, ..] = words else { return None };
         let shows_topology = name.eq_ignore_ascii_case("cluster")
             && ["info", "nodes", "slots", "shards"].contains(&&*subcommand.to_ascii_lowercase());
-        shows_topology.then_some(Subject::Topology)
+        shows_topology.then_some(AssertedState::Topology)
     }
 }
 
@@ -184,7 +192,8 @@ impl dyn Backend<'_> + '_ {
             Step::WaitReply(..) => (true, waited >= PERIOD),
             _ => (false, false),
         };
-        let subjects = if saw_change { Vec::new() } else { Subject::of_step(step, self.script()) };
+        let subjects =
+            if saw_change { Vec::new() } else { AssertedState::from_step(step, self.script()) };
         if is_wait && !saw_change {
             self.review_wait_before_fault(step);
         }
@@ -192,20 +201,19 @@ impl dyn Backend<'_> + '_ {
             return;
         }
 
-        let victims = Victim::find_all(self.plan(), &*self.view());
-        self.script_mut().warnings.early_checks.retain(|check| !check.is_settled(&victims));
+        let nodes = UnreachableNode::find_all(self.plan(), &*self.view());
+        self.script_mut().warnings.early_checks.retain(|check| !check.is_settled(&nodes));
 
-        for victim in &victims {
-            let Some(&subject) = subjects.iter().find(|&&subject| victim.will_affect(subject))
-            else {
+        for node in &nodes {
+            let Some(&subject) = subjects.iter().find(|&&subject| node.will_affect(subject)) else {
                 continue;
             };
-            let doubt = victim.doubt(self.plan(), &*self.view(), subject);
+            let doubt = node.warning(self.plan(), &*self.view(), subject);
             let now = self.now();
             let script = self.script_mut();
 
             // Nothing justifies a wait for a recovery that ends before the outage begins.
-            if is_wait && matches!(subject, Subject::StateOk) {
+            if is_wait && matches!(subject, AssertedState::StateOk) {
                 return script.warn(Some(doubt));
             }
             let warning = script.locate(doubt);
@@ -213,9 +221,9 @@ impl dyn Backend<'_> + '_ {
             let checks = &mut script.warnings.early_checks;
             checks.retain(|check| check.warning.span != warning.span);
             checks.push(EarlyCheck {
-                victim: victim.node,
+                victim: node.node,
                 is_immediate,
-                owned_slots: victim.owns_slots,
+                owned_slots: node.owns_slots,
                 warning,
             });
             return;
@@ -234,22 +242,22 @@ impl dyn Backend<'_> + '_ {
         let Some((due, fault)) = self.script().timers.next_fault() else { return };
 
         let delay = human_readable(due.elapsed_since(self.now()));
-        let doubt = Doubt {
+        let warning = PendingWarning {
             message: "this wait ends before the scheduled fault begins",
             label: format!("already true, and `{}` is due in {delay}", fault.text),
             hint: format!("put `wait {delay}` before this step"),
         };
-        self.script_mut().warn(Some(doubt));
+        self.script_mut().warn(Some(warning));
     }
 }
 
 impl EarlyCheck {
     /// Returns true if an assertion at this point tests the outcome of the check's fault.
-    fn is_settled(&self, victims: &[Victim]) -> bool {
-        match victims.iter().find(|victim| victim.node == self.victim) {
-            Some(victim) => {
-                let is_replaced = self.owned_slots && !victim.owns_slots;
-                is_replaced || victim.detection != Detection::None
+    fn is_settled(&self, nodes: &[UnreachableNode]) -> bool {
+        match nodes.iter().find(|node| node.node == self.victim) {
+            Some(node) => {
+                let is_replaced = self.owned_slots && !node.owns_slots;
+                is_replaced || node.detection != Detection::None
             }
             // The fault has ended, so the check has shown that it went unnoticed for a while.
             None => !self.is_immediate,
@@ -269,25 +277,26 @@ impl ScriptState {
             return early_checks.iter().map(|check| check.warning.clone()).collect();
         }
 
-        let mut standing = self.standing.conditions().flat_map(Condition::elementary_parts);
-        let promises_ok = standing
-            .any(|part| matches!(Subject::of_condition(part, self), Some(Subject::StateOk)));
-        let subject = if promises_ok { Subject::StateOk } else { Subject::Topology };
-        let victims = Victim::find_all(plan, view);
-        let Some(victim) = victims.iter().find(|victim| victim.will_affect(subject)) else {
+        let mut standing = self.always_checks.conditions().flat_map(Condition::elementary_parts);
+        let promises_ok = standing.any(|part| {
+            matches!(AssertedState::from_condition(part, self), Some(AssertedState::StateOk))
+        });
+        let subject = if promises_ok { AssertedState::StateOk } else { AssertedState::Topology };
+        let nodes = UnreachableNode::find_all(plan, view);
+        let Some(node) = nodes.iter().find(|node| node.will_affect(subject)) else {
             return Vec::new();
         };
 
-        let timeout = view.node_timeout(victim.observer).unwrap_or_default();
+        let timeout = view.node_timeout(node.observer).unwrap_or_default();
         let hint = format!(
             "cluster-node-timeout is {}, so put `wait {}` after the fault. If this is intended, set \
              `ends-before-detection = true` in `[test]`",
             human_readable(timeout),
             human_readable(timeout.times(3))
         );
-        vec![self.locate(Doubt {
-            message: ENDS_UNDETECTED,
-            label: victim.describe(plan, view),
+        vec![self.locate(PendingWarning {
+            message: UNDETECTED_FAULT_WARNING,
+            label: node.describe(plan, view),
             hint,
         })]
     }

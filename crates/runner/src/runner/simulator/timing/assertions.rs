@@ -1,10 +1,10 @@
 //! Finds the step that ran too early, if an assertion failed because the cluster had not settled.
 //!
-//! A [`Setback`] only makes a step a suspect. A replay that waits before it has to confirm that.
+//! A [`TransientFailure`] only makes a step a suspect. A replay that waits before it has to confirm that.
 
 use std::collections::BTreeSet;
 
-use super::replay::{Outcome, Replay, StepResults};
+use super::replay::{Replay, ReplayOutcome, StepResults};
 use crate::runner::interpreter::unknown_node_in;
 use crate::runner::record::Silence;
 use sim_engine::network::NodeNo;
@@ -21,7 +21,7 @@ const REPLAYS_MAX: usize = 3;
 
 /// A failure on a node that can be caused by an unfinished sync, handshake or role change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Setback {
+pub(crate) enum TransientFailure {
     /// The replica could not start an election, because its data was too old (§8.2.2).
     NotSynced,
     ManualFailoverExpired,
@@ -32,14 +32,14 @@ pub(crate) enum Setback {
     TooFewReplicas,
 }
 
-impl Setback {
-    fn of_error(error: &str) -> Option<Setback> {
+impl TransientFailure {
+    fn from_error(error: &str) -> Option<TransientFailure> {
         if let Some(id) = unknown_node_in(error) {
-            Some(Setback::UnknownNode(id))
+            Some(TransientFailure::UnknownNode(id))
         } else if error.starts_with("NOREPLICAS") {
-            Some(Setback::TooFewReplicas)
+            Some(TransientFailure::TooFewReplicas)
         } else if error.contains("CLUSTER FAILOVER") {
-            Some(Setback::ManualFailoverRefused)
+            Some(TransientFailure::ManualFailoverRefused)
         } else {
             None
         }
@@ -47,36 +47,36 @@ impl Setback {
 
     /// Returns true if a timer produces this setback, rather than the step that is running.
     fn is_delayed(self) -> bool {
-        matches!(self, Setback::NotSynced | Setback::ManualFailoverExpired)
+        matches!(self, TransientFailure::NotSynced | TransientFailure::ManualFailoverExpired)
     }
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Occurrence {
+struct FailureOccurrence {
     at: Time,
     node: NodeNo,
-    setback: Setback,
+    failure: TransientFailure,
 }
 
 /// An observer that keeps the latest occurrence of each node's setbacks, in chronological order.
 #[derive(Debug, Default)]
-pub(crate) struct Setbacks {
-    occurrences: Vec<Occurrence>,
+pub(crate) struct TransientFailureLog {
+    occurrences: Vec<FailureOccurrence>,
     /// The replicas that have scheduled an election against their current master. They were synced,
     /// even if their data becomes too old later.
     candidates: BTreeSet<NodeNo>,
 }
 
-impl Observer for Setbacks {
+impl Observer for TransientFailureLog {
     fn subscription(&self) -> Subscription {
         Subscription { notices: true, commands: true, ..Subscription::default() }
     }
 
     fn record(&mut self, record: &world::WorldRecord<'_>, _: &Ids) {
-        let (node, setback) = match record.payload {
+        let (node, failure) = match record.payload {
             RecordPayload::Notice { node, notice: Notice::Promoted { .. } } => {
                 self.occurrences
-                    .retain(|earlier| earlier.node != node || !earlier.setback.is_delayed());
+                    .retain(|earlier| earlier.node != node || !earlier.failure.is_delayed());
                 return;
             }
             RecordPayload::Notice { node, notice: Notice::ElectionScheduled { .. } } => {
@@ -90,19 +90,21 @@ impl Observer for Setbacks {
             RecordPayload::Notice { node, notice: Notice::DataTooOld { .. } }
                 if !self.candidates.contains(&node) =>
             {
-                (node, Setback::NotSynced)
+                (node, TransientFailure::NotSynced)
             }
             RecordPayload::Notice { node, notice: Notice::ManualFailoverExpired(_) } => {
-                (node, Setback::ManualFailoverExpired)
+                (node, TransientFailure::ManualFailoverExpired)
             }
             RecordPayload::Reply { node, reply, .. } => {
-                let Some(setback) = reply.error().and_then(Setback::of_error) else { return };
-                (node, setback)
+                let Some(failure) = reply.error().and_then(TransientFailure::from_error) else {
+                    return;
+                };
+                (node, failure)
             }
             _ => return,
         };
-        self.occurrences.retain(|earlier| (earlier.node, earlier.setback) != (node, setback));
-        self.occurrences.push(Occurrence { at: record.at, node, setback });
+        self.occurrences.retain(|earlier| (earlier.node, earlier.failure) != (node, failure));
+        self.occurrences.push(FailureOccurrence { at: record.at, node, failure });
     }
 }
 
@@ -112,32 +114,34 @@ pub(crate) struct EarlyStep {
     /// The position in the plan's steps.
     pub(crate) index: usize,
     pub(crate) node: NodeNo,
-    pub(crate) setback: Setback,
+    pub(crate) failure: TransientFailure,
 }
 
 impl EarlyStep {
     /// Returns the steps that are worth a replay, starting with those of the latest setback.
-    pub(crate) fn suspects(
+    pub(crate) fn candidates(
         plan: &Plan,
-        setbacks: &Setbacks,
+        failure_log: &TransientFailureLog,
         results: &StepResults,
     ) -> Vec<EarlyStep> {
         let mut suspects: Vec<EarlyStep> = Vec::new();
-        for &Occurrence { at, node, setback } in setbacks.occurrences.iter().rev() {
-            for (&index, _) in results.iter().rev().skip_while(|(_, result)| result.began >= at) {
+        for &FailureOccurrence { at, node, failure } in failure_log.occurrences.iter().rev() {
+            for (&index, _) in
+                results.iter().rev().skip_while(|(_, result)| result.started_at >= at)
+            {
                 let step = &plan.steps[index];
-                if setback.is_delayed() && !may_start_failover(&step.step) {
+                if failure.is_delayed() && !may_start_failover(&step.step) {
                     continue;
                 }
 
                 // A step with a fixed time cannot be postponed.
                 if step.at.is_none() && suspects.iter().all(|other| other.index != index) {
-                    suspects.push(EarlyStep { index, node, setback });
+                    suspects.push(EarlyStep { index, node, failure });
                 }
                 if suspects.len() == REPLAYS_MAX {
                     return suspects;
                 }
-                if !setback.is_delayed() {
+                if !failure.is_delayed() {
                     break;
                 }
             }
@@ -148,7 +152,7 @@ impl EarlyStep {
     /// Returns true if the script gets past the step `assertion` with a wait before the early step.
     pub(crate) fn is_fixed_by_waiting(&self, plan: &Plan, seed: Seed, assertion: usize) -> bool {
         let (_, results) = Replay::new(plan, seed, assertion, &[self.index]).run(&mut Silence);
-        results.get(&assertion).is_some_and(|result| result.outcome == Outcome::Succeeded)
+        results.get(&assertion).is_some_and(|result| result.outcome == ReplayOutcome::Succeeded)
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::hazards::{self, Hazard, RiskyPart, change_before};
-use super::replay::{OtherWaits, Outcome, Replay, StepResults};
-use crate::runner::interpreter::{ClusterView, FORGET_BAN, RunNote, peers};
+use super::hazards::{self, AutoWaitHazard, SensitiveSteps, change_before};
+use super::replay::{Replay, ReplayOutcome, StepResults, WaitEdits};
+use crate::runner::interpreter::{ClusterView, FORGET_BLACKLIST_TTL, RunNote, peers};
 use crate::runner::record::Silence;
 use crate::runner::simulator::view::WorldView;
-use crate::runner::simulator::{Runner, Suspended};
+use crate::runner::simulator::{Runner, SuspendedRun};
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_scenario::plan::auto_wait::WAIT;
@@ -19,7 +19,7 @@ const LOOK_AHEAD: usize = 1_000;
 
 /// The risky parts that have yet to end, each with a copy of the run at its start.
 #[derive(Default)]
-pub(super) struct PendingWaits(Vec<(RiskyPart, Option<Suspended>)>);
+pub(super) struct PendingWaits(Vec<(SensitiveSteps, Option<SuspendedRun>)>);
 
 impl PendingWaits {
     pub(super) fn begin_step(&mut self, run: &Runner<'_>, index: usize) {
@@ -27,7 +27,7 @@ impl PendingWaits {
         if !run.plan.auto_wait || steps[index].round.is_some_and(|round| round > 2) {
             return;
         }
-        for find in [hazards::before_deadline, hazards::after_timed_fault, hazards::between_forgets]
+        for find in [hazards::deadline_hazard, hazards::timed_fault_hazard, hazards::forget_hazard]
         {
             if let Some(part) = find(steps, index)
                 && self.0.iter().all(|(pending, _)| pending.hazard != part.hazard)
@@ -44,21 +44,21 @@ impl PendingWaits {
         results: &StepResults,
         has_ended: bool,
     ) {
-        for (part, copy) in self.0.extract_if(.., |(part, _)| has_ended || part.last == index) {
+        for (steps, copy) in self.0.extract_if(.., |(steps, _)| has_ended || steps.last == index) {
             let replay = Replay {
                 copy,
-                steps: part.first..index + 1,
-                waits: OtherWaits { skipped: part.skipped.clone(), ..OtherWaits::default() },
+                steps: steps.first..index + 1,
+                waits: WaitEdits { skipped: steps.skipped.clone(), ..WaitEdits::default() },
                 ..Replay::new(run.plan, run.script.seed, index, &[])
             };
-            let note = match part.hazard {
-                Hazard::Deadline => run.review_deadline(&part, replay, results),
-                Hazard::TimedFault => run.review_timed_faults(&part, replay, results),
-                Hazard::Forget if has_ended => None,
-                Hazard::Forget if part.skipped == [part.last] => {
-                    run.review_last_forget(&part, replay)
+            let note = match steps.hazard {
+                AutoWaitHazard::Deadline => run.review_deadline(&steps, replay, results),
+                AutoWaitHazard::TimedFault => run.review_timed_faults(&steps, replay, results),
+                AutoWaitHazard::Forget if has_ended => None,
+                AutoWaitHazard::Forget if steps.skipped == [steps.last] => {
+                    run.review_last_forget(&steps, replay)
                 }
-                Hazard::Forget => run.review_forgets(&part, replay),
+                AutoWaitHazard::Forget => run.review_forgets(&steps, replay),
             };
             run.script.add_notes(note);
         }
@@ -69,16 +69,16 @@ impl Runner<'_> {
     /// Notes the first result that differs if the script continues during its timed faults.
     fn review_timed_faults(
         &self,
-        part: &RiskyPart,
+        steps: &SensitiveSteps,
         replay: Replay<'_>,
         results: &StepResults,
     ) -> Option<RunNote> {
         let (_, replayed) = replay.run(&mut Silence);
-        for (&index, without_waits) in replayed.range(part.first..) {
+        for (&index, without_waits) in replayed.range(steps.first..) {
             let step = &self.plan.steps[index];
             let result = results.get(&index)?;
-            let has_failed = result.outcome == Outcome::Failed;
-            let differs = has_failed != (without_waits.outcome == Outcome::Failed);
+            let has_failed = result.outcome == ReplayOutcome::Failed;
+            let differs = has_failed != (without_waits.outcome == ReplayOutcome::Failed);
             let effect = if differs && hazards::has_result(step) {
                 format!("`{}` {}", step.text, if has_failed { "fails" } else { "succeeds" })
             } else if without_waits.failing_workloads > result.failing_workloads {
@@ -87,7 +87,7 @@ impl Runner<'_> {
                 continue;
             };
 
-            let faults = part.skipped.iter().filter(|&&wait| wait < index);
+            let faults = steps.skipped.iter().filter(|&&wait| wait < index);
             let faults =
                 faults.map(|&wait| format!("`{}`", change_before(&self.plan.steps, wait).text));
             let text = format!(
@@ -103,14 +103,15 @@ impl Runner<'_> {
     /// Notes a deadline that is missed if it counts from the fault or operation.
     fn review_deadline(
         &self,
-        part: &RiskyPart,
+        steps: &SensitiveSteps,
         replay: Replay<'_>,
         results: &StepResults,
     ) -> Option<RunNote> {
-        let RiskyPart { first, last, .. } = *part;
+        let SensitiveSteps { first, last, .. } = *steps;
         let step = &self.plan.steps[last];
-        let result = results.get(&last).filter(|result| result.outcome == Outcome::Succeeded)?;
-        let head_start = result.began.since(results.get(&first)?.began);
+        let result =
+            results.get(&last).filter(|result| result.outcome == ReplayOutcome::Succeeded)?;
+        let head_start = result.started_at.since(results.get(&first)?.started_at);
         if Some(head_start) <= step.step.deadline() {
             return None;
         }
@@ -137,13 +138,13 @@ impl Runner<'_> {
 
     /// Notes a node that the FORGETs removed from a node's table, and that returned during the
     /// automatic wait after them.
-    fn review_last_forget(&self, part: &RiskyPart, replay: Replay<'_>) -> Option<RunNote> {
+    fn review_last_forget(&self, steps: &SensitiveSteps, replay: Replay<'_>) -> Option<RunNote> {
         let before = replay.copy.as_ref()?;
-        if self.stage.now().since(before.stage.now()) < FORGET_BAN {
+        if self.simulation.now().since(before.simulation.now()) < FORGET_BLACKLIST_TTL {
             return None;
         }
-        let listed_before = listed_pairs(&before.stage.world, &self.plan.roster);
-        let listed_now = listed_pairs(&self.stage.world, &self.plan.roster);
+        let listed_before = listed_pairs(&before.simulation.world, &self.plan.roster);
+        let listed_now = listed_pairs(&self.simulation.world, &self.plan.roster);
         let (finished, _) = replay.run(&mut Silence);
         let listed_without_wait = listed_pairs(&finished.world, &self.plan.roster);
 
@@ -156,11 +157,11 @@ impl Runner<'_> {
             self.plan.name(observer),
             self.plan.name(node)
         );
-        Some(RunNote { span: self.plan.steps[part.last].span.clone(), text })
+        Some(RunNote { span: self.plan.steps[steps.last].span.clone(), text })
     }
 
     /// Notes a node that is listed again, but that stays forgotten without the waits.
-    fn review_forgets(&self, part: &RiskyPart, replay: Replay<'_>) -> Option<RunNote> {
+    fn review_forgets(&self, steps: &SensitiveSteps, replay: Replay<'_>) -> Option<RunNote> {
         let (finished, _) = replay.run(&mut Silence);
         let directory = &self.plan.roster;
         let is_listed = |world: &World, node| {
@@ -170,7 +171,9 @@ impl Runner<'_> {
         };
         let returned = directory
             .all()
-            .find(|&node| is_listed(&self.stage.world, node) && !is_listed(&finished.world, node))
+            .find(|&node| {
+                is_listed(&self.simulation.world, node) && !is_listed(&finished.world, node)
+            })
             .filter(|_| finished.summary.failure.is_none())?;
 
         let text = format!(
@@ -179,7 +182,7 @@ impl Runner<'_> {
              `wait 0s` after each operation before the last FORGET.",
             self.plan.name(returned)
         );
-        Some(RunNote { span: self.plan.steps[part.first].span.clone(), text })
+        Some(RunNote { span: self.plan.steps[steps.first].span.clone(), text })
     }
 }
 

@@ -7,7 +7,7 @@ use sim_scenario::plan::{PlannedStep, auto_wait};
 use sim_scenario::step::{Operation, Step, StepKind};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Hazard {
+pub(super) enum AutoWaitHazard {
     /// The wait uses up the outage that a later `within` is meant to limit.
     Deadline,
     /// The wait outlasts a fault with `for`, which later steps are meant to meet.
@@ -17,14 +17,14 @@ pub(super) enum Hazard {
 }
 
 /// The steps from `first` to `last`, whose results may depend on the `skipped` ones.
-pub(super) struct RiskyPart {
-    pub(super) hazard: Hazard,
+pub(super) struct SensitiveSteps {
+    pub(super) hazard: AutoWaitHazard,
     pub(super) first: usize,
     pub(super) last: usize,
     pub(super) skipped: Vec<usize>,
 }
 
-pub(super) fn before_deadline(steps: &[PlannedStep], first: usize) -> Option<RiskyPart> {
+pub(super) fn deadline_hazard(steps: &[PlannedStep], first: usize) -> Option<SensitiveSteps> {
     if !steps[first].is_auto_wait() {
         return None;
     }
@@ -35,11 +35,11 @@ pub(super) fn before_deadline(steps: &[PlannedStep], first: usize) -> Option<Ris
 
     let mut skipped = Vec::from_iter(first..last);
     skipped.retain(|&index| steps[index].step.is_assertion() && !steps[index].step.may_write());
-    Some(RiskyPart { hazard: Hazard::Deadline, first, last, skipped })
+    Some(SensitiveSteps { hazard: AutoWaitHazard::Deadline, first, last, skipped })
 }
 
 /// The part ends with the last result before the script changes the cluster again.
-pub(super) fn after_timed_fault(steps: &[PlannedStep], first: usize) -> Option<RiskyPart> {
+pub(super) fn timed_fault_hazard(steps: &[PlannedStep], first: usize) -> Option<SensitiveSteps> {
     if !outlasts_fault(steps, first) {
         return None;
     }
@@ -57,11 +57,11 @@ pub(super) fn after_timed_fault(steps: &[PlannedStep], first: usize) -> Option<R
         }
     }
     let skipped = (first..last?).filter(|&index| outlasts_fault(steps, index)).collect();
-    Some(RiskyPart { hazard: Hazard::TimedFault, first, last: last?, skipped })
+    Some(SensitiveSteps { hazard: AutoWaitHazard::TimedFault, first, last: last?, skipped })
 }
 
 /// The part ends with the wait after the last FORGET of the node.
-pub(super) fn between_forgets(steps: &[PlannedStep], first: usize) -> Option<RiskyPart> {
+pub(super) fn forget_hazard(steps: &[PlannedStep], first: usize) -> Option<SensitiveSteps> {
     let node = forgotten_node(&steps[first])?;
     let mut last_forget = first;
     for (index, step) in steps.iter().enumerate().skip(first) {
@@ -80,12 +80,17 @@ pub(super) fn between_forgets(steps: &[PlannedStep], first: usize) -> Option<Ris
     if skipped.is_empty() && steps[last].is_auto_wait() {
         skipped.push(last);
     }
-    (!skipped.is_empty()).then_some(RiskyPart { hazard: Hazard::Forget, first, last, skipped })
+    (!skipped.is_empty()).then_some(SensitiveSteps {
+        hazard: AutoWaitHazard::Forget,
+        first,
+        last,
+        skipped,
+    })
 }
 
 /// Returns true if the steps before and after `index` forget the same node. A wait there can outlast
 /// the ban, so that gossip brings the node back (§2.9).
-pub(super) fn is_amid_forgets(steps: &[PlannedStep], index: usize) -> bool {
+pub(super) fn is_between_forgets(steps: &[PlannedStep], index: usize) -> bool {
     let forgotten: BTreeSet<String> = steps[..index].iter().filter_map(forgotten_node).collect();
     !forgotten.is_empty()
         && steps[index..].iter().filter_map(forgotten_node).any(|node| forgotten.contains(&node))

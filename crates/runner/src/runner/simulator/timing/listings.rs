@@ -5,14 +5,14 @@
 
 use std::ops::ControlFlow;
 
-use super::AUTO_WAIT_CURE;
-use super::hazards::{has_result, is_amid_forgets};
-use super::replay::{OtherWaits, Outcome, Replay, StepResults, enable_auto_wait};
+use super::AUTO_WAIT_HINT;
+use super::hazards::{has_result, is_between_forgets};
+use super::replay::{Replay, ReplayOutcome, StepResults, WaitEdits, enable_auto_wait};
 use crate::runner::interpreter::{ListingSample, RunNote, WatchedCondition};
 use crate::runner::record::{Ending, Silence};
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::view::WorldView;
-use crate::runner::{RunResult, would_answer};
+use crate::runner::{RunResult, query_would_pass};
 use sim_engine::admin::tools::{CliId, CliStatus};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::{NEVER, Simulation};
@@ -23,12 +23,12 @@ use sim_scenario::step::{RedisCli, Step};
 use sim_scenario::units::{SpanRange, human_readable};
 use sim_store::time::{Span, Time};
 
-const CURE: &str = "To store the final state, add `wait until cluster settles` before it";
+const SETTLE_HINT: &str = "To store the final state, add `wait until cluster settles` before it";
 
 /// The events that all replays of listings may execute, however short the run is.
-const FREE_EVENTS: u64 = 200_000;
+const BASE_EVENT_BUDGET: u64 = 200_000;
 /// The replays may execute one more event for this many events of the run.
-const EVENTS_PER_REPLAYED: u64 = 10;
+const EVENT_BUDGET_DIVISOR: u64 = 10;
 /// A cluster that still changes after this many node timeouts, and after [`LOOK_AHEAD_MIN`], is
 /// taken never to settle.
 const LOOK_AHEAD_TIMEOUTS: u64 = 20;
@@ -37,11 +37,11 @@ const LOOK_AHEAD_MIN: Span = Span::secs(180);
 #[derive(Default)]
 pub(crate) struct ListingReview {
     /// The last fault, operation or wait, if the cluster may not have settled since.
-    pub(super) lead: Option<Step>,
+    pub(super) last_unsettled_step: Option<Step>,
     /// The listing that redis-cli is fetching, and the time of the node's last command.
     fetched: Option<(ListingSample, Time)>,
     replayed_events: u64,
-    early: Option<EarlyListing>,
+    early_listing: Option<EarlyListing>,
 }
 
 /// A listing that changes without another step.
@@ -50,11 +50,11 @@ struct EarlyListing {
     span: ByteSpan,
     finding: String,
     /// The edits that would store the later state, each with its advice. The best comes first.
-    cures: Vec<(Cure, String)>,
+    fixes: Vec<(ListingFix, String)>,
 }
 
 #[derive(Clone, Copy)]
-enum Cure {
+enum ListingFix {
     AutoWait,
     Settle,
     Wait(Span),
@@ -64,20 +64,20 @@ impl Runner<'_> {
     /// Prepares the review of the listing that `cli` is about to print, if it is one.
     pub(crate) fn expect_listing(&mut self, cli: &RedisCli) {
         self.listings.fetched = None;
-        if self.listings.lead.is_none() || self.listings.early.is_some() {
+        if self.listings.last_unsettled_step.is_none() || self.listings.early_listing.is_some() {
             return;
         }
         let Some(node) = self.interpreter().target_of(cli) else { return };
-        let sample = ListingSample::of(&WorldView(&self.stage.world), cli, node);
-        if sample.is_some() && !self.is_deliberate(node) {
-            self.listings.fetched = sample.zip(Some(self.stage.now()));
+        let sample = ListingSample::of(&WorldView(&self.simulation.world), cli, node);
+        if sample.is_some() && !self.is_early_on_purpose(node) {
+            self.listings.fetched = sample.zip(Some(self.simulation.now()));
         }
     }
 
     /// Advances time until a redis-cli exits or waits for input, and follows the listing that it fetches.
-    pub(crate) fn run_fetching_tool(&mut self, tool: CliId) -> RunResult {
+    pub(crate) fn run_listing_cli(&mut self, tool: CliId) -> RunResult {
         let mut fetched = self.listings.fetched.take();
-        let mut commands = self.stage.world.stats().commands;
+        let mut commands = self.simulation.world.stats().commands;
         let outcome = self.advance_until(NEVER, |Simulation { world, cli, .. }| {
             if let Some((sample, sampled_at)) = &mut fetched
                 && world.stats().commands != commands
@@ -97,7 +97,7 @@ impl Runner<'_> {
         let fetched = self.listings.fetched.take().filter(|_| !has_failed);
         let Some((printed, printed_at)) = fetched else { return };
         let Some((index, _)) = self.script.current_step else { return };
-        if is_amid_forgets(&self.plan.steps, index) {
+        if is_between_forgets(&self.plan.steps, index) {
             return;
         }
 
@@ -106,9 +106,9 @@ impl Runner<'_> {
         let Some((at, change)) = self.next_change(&printed, is_at_end) else { return };
 
         // The replay has no workloads, whose traffic shifts the times.
-        let about = if self.stage.workloads.is_idle() { "" } else { "about " };
+        let about = if self.simulation.workloads.is_idle() { "" } else { "about " };
         // The script's next fault can prevent the change.
-        let verb = if is_at_end || self.waits_again() { "changes" } else { "would change" };
+        let verb = if is_at_end || self.has_later_wait() { "changes" } else { "would change" };
         let delay = at.since(printed_at);
         let finding = format!(
             "`cluster {}` on {} {verb} {about}{} later: {change} there.",
@@ -116,13 +116,13 @@ impl Runner<'_> {
             self.plan.name(printed.node),
             human_readable(delay),
         );
-        let cures = self.cures(delay, is_at_end);
+        let fixes = self.listing_fixes(delay, is_at_end);
         let span = self.script.span.clone();
-        self.listings.early = Some(EarlyListing { index, span, finding, cures });
+        self.listings.early_listing = Some(EarlyListing { index, span, finding, fixes });
     }
 
     /// Returns the cures for the current listing, which changes after `delay`.
-    fn cures(&self, delay: Span, is_at_end: bool) -> Vec<(Cure, String)> {
+    fn listing_fixes(&self, delay: Span, is_at_end: bool) -> Vec<(ListingFix, String)> {
         let side_effect = match self.script.timers.pending_step() {
             None => String::new(),
             Some(step) if is_at_end => format!("\nThat also waits until `{step}` is over."),
@@ -131,48 +131,48 @@ impl Runner<'_> {
                     "To store the later state, add a `wait DURATION` before it; `wait until cluster \
                      settles` would also wait until `{step}` is over."
                 );
-                return vec![(Cure::Wait(delay), advice)];
+                return vec![(ListingFix::Wait(delay), advice)];
             }
         };
 
-        let mut cures = Vec::new();
-        let has_wait = self.listings.lead.as_ref().is_some_and(Step::is_wait);
+        let mut fixs = Vec::new();
+        let has_wait = self.listings.last_unsettled_step.as_ref().is_some_and(Step::is_wait);
         if !has_wait && !self.plan.auto_wait {
-            cures.push((Cure::AutoWait, format!("{AUTO_WAIT_CURE}.{side_effect}")));
+            fixs.push((ListingFix::AutoWait, format!("{AUTO_WAIT_HINT}.{side_effect}")));
         }
-        cures.push((Cure::Settle, format!("{CURE}.{side_effect}")));
-        cures
+        fixs.push((ListingFix::Settle, format!("{SETTLE_HINT}.{side_effect}")));
+        fixs
     }
 
     /// Returns the note about an early listing, unless the script depends on not waiting there.
     pub(super) fn listing_note(&mut self, results: &StepResults) -> Option<RunNote> {
-        let EarlyListing { index, span, finding, cures } = self.listings.early.take()?;
+        let EarlyListing { index, span, finding, fixes } = self.listings.early_listing.take()?;
         let (_, advice) =
-            cures.into_iter().find(|&(cure, _)| !self.breaks_script(cure, index, results))?;
+            fixes.into_iter().find(|&(fix, _)| !self.breaks_script(fix, index, results))?;
         Some(RunNote { span, text: format!("{finding}\n{advice}") })
     }
 
     /// Returns true if a step that has succeeded fails with a cure for the listing at `listing`.
-    fn breaks_script(&self, cure: Cure, listing: usize, results: &StepResults) -> bool {
+    fn breaks_script(&self, fix: ListingFix, listing: usize, results: &StepResults) -> bool {
         let steps = &self.plan.steps;
-        let first_affected = if matches!(cure, Cure::AutoWait) { 0 } else { listing };
+        let first_affected = if matches!(fix, ListingFix::AutoWait) { 0 } else { listing };
         let mut at_risk = Vec::new();
         for (&index, result) in results.range(first_affected..) {
             let can_fail = has_result(&steps[index]) || steps[index].at.is_some();
-            if can_fail && result.outcome != Outcome::Failed {
+            if can_fail && result.outcome != ReplayOutcome::Failed {
                 at_risk.push(index);
             }
         }
         let Some(&last) = at_risk.last() else { return false };
 
         // A replay that exhausts its budget is judged by the steps that it has reached.
-        let budget = FREE_EVENTS + 2 * self.stage.world.stats().events;
+        let budget = BASE_EVENT_BUDGET + 2 * self.simulation.world.stats().events;
         let mut limit = |Simulation { world, .. }: &mut Simulation| {
-            let is_spent = world.stats().events > budget;
-            if is_spent { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            let is_over_budget = world.stats().events > budget;
+            if is_over_budget { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
-        let (plan, positions) = cure.apply(self.plan, listing);
-        let settles_before = if matches!(cure, Cure::Settle) { &[listing][..] } else { &[] };
+        let (plan, positions) = fix.apply(self.plan, listing);
+        let settles_before = if matches!(fix, ListingFix::Settle) { &[listing][..] } else { &[] };
         let replay = Replay {
             pacer: Some(&mut limit),
             ..Replay::new(&plan, self.script.seed, positions[last], settles_before)
@@ -180,7 +180,7 @@ impl Runner<'_> {
         let (finished, replayed) = replay.run(&mut Silence);
 
         at_risk.iter().any(|&index| match replayed.get(&positions[index]) {
-            Some(result) => result.outcome == Outcome::Failed,
+            Some(result) => result.outcome == ReplayOutcome::Failed,
             None => finished.summary.ending != Ending::CANCELLED,
         })
     }
@@ -190,25 +190,25 @@ impl Runner<'_> {
     }
 
     /// Returns true if the script shows that it wants a node's view in the middle of a transition.
-    fn is_deliberate(&self, node: NodeNo) -> bool {
+    fn is_early_on_purpose(&self, node: NodeNo) -> bool {
         // A sequence such as `kill 7002, cluster nodes` means "at once".
         let is_in_sequence =
             self.remaining_steps().first().is_some_and(|step| step.origin == StepOrigin::SameLine);
-        match &self.listings.lead {
+        match &self.listings.last_unsettled_step {
             _ if self.plan.test.ends_before_detection => true,
-            Some(Step::Wait(_)) => self.waits_again(),
+            Some(Step::Wait(_)) => self.has_later_wait(),
             // `7002 is fail` names no observer, so it may also be meant as a wait for the outcome.
             Some(Step::WaitUntil(condition, _)) => {
                 let names_observer = !matches!(condition, Condition::EachRunning(_));
-                awaits_symptom(condition, node) && (names_observer || self.waits_again())
+                awaits_symptom(condition, node) && (names_observer || self.has_later_wait())
             }
             Some(wait) if wait.is_wait() => false,
-            _ => is_in_sequence || self.waits_again(),
+            _ => is_in_sequence || self.has_later_wait(),
         }
     }
 
     /// Returns true if the script goes on to wait, before it acts on the cluster again.
-    fn waits_again(&self) -> bool {
+    fn has_later_wait(&self) -> bool {
         let next = self.remaining_steps().iter().find(|planned| !planned.is_passive());
         next.is_some_and(PlannedStep::is_waiting_step)
     }
@@ -222,19 +222,20 @@ impl Runner<'_> {
     ) -> Option<(Time, String)> {
         let (index, _) = self.script.current_step?;
         // Copying a table entry costs less than a quarter of an event.
-        let events = self.stage.world.stats().events;
+        let events = self.simulation.world.stats().events;
         let spent = self.listings.replayed_events + (self.plan.nodes.len() as u64).pow(2) / 4;
-        let budget = (FREE_EVENTS + events / EVENTS_PER_REPLAYED).checked_sub(spent)?;
+        let budget = (BASE_EVENT_BUDGET + events / EVENT_BUDGET_DIVISOR).checked_sub(spent)?;
 
         let mut copy = self.copy_without_clients()?;
-        let period = self.stage.node_timeout().times(LOOK_AHEAD_TIMEOUTS).max(LOOK_AHEAD_MIN);
-        let now = self.stage.now();
+        let period = self.simulation.node_timeout().times(LOOK_AHEAD_TIMEOUTS).max(LOOK_AHEAD_MIN);
+        let now = self.simulation.now();
         let next_timer = copy.script.next_timer();
         let ends_at_timer = !runs_timers && next_timer < now + period;
-        copy.script.horizon = if next_timer == NEVER { now + period } else { next_timer + period };
+        copy.script.time_limit =
+            if next_timer == NEVER { now + period } else { next_timer + period };
         if !runs_timers {
             copy.script.timers.cutoff = Some(now);
-            copy.script.horizon = next_timer.min(now + period);
+            copy.script.time_limit = next_timer.min(now + period);
         }
 
         // A large cluster exhausts the budget, and is then judged by the state that it has reached.
@@ -245,13 +246,13 @@ impl Runner<'_> {
             if change.is_none() {
                 change = Some(world.now()).zip(sample.update(plan, &WorldView(world)));
             }
-            let is_spent = world.stats().events > events + budget;
-            if is_spent { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            let is_over_budget = world.stats().events > events + budget;
+            if is_over_budget { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         let replay = Replay {
             copy: Some(copy),
             steps: index + 1..index + 1,
-            waits: OtherWaits { settles_at_end: true, ..OtherWaits::default() },
+            waits: WaitEdits { settles_at_end: true, ..WaitEdits::default() },
             pacer: Some(&mut follow),
             ..Replay::new(plan, self.script.seed, index, &[])
         };
@@ -262,24 +263,28 @@ impl Runner<'_> {
         let never_settles = finished.summary.ending == Ending::Limit && !ends_at_timer;
         let has_lasted = |lead: &Step| match lead {
             Step::WaitUntil(condition, _) => WatchedCondition::new(plan, condition).holds(&view),
-            Step::WaitReply(query, _) => query.is_read_only() && would_answer(plan, query, view.0),
+            Step::WaitReply(query, _) => {
+                query.is_read_only() && query_would_pass(plan, query, view.0)
+            }
             _ => true,
         };
         printed.clone().update(plan, &view)?;
-        change.filter(|_| !never_settles && self.listings.lead.as_ref().is_some_and(has_lasted))
+        change.filter(|_| {
+            !never_settles && self.listings.last_unsettled_step.as_ref().is_some_and(has_lasted)
+        })
     }
 }
 
-impl Cure {
+impl ListingFix {
     /// Returns the edited plan, and the position in it of each original step. A [`Replay`] adds the
-    /// wait of [`Cure::Settle`] itself.
+    /// wait of [`ListingFix::Settle`] itself.
     fn apply(self, original: &Plan, listing: usize) -> (Plan, Vec<usize>) {
         let mut plan = original.clone();
         let mut positions = Vec::from_iter(0..plan.steps.len());
         match self {
-            Cure::Settle => {}
-            Cure::AutoWait => positions = enable_auto_wait(&mut plan),
-            Cure::Wait(span) => {
+            ListingFix::Settle => {}
+            ListingFix::AutoWait => positions = enable_auto_wait(&mut plan),
+            ListingFix::Wait(span) => {
                 let step = Step::Wait(SpanRange { low: span, high: span });
                 let wait = PlannedStep { step, ..plan.steps[listing].settling_wait() };
                 plan.steps.insert(listing, wait);

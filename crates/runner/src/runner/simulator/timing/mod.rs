@@ -15,12 +15,12 @@ use crate::runner::interpreter::numbered_steps;
 use crate::runner::simulator::Runner;
 use crate::runner::{Halt, RunResult};
 use auto_waits::PendingWaits;
-pub(super) use replay::{OtherWaits, StepResults};
+pub(super) use replay::{StepResults, WaitEdits};
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;
 use sim_store::time::Span;
 
-const AUTO_WAIT_CURE: &str =
+const AUTO_WAIT_HINT: &str =
     "Set `auto-wait = true` in `[script]`, to wait after each fault or operation";
 
 impl Runner<'_> {
@@ -29,13 +29,13 @@ impl Runner<'_> {
         let steps = &self.plan.steps;
         let mut results = StepResults::new();
         let mut waits = PendingWaits::default();
-        let mut hasty_steps = Vec::new();
+        let mut early_steps = Vec::new();
         let mut outcome = Ok(());
 
         self.interpreter().begin_script();
         for (index, number, step) in numbered_steps(self.plan, 0..steps.len()) {
-            if self.listings.lead.as_ref().is_some_and(|lead| !lead.is_wait()) {
-                hasty_steps.push(index);
+            if self.listings.last_unsettled_step.as_ref().is_some_and(|lead| !lead.is_wait()) {
+                early_steps.push(index);
             }
             waits.begin_step(self, index);
             outcome = self.run_recorded_step(index, number, step, &mut results);
@@ -46,20 +46,20 @@ impl Runner<'_> {
             if outcome.is_err() {
                 break;
             }
-            self.update_lead(step, steps.get(index + 1));
+            self.track_unsettled_step(step, steps.get(index + 1));
         }
         self.interpreter().end_steps();
 
         // The first early step usually causes the others.
         let early_step =
-            self.early_command(&hasty_steps, &results).or_else(|| self.listing_note(&results));
+            self.early_command_note(&early_steps, &results).or_else(|| self.listing_note(&results));
         self.script.add_notes(early_step);
         outcome
     }
 
     /// Remembers a fault, an operation or a wait, unless the cluster has settled, or the script has
     /// chosen the moment of its next step.
-    fn update_lead(&mut self, planned: &PlannedStep, next: Option<&PlannedStep>) {
+    fn track_unsettled_step(&mut self, planned: &PlannedStep, next: Option<&PlannedStep>) {
         let has_chosen_moment = next.is_some_and(|next| next.at.is_some())
             || planned.step.condition() == Some(&Condition::Settled)
             || planned.step.fixed_wait() == Some(Span::ZERO)
@@ -68,15 +68,16 @@ impl Runner<'_> {
             return;
         }
         if has_chosen_moment {
-            self.listings.lead = None;
+            self.listings.last_unsettled_step = None;
         } else if planned.has_runtime_placeholders
             && planned.step.is_assertion()
             && planned.is_waiting_step()
         {
             // An assertion makes no random choices, so its number does not matter.
-            self.listings.lead = self.interpreter().resolved(0, planned).ok().map(|wait| wait.step);
+            self.listings.last_unsettled_step =
+                self.interpreter().resolve_step(0, planned).ok().map(|wait| wait.step);
         } else if !planned.is_passive() {
-            self.listings.lead = Some(planned.step.clone());
+            self.listings.last_unsettled_step = Some(planned.step.clone());
         }
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crate::runner::interpreter::numbered_steps;
 use crate::runner::record::Sink;
-use crate::runner::simulator::{Runner, Suspended};
+use crate::runner::simulator::{Runner, SuspendedRun};
 use crate::runner::{Finished, Halt, Options, Pacer, RunResult};
 use sim_scenario::plan::{Plan, PlannedStep, auto_wait};
 use sim_scenario::step::Step;
@@ -13,17 +13,17 @@ use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
 /// The result of each step that has run, by its index in the plan.
-pub(crate) type StepResults = BTreeMap<usize, StepResult>;
+pub(crate) type StepResults = BTreeMap<usize, ReplayedStep>;
 
-pub(crate) struct StepResult {
-    pub(super) began: Time,
-    pub(super) outcome: Outcome,
+pub(crate) struct ReplayedStep {
+    pub(super) started_at: Time,
+    pub(super) outcome: ReplayOutcome,
     /// The number of workloads that have had an error by the end of the step.
     pub(super) failing_workloads: usize,
 }
 
 #[derive(PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum ReplayOutcome {
     Succeeded,
     /// The step has ended the run, or its redis-cli has reported an error.
     Failed,
@@ -33,7 +33,7 @@ pub(super) enum Outcome {
 
 /// Edits to a script. Waits and assertions make no random choices, so the other steps keep theirs.
 #[derive(Default)]
-pub(crate) struct OtherWaits {
+pub(crate) struct WaitEdits {
     /// The steps before which the cluster settles, in every round of a loop.
     pub(super) added: Vec<usize>,
     /// The waits and assertions to leave out, and the sessions whose automatic waits to leave out.
@@ -51,9 +51,9 @@ pub(super) struct Replay<'a> {
     pub(super) plan: &'a Plan,
     pub(super) seed: Seed,
     /// A copy of the run before `steps`. Without one, the replay begins with the first step.
-    pub(super) copy: Option<Suspended>,
+    pub(super) copy: Option<SuspendedRun>,
     pub(super) steps: Range<usize>,
-    pub(super) waits: OtherWaits,
+    pub(super) waits: WaitEdits,
     /// Is called after every event.
     pub(super) pacer: Option<Pacer<'a>>,
 }
@@ -61,7 +61,7 @@ pub(super) struct Replay<'a> {
 impl<'a> Replay<'a> {
     /// Prepares a replay from the start, up to and including the step at `last`.
     pub(super) fn new(plan: &'a Plan, seed: Seed, last: usize, added: &[usize]) -> Replay<'a> {
-        let waits = OtherWaits { added: added.to_vec(), ..OtherWaits::default() };
+        let waits = WaitEdits { added: added.to_vec(), ..WaitEdits::default() };
         Replay { plan, seed, copy: None, steps: 0..last + 1, waits, pacer: None }
     }
 
@@ -89,7 +89,7 @@ impl<'a> Runner<'a> {
         if let Some(pacer) = pacer {
             self.pacer = Some(pacer);
             // Any pace keeps the events from running in batches.
-            self.pace = Some(Span::secs(1));
+            self.pacer_interval = Some(Span::secs(1));
         }
         self
     }
@@ -98,12 +98,12 @@ impl<'a> Runner<'a> {
     pub(in crate::runner::simulator) fn run_from_start(
         &mut self,
         end: usize,
-        waits: &OtherWaits,
-        results: &mut StepResults,
+        waits: &WaitEdits,
+        steps: &mut StepResults,
     ) -> RunResult {
         self.start_cluster()?;
         self.interpreter().begin_script();
-        self.run_with_waits(0..end, waits, results)?;
+        self.run_with_waits(0..end, waits, steps)?;
         self.interpreter().end_steps();
         Ok(())
     }
@@ -111,7 +111,7 @@ impl<'a> Runner<'a> {
     fn run_with_waits(
         &mut self,
         indices: Range<usize>,
-        waits: &OtherWaits,
+        waits: &WaitEdits,
         results: &mut StepResults,
     ) -> RunResult {
         let steps = &self.plan.steps;
@@ -142,34 +142,36 @@ impl<'a> Runner<'a> {
         index: usize,
         number: u64,
         step: &PlannedStep,
-        results: &mut StepResults,
+        steps: &mut StepResults,
     ) -> RunResult {
         let result = self.interpreter().run_step(index, number, step);
         let outcome = match &result {
             Ok(()) if matches!(step.step, Step::Command(_)) && step.after.is_none() => {
                 self.command_outcome()
             }
-            Ok(()) => Outcome::Succeeded,
-            Err(Halt::Failed(_, failure)) if failure.span == step.span => Outcome::Failed,
+            Ok(()) => ReplayOutcome::Succeeded,
+            Err(Halt::Failed(_, failure)) if failure.span == step.span => ReplayOutcome::Failed,
             // A timer or a limit has ended the run, which says nothing about this step.
             Err(_) => return result,
         };
 
-        let began = self.script.current_step.map_or(Time::ZERO, |(_, began)| began);
-        let workloads = self.stage.workloads.workloads();
+        let started_at = self.script.current_step.map_or(Time::ZERO, |(_, started_at)| started_at);
+        let workloads = self.simulation.workloads.workloads();
         let failing_workloads = workloads.filter(|workload| workload.failed_attempts() > 0).count();
-        results.insert(index, StepResult { began, outcome, failing_workloads });
+        steps.insert(index, ReplayedStep { started_at, outcome, failing_workloads });
         result
     }
 
-    fn command_outcome(&self) -> Outcome {
+    fn command_outcome(&self) -> ReplayOutcome {
         if self.script.checked_output().has_failed() {
-            return Outcome::Failed;
+            return ReplayOutcome::Failed;
         }
         let is_summary = |line: &&str| {
             line.starts_with(">>> Rebalancing across") || line.starts_with("*** No rebalancing")
         };
         let summary = self.script.output.lines().find(is_summary);
-        summary.map_or(Outcome::Succeeded, |summary| Outcome::Rebalanced(summary.to_owned()))
+        summary.map_or(ReplayOutcome::Succeeded, |summary| {
+            ReplayOutcome::Rebalanced(summary.to_owned())
+        })
     }
 }

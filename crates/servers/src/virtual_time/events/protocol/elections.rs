@@ -51,7 +51,7 @@ impl ProtocolMonitor {
             }
             LogEvent::ElectionStarted(epoch) => candidacy.logged_epoch = epoch,
             LogEvent::ElectionWon => candidacy.logged_change = Some(RoleChange::Elected),
-            LogEvent::TookOver => candidacy.logged_change = Some(RoleChange::TookOver),
+            LogEvent::Takeover => candidacy.logged_change = Some(RoleChange::TookOver),
             LogEvent::ElectionExpired => {
                 let epoch = candidacy.epoch;
                 self.decisions.push(Notice::ElectionExpired { epoch, votes: 0, needed: 0 });
@@ -59,7 +59,7 @@ impl ProtocolMonitor {
             LogEvent::DataTooOld => {
                 self.decisions.push(Notice::DataTooOld { age: Millis(0), max_age: Millis(0) });
             }
-            LogEvent::VoteDenied { to, why: reason } => {
+            LogEvent::VoteDenied { to, reason } => {
                 let to = self.ids.intern(to);
                 self.decisions.push(Notice::VoteRefused { to, epoch: Epoch(0), reason });
             }

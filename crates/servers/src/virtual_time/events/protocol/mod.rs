@@ -189,7 +189,7 @@ impl ProtocolMonitor {
                 let about = self.ids.intern(peer);
                 self.logged_quorum(node, about);
             }
-            LogEvent::FailReceived { from, about } => {
+            LogEvent::FailReceived { from, peer: about } => {
                 let evidence = FailEvidence::Message(self.ids.intern(from));
                 let about = self.ids.intern(about);
                 self.decide(node, Notice::Fail { peer: about, evidence }, &[]);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::comparison::SeedRuns;
-use crate::runner::interpreter::{LAST_SLOT_CURE, SETSLOT_ON_REPLICA};
+use crate::runner::interpreter::{LAST_SLOT_HINT, SETSLOT_ON_REPLICA};
 use sim_engine::admin::initial_addresses;
 use sim_scenario::step::{Command, RedisCli, Step};
 
@@ -72,7 +72,7 @@ impl RandomCause {
             }
             RandomCause::LastSlot => format!(
                 "A master that gives away its last slot becomes a replica, and refuses SETSLOT if \
-                 that comes later; {LAST_SLOT_CURE}."
+                 that comes later; {LAST_SLOT_HINT}."
             ),
         }
     }

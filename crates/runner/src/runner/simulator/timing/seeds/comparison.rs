@@ -8,17 +8,17 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 
 /// Returns the snapshot of the run that a function performs. Snapshots are in a higher module.
-pub type Snapshot = fn(&Plan, &mut dyn FnMut(&mut dyn Sink) -> Summary) -> String;
+pub type SnapshotFn = fn(&Plan, &mut dyn FnMut(&mut dyn Sink) -> Summary) -> String;
 
 #[derive(Clone, Copy)]
 pub(super) struct SeedRuns<'a> {
     pub(super) plan: &'a Plan,
     pub(super) seeds: &'a [Seed],
-    pub(super) snapshot: Snapshot,
+    pub(super) snapshot: SnapshotFn,
 }
 
 #[derive(PartialEq, Eq)]
-pub(super) enum Comparison {
+pub(super) enum SeedComparison {
     Equal,
     /// The seeds agree, but only on a failure.
     Failed,
@@ -33,17 +33,17 @@ pub(super) struct PartialOutput {
 }
 
 impl SeedRuns<'_> {
-    pub(super) fn compare_whole(self, waits: &[usize]) -> Comparison {
+    pub(super) fn compare_whole(self, waits: &[usize]) -> SeedComparison {
         self.compare(waits, self.plan.steps.len() - 1)
     }
 
-    pub(super) fn compare(self, waits: &[usize], step: usize) -> Comparison {
+    pub(super) fn compare(self, waits: &[usize], step: usize) -> SeedComparison {
         let expected = self.output(waits, self.seeds[0], step);
         let differs = |seed: &&Seed| self.output(waits, **seed, step).text != expected.text;
         match self.seeds[1..].par_iter().find_first(differs) {
-            Some(&other) => Comparison::Differs(other),
-            None if expected.has_failed && self.plan.test.exit_code == 0 => Comparison::Failed,
-            None => Comparison::Equal,
+            Some(&other) => SeedComparison::Differs(other),
+            None if expected.has_failed && self.plan.test.exit_code == 0 => SeedComparison::Failed,
+            None => SeedComparison::Equal,
         }
     }
 
@@ -55,7 +55,7 @@ impl SeedRuns<'_> {
             let first =
                 steps.partition_point(|&step| text(self.seeds[0], step) == text(other, step));
             let earlier = first.checked_sub(1).map(|previous| self.compare(waits, previous));
-            let Some(Comparison::Differs(seed)) = earlier else { return first };
+            let Some(SeedComparison::Differs(seed)) = earlier else { return first };
             other = seed;
             steps.truncate(first - 1);
         }

@@ -6,13 +6,13 @@ mod causes;
 mod comparison;
 mod waits;
 
-pub use comparison::Snapshot;
-use comparison::{Comparison, SeedRuns};
+pub use comparison::SnapshotFn;
+use comparison::{SeedComparison, SeedRuns};
 use sim_scenario::plan::auto_wait::{self, WAIT};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
-use waits::Finding;
+use waits::WaitSearchResult;
 
 const AUTO_WAIT: &str = "set `auto-wait = true` in `[script]`";
 const OMIT_EPOCHS: &str = "set `test.omit-epochs = true`";
@@ -21,48 +21,48 @@ const OMIT_EPOCHS: &str = "set `test.omit-epochs = true`";
 #[derive(Debug, Clone)]
 pub struct SeedDifference {
     /// The scenario with the settings that the finding assumes.
-    edited: Plan,
-    finding: Finding,
+    edited_plan: Plan,
+    finding: WaitSearchResult,
 }
 
 impl SeedDifference {
     /// Replays a scenario on the model. Returns `None` if all seeds agree.
     #[must_use]
-    pub fn find(plan: &Plan, seeds: &[Seed], snapshot: Snapshot) -> Option<SeedDifference> {
+    pub fn find(plan: &Plan, seeds: &[Seed], snapshot: SnapshotFn) -> Option<SeedDifference> {
         let written = SeedRuns { plan, seeds, snapshot };
         if seeds.is_empty() || plan.steps.is_empty() || !differs(written) {
             return None;
         }
 
         // One key is easier to add than several waits, provided that it helps.
-        let mut edited = plan.clone();
-        let has_new_waits = !plan.auto_wait && auto_wait::enable(&mut edited);
-        let waiting = SeedRuns { plan: &edited, ..written };
+        let mut edited_plan = plan.clone();
+        let has_new_waits = !plan.auto_wait && auto_wait::enable(&mut edited_plan);
+        let waiting = SeedRuns { plan: &edited_plan, ..written };
         let needs_key = has_new_waits
             && agrees_without_epochs(waiting)
             && !(agrees_without_epochs(written) && differs(waiting));
         if !needs_key {
-            edited = plan.clone();
+            edited_plan = plan.clone();
         }
 
         // Epochs that are about to change are a reason to wait, not to omit them.
-        let mut finding = waits::search(SeedRuns { plan: &edited, ..written });
-        if !matches!(finding, Finding::Agree(_)) && !plan.test.omits_epochs {
-            edited.test.omits_epochs = true;
-            finding = waits::search(SeedRuns { plan: &edited, ..written });
+        let mut result = waits::search(SeedRuns { plan: &edited_plan, ..written });
+        if !matches!(result, WaitSearchResult::SeedsAgree(_)) && !plan.test.omits_epochs {
+            edited_plan.test.omits_epochs = true;
+            result = waits::search(SeedRuns { plan: &edited_plan, ..written });
         }
-        Some(SeedDifference { edited, finding })
+        Some(SeedDifference { edited_plan, finding: result })
     }
 
     /// Returns lines that explain the difference. `seeds` is the number of seeds compared.
     #[must_use]
     pub fn describe(&self, plan: &Plan, seeds: usize) -> String {
         match &self.finding {
-            Finding::Agree(steps) => self.describe_cure(plan, steps, seeds),
-            Finding::Random { step, lines, cause } => {
+            WaitSearchResult::SeedsAgree(steps) => self.describe_fix(plan, steps, seeds),
+            WaitSearchResult::Random { step, lines, cause } => {
                 let mut text = format!(
                     "The outcome is random: it differs even if the cluster settles before {}.\n",
-                    self.place(*step)
+                    self.step_location(*step)
                 );
                 for (seed, line) in lines {
                     if let Some(line) = line {
@@ -73,27 +73,29 @@ impl SeedDifference {
                                with a filter such as `grep` or `cut`.";
                 text + &cause.map_or_else(|| general.to_owned(), |cause| cause.describe())
             }
-            Finding::Unknown { step } => format!(
+            WaitSearchResult::Unknown { step } => format!(
                 "The seeds first differ at {}. It is unknown whether the outcome is random, because \
                  the script does not pass with `{WAIT}` there.",
-                self.place(*step)
+                self.step_location(*step)
             ),
-            Finding::TooManyWaits { step } => format!(
+            WaitSearchResult::TooManyWaits { step } => format!(
                 "Waiting removes the differences before {}, where the search stopped. Add `{WAIT}` \
                  before each listing.",
-                self.place(*step)
+                self.step_location(*step)
             ),
         }
     }
 
-    fn describe_cure(&self, plan: &Plan, steps: &[usize], seeds: usize) -> String {
-        let adds_auto_wait = self.edited.auto_wait && !plan.auto_wait;
-        let omits_epochs = self.edited.test.omits_epochs && !plan.test.omits_epochs;
+    fn describe_fix(&self, plan: &Plan, steps: &[usize], seeds: usize) -> String {
+        let adds_auto_wait = self.edited_plan.auto_wait && !plan.auto_wait;
+        let omits_epochs = self.edited_plan.test.omits_epochs && !plan.test.omits_epochs;
         let mut edits = Vec::new();
         if adds_auto_wait {
             edits.push(AUTO_WAIT.to_owned());
         }
-        edits.extend(steps.iter().map(|&step| format!("add `{WAIT}` before {}", self.place(step))));
+        edits.extend(
+            steps.iter().map(|&step| format!("add `{WAIT}` before {}", self.step_location(step))),
+        );
 
         let headline = match (edits.is_empty(), omits_epochs) {
             (true, _) => "Only the epochs differ",
@@ -106,7 +108,7 @@ impl SeedDifference {
         edits.push("then run `sim test --update`".to_owned());
         let mut text = format!("{headline}. All {seeds} seeds agree if you:\n{}", edits.join("\n"));
 
-        let all_steps = &self.edited.steps;
+        let all_steps = &self.edited_plan.steps;
         if steps.iter().any(|&step| !all_steps[step].is_passive()) {
             text +=
                 "\nA wait before a fault or command keeps it from overlapping the earlier ones.";
@@ -117,21 +119,21 @@ impl SeedDifference {
         text
     }
 
-    fn place(&self, index: usize) -> String {
-        let step = &self.edited.steps[index];
-        let line = self.edited.source.location(step.span.start).line;
+    fn step_location(&self, index: usize) -> String {
+        let step = &self.edited_plan.steps[index];
+        let line = self.edited_plan.source.location(step.span.start).line;
         format!("`{}` (line {line})", Escaped(&step.text))
     }
 }
 
 fn differs(runs: SeedRuns<'_>) -> bool {
-    matches!(runs.compare_whole(&[]), Comparison::Differs(_))
+    matches!(runs.compare_whole(&[]), SeedComparison::Differs(_))
 }
 
 fn agrees_without_epochs(runs: SeedRuns<'_>) -> bool {
     let mut plan = runs.plan.clone();
     plan.test.omits_epochs = true;
-    SeedRuns { plan: &plan, ..runs }.compare_whole(&[]) == Comparison::Equal
+    SeedRuns { plan: &plan, ..runs }.compare_whole(&[]) == SeedComparison::Equal
 }
 
 fn is_timed(step: &PlannedStep) -> bool {

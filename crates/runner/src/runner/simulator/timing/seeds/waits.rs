@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::causes::RandomCause;
-use super::comparison::{Comparison, SeedRuns};
+use super::comparison::{SeedComparison, SeedRuns};
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Step, StepKind};
@@ -16,13 +16,13 @@ use sim_store::rng::Seed;
 /// The maximum number of waits to insert.
 const WAITS_MAX: usize = 12;
 /// The maximum number of places at which a single wait is tried.
-const SINGLE_PLACES_MAX: usize = 6;
+const CANDIDATE_POSITIONS_MAX: usize = 6;
 
 /// The result of the search. Steps are given by their index in the plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Finding {
+pub(super) enum WaitSearchResult {
     /// All seeds agree if the cluster settles before each of these steps, which may be none.
-    Agree(Vec<usize>),
+    SeedsAgree(Vec<usize>),
     /// Two seeds differ by the end of this step, although the cluster has settled before it. Each has
     /// the first line that only it prints.
     Random { step: usize, lines: [(Seed, Option<String>); 2], cause: Option<RandomCause> },
@@ -32,23 +32,27 @@ pub(super) enum Finding {
     TooManyWaits { step: usize },
 }
 
-pub(super) fn search(runs: SeedRuns<'_>) -> Finding {
+pub(super) fn search(runs: SeedRuns<'_>) -> WaitSearchResult {
     let mut waits = Vec::new();
     loop {
         let other = match runs.compare_whole(&waits) {
-            Comparison::Differs(other) => other,
-            Comparison::Failed if !waits.is_empty() => return Finding::Unknown { step: waits[0] },
-            Comparison::Equal | Comparison::Failed => return Finding::Agree(waits),
+            SeedComparison::Differs(other) => other,
+            SeedComparison::Failed if !waits.is_empty() => {
+                return WaitSearchResult::Unknown { step: waits[0] };
+            }
+            SeedComparison::Equal | SeedComparison::Failed => {
+                return WaitSearchResult::SeedsAgree(waits);
+            }
         };
 
         let step = runs.first_difference(&waits, other);
         if waits.len() >= WAITS_MAX {
-            return Finding::TooManyWaits { step };
+            return WaitSearchResult::TooManyWaits { step };
         }
-        let Some(places) = missing_waits(runs, &waits, step) else {
+        let Some(positions) = missing_waits(runs, &waits, step) else {
             return classify_difference(runs, &waits, step);
         };
-        waits.extend(places);
+        waits.extend(positions);
         waits.sort_unstable();
     }
 }
@@ -56,48 +60,49 @@ pub(super) fn search(runs: SeedRuns<'_>) -> Finding {
 /// Returns the places at which more waits make all seeds agree up to `step`.
 fn missing_waits(runs: SeedRuns<'_>, waits: &[usize], step: usize) -> Option<Vec<usize>> {
     let is_enough =
-        |added: &[usize]| runs.compare(&[waits, added].concat(), step) == Comparison::Equal;
-    let mut places = places_for(runs.plan, step);
-    places.retain(|place| !waits.contains(place));
-    if let Some(&place) = places.iter().take(SINGLE_PLACES_MAX).find(|&&place| is_enough(&[place]))
+        |added: &[usize]| runs.compare(&[waits, added].concat(), step) == SeedComparison::Equal;
+    let mut positions = candidate_positions(runs.plan, step);
+    positions.retain(|place| !waits.contains(place));
+    if let Some(&place) =
+        positions.iter().take(CANDIDATE_POSITIONS_MAX).find(|&&place| is_enough(&[place]))
     {
         return Some(vec![place]);
     }
 
     // Several races can show only at the end, so wait everywhere, and then drop the needless waits.
-    if places.len() < 2 || !is_enough(&places) {
+    if positions.len() < 2 || !is_enough(&positions) {
         return None;
     }
-    for index in (0..places.len().min(WAITS_MAX)).rev() {
-        let mut fewer = places.clone();
+    for index in (0..positions.len().min(WAITS_MAX)).rev() {
+        let mut fewer = positions.clone();
         fewer.remove(index);
         if is_enough(&fewer) {
-            places = fewer;
+            positions = fewer;
         }
     }
-    Some(places)
+    Some(positions)
 }
 
 /// Returns the places at which a wait could affect `step`, the most natural one first.
-fn places_for(plan: &Plan, step: usize) -> Vec<usize> {
+fn candidate_positions(plan: &Plan, step: usize) -> Vec<usize> {
     // A wait between two consecutive faults would change what the script tests, so only lengthen the
     // waits that it has, and follow its operations.
-    let mut places = Vec::new();
+    let mut positions = Vec::new();
     for place in (1..=step).rev() {
         let previous = &plan.steps[place - 1];
         let is_operation = matches!(previous.step.kind(), StepKind::Operation(_));
         if (previous.is_waiting_step() || is_operation) && !plan.steps[place].is_waiting_step() {
-            places.push(place);
+            positions.push(place);
         }
     }
 
     let nearest = start_of_group(plan, step);
-    places.retain(|&place| place != nearest);
-    let position = if plan.steps[step].is_waiting_step() { places.len() } else { 0 };
-    places.insert(position, nearest);
+    positions.retain(|&place| place != nearest);
+    let position = if plan.steps[step].is_waiting_step() { positions.len() } else { 0 };
+    positions.insert(position, nearest);
 
-    places.retain(|&place| !follows_settling(plan, place));
-    places
+    positions.retain(|&place| !follows_settling(plan, place));
+    positions
 }
 
 /// Returns the first of the queries and assertions that lead up to `step`, not counting comments.
@@ -113,7 +118,7 @@ fn follows_settling(plan: &Plan, place: usize) -> bool {
 }
 
 /// Classifies a difference at `step` that no wait removes.
-fn classify_difference(runs: SeedRuns<'_>, waits: &[usize], step: usize) -> Finding {
+fn classify_difference(runs: SeedRuns<'_>, waits: &[usize], step: usize) -> WaitSearchResult {
     let SeedRuns { plan, seeds, .. } = runs;
     let mut waits = waits.to_vec();
     let nearest = start_of_group(plan, step);
@@ -121,13 +126,13 @@ fn classify_difference(runs: SeedRuns<'_>, waits: &[usize], step: usize) -> Find
         waits.push(nearest);
     }
 
-    let Comparison::Differs(other) = runs.compare(&waits, step) else {
-        return Finding::Unknown { step };
+    let SeedComparison::Differs(other) = runs.compare(&waits, step) else {
+        return WaitSearchResult::Unknown { step };
     };
     let [one_text, other_text] = [seeds[0], other].map(|seed| runs.output(&waits, seed, step));
     // The cluster may never settle, so that the step is not reached.
     if !one_text.has_reached_step || !other_text.has_reached_step {
-        return Finding::Unknown { step };
+        return WaitSearchResult::Unknown { step };
     }
 
     let lines = [
@@ -135,7 +140,7 @@ fn classify_difference(runs: SeedRuns<'_>, waits: &[usize], step: usize) -> Find
         (other, distinctive_line(&other_text.text, &one_text.text)),
     ];
     let cause = RandomCause::find(SeedRuns { seeds: &[seeds[0], other], ..runs }, &waits, step);
-    Finding::Random { step, lines, cause }
+    WaitSearchResult::Random { step, lines, cause }
 }
 
 /// Returns the first line of `text` that occurs more often there than in `other`.
