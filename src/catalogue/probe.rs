@@ -102,29 +102,30 @@ impl Outcome {
     /// Runs a probe's plan on real servers. The trace is not needed, so the nodes are polled rarely.
     pub fn on_servers(plan: &Plan, servers: &Servers, seed: Seed) -> Result<Outcome, RunError> {
         let mut sink = UnknownCommands::default();
-        let finished = match virtual_time::run_coarse(plan, servers, &options(seed), &mut sink) {
-            Ok(finished) => finished,
-            Err(RunError::Refused(refusals)) if !refusals.is_empty() => {
-                return Ok(Outcome::not_run(plan, &refusals[0]));
-            }
-            Err(error) => return Err(error),
-        };
+        let run =
+            match virtual_time::run_with_coarse_polling(plan, servers, &options(seed), &mut sink) {
+                Ok(run) => run,
+                Err(RunError::Unsupported(refusals)) if !refusals.is_empty() => {
+                    return Ok(Outcome::not_run(plan, &refusals[0]));
+                }
+                Err(error) => return Err(error),
+            };
 
         // A crash is either the symptom, or it invalidates whatever the run has shown.
-        if !finished.crashed.is_empty()
-            && let Some(crash) = &finished.summary.failure
+        if !run.crashed.is_empty()
+            && let Some(crash) = &run.summary.failure
         {
             let expects_exit = plan
                 .steps
                 .iter()
                 .any(|step| matches!(step.step, Step::Expect(Condition::Running(_, false))));
-            if expects_exit && finished.script_ending == Ending::Done {
+            if expects_exit && run.script_outcome == Ending::Done {
                 return Ok(Outcome::Reproduced);
             }
             return Ok(Outcome::not_run(plan, crash));
         }
 
-        Ok(Outcome::of(plan, &finished.summary, sink))
+        Ok(Outcome::of(plan, &run.summary, sink))
     }
 
     fn of(plan: &Plan, summary: &Summary, sink: UnknownCommands) -> Outcome {

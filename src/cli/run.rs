@@ -26,7 +26,9 @@ use sim_runner::runner::{self, Finished, LiveLogs, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::human_readable;
-use sim_servers::virtual_time::{DebuggerStop, RealFinished, Repetition, run_with_stop};
+use sim_servers::virtual_time::{
+    DebuggerStop, DeterminismCheck, ServerRun, run_with_debugger_stop,
+};
 use sim_store::time::Span;
 
 pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
@@ -100,9 +102,9 @@ fn run_real(
     let stopwatch = Stopwatch::start();
     let mut notes = Vec::new();
     let (result, run_warnings) = execute(args, &plan, &options, out, &mut notes, |sink| {
-        run_with_stop(&plan, real.servers(), &options, breakpoint, sink)
+        run_with_debugger_stop(&plan, real.servers(), &options, breakpoint, sink)
     })?;
-    let RealFinished { summary, crashed, recording, report, .. } =
+    let ServerRun { summary, crashed, recording, report, .. } =
         result.map_err(|error| run_error(&plan, error))?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;
@@ -130,10 +132,10 @@ fn run_real(
 
     // Repeat the run to check that the server is deterministic.
     if needs_second_run(args, summary.ending) {
-        let repetition = recording
+        let check = recording
             .repeat(&plan, real.servers(), &options)
             .map_err(|error| run_error(&plan, error))?;
-        report_repetition(args, &plan, real, repetition)?;
+        report_repetition(args, &plan, real, check)?;
     }
     Ok(status.max(warning_status))
 }
@@ -152,9 +154,9 @@ fn report_repetition(
     args: &RunArgs,
     plan: &Plan,
     real: &RealServers,
-    repetition: Repetition,
+    check: DeterminismCheck,
 ) -> CliResult<()> {
-    let Repetition::Differs(node, time) = repetition else {
+    let DeterminismCheck::Differs(node, time) = check else {
         if args.twice {
             note("a second run was identical");
         }
@@ -192,13 +194,13 @@ fn debugger_stop(value: &str, plan: &Plan) -> CliResult<DebuggerStop> {
         let hint = "give a node and a virtual time, as in `--gdb 7001@+12.5s`";
         return Err(CliError::usage(format!("`--gdb {value}`: expected NODE@TIME"), hint));
     };
-    let announce = |pid| {
+    let on_stop = |pid| {
         // Without the message, the user can still interrupt the run.
         let _ = writeln!(io::stderr(), "Waiting for a debugger. In another terminal: gdb -p {pid}");
     };
     let node = named("--gdb", &[node.to_owned()], plan)?[0];
     let at = time("--gdb", Some(&at.to_owned()), plan)?.unwrap_or_default();
-    Ok(DebuggerStop { node, at, announce })
+    Ok(DebuggerStop { node, at, on_stop })
 }
 
 fn options(args: &RunArgs, plan: &Plan) -> CliResult<Options> {

@@ -30,8 +30,8 @@ use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::recording::SESSION_END;
-use sim_servers::comparison::foreign_addresses;
-use sim_servers::process::RealError;
+use sim_servers::comparison::check_external_addresses;
+use sim_servers::process::RealServerError;
 
 /// The number of attempts to find free ports. Retries are needed because another process may take a
 /// port before it is bound.
@@ -260,7 +260,7 @@ fn scenario(
 
     // A real server must not learn of addresses outside the cluster through gossip.
     if plan.nodes.iter().any(|node| node.real) {
-        let diagnostics = foreign_addresses(&plan);
+        let diagnostics = check_external_addresses(&plan);
         if !diagnostics.is_empty() {
             return Err(origin.error(&Rejected { source: plan.source, diagnostics }));
         }
@@ -290,7 +290,7 @@ fn has_fixed_ports(args: &ServeArgs, origin: &ScenarioOrigin) -> CliResult<bool>
     Ok(LiveSession::check(&moved, &load_plan).is_err())
 }
 
-fn cannot_start(error: RealError) -> CliError {
+fn cannot_start(error: RealServerError) -> CliError {
     CliError::usage(
         error.to_string(),
         "the arguments after `--` must be a command and its arguments",

@@ -15,7 +15,7 @@ use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::{Plan, is_group_name};
 use sim_scenario::visible::sanitised;
-use sim_servers::virtual_time::{self, RealFinished, RunError, Servers};
+use sim_servers::virtual_time::{self, RunError, ServerRun, Servers};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 
@@ -112,7 +112,7 @@ impl RealServers {
     ) -> CliResult<Plan> {
         let plan = self.load_unchecked(path, text, overrides)?;
         virtual_time::preflight(&plan, &self.servers)
-            .map_err(|refusals| run_error(&plan, RunError::Refused(refusals)))?;
+            .map_err(|refusals| run_error(&plan, RunError::Unsupported(refusals)))?;
         print_warnings(&plan, &ScenarioWarnings::for_real_servers(&plan));
         print_notes(&self.servers.substitutions(&plan));
         for label in self.servers.unused_labels(&plan) {
@@ -174,7 +174,7 @@ impl RealServers {
         plan: &Plan,
         options: &Options,
         sink: &mut dyn Sink,
-    ) -> CliResult<RealFinished> {
+    ) -> CliResult<ServerRun> {
         virtual_time::run(plan, self.servers(), options, sink)
             .map_err(|error| run_error(plan, error))
     }
@@ -214,7 +214,7 @@ pub(super) fn refuse_as(args: &ScenarioArgs) -> CliResult<()> {
 /// Converts an error of a run of `plan`. All of these errors exit with code 2.
 pub(super) fn run_error(plan: &Plan, error: RunError) -> CliError {
     match error {
-        RunError::Refused(diagnostics) => {
+        RunError::Unsupported(diagnostics) => {
             CliError::Rejected(Box::new(Rejected { source: plan.source.clone(), diagnostics }))
         }
         other => CliError::usage(other.to_string(), ""),
@@ -223,7 +223,9 @@ pub(super) fn run_error(plan: &Plan, error: RunError) -> CliError {
 
 pub(super) fn program_error(error: RunError) -> CliError {
     let hint = match error {
-        RunError::Platform => "use a Linux container or virtual machine, or run the model instead",
+        RunError::UnsupportedPlatform => {
+            "use a Linux container or virtual machine, or run the model instead"
+        }
         _ if error.is_host_problem() => "",
         _ => {
             "the program must be a redis-server or valkey-server, for example /usr/bin/redis-server"

@@ -22,7 +22,7 @@ use sim_runner::story::narration::count;
 use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Operation, Step};
-use sim_servers::virtual_time::{self, RunError, SweepError, unobservable};
+use sim_servers::virtual_time::{self, RunError, SweepError, unobservable_reason};
 use sim_store::rng::Seed;
 use sim_store::rules::Rule;
 
@@ -223,7 +223,7 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     let mut measures = Vec::new();
     for measure in defaults {
         if args.servers.is_given()
-            && let Some(reason) = unobservable(&measure, plan)
+            && let Some(reason) = unobservable_reason(&measure, plan)
         {
             note(&format!("{}: {reason}", cannot_measure(&measure)));
         } else {
@@ -268,7 +268,7 @@ fn requested_measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> 
 
     if args.servers.is_given() {
         for measure in &measures {
-            if let Some(reason) = unobservable(measure, plan) {
+            if let Some(reason) = unobservable_reason(measure, plan) {
                 return Err(CliError::usage(cannot_measure(measure), reason));
             }
         }
@@ -301,11 +301,19 @@ fn run_sweep(
             .map_err(jobs::no_threads);
     };
 
-    let results =
-        virtual_time::tallied_sweep(sweep, real.servers(), threads, &token, &after_run, stats);
+    let results = virtual_time::sweep_counting_failures(
+        sweep,
+        real.servers(),
+        threads,
+        &token,
+        &after_run,
+        stats,
+    );
     results.map_err(|error| match error {
-        SweepError::Threads(error) => jobs::no_threads(error),
-        SweepError::Run { error: error @ RunError::Refused(_), .. } => run_error(sweep.plan, error),
+        SweepError::ThreadPool(error) => jobs::no_threads(error),
+        SweepError::Run { error: error @ RunError::Unsupported(_), .. } => {
+            run_error(sweep.plan, error)
+        }
         SweepError::Run { error, .. } if error.is_host_problem() => run_error(sweep.plan, error),
         SweepError::Run { seed, .. } => {
             CliError::Usage { message: error.to_string(), hint: replay.hint(seed) }

@@ -17,7 +17,7 @@ use sim_runner::story::observed::{ObservedTrace, ScriptLog};
 use sim_runner::story::{RecordingOptions, Timeline, Trace};
 use sim_scenario::durations::offset;
 use sim_scenario::plan::Plan;
-use sim_servers::virtual_time::RealFinished;
+use sim_servers::virtual_time::ServerRun;
 use sim_store::time::{Span, Time};
 
 /// `--output` may overwrite an earlier timeline, in any format.
@@ -125,12 +125,13 @@ pub(super) fn record_real<'a>(
     sink: &mut dyn Sink,
 ) -> CliResult<Trace<'a>> {
     let mut script = ScriptLog::new(sink);
-    let RealFinished { summary, began, ended, trace, .. } = real.run(plan, options, &mut script)?;
+    let ServerRun { summary, started_at, ended, trace, .. } =
+        real.run(plan, options, &mut script)?;
     let failed_steps = std::mem::take(&mut script.failed_steps);
 
     let mut observed = ObservedTrace::with_script(plan, script.into_script());
     trace.add_to(plan, &mut observed);
-    let mut story = observed.finish(real.servers().builds(plan), summary, began, ended);
+    let mut story = observed.finish(real.servers().builds(plan), summary, started_at, ended);
     story.failed_steps = failed_steps;
     Ok(story)
 }

@@ -15,10 +15,10 @@ use sim_scenario::plan::Plan;
 use sim_scenario::roster::DEFAULT_IP;
 use sim_servers::comparison::significance::RUNS_MIN;
 use sim_servers::comparison::{
-    BackendKind, Experiment, RealServer, Refusal, RunBackend, Sample, VerifyError, forbidden,
-    is_unchecked, refusal_at, run_directory, skip_model_only_parts,
+    BackendKind, ComparisonSetup, RealServer, RunBackend, Sample, UnsupportedReason, VerifyError,
+    all_disallowed_input, is_unchecked, not_allowed_error, run_directory, skip_model_only_parts,
 };
-use sim_servers::process::RealError;
+use sim_servers::process::RealServerError;
 use sim_servers::report::VerifyReport;
 use sim_servers::virtual_time::RunError;
 use sim_store::rng::Seed;
@@ -27,10 +27,10 @@ use sim_store::rules::Version;
 /// The default number of runs on virtual time.
 const VIRTUAL_RUNS: usize = 20;
 
-impl From<RealError> for CliError {
-    fn from(error: RealError) -> CliError {
+impl From<RealServerError> for CliError {
+    fn from(error: RealServerError) -> CliError {
         let hint = match &error {
-            RealError::NoServer { .. } | RealError::CannotRun { .. } => {
+            RealServerError::NotAServer { .. } | RealServerError::CannotRun { .. } => {
                 "`--server` must be a redis-server or valkey-server, for example /usr/bin/redis-server"
             }
             _ => "",
@@ -50,7 +50,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     // Remember the original steps, in order to list those that are not checked.
     let all_steps = plan.steps.clone();
     skip_model_only_parts(&mut plan);
-    let errors = forbidden(&plan);
+    let errors = all_disallowed_input(&plan);
     if !errors.is_empty() {
         return Err(rejected(&plan, errors));
     }
@@ -63,33 +63,33 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     }
 
     let server = RealServer::probe(&args.server, args.cli.as_deref())?;
-    let experiment = experiment(args, requested, &plan, &server)?;
-    print_backend_notes(&experiment);
+    let setup = experiment(args, requested, &plan, &server)?;
+    print_backend_notes(&setup);
     for planned in &all_steps {
-        if is_unchecked(&planned.step, experiment.real.backend.kind()) {
+        if is_unchecked(&planned.step, setup.real.backend.kind()) {
             note(&format!("`{}` is not checked on real servers in this comparison", planned.text));
         }
     }
 
-    compare(args, &experiment, &server, out)
+    compare(args, &setup, &server, out)
 }
 
 /// Runs both samples of the experiment, and reports how they differ.
 fn compare(
     args: &VerifyArgs,
-    experiment: &Experiment<'_>,
+    setup: &ComparisonSetup<'_>,
     server: &RealServer,
     out: &mut dyn io::Write,
 ) -> CliResult {
-    let plan = experiment.plan;
-    let samples = [experiment.real, experiment.reference];
+    let plan = setup.plan;
+    let samples = [setup.real, setup.reference];
     let on_servers = samples.iter().filter(|sample| sample.backend.kind() != BackendKind::Model);
     let runs_on_servers: usize = on_servers.map(|sample| sample.runs).sum();
     note_slow_build_for(samples.iter().map(|sample| sample.runs).sum());
 
     let progress =
         Progress::start(move |done| format!("{done} of {runs_on_servers} runs on real servers"));
-    let comparison = experiment.compare(&|| progress.increment());
+    let comparison = setup.compare(&|| progress.increment());
     drop(progress);
     let comparison = comparison.map_err(|error| failure(plan, error))?;
 
@@ -101,11 +101,11 @@ fn compare(
         VerifyReport { title, server: &server, rules: &reference_name, comparison: &comparison };
     match args.format {
         VerifyFormat::Text => write!(out, "{report}")?,
-        VerifyFormat::Json => report.json(out)?,
+        VerifyFormat::Json => report.write_json(out)?,
     }
     out.flush()?;
 
-    if let Some(seed) = comparison.ended.real_failure_seed {
+    if let Some(seed) = comparison.completion.real_failure_seed {
         note(&format!("run `{}` to reproduce the failure on real servers", replay(args, seed)));
     }
     Ok(if comparison.is_same() { ExitStatus::Success } else { ExitStatus::Failure })
@@ -140,9 +140,9 @@ fn experiment<'a>(
     requested: Option<VerifyBackend>,
     plan: &'a Plan,
     server: &'a RealServer,
-) -> CliResult<Experiment<'a>> {
+) -> CliResult<ComparisonSetup<'a>> {
     let backend =
-        select_backend(requested, plan, server).map_err(|refusal| refusal_error(plan, refusal))?;
+        select_backend(requested, plan, server).map_err(|reason| refusal_error(plan, reason))?;
     let mut real = Sample::new(backend, plan.header.seed, runs(args, VerifyBackend::Virtual));
     if backend.kind() == BackendKind::WallClock {
         real.runs = runs(args, VerifyBackend::WallClock);
@@ -152,26 +152,26 @@ fn experiment<'a>(
     if let Some(jobs) = args.jobs.and_then(|jobs| NonZeroUsize::new(jobs.into())) {
         real.threads = jobs;
     }
-    real.keep = args.keep.as_deref();
+    real.output_dir = args.keep.as_deref();
 
     let reference_backend = match args.against {
         VerifyReference::Model => RunBackend::Model,
         VerifyReference::Virtual => {
-            server.on_virtual_time(plan).map_err(|refusal| refusal_error(plan, refusal))?
+            server.virtual_time_backend(plan).map_err(|reason| refusal_error(plan, reason))?
         }
     };
     let reference = Sample::new(reference_backend, args.seeds.first(), args.seeds.count());
-    Ok(Experiment { plan, real, reference })
+    Ok(ComparisonSetup { plan, real, reference })
 }
 
 fn select_backend<'a>(
     requested: Option<VerifyBackend>,
     plan: &'a Plan,
     server: &'a RealServer,
-) -> Result<RunBackend<'a>, Refusal<'a>> {
+) -> Result<RunBackend<'a>, UnsupportedReason<'a>> {
     match requested {
-        Some(VerifyBackend::Virtual) => server.on_virtual_time(plan),
-        Some(VerifyBackend::WallClock) => server.on_wall_clock(plan),
+        Some(VerifyBackend::Virtual) => server.virtual_time_backend(plan),
+        Some(VerifyBackend::WallClock) => server.wall_clock_backend(plan),
         None => {
             let (backend, fallback_reason) = server.best_backend(plan)?;
             if let Some(reason) = fallback_reason {
@@ -182,17 +182,17 @@ fn select_backend<'a>(
     }
 }
 
-fn refusal_error(plan: &Plan, refusal: Refusal<'_>) -> CliError {
-    let hint = match refusal {
-        Refusal::Scenario(errors) => return rejected(plan, errors),
-        Refusal::Program(_) => "only `--backend wall-clock` can run this server",
-        Refusal::NoClient(_) => "pass its path with `--cli`",
+fn refusal_error(plan: &Plan, reason: UnsupportedReason<'_>) -> CliError {
+    let hint = match reason {
+        UnsupportedReason::Scenario(errors) => return rejected(plan, errors),
+        UnsupportedReason::Program(_) => "only `--backend wall-clock` can run this server",
+        UnsupportedReason::NoClient(_) => "pass its path with `--cli`",
     };
-    CliError::usage(refusal.to_string(), hint)
+    CliError::usage(reason.to_string(), hint)
 }
 
 /// Points out known causes of differences.
-fn print_backend_notes(Experiment { plan, real, reference }: &Experiment<'_>) {
+fn print_backend_notes(ComparisonSetup { plan, real, reference }: &ComparisonSetup<'_>) {
     match (real.backend, reference.backend) {
         (RunBackend::WallClock { .. }, _) => {
             let mut addresses = plan.nodes.iter().map(|node| node.address);
@@ -220,18 +220,18 @@ fn print_backend_notes(Experiment { plan, real, reference }: &Experiment<'_>) {
 
 fn failure(plan: &Plan, error: VerifyError) -> CliError {
     match error {
-        VerifyError::Real(RealError::StepNotAllowed { span, refusal, .. }) => {
-            rejected(plan, vec![refusal_at(refusal, span)])
+        VerifyError::WallClock(RealServerError::StepNotAllowed { span, reason, .. }) => {
+            rejected(plan, vec![not_allowed_error(reason, span)])
         }
-        VerifyError::Real(error) => error.into(),
-        VerifyError::VirtualTime { error: error @ RunError::Refused(_), .. } => {
+        VerifyError::WallClock(error) => error.into(),
+        VerifyError::VirtualTime { error: error @ RunError::Unsupported(_), .. } => {
             run_error(plan, error)
         }
         VerifyError::VirtualTime { .. } => CliError::usage(
             error.to_string(),
             "use `--backend wall-clock` if this server cannot run on virtual time",
         ),
-        VerifyError::Threads(error) => jobs::no_threads(error),
+        VerifyError::ThreadPool(error) => jobs::no_threads(error),
     }
 }
 

@@ -30,7 +30,7 @@ impl OutboundCheck {
     pub(super) fn packet(&self, packet: &[u8]) -> Result<(), NotAllowed> {
         for endpoint in endpoints(packet) {
             if endpoint.port != 0 && !self.learned.contains(&endpoint) {
-                self.allowlist.endpoint(endpoint)?;
+                self.allowlist.check_endpoint(endpoint)?;
             }
         }
         Ok(())
@@ -41,7 +41,7 @@ impl OutboundCheck {
         let mut requests = RequestDecoder::default();
         requests.push(message);
         while let Ok(Some(command)) = requests.take() {
-            self.allowlist.command(&command)?;
+            self.allowlist.check_command(&command)?;
         }
         match requests.buffered_bytes() {
             0 => Ok(()),

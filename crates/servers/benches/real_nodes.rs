@@ -14,7 +14,7 @@ fn main() {}
 #[cfg(all(feature = "servers", target_os = "linux", target_env = "gnu"))]
 fn main() {
     use sim_engine::network::NodeNo;
-    use sim_servers::process::lockstep::Cluster;
+    use sim_servers::process::lockstep::LockstepCluster;
     use sim_store::resp::args;
     use sim_store::time::{Span, Time};
     use support::{CLUSTER, address, for_each_server, form, start, wait_for};
@@ -27,11 +27,11 @@ fn main() {
         [(ticks[0] + ticks[1]) / 100.0, (ticks[2] + ticks[3]) / 100.0]
     }
 
-    fn run_until(cluster: &mut Cluster, secs: u64) {
+    fn run_until(cluster: &mut LockstepCluster, secs: u64) {
         cluster.run_for((Time::ZERO + Span::secs(secs)).since(cluster.now())).unwrap();
     }
 
-    fn fail_over(cluster: &mut Cluster) {
+    fn fail_over(cluster: &mut LockstepCluster) {
         cluster.kill(NodeNo(0));
         wait_for(cluster, 3, "INFO replication", "role:master");
         start(cluster, 0);
@@ -39,7 +39,7 @@ fn main() {
     }
 
     /// Sends 100 writes per second to the masters in turn.
-    fn write(cluster: &mut Cluster) {
+    fn write(cluster: &mut LockstepCluster) {
         let clients = [0, 1, 2].map(|node| cluster.connect(address(node), None).unwrap());
         for (client, key) in clients.iter().zip(["b", "c", "a"]).cycle().take(10_000) {
             cluster.send(client, &args(["INCR", key])).unwrap();
@@ -48,7 +48,7 @@ fn main() {
         }
     }
 
-    type Case = (&'static str, &'static str, u64, fn(&mut Cluster));
+    type Case = (&'static str, &'static str, u64, fn(&mut LockstepCluster));
     let cases: [Case; 3] = [
         ("failover", CLUSTER, 5, fail_over),
         ("idle", "cluster-enabled yes\n", 1, |cluster| run_until(cluster, 300)),
@@ -57,17 +57,17 @@ fn main() {
     let filter = std::env::args().skip(1).find(|it| !it.starts_with('-')).unwrap_or_default();
     for_each_server(|server| {
         for (name, config, runs, run) in cases.into_iter().filter(|it| it.0.contains(&filter)) {
-            let (before, mut secs, mut turns) = (cpu_time(), 0.0, 0);
+            let (before, mut secs, mut events) = (cpu_time(), 0.0, 0);
             for seed in 0..runs {
                 let cluster = &mut form(server, config, seed);
                 run(cluster);
                 secs += cluster.now().0 as f64 / 1e6;
-                turns += cluster.turns();
+                events += cluster.turn_count();
             }
             let after = cpu_time();
             let (driver, servers) = (after[0] - before[0], after[1] - before[1]);
             println!(
-                "  {name:8} {:4.0} times real time: {secs:.0} s, {turns} turns, CPU time \
+                "  {name:8} {:4.0} times real time: {secs:.0} s, {events} turns, CPU time \
                  {driver:.2} s in the driver and {servers:.2} s in the servers",
                 secs / (driver + servers)
             );

@@ -5,9 +5,9 @@ use std::io;
 
 use serde_json::{Value, json};
 
-use crate::comparison::evidence::Topic;
+use crate::comparison::evidence::ComparedOutput;
 use crate::comparison::significance::Significance;
-use crate::comparison::{BackendKind, Comparison, LineDifference, TextRow, TimeRow};
+use crate::comparison::{BackendKind, LineDifference, RunComparison, TextRow, TimeRow};
 use sim_runner::report::table::{Column, padded_row, table};
 use sim_runner::sweep::Distribution;
 use sim_scenario::durations::{rounded_seconds, seconds};
@@ -29,7 +29,7 @@ pub struct VerifyReport<'a> {
     pub server: &'a str,
     /// The simulated product and version, such as `Redis 6.2.3`.
     pub rules: &'a str,
-    pub comparison: &'a Comparison,
+    pub comparison: &'a RunComparison,
 }
 
 impl Display for VerifyReport<'_> {
@@ -42,7 +42,7 @@ impl Display for VerifyReport<'_> {
         self.write_text_verdicts(f, name_width)?;
 
         self.write_failures(f)?;
-        for row in &self.comparison.texts {
+        for row in &self.comparison.text_rows {
             if !row.differences.is_empty() {
                 self.write_differences(f, row)?;
             }
@@ -52,18 +52,18 @@ impl Display for VerifyReport<'_> {
 }
 
 /// A predicate that selects the topics of one kind.
-type IsKind = fn(&Topic) -> bool;
+type SourceFilter = fn(&ComparedOutput) -> bool;
 
 /// The categories of output to compare, with their row labels.
-const KINDS: [(&str, IsKind); 3] = [
-    ("command output", |topic| matches!(topic, Topic::Output(..))),
-    ("final cluster state", |topic| matches!(topic, Topic::Nodes(_))),
-    ("node logs", |topic| matches!(topic, Topic::Log(_))),
+const OUTPUT_CATEGORIES: [(&str, SourceFilter); 3] = [
+    ("command output", |topic| matches!(topic, ComparedOutput::Command(..))),
+    ("final cluster state", |topic| matches!(topic, ComparedOutput::NodeTable(_))),
+    ("node logs", |topic| matches!(topic, ComparedOutput::Log(_))),
 ];
 
 impl VerifyReport<'_> {
     /// Returns the labels of the two samples.
-    fn sides(&self) -> [&'static str; 2] {
+    fn sample_labels(&self) -> [&'static str; 2] {
         match self.comparison.reference {
             BackendKind::Model => ["real", "simulated"],
             BackendKind::VirtualTime | BackendKind::WallClock => ["wall-clock", "virtual"],
@@ -71,44 +71,44 @@ impl VerifyReport<'_> {
     }
 
     fn verdict(&self, row: &TimeRow) -> String {
-        match (row.likeness, row.real.median(), row.simulated.median()) {
+        match (row.significance, row.real.median(), row.simulated.median()) {
             (Significance::Differs, Some(real), Some(simulated)) => {
-                let apart = seconds(Span(real.0.abs_diff(simulated.0)), 1);
+                let time_difference = seconds(Span(real.0.abs_diff(simulated.0)), 1);
                 let word = if real < simulated { "earlier" } else { "later" };
-                let [side, _] = self.sides();
-                format!("DIFFERS: {side} servers are {apart} s {word}")
+                let [side, _] = self.sample_labels();
+                format!("DIFFERS: {side} servers are {time_difference} s {word}")
             }
-            (likeness, ..) => word(likeness).to_owned(),
+            (significance, ..) => significance_label(significance).to_owned(),
         }
     }
 
     fn write_heading(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let Comparison { backend, reference, runs, took, seeds, .. } = self.comparison;
+        let RunComparison { backend, reference, runs, longest_run, seeds, .. } = self.comparison;
         if !self.title.is_empty() {
             writeln!(f, "{}", Escaped(self.title))?;
         }
 
         let run_count = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
-        let against = match reference {
+        let reference_label = match reference {
             BackendKind::Model => format!("simulated runs of {}", self.rules),
             other => format!("runs on {}", backend_name(*other)),
         };
         writeln!(
             f,
-            "{} on {}: {run_count} of up to {} s, against {seeds} {against}\n",
+            "{} on {}: {run_count} of up to {} s, against {seeds} {reference_label}\n",
             self.server,
             backend_name(*backend),
-            took.as_secs().max(1)
+            longest_run.as_secs().max(1)
         )
     }
 
     /// Returns a header, a row for each timing, and a row for the number of completed runs.
     fn table_rows(&self) -> Vec<[String; 4]> {
-        let Comparison { runs, seeds, ended, times, .. } = self.comparison;
-        let [real_side, simulated_side] = self.sides();
+        let RunComparison { runs, seeds, completion, time_rows, .. } = self.comparison;
+        let [real_side, simulated_side] = self.sample_labels();
 
         let mut rows = vec![["", real_side, simulated_side, ""].map(str::to_owned)];
-        for row in times {
+        for row in time_rows {
             rows.push([
                 row.name.clone(),
                 format_times(&row.real),
@@ -118,9 +118,9 @@ impl VerifyReport<'_> {
         }
         rows.push([
             "completed".to_owned(),
-            format!("{} of {runs}", ended.real),
-            format!("{} of {seeds}", ended.simulated),
-            word(ended.likeness).to_owned(),
+            format!("{} of {runs}", completion.real),
+            format!("{} of {seeds}", completion.simulated),
+            significance_label(completion.significance).to_owned(),
         ]);
         rows
     }
@@ -131,9 +131,9 @@ impl VerifyReport<'_> {
         let label_width = name_width + 2 * (TIMES_WIDTH + COLUMN_GAP);
         let columns = [Column::left(label_width), Column::left(0)];
 
-        for (label, is_kind) in KINDS {
+        for (label, is_kind) in OUTPUT_CATEGORIES {
             let rows: Vec<&TextRow> =
-                self.comparison.texts.iter().filter(|row| is_kind(&row.topic)).collect();
+                self.comparison.text_rows.iter().filter(|row| is_kind(&row.source)).collect();
             if rows.is_empty() {
                 continue;
             }
@@ -149,27 +149,27 @@ impl VerifyReport<'_> {
 
     /// Writes the first failure of each sample.
     fn write_failures(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let ended = &self.comparison.ended;
-        if let Some(failure) = &ended.real_failure {
-            match ended.real_failure_seed {
+        let completion = &self.comparison.completion;
+        if let Some(failure) = &completion.real_failure {
+            match completion.real_failure_seed {
                 Some(seed) => writeln!(f, "\nreal servers, seed {}: {}", seed.0, Escaped(failure))?,
                 None => writeln!(f, "\nreal servers: {}", Escaped(failure))?,
             }
         }
-        if let Some(failure) = &ended.simulated_failure {
-            let [_, simulated_side] = self.sides();
+        if let Some(failure) = &completion.simulated_failure {
+            let [_, simulated_side] = self.sample_labels();
             writeln!(f, "\n{simulated_side}: {}", Escaped(failure))?;
         }
         Ok(())
     }
 
     fn write_differences(&self, f: &mut Formatter<'_>, row: &TextRow) -> fmt::Result {
-        let topic = match &row.topic {
-            Topic::Output(_, command) => format!("$ {command}"),
-            Topic::Nodes(node) => format!("final state of {node}"),
-            Topic::Log(node) => format!("log of {node}"),
+        let source = match &row.source {
+            ComparedOutput::Command(_, command) => format!("$ {command}"),
+            ComparedOutput::NodeTable(node) => format!("final state of {node}"),
+            ComparedOutput::Log(node) => format!("log of {node}"),
         };
-        writeln!(f, "\n{}", Escaped(&topic))?;
+        writeln!(f, "\n{}", Escaped(&source))?;
 
         for difference in row.differences.iter().take(LINES_MAX) {
             self.write_line(f, difference)?;
@@ -183,8 +183,8 @@ impl VerifyReport<'_> {
     /// Writes a differing line, labelled with the sample in which it is more frequent.
     fn write_line(&self, f: &mut Formatter<'_>, difference: &LineDifference) -> fmt::Result {
         let LineDifference { real, simulated, .. } = *difference;
-        let Comparison { runs, seeds, .. } = *self.comparison;
-        let [left, right] = self.sides();
+        let RunComparison { runs, seeds, .. } = *self.comparison;
+        let [left, right] = self.sample_labels();
 
         // This compares `real / runs` with `simulated / seeds`.
         let side = if real * seeds > simulated * runs { left } else { right };
@@ -202,28 +202,29 @@ impl VerifyReport<'_> {
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
-    pub fn json(&self, out: &mut dyn io::Write) -> io::Result<()> {
-        let Comparison { backend, reference, runs, seeds, ended, times, texts, .. } =
-            self.comparison;
+    pub fn write_json(&self, out: &mut dyn io::Write) -> io::Result<()> {
+        let RunComparison {
+            backend, reference, runs, seeds, completion, time_rows, text_rows, ..
+        } = self.comparison;
         let report = json!({
             "v": 1,
             "server": self.server,
             "rules": self.rules,
-            "backend": backend_word(*backend),
-            "against": backend_word(*reference),
+            "backend": backend_json_name(*backend),
+            "against": backend_json_name(*reference),
             "same": self.comparison.is_same(),
             "runs": runs,
             "seeds": seeds,
             "done": {
-                "real": ended.real,
-                "simulated": ended.simulated,
-                "verdict": json_word(ended.likeness),
-                "real_failure": ended.real_failure,
-                "simulated_failure": ended.simulated_failure,
-                "real_failure_seed": ended.real_failure_seed.map(|seed| seed.0.to_string()),
+                "real": completion.real,
+                "simulated": completion.simulated,
+                "verdict": significance_json_name(completion.significance),
+                "real_failure": completion.real_failure,
+                "simulated_failure": completion.simulated_failure,
+                "real_failure_seed": completion.real_failure_seed.map(|seed| seed.0.to_string()),
             },
-            "times": times.iter().map(time_row_json).collect::<Vec<Value>>(),
-            "texts": texts.iter().map(text_row_json).collect::<Vec<Value>>(),
+            "times": time_rows.iter().map(time_row_json).collect::<Vec<Value>>(),
+            "texts": text_rows.iter().map(text_row_json).collect::<Vec<Value>>(),
         });
         writeln!(out, "{report}")
     }
@@ -232,7 +233,7 @@ impl VerifyReport<'_> {
 fn time_row_json(row: &TimeRow) -> Value {
     json!({
         "measure": row.name,
-        "verdict": json_word(row.likeness),
+        "verdict": significance_json_name(row.significance),
         "real_us": micros(&row.real),
         "simulated_us": micros(&row.simulated),
     })
@@ -243,10 +244,10 @@ fn micros(times: &Distribution) -> Vec<u64> {
 }
 
 fn text_row_json(row: &TextRow) -> Value {
-    let (kind, name) = match &row.topic {
-        Topic::Output(_, command) => ("output", command),
-        Topic::Nodes(node) => ("nodes", node),
-        Topic::Log(node) => ("log", node),
+    let (kind, name) = match &row.source {
+        ComparedOutput::Command(_, command) => ("output", command),
+        ComparedOutput::NodeTable(node) => ("nodes", node),
+        ComparedOutput::Log(node) => ("log", node),
     };
 
     let mut differences = Vec::new();
@@ -278,7 +279,7 @@ fn backend_name(backend: BackendKind) -> &'static str {
 }
 
 /// Returns the backend's name in JSON and on the command line.
-fn backend_word(backend: BackendKind) -> &'static str {
+fn backend_json_name(backend: BackendKind) -> &'static str {
     match backend {
         BackendKind::Model => "model",
         BackendKind::VirtualTime => "virtual",
@@ -286,16 +287,16 @@ fn backend_word(backend: BackendKind) -> &'static str {
     }
 }
 
-fn word(likeness: Significance) -> &'static str {
-    match likeness {
+fn significance_label(significance: Significance) -> &'static str {
+    match significance {
         Significance::Same => "same",
         Significance::Differs => "DIFFERS",
         Significance::TooFewRuns => "too few runs",
     }
 }
 
-fn json_word(likeness: Significance) -> &'static str {
-    match likeness {
+fn significance_json_name(significance: Significance) -> &'static str {
+    match significance {
         Significance::Same => "same",
         Significance::Differs => "differs",
         Significance::TooFewRuns => "too-few-runs",
@@ -312,28 +313,28 @@ mod tests {
     #[test]
     fn table_has_a_verdict_in_each_row() {
         let times = |times: [u64; 3]| times.into_iter().map(Span::millis).collect();
-        let comparison = Comparison {
+        let comparison = RunComparison {
             backend: BackendKind::VirtualTime,
             reference: BackendKind::Model,
             runs: 3,
-            took: Duration::from_secs(5),
+            longest_run: Duration::from_secs(5),
             seeds: 200,
-            ended: CompletionRow {
+            completion: CompletionRow {
                 real: 3,
                 simulated: 200,
                 real_failure: None,
                 real_failure_seed: None,
                 simulated_failure: None,
-                likeness: Significance::Same,
+                significance: Significance::Same,
             },
-            times: vec![TimeRow {
+            time_rows: vec![TimeRow {
                 name: "promotion".to_owned(),
                 real: times([3_000, 3_100, 3_400]),
                 simulated: times([2_800, 3_800, 4_800]),
-                likeness: Significance::Differs,
+                significance: Significance::Differs,
             }],
-            texts: vec![TextRow {
-                topic: Topic::Nodes("7000".to_owned()),
+            text_rows: vec![TextRow {
+                source: ComparedOutput::NodeTable("7000".to_owned()),
                 differences: vec![LineDifference {
                     line: "7001 master".to_owned(),
                     real: 3,

@@ -45,7 +45,7 @@ pub(super) fn restrict(server: &FuzzedServer, profile: &mut Profile) -> CliResul
 /// Fails if the campaign has settings or steps that the server cannot run.
 pub(super) fn check(server: &FuzzedServer, campaign: &Campaign) -> CliResult<()> {
     let plan = trial::load(&campaign.plan(Seed(0))).map_err(CliError::Rejected)?;
-    preflight(&plan, server.servers()).map_err(|all| run_error(&plan, RunError::Refused(all)))
+    preflight(&plan, server.servers()).map_err(|all| run_error(&plan, RunError::Unsupported(all)))
 }
 
 /// Fails if any run had no result, because such a search must not count as a pass.

@@ -14,7 +14,7 @@ use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::trial;
 use sim_scenario::units::plural;
 use sim_servers::comparison::{
-    BackendKind, Experiment, RealReproduction, RealServer, RunBackend, Sample,
+    BackendKind, ComparisonSetup, RealReproduction, RealServer, RunBackend, Sample,
     skip_model_only_parts,
 };
 use sim_store::rng::Seed;
@@ -118,12 +118,12 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     }
 
     // Invariants are not checked on the wall clock, so compare their symptoms.
-    let experiment = Experiment {
+    let setup = ComparisonSetup {
         plan: &plan,
         real: Sample { threads: NonZeroUsize::MIN, ..Sample::new(backend, plan.header.seed, runs) },
         reference: Sample::new(RunBackend::Model, Seed(1), SEEDS),
     };
-    Ok(match experiment.sightings(violation.invariant) {
+    Ok(match setup.estimate_violations(violation.invariant) {
         Ok(reproduction) => describe_symptoms(reproduction, &label),
         // Report the error and continue with the other findings.
         Err(error) => format!("skipped on {label}: {error}"),
@@ -132,14 +132,14 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
 
 fn describe_symptoms(reproduction: RealReproduction, server: &str) -> String {
     match reproduction {
-        RealReproduction::Seen(seen, runs) => describe_count(seen, runs, server),
-        RealReproduction::EndedAlike(alike, runs) => {
+        RealReproduction::Observed(seen, runs) => describe_count(seen, runs, server),
+        RealReproduction::NoBaseline(alike, runs) => {
             format!("same final state as the simulator on {server} in {alike} of {runs} runs")
         }
         RealReproduction::TooRare(seeds) => {
             format!("skipped on {server}: only {seeds} of {SEEDS} seeds trigger the violation")
         }
-        RealReproduction::NoSign => {
+        RealReproduction::NoSymptom => {
             format!("skipped on {server}: the violation has no visible symptom in replies or logs")
         }
     }

@@ -13,7 +13,7 @@ use signal_hook::flag;
 use crate::cli::signal::{GRACE_PERIOD, Signal};
 use crate::live::ServeControl;
 use sim_runner::runner::stopwatch::Stopwatch;
-use sim_servers::process::RealError;
+use sim_servers::process::RealServerError;
 use sim_servers::process::child::{SupervisedCommand, is_ignored};
 
 const TICK: Duration = Duration::from_millis(10);
@@ -69,7 +69,7 @@ impl Supervisor {
     pub(super) fn start(
         command: Option<Command>,
         announce: impl FnOnce(),
-    ) -> Result<Supervisor, RealError> {
+    ) -> Result<Supervisor, RealServerError> {
         let pending = PendingSignal::register();
         let suspend_requested = Arc::new(AtomicBool::new(false));
         // Catch Ctrl-Z in order to suspend the command too, unless that signal is being ignored.

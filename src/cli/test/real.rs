@@ -12,7 +12,7 @@ use sim_runner::runner::Options;
 use sim_runner::runner::record::{Sink, Summary};
 use sim_scenario::diagnostic::render;
 use sim_scenario::plan::Plan;
-use sim_servers::virtual_time::{RealFinished, RunError, preflight};
+use sim_servers::virtual_time::{RunError, ServerRun, preflight};
 
 /// Loads a scenario. One that real servers cannot run is an error if the command line names it, and
 /// is reported as ignored if it was found in a directory.
@@ -37,7 +37,7 @@ pub(super) fn load(
         let line = plan.source.location(first.span.start).line;
         return Err(CaseOutcome::Ignored(format!("line {line}: {}", first.message)));
     }
-    Err(run_error(&plan, RunError::Refused(refusals)).into())
+    Err(run_error(&plan, RunError::Unsupported(refusals)).into())
 }
 
 /// Runs a scenario, and fails if a server crashes.
@@ -47,7 +47,7 @@ pub(super) fn run(
     options: &Options,
     sink: &mut dyn Sink,
 ) -> Result<Summary, CaseOutcome> {
-    let RealFinished { summary, crashed, .. } = real.run(plan, options, sink)?;
+    let ServerRun { summary, crashed, .. } = real.run(plan, options, sink)?;
     if let Some(failure) = &summary.failure
         && !crashed.is_empty()
     {

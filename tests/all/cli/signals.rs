@@ -185,11 +185,11 @@ fn an_interactive_command_reads_the_terminal_and_gets_ctrl_c_once() {
         command.args(["--ctty", "--wait", "sh", "-c", outer, SIM, &script]);
         let mut terminal = TerminalProgram::start(&group, &mut command, false).unwrap();
         if !reads.is_empty() {
-            terminal.type_line("hello").unwrap();
+            terminal.send_line("hello").unwrap();
             wait_until("the line is read", || terminal.screen_text().contains("read hello"));
         }
         wait_until("the command waits", || terminal.screen_text().contains("waiting"));
-        terminal.type_line("\u{3}word").unwrap();
+        terminal.send_line("\u{3}word").unwrap();
         wait_until("the shell reads again", || terminal.screen_text().contains("last word"));
         assert!(terminal.screen_text().contains("interrupts: 1"), "{}", terminal.screen_text());
     }

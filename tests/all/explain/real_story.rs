@@ -16,7 +16,7 @@ use sim_runner::story::observed::ObservedTrace;
 use sim_runner::story::{Timeline, Trace};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
-use sim_servers::virtual_time::{NodeSnapshot, ObservedService, Trace, TraceEvent};
+use sim_servers::virtual_time::{NodeSnapshot, ObservedService, ServerTrace, ServerTraceEvent};
 use sim_store::time::{Span, Time, Wall};
 
 use crate::common;
@@ -30,7 +30,7 @@ fn id(node: u32) -> String {
 /// The trace of a cluster of three masters, 7000 to 7002, and their replicas.
 struct Run {
     plan: Plan,
-    trace: Trace,
+    trace: ServerTrace,
     script: Vec<Record>,
     now: Time,
 }
@@ -38,15 +38,16 @@ struct Run {
 impl Run {
     fn new(overrides: &[&str]) -> Run {
         let plan = common::load("scenarios/master_dies.toml", overrides);
-        let mut run = Run { plan, trace: Trace::default(), script: Vec::new(), now: Time::ZERO };
+        let mut run =
+            Run { plan, trace: ServerTrace::default(), script: Vec::new(), now: Time::ZERO };
         for node in 0..6 {
-            run.add(TraceEvent::Fault(Fault::Start(NodeNo(node)))).view(node, "ok", &[]);
+            run.add(ServerTraceEvent::Fault(Fault::Start(NodeNo(node)))).view(node, "ok", &[]);
         }
-        run.add(TraceEvent::Step(0)).wait(1_000);
+        run.add(ServerTraceEvent::Step(0)).wait(1_000);
         run
     }
 
-    fn add(&mut self, event: TraceEvent) -> &mut Run {
+    fn add(&mut self, event: ServerTraceEvent) -> &mut Run {
         self.trace.events.push((self.now, event));
         self
     }
@@ -57,14 +58,14 @@ impl Run {
     }
 
     fn kill(&mut self, node: u32) -> &mut Run {
-        self.add(TraceEvent::Fault(Fault::Kill(NodeNo(node))))
+        self.add(ServerTraceEvent::Fault(Fault::Kill(NodeNo(node))))
     }
 
     /// Adds a log line, in which `@N` stands for the ID of node N.
     fn log(&mut self, node: u32, message: &str) -> &mut Run {
         let message = (0..6).fold(message.to_owned(), |it, n| it.replace(&format!("@{n}"), &id(n)));
         let line = format!("42:M 27 May 2021 08:00:00.000 * {message}");
-        self.add(TraceEvent::Log(NodeNo(node), line))
+        self.add(ServerTraceEvent::Log(NodeNo(node), line))
     }
 
     /// Adds a snapshot. Each change replaces a node's flags, config epoch and slots.
@@ -84,7 +85,7 @@ impl Run {
         }
         let lines = nodes.lines().map(|line| NodeLine::parse(line).unwrap()).collect();
         let snapshot = NodeSnapshot { info: format!("cluster_state:{state}\r\n"), nodes, lines };
-        self.add(TraceEvent::Snapshot(NodeNo(node), Arc::new(snapshot)))
+        self.add(ServerTraceEvent::Snapshot(NodeNo(node), Arc::new(snapshot)))
     }
 
     /// Runs redis-cli with a command for a node.
@@ -93,7 +94,7 @@ impl Run {
         let text = format!("redis-cli -p 700{node} {command}");
         self.script.push(record(self.now, RecordEvent::Command(text)));
         let args = command.split(' ').map(|word| word.as_bytes().to_vec()).collect();
-        self.add(TraceEvent::Command(NodeNo(node), Arc::new(args))).wait(1);
+        self.add(ServerTraceEvent::Command(NodeNo(node), Arc::new(args))).wait(1);
         self.script.push(record(self.now, RecordEvent::Exited(Job::Foreground, 0)));
         self
     }
@@ -321,8 +322,11 @@ fn stale_snapshot_does_not_undo_a_logged_fail() {
 
 #[test]
 fn write_pause_takes_its_length_from_dry_runs_and_its_cause_from_the_log() {
-    let tested = |access, holds_writes| {
-        TraceEvent::Service(NodeNo(0), ObservedService::Tested { access, holds_writes })
+    let tested = |access, blocks_writes| {
+        ServerTraceEvent::ServiceChanged(
+            NodeNo(0),
+            ObservedService::Probed { access, blocks_writes },
+        )
     };
     let mut run = Run::new(&[]);
     run.command(3, "cluster failover").log(0, "Manual failover requested by replica @3 ().");
@@ -341,7 +345,9 @@ fn write_pause_takes_its_length_from_dry_runs_and_its_cause_from_the_log() {
 #[test]
 fn untested_server_is_not_reported_as_serving() {
     let mut run = Run::new(&[]);
-    run.add(TraceEvent::Service(NodeNo(0), ObservedService::Unknown)).kill(3).wait(1_000);
+    run.add(ServerTraceEvent::ServiceChanged(NodeNo(0), ObservedService::Unknown))
+        .kill(3)
+        .wait(1_000);
     let text = sim_runner::story::service_text::summary(&run.story().service.clients);
     assert_eq!(text, "The downtime is not known.");
 }
@@ -351,10 +357,10 @@ fn crash_shows_the_head_of_the_bug_report() {
     let mut run = Run::new(&[]);
     run.log(0, "Ready").log(0, "=== REDIS BUG REPORT START: Cut & paste starting from here ===");
     run.log(0, "=== ASSERTION FAILED ===").log(0, "==> cluster.c:7 'x' is not true");
-    run.add(TraceEvent::Log(NodeNo(0), "------ STACK TRACE ------".into())).log(0, "0x1234");
-    run.add(TraceEvent::Exit(NodeNo(0), ExitStatus::from_raw(6)));
+    run.add(ServerTraceEvent::Log(NodeNo(0), "------ STACK TRACE ------".into())).log(0, "0x1234");
+    run.add(ServerTraceEvent::Exit(NodeNo(0), ExitStatus::from_raw(6)));
     run.log(4, "Fatal error loading the DB");
-    run.add(TraceEvent::Exit(NodeNo(4), ExitStatus::from_raw(1 << 8)));
+    run.add(ServerTraceEvent::Exit(NodeNo(4), ExitStatus::from_raw(1 << 8)));
     let expected = [
         "7000 crashes (master of 0-5460)",
         "7000 ends with signal 6",

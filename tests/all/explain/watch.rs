@@ -297,7 +297,7 @@ pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
     let mut program = TerminalProgram::start(&group, &mut shell, false).unwrap();
     for (text, key) in keys {
         wait_until(text, || program.screen_text().contains(text));
-        program.type_line(key).unwrap();
+        program.send_line(key).unwrap();
     }
     program.into_output().0
 }

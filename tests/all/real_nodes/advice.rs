@@ -13,7 +13,8 @@ fn with_backends(test: impl FnOnce(&[(&'static str, Backend<'_>)])) {
     let backend = |servers: Servers| {
         let version = servers.version();
         let run = move |plan: &Plan, sink: &mut dyn Sink| {
-            virtual_time::run_coarse(plan, &servers, &Options::default(), sink).unwrap();
+            virtual_time::run_with_coarse_polling(plan, &servers, &Options::default(), sink)
+                .unwrap();
         };
         (version, run)
     };
@@ -40,7 +41,7 @@ fn no_value_is_lost_to_a_stale_replica_or_a_failed_over_target() {
     let path = super::servers().pop().expect("REAL_SERVERS names a server");
     let servers = Servers::single(&path).unwrap();
     let run = |plan: &Plan, sink: &mut dyn Sink| {
-        virtual_time::run_coarse(plan, &servers, &Options::default(), sink).unwrap();
+        virtual_time::run_with_coarse_polling(plan, &servers, &Options::default(), sink).unwrap();
     };
     operator::cases::stale_replica(servers.version(), &run);
     operator::cases::failed_over_target(servers.version(), &run, true);

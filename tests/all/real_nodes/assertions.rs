@@ -69,8 +69,8 @@ fn a_settled_cluster_does_not_change() {
     let check = |seed: u64| {
         let server = Servers::single(&programs[seed as usize % programs.len()]).unwrap();
         final_state::check(seed, "6.2.3", &|plan, sink| {
-            let finished = virtual_time::run(plan, &server, &Options::default(), sink);
-            finished.ok().map(|finished| finished.summary)
+            let run = virtual_time::run(plan, &server, &Options::default(), sink);
+            run.ok().map(|run| run.summary)
         })
     };
 

@@ -8,7 +8,7 @@ use sim_fuzz::profile::Profile;
 use sim_runner::runner::Options;
 use sim_runner::runner::interpreter::ClusterView as _;
 use sim_runner::runner::record::Ending;
-use sim_servers::virtual_time::{self, RealFinished};
+use sim_servers::virtual_time::{self, ServerRun};
 use sim_store::resp::{Args, Reply};
 
 use crate::real_nodes::run::{scenario, with_real_servers};
@@ -23,7 +23,7 @@ const CLUSTER: &str = "\
     cluster = { masters = 3, replicas-per-master = 1, formed = true }\n";
 
 struct RealReader {
-    run: RealFinished,
+    run: ServerRun,
     nodes: u32,
 }
 
@@ -49,9 +49,14 @@ fn clients_miss_exactly_the_lost_keys() {
         let (plan, text) = closed_loop::scenario(seed, profile);
 
         let mut acks = Acknowledgements::default();
-        let run = virtual_time::run_coarse(&plan, server.servers(), &Options::default(), &mut acks)
-            .unwrap();
-        assert_eq!(run.script_ending, Ending::Done, "{:?}\n{text}", run.summary.failure);
+        let run = virtual_time::run_with_coarse_polling(
+            &plan,
+            server.servers(),
+            &Options::default(),
+            &mut acks,
+        )
+        .unwrap();
+        assert_eq!(run.script_outcome, Ending::Done, "{:?}\n{text}", run.summary.failure);
         let record = run.trace.data_record();
         comparison.add(
             &text,

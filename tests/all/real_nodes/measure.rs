@@ -8,7 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, Stats};
 use sim_runner::sweep::{Measure, RunMeasurements, WorkloadSummaries};
 use sim_scenario::plan::Plan;
-use sim_servers::virtual_time::{NodeSnapshot, Trace, TraceEvent, unobservable};
+use sim_servers::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent, unobservable_reason};
 use sim_store::resp::{Reply, args};
 use sim_store::time::{Span, Time};
 
@@ -27,7 +27,7 @@ fn plan(text: &str) -> Plan {
 
 /// Builds a snapshot from lines such as `a master - 1 0-99`: the ID's repeated digit, the flags,
 /// the master, the config epoch and the slots.
-fn snapshot(node: u32, state: &str, lines: &[&str]) -> TraceEvent {
+fn snapshot(node: u32, state: &str, lines: &[&str]) -> ServerTraceEvent {
     let id = |digit: &str| if digit == "-" { digit.to_owned() } else { digit.repeat(40) };
     let line = |short: &&str| {
         let words: Vec<&str> = short.split(' ').collect();
@@ -37,19 +37,22 @@ fn snapshot(node: u32, state: &str, lines: &[&str]) -> TraceEvent {
     };
     let info = Reply::Bulk(format!("cluster_state:{state}\r\n").into_bytes());
     let nodes = Reply::Bulk(lines.iter().map(line).collect::<String>().into_bytes());
-    TraceEvent::Snapshot(NodeNo(node), Arc::new(NodeSnapshot::from_replies(&info, &nodes).unwrap()))
+    ServerTraceEvent::Snapshot(
+        NodeNo(node),
+        Arc::new(NodeSnapshot::from_replies(&info, &nodes).unwrap()),
+    )
 }
 
 /// Measures a trace of a master `a` and its replica `b` that lasts 10 s. The events have times in
 /// milliseconds.
-fn measure(events: Vec<(u64, TraceEvent)>, names: &[&str]) -> Vec<Option<u64>> {
+fn measure(events: Vec<(u64, ServerTraceEvent)>, names: &[&str]) -> Vec<Option<u64>> {
     let plan = plan(
         "cluster = { masters = 1, replicas-per-master = 1, formed = true }
          script.steps = ['kill 7000', 'segfault 7001', 'send on 7001 cluster failover']",
     );
     let start = [
-        (0, TraceEvent::Fault(Fault::Start(NodeNo(0)))),
-        (0, TraceEvent::Fault(Fault::Start(NodeNo(1)))),
+        (0, ServerTraceEvent::Fault(Fault::Start(NodeNo(0)))),
+        (0, ServerTraceEvent::Fault(Fault::Start(NodeNo(1)))),
         (0, snapshot(0, "ok", &["a myself,master - 1 0-16383", "b slave a 1"])),
         (0, snapshot(1, "ok", &["b myself,slave a 1", "a master - 1 0-16383"])),
     ];
@@ -57,7 +60,7 @@ fn measure(events: Vec<(u64, TraceEvent)>, names: &[&str]) -> Vec<Option<u64>> {
     let events = start.into_iter().chain(events).map(|(millis, event)| (at(millis), event));
     let measures: Vec<_> = names.iter().map(|name| Measure::parse(name, &plan).unwrap()).collect();
     let mut measurements = RunMeasurements::new(&measures);
-    Trace { events: events.collect() }.replay(&plan, &mut measurements);
+    ServerTrace { events: events.collect() }.replay(&plan, &mut measurements);
     let stats = Stats { time: at(10_000), ..Stats::default() };
     measurements.read(&measures, &WorkloadSummaries::default(), &stats)
 }
@@ -66,10 +69,10 @@ fn measure(events: Vec<(u64, TraceEvent)>, names: &[&str]) -> Vec<Option<u64>> {
 fn a_trace_yields_durations_and_downtime() {
     let election = "1:S 27 May 2021 08:00:04.000 # Starting a failover election for epoch 2.";
     let events = vec![
-        (1_000, TraceEvent::Fault(Fault::Kill(NodeNo(0)))),
+        (1_000, ServerTraceEvent::Fault(Fault::Kill(NodeNo(0)))),
         (3_000, snapshot(1, "ok", &["b myself,slave a 1", "a master,fail? - 1 0-16383"])),
         (3_500, snapshot(1, "fail", &["b myself,slave a 1", "a master,fail - 1 0-16383"])),
-        (4_000, TraceEvent::Log(NodeNo(1), election.to_owned())),
+        (4_000, ServerTraceEvent::Log(NodeNo(1), election.to_owned())),
         (5_000, snapshot(1, "ok", &["b myself,master - 2 0-16383", "a master,fail - 1"])),
     ];
     let names =
@@ -80,7 +83,7 @@ fn a_trace_yields_durations_and_downtime() {
 
 #[test]
 fn resetting_a_replica_is_a_command_but_not_a_failover() {
-    let command = |words: [&str; 2]| TraceEvent::Command(NodeNo(1), Arc::new(args(words)));
+    let command = |words: [&str; 2]| ServerTraceEvent::Command(NodeNo(1), Arc::new(args(words)));
     let events = vec![
         (1_000, command(["CLUSTER", "NODES"])),
         (2_000, command(["CLUSTER", "RESET"])),
@@ -94,7 +97,7 @@ fn resetting_a_replica_is_a_command_but_not_a_failover() {
 fn a_crash_report_starts_a_measurement() {
     let report = "=== REDIS BUG REPORT START: Cut & paste starting from here ===";
     let events = vec![
-        (1_000, TraceEvent::Log(NodeNo(0), report.to_owned())),
+        (1_000, ServerTraceEvent::Log(NodeNo(0), report.to_owned())),
         (1_700, snapshot(1, "ok", &["b myself,slave a 1", "a master,fail? - 1 0-16383"])),
     ];
     assert_eq!(measure(events, &["pfail", "up"]), [Some(700_000), Some(100_000)]);
@@ -105,7 +108,7 @@ fn measures_without_evidence_are_unobservable() {
     let (normal, quiet) =
         (plan(FAILOVER), plan(&format!("config.loglevel = 'warning'\n{FAILOVER}")));
     let is_refused =
-        |name, plan| unobservable(&Measure::parse(name, plan).unwrap(), plan).is_some();
+        |name, plan| unobservable_reason(&Measure::parse(name, plan).unwrap(), plan).is_some();
     assert!(is_refused("packets", &normal) && is_refused("bytes", &normal));
     assert!(!is_refused("election", &normal) && is_refused("election", &quiet));
     assert!(!is_refused("promotion", &quiet));

@@ -20,18 +20,18 @@ fn probe(
     comparison: &mut Comparison,
 ) -> ServiceRecord {
     let mut clients = ProbingClients::new(scenario);
-    let finished = run_with_clients(
+    let run = run_with_clients(
         &scenario.plan,
         servers,
         &Options::default(),
         &mut |net| clients.act(net),
         &mut Silence,
     );
-    let finished = finished.unwrap_or_else(|error| panic!("{error}\n{}", scenario.text));
+    let run = run.unwrap_or_else(|error| panic!("{error}\n{}", scenario.text));
 
     let mut log = ServiceLog::default();
-    finished.trace.replay(&scenario.plan, &mut log);
-    let record = log.to_record(finished.ended);
+    run.trace.replay(&scenario.plan, &mut log);
+    let record = log.to_record(run.ended);
     comparison.add(scenario, &clients, &record);
     record
 }

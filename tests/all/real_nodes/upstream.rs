@@ -46,7 +46,7 @@ fn real_servers_behave_as_the_scenarios_expect() {
         for case in cases.iter().filter(is_possible).step_by(stride) {
             count += 1;
             match virtual_time::run(&case.plan, &servers, &Options::default(), &mut Silence) {
-                Ok(finished) => mismatches.extend(case.mismatch(&finished.summary)),
+                Ok(run) => mismatches.extend(case.mismatch(&run.summary)),
                 Err(error) => mismatches.push(format!("{}: {error}", case.name)),
             }
         }

@@ -733,7 +733,7 @@ fn newcomer_scenarios_pass() {
 #[test]
 #[cfg(unix)]
 fn a_redis_command_as_a_step_is_checked_before_it_reaches_real_servers() {
-    let refusals = |step| sim_servers::comparison::impossible(&plan(&[step]));
+    let refusals = |step| sim_servers::comparison::unsupported_parts(&plan(&[step]));
     for step in ["cluster info", "set foo bar", "failover 7003"] {
         assert_eq!(refusals(step), [], "{step}");
     }

@@ -196,7 +196,7 @@ mod wall_clock {
     #[ignore = "wall clock"]
     fn external_server_joins_takes_a_slot_and_fails() {
         let clusters = |count| {
-            let ports = ports::free(count).unwrap();
+            let ports = ports::find_free(count).unwrap();
             ports.iter().map(u16::to_string).collect::<Vec<String>>()
         };
         let [control, first, other_control, outside] = clusters(4).try_into().unwrap();

@@ -144,7 +144,7 @@ impl Servers {
 
     /// Starts another server with these settings and returns its index.
     pub fn add(&mut self, settings: &[&str]) -> usize {
-        let port = ports::free(1).expect("a free port")[0];
+        let port = ports::find_free(1).expect("a free port")[0];
         let dir = self.group.directory().join(port.to_string());
         let settings = ["--save", ""].iter().chain(settings).map(|word| (*word).to_owned());
         let program = self.binaries.path("redis-server");

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use redis_cluster_sim::internal::BuiltIn;
-use sim_servers::comparison::impossible;
+use sim_servers::comparison::unsupported_parts;
 
 use crate::common;
 use crate::support::process::{sim_command, write_script};
@@ -19,7 +19,7 @@ const CLUSTER: &str = "[cluster]\nmasters = 3\nformed = true\n";
 fn refusals(text: &str) -> Vec<(usize, String)> {
     let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
-    let refusals = impossible(&plan).into_iter().filter_map(|refusal| {
+    let refusals = unsupported_parts(&plan).into_iter().filter_map(|refusal| {
         let subject = refusal.message.strip_suffix(" is not allowed on real servers")?;
         Some((plan.source.location(refusal.span.start).line, subject.to_owned()))
     });
@@ -154,7 +154,7 @@ fn the_allow_list_refuses_no_shipped_scenario() {
     let compared = compared.map(|path| (path.display().to_string(), fs::read(path).unwrap()));
     let mut refused = Vec::new();
     for (name, text) in sample(15, shipped.chain(compared)) {
-        let found = impossible(&sim_scenario::load(&name, &text, &[]).unwrap());
+        let found = unsupported_parts(&sim_scenario::load(&name, &text, &[]).unwrap());
         // A scenario that uses a simulator-only fault never reaches a real server.
         if !found.is_empty() && found.iter().all(|it| it.message.contains("not allowed")) {
             refused.push((name, found));

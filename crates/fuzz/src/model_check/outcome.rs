@@ -19,7 +19,7 @@ use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_runner::runner::{self, Options};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
-use sim_servers::virtual_time::{self, RealFinished, RunError, Servers};
+use sim_servers::virtual_time::{self, RunError, ServerRun, Servers};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
@@ -166,12 +166,12 @@ impl Outcome {
         plan: &Plan,
         servers: &Servers,
         options: &Options,
-    ) -> Result<(Outcome, RealFinished), RunError> {
+    ) -> Result<(Outcome, ServerRun), RunError> {
         let mut recorder = Recorder::default();
-        let finished = virtual_time::run_unchecked(plan, servers, options, &mut recorder)?;
+        let run = virtual_time::run_unchecked(plan, servers, options, &mut recorder)?;
         let mut clock = EventClock::default();
-        finished.trace.replay(plan, &mut clock);
-        Ok((recorder.into_outcome(finished.summary.ending, &clock), finished))
+        run.trace.replay(plan, &mut clock);
+        Ok((recorder.into_outcome(run.summary.ending, &clock), run))
     }
 
     pub(crate) fn occurs_by(&self, event: TimedEvent, limit: Span) -> bool {

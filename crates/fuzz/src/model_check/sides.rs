@@ -10,7 +10,7 @@ use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
-use sim_servers::virtual_time::{self, RealFinished, RunError, Servers, TraceEvent};
+use sim_servers::virtual_time::{self, RunError, ServerRun, ServerTraceEvent, Servers};
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
@@ -115,9 +115,9 @@ impl<'a> Sides<'a> {
         let Reference::Binary(servers) = self.reference else {
             return Ok(Outcome::of_model(plan, &options(Seed(!seed.0))));
         };
-        let (outcome, finished) =
+        let (outcome, run) =
             Outcome::of_servers(plan, servers, &options(seed)).map_err(Abort::Error)?;
-        match crash(plan, &finished) {
+        match crash(plan, &run) {
             Some(crash) => Err(Abort::Crash(crash)),
             None => Ok(outcome),
         }
@@ -146,17 +146,17 @@ fn options(seed: Seed) -> Options {
 }
 
 /// Describes the first crash of a run. Generated scenarios never crash a server on purpose.
-fn crash(plan: &Plan, finished: &RealFinished) -> Option<String> {
+fn crash(plan: &Plan, run: &ServerRun) -> Option<String> {
     // The log comes first, because a server can hang in its crash handler and never exit.
-    for (_, event) in &finished.trace.events {
-        if let TraceEvent::Log(node, text) = event
+    for (_, event) in &run.trace.events {
+        if let ServerTraceEvent::Log(node, text) = event
             && let Some(cause) = crash_cause(text)
         {
             return Some(format!("{} crashed: {cause}", plan.name(*node)));
         }
     }
 
-    let node = *finished.crashed.first()?;
+    let node = *run.crashed.first()?;
     Some(format!("{} crashed: it exited without a crash report", plan.name(node)))
 }
 

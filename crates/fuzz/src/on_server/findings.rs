@@ -21,7 +21,7 @@ use sim_runner::story::Timeline;
 use sim_runner::story::observed::{ObservedTrace, ScriptLog};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
-use sim_servers::virtual_time::{self, RealFinished};
+use sim_servers::virtual_time::{self, ServerRun};
 
 /// The maximum number of candidates to run for one test case.
 const CANDIDATES_MAX: usize = 60;
@@ -110,7 +110,7 @@ impl FuzzedServer {
         let plan = trial::load(file).ok()?;
         let mut sink = Silence;
         let mut script = ScriptLog::new(&mut sink);
-        let RealFinished { summary, began, ended, trace, .. } =
+        let ServerRun { summary, started_at, ended, trace, .. } =
             virtual_time::run(&plan, &self.servers, &Options::default(), &mut script)
                 .inspect_err(|error| self.note_error(error))
                 .ok()?;
@@ -124,7 +124,7 @@ impl FuzzedServer {
 
         let mut observed = ObservedTrace::with_script(&plan, script.into_script());
         trace.add_to(&plan, &mut observed);
-        let story = observed.finish(self.servers.builds(&plan), summary, began, ended);
+        let story = observed.finish(self.servers.builds(&plan), summary, started_at, ended);
 
         // Render the timeline without colours.
         let timeline = Timeline::of(&story);

@@ -25,7 +25,7 @@ use sim_runner::runner::record::{Ending, Sink, Summary};
 use sim_runner::runner::{Options, cancellation};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_servers::virtual_time::{self, RealFinished, RunError, Servers};
+use sim_servers::virtual_time::{self, RunError, ServerRun, Servers};
 use sim_store::rng::Seed;
 
 /// When the run of a test case ends.
@@ -126,7 +126,7 @@ impl FuzzedServer {
         &self,
         plan: &Plan,
         sink: &mut dyn Sink,
-    ) -> Result<RealFinished, IncompleteRun> {
+    ) -> Result<ServerRun, IncompleteRun> {
         let options = Options { judged: true, ..Options::default() };
         let run = virtual_time::run(plan, &self.servers, &options, sink)
             .inspect_err(|error| self.note_error(error))?;
@@ -137,7 +137,7 @@ impl FuzzedServer {
     }
 
     /// Runs a random scenario for its outcome.
-    pub(crate) fn outcome(&self, plan: &Plan) -> Result<(Outcome, RealFinished), IncompleteRun> {
+    pub(crate) fn outcome(&self, plan: &Plan) -> Result<(Outcome, ServerRun), IncompleteRun> {
         let (outcome, run) = Outcome::of_servers(plan, &self.servers, &Options::default())
             .inspect_err(|error| self.note_error(error))?;
         if run.summary.ending == Ending::CANCELLED {

@@ -20,32 +20,32 @@ use sim_store::time::{Time, Wall};
 
 /// A source of output to compare between runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Topic {
+pub enum ComparedOutput {
     /// The output of a command, identified by its index in the script and its command line.
-    Output(usize, String),
+    Command(usize, String),
     /// The named node's view of the cluster at the end of the run.
-    Nodes(String),
+    NodeTable(String),
     /// The named node's log since the start of the script.
     Log(String),
 }
 
 /// The observations from one real or simulated run.
 #[derive(Debug, Clone)]
-pub struct Evidence {
-    pub ending: Ending,
+pub struct RunObservations {
+    pub outcome: Ending,
     /// The error message, if the run failed.
     pub failure: Option<String>,
     /// The masked, deduplicated lines for each topic.
-    pub said: BTreeMap<Topic, BTreeSet<String>>,
+    pub lines: BTreeMap<ComparedOutput, BTreeSet<String>>,
     /// The value of each measure in microseconds, or `None` if its event did not occur.
     pub times: Vec<Option<u64>>,
     /// The longest outage of each workload, in microseconds.
     pub outages: Vec<(String, u64)>,
 }
 
-impl Evidence {
-    pub(super) fn has_line(&self, topic: &Topic, line: &str) -> bool {
-        self.said.get(topic).is_some_and(|lines| lines.contains(line))
+impl RunObservations {
+    pub(super) fn has_line(&self, source: &ComparedOutput, line: &str) -> bool {
+        self.lines.get(source).is_some_and(|lines| lines.contains(line))
     }
 }
 
@@ -59,7 +59,7 @@ pub(super) struct FinalState {
 }
 
 impl FinalState {
-    pub(super) fn of(plan: &Plan, view: &dyn ClusterView) -> FinalState {
+    pub(super) fn capture(plan: &Plan, view: &dyn ClusterView) -> FinalState {
         let mut tables = Vec::new();
         for node in plan.roster.all().filter(|&node| view.is_up(node)) {
             if let Some(table) = node_table(view, node) {
@@ -107,7 +107,7 @@ fn node_table(view: &dyn ClusterView, node: NodeNo) -> Option<Vec<NodeLine>> {
 
 /// A sink that collects command output and logs.
 #[derive(Debug, Default)]
-pub(super) struct Collector {
+pub(super) struct OutputCollector {
     outputs: Vec<(String, String)>,
     /// The longest outage of each workload, in microseconds.
     pub(super) outages: Vec<(String, u64)>,
@@ -115,7 +115,7 @@ pub(super) struct Collector {
     logs: BTreeMap<usize, Vec<(Time, String)>>,
 }
 
-impl Sink for Collector {
+impl Sink for OutputCollector {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
             RecordEvent::Command(line) => self.outputs.push((line.clone(), String::new())),
@@ -139,7 +139,7 @@ impl Sink for Collector {
     }
 }
 
-impl Collector {
+impl OutputCollector {
     fn add(&mut self, text: &str) {
         if let Some((_, output)) = self.outputs.last_mut() {
             output.push_str(text);
@@ -160,36 +160,42 @@ impl Collector {
 
     /// Returns the lines to compare for each command output, node table and log. Parts that vary
     /// between runs, such as node IDs, are masked.
-    pub(super) fn into_lines(self, final_state: &FinalState) -> BTreeMap<Topic, BTreeSet<String>> {
-        let mask = Mask { ids: &final_state.ids };
-        let mut topics = BTreeMap::new();
+    pub(super) fn into_lines(
+        self,
+        final_state: &FinalState,
+    ) -> BTreeMap<ComparedOutput, BTreeSet<String>> {
+        let masker = LineMasker { ids: &final_state.ids };
+        let mut sources = BTreeMap::new();
 
         for (index, (command, output)) in self.outputs.iter().enumerate() {
-            let lines = output.lines().filter_map(|line| mask.output(line)).collect();
-            topics.insert(Topic::Output(index, mask.with_names(command)), lines);
+            let lines = output.lines().filter_map(|line| masker.mask_output(line)).collect();
+            sources.insert(
+                ComparedOutput::Command(index, masker.replace_ids_with_names(command)),
+                lines,
+            );
         }
 
         for (name, table) in &final_state.tables {
-            let lines = table.iter().map(|line| mask.node(line)).collect();
-            topics.insert(Topic::Nodes(name.clone()), lines);
+            let lines = table.iter().map(|line| masker.node(line)).collect();
+            sources.insert(ComparedOutput::NodeTable(name.clone()), lines);
         }
 
         for (node, log) in self.logs {
             let lines = log
                 .iter()
                 .filter(|(_, line)| !is_host_specific(line))
-                .map(|(_, line)| mask.log(line))
+                .map(|(_, line)| masker.mask_log(line))
                 .collect();
-            topics.insert(Topic::Log(final_state.names[node].clone()), lines);
+            sources.insert(ComparedOutput::Log(final_state.names[node].clone()), lines);
         }
-        topics
+        sources
     }
 }
 
 /// Returns true if a log message depends on the host, its files or the build. Such messages are not
 /// compared.
 fn is_host_specific(line: &str) -> bool {
-    const PREFIXES: &[&str] = &[
+    const HOST_SPECIFIC_PREFIXES: &[&str] = &[
         // Crash reports.
         "(0000",
         "Accessing address",
@@ -235,7 +241,7 @@ fn is_host_specific(line: &str) -> bool {
     ];
     line.is_empty()
         || line.contains(" crashed by signal: ")
-        || PREFIXES.iter().any(|prefix| line.starts_with(prefix))
+        || HOST_SPECIFIC_PREFIXES.iter().any(|prefix| line.starts_with(prefix))
 }
 
 /// Returns the time and the message of a log line. Returns `None` for lines without a timestamp, as
@@ -247,29 +253,29 @@ pub(super) fn log_message(line: &str) -> Option<(Wall, String)> {
 }
 
 /// Masks the parts of a line that vary between runs.
-struct Mask<'a> {
+struct LineMasker<'a> {
     ids: &'a BTreeMap<String, String>,
 }
 
-impl Mask<'_> {
+impl LineMasker<'_> {
     /// Masks a line of command output. Returns `None` for lines that are not compared, such as
     /// progress dots.
-    fn output(&self, line: &str) -> Option<String> {
+    fn mask_output(&self, line: &str) -> Option<String> {
         // Skip the output of `--version`.
         let is_version = line.contains(" server v=");
         if is_version || line.trim_matches(['.', ' ']).is_empty() {
             return None;
         }
         if let Some((_, logged)) = log_message(line) {
-            return Some(self.log(&logged));
+            return Some(self.mask_log(&logged));
         }
-        if let Some(of_node) = &NodeLine::parse(line) {
-            let epoch = of_node.config_epoch;
-            return Some(format!("{} epoch {epoch}", self.node(of_node)));
+        if let Some(node_line) = &NodeLine::parse(line) {
+            let epoch = node_line.config_epoch;
+            return Some(format!("{} epoch {epoch}", self.node(node_line)));
         }
 
         // Outside counters, only mask the numbers that are large enough to be Unix timestamps.
-        let line = self.with_names(line);
+        let line = self.replace_ids_with_names(line);
         let is_counter = line.starts_with("cluster_stats_") || is_reply_time(&line);
         Some(mask_numbers(&line, if is_counter { 0 } else { 1_000_000_000 }))
     }
@@ -301,17 +307,17 @@ impl Mask<'_> {
         self.ids.get(&id.to_string()).map_or("<id>", String::as_str)
     }
 
-    fn log(&self, line: &str) -> String {
+    fn mask_log(&self, line: &str) -> String {
         // The message has no address if the connection was already reset, which depends on timing.
         if line.starts_with("Connection with replica ") {
             return "Connection with replica … lost.".to_owned();
         }
-        mask_numbers(&self.with_names(line), 0)
+        mask_numbers(&self.replace_ids_with_names(line), 0)
     }
 
     /// Replaces node IDs with node names. This also handles IDs that redis-cli has abbreviated to
     /// eight digits.
-    fn with_names(&self, line: &str) -> String {
+    fn replace_ids_with_names(&self, line: &str) -> String {
         replace_ids(line, |digits| match self.ids.iter().find(|(id, _)| id.starts_with(digits)) {
             // The angle brackets stop the name from being masked as a number.
             Some((_, name)) => Some(format!("<{name}>")),
@@ -362,7 +368,7 @@ mod tests {
     fn ids_and_counters_are_masked() {
         let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba";
         let ids = BTreeMap::from([(id.to_owned(), "7000".to_owned())]);
-        let mask = Mask { ids: &ids };
+        let masker = LineMasker { ids: &ids };
         for (log, masked) in [
             (
                 format!("Marking node {id} as failing (quorum reached)."),
@@ -377,7 +383,7 @@ mod tests {
                 "Connecting to MASTER 127.0.0.1:7000",
             ),
         ] {
-            assert_eq!(mask.log(&log), masked);
+            assert_eq!(masker.mask_log(&log), masked);
         }
         for (output, masked) in [
             (format!("M: {id} 127.0.0.1:7000"), Some("M: <7000> 127.0.0.1:7000")),
@@ -396,7 +402,7 @@ mod tests {
             ("   2 additional replica(s)".to_owned(), Some("   2 additional replica(s)")),
             ("...".to_owned(), None),
         ] {
-            assert_eq!(mask.output(&output).as_deref(), masked);
+            assert_eq!(masker.mask_output(&output).as_deref(), masked);
         }
     }
 }

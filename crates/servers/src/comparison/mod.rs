@@ -1,6 +1,6 @@
 //! Runs a scenario on real servers and in the simulator, and compares the results.
 //!
-//! An [`Experiment`] executes a [`Plan`] on two backends: a few times on real processes, and with
+//! An [`ComparisonSetup`] executes a [`Plan`] on two backends: a few times on real processes, and with
 //! many seeds on a reference. It compares command output, the final cluster state, logs and
 //! timings. The backend on virtual time is [`crate::virtual_time`], and the backend on the wall
 //! clock is `wall_clock`.
@@ -14,20 +14,21 @@ mod selection;
 pub mod significance;
 mod symptoms;
 
-pub use crate::comparison::rows::{Comparison, CompletionRow, LineDifference, TextRow, TimeRow};
+pub use crate::comparison::rows::{CompletionRow, LineDifference, RunComparison, TextRow, TimeRow};
 pub use crate::comparison::sample::{BackendKind, RunBackend, Sample, run_directory};
 pub use crate::comparison::selection::{
-    Fallback, RealServer, Refusal, forbidden, is_unchecked, skip_model_only_parts,
+    FallbackReason, RealServer, UnsupportedReason, all_disallowed_input, is_unchecked,
+    skip_model_only_parts,
 };
 pub use crate::comparison::symptoms::RealReproduction;
-pub use crate::wall_clock::preflight::{foreign_addresses, refusal_at};
-pub use crate::wall_clock::unsupported::impossible;
+pub use crate::wall_clock::preflight::{check_external_addresses, not_allowed_error};
+pub use crate::wall_clock::unsupported::unsupported_parts;
 
-use crate::comparison::sample::{Protocol, SampledRun};
+use crate::comparison::sample::{RunSpec, SampledRun};
 use crate::comparison::significance::SEEDS_MIN;
 use crate::comparison::symptoms::Symptoms;
-use crate::process::RealError;
-use crate::virtual_time::{RunError, unobservable};
+use crate::process::RealServerError;
+use crate::virtual_time::{RunError, unobservable_reason};
 use sim_engine::invariants::Invariant;
 use sim_runner::sweep::event::MeasuredAction;
 use sim_runner::sweep::{Event, Measure, NoThreads, Quantity};
@@ -39,16 +40,16 @@ use sim_store::rng::Seed;
 pub enum VerifyError {
     /// Servers on the wall clock could not be controlled, or files could not be kept.
     #[error(transparent)]
-    Real(#[from] RealError),
+    WallClock(#[from] RealServerError),
     #[error("seed {}: {error}", seed.0)]
     VirtualTime { seed: Seed, error: RunError },
     #[error(transparent)]
-    Threads(#[from] NoThreads),
+    ThreadPool(#[from] NoThreads),
 }
 
 /// Two samples of runs of the same scenario.
 #[derive(Debug, Clone, Copy)]
-pub struct Experiment<'a> {
+pub struct ComparisonSetup<'a> {
     pub plan: &'a Plan,
     /// The runs on real servers.
     pub real: Sample<'a>,
@@ -59,7 +60,7 @@ pub struct Experiment<'a> {
 
 /// Returns the named durations. Those of a failover start at a crash, so in a scenario without
 /// one, they are measured from a pause or a partition instead.
-fn durations(plan: &Plan) -> Vec<Measure> {
+fn duration_measures(plan: &Plan) -> Vec<Measure> {
     let mut measures = Measure::all_of(plan);
     if Measure::parse("pfail", plan).is_ok() {
         return measures;
@@ -73,20 +74,26 @@ fn durations(plan: &Plan) -> Vec<Measure> {
     measures
 }
 
-impl Experiment<'_> {
-    /// Executes all runs and compares them. `done` is called after each run on real servers.
+impl ComparisonSetup<'_> {
+    /// Executes all runs and compares them. `on_run_done` is called after each run on real servers.
     ///
     /// # Errors
     /// Fails if the real servers cannot be started or controlled.
-    pub fn compare(&self, done: &(dyn Fn() + Sync)) -> Result<Comparison, VerifyError> {
-        let mut measures = durations(self.plan);
+    pub fn compare(&self, on_run_done: &(dyn Fn() + Sync)) -> Result<RunComparison, VerifyError> {
+        let mut measures = duration_measures(self.plan);
         measures.retain(|measure| self.can_observe(measure));
-        let protocol = self.protocol(&measures, None);
+        let spec = self.run_spec(&measures, None);
 
-        let real = self.real.take(&protocol, done)?;
-        let took = real.iter().map(|run| run.took).max().unwrap_or_default();
-        let reference = self.reference.take(&protocol, done)?;
-        Ok(Comparison::of(self, &measures, &evidence_of(real), &evidence_of(reference), took))
+        let real = self.real.execute(&spec, on_run_done)?;
+        let longest_run = real.iter().map(|run| run.duration).max().unwrap_or_default();
+        let reference = self.reference.execute(&spec, on_run_done)?;
+        Ok(RunComparison::from_runs(
+            self,
+            &measures,
+            &into_observations(real),
+            &into_observations(reference),
+            longest_run,
+        ))
     }
 
     /// Estimates how many real runs violate an invariant, by comparing them with simulated runs
@@ -94,29 +101,32 @@ impl Experiment<'_> {
     ///
     /// # Errors
     /// Fails if the real servers cannot be started or controlled.
-    pub fn sightings(&self, invariant: Invariant) -> Result<RealReproduction, VerifyError> {
-        let protocol = self.protocol(&[], Some(invariant));
+    pub fn estimate_violations(
+        &self,
+        invariant: Invariant,
+    ) -> Result<RealReproduction, VerifyError> {
+        let spec = self.run_spec(&[], Some(invariant));
         let ignore_progress = || ();
 
         // Learn from the model how a violation shows in the logs and the final state.
-        let simulated = self.reference.take(&protocol, &ignore_progress)?;
+        let simulated = self.reference.execute(&spec, &ignore_progress)?;
         let (violating, passing) = simulated.into_iter().partition(|run| run.is_violation);
-        let violating = evidence_of(violating);
-        let passing = evidence_of(passing);
+        let violating = into_observations(violating);
+        let passing = into_observations(passing);
         if violating.len() < SEEDS_MIN {
             return Ok(RealReproduction::TooRare(violating.len()));
         }
-        let Some(symptoms) = Symptoms::of(&violating, &passing) else {
-            return Ok(RealReproduction::NoSign);
+        let Some(symptoms) = Symptoms::from_runs(&violating, &passing) else {
+            return Ok(RealReproduction::NoSymptom);
         };
 
         // Look for the same symptoms on real servers.
-        let real = self.real.take(&protocol, &ignore_progress)?;
-        let matching = real.iter().filter(|run| symptoms.matches(&run.evidence)).count();
+        let real = self.real.execute(&spec, &ignore_progress)?;
+        let matching = real.iter().filter(|run| symptoms.matches(&run.observations)).count();
         if symptoms.are_distinctive {
-            Ok(RealReproduction::Seen(matching, real.len()))
+            Ok(RealReproduction::Observed(matching, real.len()))
         } else {
-            Ok(RealReproduction::EndedAlike(matching, real.len()))
+            Ok(RealReproduction::NoBaseline(matching, real.len()))
         }
     }
 
@@ -125,18 +135,18 @@ impl Experiment<'_> {
         let needs_commands = matches!(measure.quantity, Quantity::Time(interval)
             if interval.from == Event::Action(MeasuredAction::Meet));
         let is_wall_clock = self.real.backend.kind() == BackendKind::WallClock;
-        unobservable(measure, self.plan).is_none() && !(needs_commands && is_wall_clock)
+        unobservable_reason(measure, self.plan).is_none() && !(needs_commands && is_wall_clock)
     }
 
-    fn protocol<'p>(
+    fn run_spec<'p>(
         &'p self,
         measures: &'p [Measure],
         invariant: Option<Invariant>,
-    ) -> Protocol<'p> {
-        Protocol { plan: self.plan, measures, invariant, real: self.real.backend.kind() }
+    ) -> RunSpec<'p> {
+        RunSpec { plan: self.plan, measures, invariant, real_backend: self.real.backend.kind() }
     }
 }
 
-fn evidence_of(runs: Vec<SampledRun>) -> Vec<evidence::Evidence> {
-    runs.into_iter().map(|run| run.evidence).collect()
+fn into_observations(runs: Vec<SampledRun>) -> Vec<evidence::RunObservations> {
+    runs.into_iter().map(|run| run.observations).collect()
 }

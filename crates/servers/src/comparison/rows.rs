@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::comparison::evidence::{Evidence, Topic};
+use crate::comparison::evidence::{ComparedOutput, RunObservations};
 use crate::comparison::significance::{self, Significance};
-use crate::comparison::{BackendKind, Experiment, Sample};
+use crate::comparison::{BackendKind, ComparisonSetup, Sample};
 use sim_runner::runner::record::Ending;
 use sim_runner::sweep::{Distribution, Measure};
 use sim_store::rng::Seed;
@@ -13,7 +13,7 @@ use sim_store::time::Span;
 
 /// The result of comparing real and simulated runs of a scenario.
 #[derive(Debug, Clone)]
-pub struct Comparison {
+pub struct RunComparison {
     /// The backend of the real runs.
     pub backend: BackendKind,
     /// The backend of the simulated runs.
@@ -21,12 +21,12 @@ pub struct Comparison {
     /// The number of real runs.
     pub runs: usize,
     /// The duration of the longest real run.
-    pub took: Duration,
+    pub longest_run: Duration,
     /// The number of simulated runs.
     pub seeds: usize,
-    pub ended: CompletionRow,
-    pub times: Vec<TimeRow>,
-    pub texts: Vec<TextRow>,
+    pub completion: CompletionRow,
+    pub time_rows: Vec<TimeRow>,
+    pub text_rows: Vec<TextRow>,
 }
 
 /// Compares how many real and simulated runs completed the script.
@@ -42,7 +42,7 @@ pub struct CompletionRow {
     pub real_failure_seed: Option<Seed>,
     /// The error message of the first simulated run that failed.
     pub simulated_failure: Option<String>,
-    pub likeness: Significance,
+    pub significance: Significance,
 }
 
 /// The real and simulated distributions of one timing.
@@ -52,13 +52,13 @@ pub struct TimeRow {
     pub name: String,
     pub real: Distribution,
     pub simulated: Distribution,
-    pub likeness: Significance,
+    pub significance: Significance,
 }
 
 /// The differences in one command's output, one node's final state or one log.
 #[derive(Debug, Clone)]
 pub struct TextRow {
-    pub topic: Topic,
+    pub source: ComparedOutput,
     /// Empty if there is no significant difference.
     pub differences: Vec<LineDifference>,
 }
@@ -74,37 +74,37 @@ pub struct LineDifference {
     pub simulated: usize,
 }
 
-impl Comparison {
+impl RunComparison {
     /// Compares the observations from real and simulated runs.
-    pub(super) fn of(
-        experiment: &Experiment<'_>,
+    pub(super) fn from_runs(
+        setup: &ComparisonSetup<'_>,
         measures: &[Measure],
-        real: &[Evidence],
-        simulated: &[Evidence],
-        took: Duration,
-    ) -> Comparison {
+        real: &[RunObservations],
+        simulated: &[RunObservations],
+        longest_run: Duration,
+    ) -> RunComparison {
         let compared = ComparedRuns {
             real: usable_runs(real, simulated),
             simulated: usable_runs(simulated, real),
         };
-        Comparison {
-            backend: experiment.real.backend.kind(),
-            reference: experiment.reference.backend.kind(),
+        RunComparison {
+            backend: setup.real.backend.kind(),
+            reference: setup.reference.backend.kind(),
             runs: real.len(),
-            took,
+            longest_run,
             seeds: simulated.len(),
-            ended: completion_row(&experiment.real, real, simulated),
-            times: compared.time_rows(measures),
-            texts: compared.text_rows(),
+            completion: completion_row(&setup.real, real, simulated),
+            time_rows: compared.time_rows(measures),
+            text_rows: compared.text_rows(),
         }
     }
 
     /// Returns true if no significant difference was found.
     #[must_use]
     pub fn is_same(&self) -> bool {
-        self.ended.likeness != Significance::Differs
-            && self.times.iter().all(|row| row.likeness != Significance::Differs)
-            && self.texts.iter().all(|row| row.differences.is_empty())
+        self.completion.significance != Significance::Differs
+            && self.time_rows.iter().all(|row| row.significance != Significance::Differs)
+            && self.text_rows.iter().all(|row| row.differences.is_empty())
     }
 }
 
@@ -112,8 +112,8 @@ impl Comparison {
 /// failure on each side.
 fn completion_row(
     real_sample: &Sample<'_>,
-    real: &[Evidence],
-    simulated: &[Evidence],
+    real: &[RunObservations],
+    simulated: &[RunObservations],
 ) -> CompletionRow {
     let real_count = completed_runs(real).count();
     let simulated_count = completed_runs(simulated).count();
@@ -130,19 +130,27 @@ fn completion_row(
         real_failure: real.iter().find_map(|run| run.failure.clone()),
         real_failure_seed,
         simulated_failure: simulated.iter().find_map(|run| run.failure.clone()),
-        likeness: significance::share(real_count, real.len(), simulated_count, simulated.len()),
+        significance: significance::compare_proportions(
+            real_count,
+            real.len(),
+            simulated_count,
+            simulated.len(),
+        ),
     }
 }
 
-fn completed_runs(runs: &[Evidence]) -> impl Iterator<Item = &Evidence> {
-    runs.iter().filter(|run| run.ending == Ending::Done)
+fn completed_runs(runs: &[RunObservations]) -> impl Iterator<Item = &RunObservations> {
+    runs.iter().filter(|run| run.outcome == Ending::Done)
 }
 
 /// Selects the runs to compare. Failed runs have incomplete output, so they are only used if one of
 /// the samples has no others.
-fn usable_runs<'e>(runs: &'e [Evidence], other_sample: &[Evidence]) -> Vec<&'e Evidence> {
+fn usable_runs<'e>(
+    runs: &'e [RunObservations],
+    other_sample: &[RunObservations],
+) -> Vec<&'e RunObservations> {
     let (completed, failed): (Vec<_>, Vec<_>) =
-        runs.iter().partition(|run| run.ending == Ending::Done);
+        runs.iter().partition(|run| run.outcome == Ending::Done);
     let has_only_failed_peers = completed_runs(other_sample).next().is_none();
     if completed.is_empty() || (has_only_failed_peers && !failed.is_empty()) {
         failed
@@ -153,12 +161,12 @@ fn usable_runs<'e>(runs: &'e [Evidence], other_sample: &[Evidence]) -> Vec<&'e E
 
 /// The runs whose timings and output are compared.
 struct ComparedRuns<'e> {
-    real: Vec<&'e Evidence>,
-    simulated: Vec<&'e Evidence>,
+    real: Vec<&'e RunObservations>,
+    simulated: Vec<&'e RunObservations>,
 }
 
 impl ComparedRuns<'_> {
-    fn all(&self) -> impl Iterator<Item = &Evidence> {
+    fn all(&self) -> impl Iterator<Item = &RunObservations> {
         self.real.iter().chain(&self.simulated).copied()
     }
 
@@ -184,24 +192,29 @@ impl ComparedRuns<'_> {
     }
 
     fn text_rows(&self) -> Vec<TextRow> {
-        let topics: BTreeSet<&Topic> = self.all().flat_map(|run| run.said.keys()).collect();
-        topics
+        let sources: BTreeSet<&ComparedOutput> =
+            self.all().flat_map(|run| run.lines.keys()).collect();
+        sources
             .into_iter()
-            .map(|topic| TextRow { topic: topic.clone(), differences: self.differences(topic) })
+            .map(|output| TextRow { source: output.clone(), differences: self.differences(output) })
             .collect()
     }
 
     /// Returns the lines of a topic whose frequency differs significantly between the samples.
-    fn differences(&self, topic: &Topic) -> Vec<LineDifference> {
+    fn differences(&self, output: &ComparedOutput) -> Vec<LineDifference> {
         let lines: BTreeSet<&String> =
-            self.all().filter_map(|run| run.said.get(topic)).flatten().collect();
+            self.all().filter_map(|run| run.lines.get(output)).flatten().collect();
 
         let mut differences = Vec::new();
         for line in lines {
-            let real = self.real.iter().filter(|run| run.has_line(topic, line)).count();
-            let simulated = self.simulated.iter().filter(|run| run.has_line(topic, line)).count();
-            let verdict =
-                significance::share(real, self.real.len(), simulated, self.simulated.len());
+            let real = self.real.iter().filter(|run| run.has_line(output, line)).count();
+            let simulated = self.simulated.iter().filter(|run| run.has_line(output, line)).count();
+            let verdict = significance::compare_proportions(
+                real,
+                self.real.len(),
+                simulated,
+                self.simulated.len(),
+            );
             if verdict == Significance::Differs {
                 differences.push(LineDifference { line: line.clone(), real, simulated });
             }
@@ -211,15 +224,15 @@ impl ComparedRuns<'_> {
 }
 
 fn time_row(name: String, real: Distribution, simulated: Distribution) -> TimeRow {
-    let likeness = significance::times(&real, &simulated);
-    TimeRow { name, real, simulated, likeness }
+    let significance = significance::compare_times(&real, &simulated);
+    TimeRow { name, real, simulated, significance }
 }
 
-fn measured_times(runs: &[&Evidence], measure: usize) -> Distribution {
+fn measured_times(runs: &[&RunObservations], measure: usize) -> Distribution {
     runs.iter().filter_map(|run| run.times[measure]).map(Span).collect()
 }
 
-fn longest_outages(runs: &[&Evidence], workload: &str) -> Distribution {
+fn longest_outages(runs: &[&RunObservations], workload: &str) -> Distribution {
     let outages = runs.iter().flat_map(|run| &run.outages);
     outages.filter(|(name, _)| name == workload).map(|(_, longest)| Span(*longest)).collect()
 }

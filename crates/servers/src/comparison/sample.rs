@@ -7,11 +7,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::comparison::VerifyError;
-use crate::comparison::evidence::{Collector, Evidence, FinalState, log_message};
-use crate::process::RealError;
+use crate::comparison::evidence::{FinalState, OutputCollector, RunObservations, log_message};
+use crate::process::RealServerError;
 use crate::process::program::ServerProgram;
 use crate::virtual_time::view::RealView;
-use crate::virtual_time::{self, Servers, TraceEvent};
+use crate::virtual_time::{self, ServerTraceEvent, Servers};
 use crate::wall_clock::backend::RealRun;
 use crate::wall_clock::cluster::{self, RealCluster};
 use sim_engine::invariants::Invariant;
@@ -67,7 +67,7 @@ pub struct Sample<'a> {
     /// The maximum number of concurrent runs.
     pub threads: NonZeroUsize,
     /// A directory in which to keep the servers' files, with one subdirectory per run.
-    pub keep: Option<&'a Path>,
+    pub output_dir: Option<&'a Path>,
 }
 
 /// Returns the directory under `keep` for the real run with this index.
@@ -77,20 +77,20 @@ pub fn run_directory(keep: &Path, index: usize) -> PathBuf {
 }
 
 /// The scenario and the observations that all runs of an experiment share.
-pub(super) struct Protocol<'a> {
+pub(super) struct RunSpec<'a> {
     pub(super) plan: &'a Plan,
     pub(super) measures: &'a [Measure],
     /// An invariant to check in the model.
     pub(super) invariant: Option<Invariant>,
     /// The backend of the real runs. The reference runs adopt its conditions.
-    pub(super) real: BackendKind,
+    pub(super) real_backend: BackendKind,
 }
 
 /// The result of one run.
 pub(super) struct SampledRun {
-    pub(super) evidence: Evidence,
+    pub(super) observations: RunObservations,
     /// The duration of the script, on the backend's own clock.
-    pub(super) took: Duration,
+    pub(super) duration: Duration,
     /// True if the run violates the protocol's invariant.
     pub(super) is_violation: bool,
 }
@@ -100,7 +100,7 @@ impl<'a> Sample<'a> {
     #[must_use]
     pub fn new(backend: RunBackend<'a>, first_seed: Seed, runs: usize) -> Sample<'a> {
         let threads = NonZeroUsize::new(rayon::current_num_threads()).unwrap_or(NonZeroUsize::MIN);
-        Sample { backend, first_seed, runs, threads, keep: None }
+        Sample { backend, first_seed, runs, threads, output_dir: None }
     }
 
     pub(super) fn seed(&self, index: usize) -> Seed {
@@ -109,24 +109,23 @@ impl<'a> Sample<'a> {
 
     /// Executes the runs, and returns them in the order of their seeds. `on_real_run_done` is
     /// called after each run on real servers.
-    pub(super) fn take(
+    pub(super) fn execute(
         &self,
-        protocol: &Protocol<'_>,
+        spec: &RunSpec<'_>,
         on_real_run_done: &(dyn Fn() + Sync),
     ) -> Result<Vec<SampledRun>, VerifyError> {
         run_in_parallel(self.runs, self.threads, &|index| {
             let seed = self.seed(index);
-            let keep = self.keep.map(|keep| run_directory(keep, index));
+            let keep = self.output_dir.map(|keep| run_directory(keep, index));
 
             let observed = match self.backend {
-                RunBackend::Model => return Ok(Some(protocol.on_model(seed))),
+                RunBackend::Model => return Ok(Some(spec.run_on_model(seed))),
                 RunBackend::VirtualTime(servers) => {
-                    protocol.on_virtual_time(servers, seed, keep.as_deref())?
+                    spec.run_on_virtual_time(servers, seed, keep.as_deref())?
                 }
                 RunBackend::WallClock { program, client } => {
-                    let cluster =
-                        RealCluster::new(protocol.plan, program, client, keep.as_deref())?;
-                    protocol.on_wall_clock(cluster, seed)?
+                    let cluster = RealCluster::new(spec.plan, program, client, keep.as_deref())?;
+                    spec.run_on_wall_clock(cluster, seed)?
                 }
             };
             on_real_run_done();
@@ -135,12 +134,12 @@ impl<'a> Sample<'a> {
     }
 }
 
-impl Protocol<'_> {
+impl RunSpec<'_> {
     /// Returns the plan for a deterministic run.
     fn plan_for(&self, seed: Seed) -> Plan {
         let mut plan = self.plan.clone();
         let header = &mut plan.header;
-        if self.real == BackendKind::WallClock {
+        if self.real_backend == BackendKind::WallClock {
             // Gossip timestamps have a resolution of one second, and a run on the wall clock starts
             // at an arbitrary point within a second.
             let offset =
@@ -156,76 +155,80 @@ impl Protocol<'_> {
         plan
     }
 
-    fn on_model(&self, seed: Seed) -> SampledRun {
+    fn run_on_model(&self, seed: Seed) -> SampledRun {
         let plan = self.plan_for(seed);
         let measurements = Rc::new(RefCell::new(RunMeasurements::new(self.measures)));
         let options = Options { judged: self.invariant.is_some(), ..with_logs(seed) };
-        let mut collector = Collector::default();
+        let mut collector = OutputCollector::default();
         let observer = Box::new(Rc::clone(&measurements));
         let finished = runner::run_watched(&plan, &options, &mut collector, Some(observer));
 
         let mut violations = finished.report.iter().flat_map(|report| report.violations());
         let is_violation = violations.any(|violation| Some(violation.invariant) == self.invariant);
 
-        let end = FinalState::of(&plan, &WorldView(&finished.world));
-        let script = ScriptResult::of(&finished.summary, finished.began);
-        let observed = self.observed(script, collector, &mut measurements.borrow_mut(), &end);
+        let end = FinalState::capture(&plan, &WorldView(&finished.world));
+        let script = ScriptRunResult::from_summary(&finished.summary, finished.began);
+        let observed = self.to_sampled_run(script, collector, &mut measurements.borrow_mut(), &end);
         SampledRun { is_violation, ..observed }
     }
 
     /// Runs one seed on real servers in virtual time, and copies their files to `keep` if given.
-    fn on_virtual_time(
+    fn run_on_virtual_time(
         &self,
         servers: &Servers,
         seed: Seed,
         keep: Option<&Path>,
     ) -> Result<SampledRun, VerifyError> {
         let plan = self.plan_for(seed);
-        let mut collector = Collector::default();
-        let finished = virtual_time::run(&plan, servers, &with_logs(seed), &mut collector)
+        let mut collector = OutputCollector::default();
+        let run = virtual_time::run(&plan, servers, &with_logs(seed), &mut collector)
             .map_err(|error| VerifyError::VirtualTime { seed, error })?;
 
-        let final_state = FinalState::of(&plan, &finished.view());
+        let final_state = FinalState::capture(&plan, &run.view());
         let mut measurements = RunMeasurements::new(self.measures);
-        finished.trace.replay(&plan, &mut measurements);
+        run.trace.replay(&plan, &mut measurements);
 
         if let Some(keep) = keep {
             for node in plan.roster.all() {
                 let directory = keep.join(plan.name(node));
-                finished
-                    .copy_files(node, &directory)
-                    .map_err(RealError::refused(format!("write {}", directory.display())))?;
+                run.copy_files(node, &directory).map_err(RealServerError::system_call(format!(
+                    "write {}",
+                    directory.display()
+                )))?;
             }
         }
 
         // Compare how the script itself ended, even if a server crashed, because a script also
         // continues after a simulated node crashes. The report still shows the crash as the
         // failure.
-        let ending = finished.script_ending;
-        let script = ScriptResult { ending, ..ScriptResult::of(&finished.summary, finished.began) };
-        Ok(self.observed(script, collector, &mut measurements, &final_state))
+        let outcome = run.script_outcome;
+        let script = ScriptRunResult {
+            outcome,
+            ..ScriptRunResult::from_summary(&run.summary, run.started_at)
+        };
+        Ok(self.to_sampled_run(script, collector, &mut measurements, &final_state))
     }
 
     /// Starts the servers of `cluster`, and runs the script on them in wall-clock time.
-    fn on_wall_clock(
+    fn run_on_wall_clock(
         &self,
         mut cluster: RealCluster<'_>,
         seed: Seed,
-    ) -> Result<SampledRun, RealError> {
-        cluster.settle()?;
+    ) -> Result<SampledRun, RealServerError> {
+        cluster.start_and_settle()?;
         let nodes: Vec<NodeNo> = self.plan.roster.all().collect();
         let startup_lines: Vec<usize> = nodes.iter().map(|&node| cluster.log(node).len()).collect();
 
-        let mut collector = Collector::default();
+        let mut collector = OutputCollector::default();
         let mut run = RealRun::new(cluster, seed, &mut collector);
-        let started = cluster::wall();
-        let (ending, failure) = run.run()?;
-        let took = run.started.elapsed();
+        let started = cluster::wall_time();
+        let (outcome, failure) = run.run()?;
+        let duration = run.started.elapsed();
         let RealRun { cluster, poller, .. } = run;
 
         // Capture the final state first, because the servers are still running.
-        let final_state = FinalState::of(self.plan, &RealView::new(&cluster));
-        let ended = cluster::wall();
+        let final_state = FinalState::capture(self.plan, &RealView::new(&cluster));
+        let ended = cluster::wall_time();
 
         // Only the lines that were logged during the script are compared.
         for &node in &nodes {
@@ -234,7 +237,7 @@ impl Protocol<'_> {
                 if timestamp <= ended {
                     let script_time = Time(timestamp.0.saturating_sub(started.0));
                     collector.add_log(node, script_time, &text);
-                    poller.add_at(script_time, TraceEvent::Log(node, line));
+                    poller.add_at(script_time, ServerTraceEvent::Log(node, line));
                 }
             }
         }
@@ -245,24 +248,25 @@ impl Protocol<'_> {
         let mut measurements = RunMeasurements::new(self.measures);
         trace.replay(self.plan, &mut measurements);
 
-        let script = ScriptResult { ending, failure: failure.as_ref(), began: None, took };
-        Ok(self.observed(script, collector, &mut measurements, &final_state))
+        let script =
+            ScriptRunResult { outcome, failure: failure.as_ref(), started_at: None, duration };
+        Ok(self.to_sampled_run(script, collector, &mut measurements, &final_state))
     }
 
     /// Assembles the evidence of a finished run.
-    fn observed(
+    fn to_sampled_run(
         &self,
-        script: ScriptResult<'_>,
-        mut collector: Collector,
+        script: ScriptRunResult<'_>,
+        mut collector: OutputCollector,
         measurements: &mut RunMeasurements,
         final_state: &FinalState,
     ) -> SampledRun {
-        if let Some(began) = script.began {
+        if let Some(began) = script.started_at {
             collector.discard_logs_until(began);
         }
 
-        let evidence = Evidence {
-            ending: script.ending,
+        let observations = RunObservations {
+            outcome: script.outcome,
             failure: script.failure.map(|diagnostic| describe_failure(self.plan, diagnostic)),
             // All measures are durations, so the counters are not needed.
             times: measurements.read(
@@ -271,27 +275,27 @@ impl Protocol<'_> {
                 &Stats::default(),
             ),
             outages: std::mem::take(&mut collector.outages),
-            said: collector.into_lines(final_state),
+            lines: collector.into_lines(final_state),
         };
-        SampledRun { evidence, took: script.took, is_violation: false }
+        SampledRun { observations, duration: script.duration, is_violation: false }
     }
 }
 
-struct ScriptResult<'a> {
-    ending: Ending,
+struct ScriptRunResult<'a> {
+    outcome: Ending,
     failure: Option<&'a Diagnostic>,
     /// The start of the script, if the collector also received the logs of the cluster's startup.
-    began: Option<Time>,
-    took: Duration,
+    started_at: Option<Time>,
+    duration: Duration,
 }
 
-impl ScriptResult<'_> {
-    fn of(summary: &Summary, began: Time) -> ScriptResult<'_> {
-        ScriptResult {
-            ending: summary.ending,
+impl ScriptRunResult<'_> {
+    fn from_summary(summary: &Summary, began: Time) -> ScriptRunResult<'_> {
+        ScriptRunResult {
+            outcome: summary.ending,
             failure: summary.failure.as_ref(),
-            began: Some(began),
-            took: Duration::from_micros(summary.stats.time.since(began).as_micros()),
+            started_at: Some(began),
+            duration: Duration::from_micros(summary.stats.time.since(began).as_micros()),
         }
     }
 }

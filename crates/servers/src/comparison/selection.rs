@@ -3,13 +3,13 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use crate::comparison::{BackendKind, RunBackend, impossible};
-use crate::process::RealError;
+use crate::comparison::{BackendKind, RunBackend, unsupported_parts};
+use crate::process::RealServerError;
 use crate::process::program::ServerProgram;
 use crate::virtual_time::allowed::in_file_order;
 use crate::virtual_time::{self, RunError, Servers};
-use crate::wall_clock::preflight::not_allowed;
-use crate::wall_clock::workload::can_be_counted;
+use crate::wall_clock::preflight::disallowed_input;
+use crate::wall_clock::workload::is_counter_supported;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Step, WorkloadOperand};
@@ -27,8 +27,8 @@ pub fn is_unchecked(step: &Step, backend: BackendKind) -> bool {
     match step {
         Step::ExpectInvariants(_) => true,
         Step::ExpectWorkload(_, assertion) if backend == BackendKind::WallClock => {
-            !can_be_counted(assertion.counter)
-                || matches!(assertion.operand, WorkloadOperand::Counter(other) if !can_be_counted(other))
+            !is_counter_supported(assertion.counter)
+                || matches!(assertion.operand, WorkloadOperand::Counter(other) if !is_counter_supported(other))
         }
         _ => false,
     }
@@ -37,10 +37,10 @@ pub fn is_unchecked(step: &Step, backend: BackendKind) -> bool {
 /// Returns the input that the allowlist refuses on both backends. This needs no server, so it can
 /// be reported before any program is executed.
 #[must_use]
-pub fn forbidden(plan: &Plan) -> Vec<Diagnostic> {
+pub fn all_disallowed_input(plan: &Plan) -> Vec<Diagnostic> {
     // The later addresses of a node that moves are allowed on virtual time.
     let has_moves = plan.steps.iter().any(|planned| planned.step.moves().next().is_some());
-    if has_moves { Vec::new() } else { in_file_order(not_allowed(plan)) }
+    if has_moves { Vec::new() } else { in_file_order(disallowed_input(plan)) }
 }
 
 /// A server executable that has been probed for both backends.
@@ -53,7 +53,7 @@ pub struct RealServer {
 
 /// The reason why a backend cannot run a scenario.
 #[derive(Debug)]
-pub enum Refusal<'a> {
+pub enum UnsupportedReason<'a> {
     /// These parts of the scenario are not supported or not allowed. The list is not empty.
     Scenario(Vec<Diagnostic>),
     /// The platform or the executable does not support virtual time.
@@ -62,15 +62,15 @@ pub enum Refusal<'a> {
     NoClient(&'a Path),
 }
 
-impl fmt::Display for Refusal<'_> {
+impl fmt::Display for UnsupportedReason<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::Scenario(errors) => match errors.first() {
+            UnsupportedReason::Scenario(errors) => match errors.first() {
                 Some(first) => f.write_str(&first.message),
                 None => Ok(()),
             },
-            Refusal::Program(error) => error.fmt(f),
-            Refusal::NoClient(server) => {
+            UnsupportedReason::Program(error) => error.fmt(f),
+            UnsupportedReason::NoClient(server) => {
                 write!(f, "no redis-cli found next to {}", server.display())
             }
         }
@@ -78,46 +78,55 @@ impl fmt::Display for Refusal<'_> {
 }
 
 /// The reason why the wall clock is used instead of virtual time, if it is.
-pub type Fallback<'a> = Option<Refusal<'a>>;
+pub type FallbackReason<'a> = Option<UnsupportedReason<'a>>;
 
 impl RealServer {
     /// Identifies a server. `client` defaults to the redis-cli in the server's directory.
     ///
     /// # Errors
     /// Fails if the program cannot be run, or is neither Redis nor Valkey.
-    pub fn probe(path: &Path, client: Option<&Path>) -> Result<RealServer, RealError> {
+    pub fn probe(path: &Path, client: Option<&Path>) -> Result<RealServer, RealServerError> {
         let program = ServerProgram::detect(path)?;
         let client = client.map(Path::to_owned).or_else(|| program.client());
         Ok(RealServer { program, client, virtual_time: Servers::single(path) })
     }
 
     /// Returns the backend on virtual time, if it can run the scenario.
-    pub fn on_virtual_time(&self, plan: &Plan) -> Result<RunBackend<'_>, Refusal<'_>> {
-        let servers = self.virtual_time.as_ref().map_err(Refusal::Program)?;
-        virtual_time::preflight(plan, servers).map_err(Refusal::Scenario)?;
+    pub fn virtual_time_backend(
+        &self,
+        plan: &Plan,
+    ) -> Result<RunBackend<'_>, UnsupportedReason<'_>> {
+        let servers = self.virtual_time.as_ref().map_err(UnsupportedReason::Program)?;
+        virtual_time::preflight(plan, servers).map_err(UnsupportedReason::Scenario)?;
         Ok(RunBackend::VirtualTime(servers))
     }
 
     /// Returns the backend on the wall clock, if it can run the scenario.
-    pub fn on_wall_clock(&self, plan: &Plan) -> Result<RunBackend<'_>, Refusal<'_>> {
-        let errors = impossible(plan);
+    pub fn wall_clock_backend(&self, plan: &Plan) -> Result<RunBackend<'_>, UnsupportedReason<'_>> {
+        let errors = unsupported_parts(plan);
         if !errors.is_empty() {
-            return Err(Refusal::Scenario(errors));
+            return Err(UnsupportedReason::Scenario(errors));
         }
-        let client = self.client.as_deref().ok_or(Refusal::NoClient(&self.program.path))?;
+        let client =
+            self.client.as_deref().ok_or(UnsupportedReason::NoClient(&self.program.path))?;
         Ok(RunBackend::WallClock { program: &self.program, client })
     }
 
     /// Returns the backend on virtual time, or the one on the wall clock if only that one can run
     /// the scenario.
-    pub fn best_backend(&self, plan: &Plan) -> Result<(RunBackend<'_>, Fallback<'_>), Refusal<'_>> {
-        let reason = match self.on_virtual_time(plan) {
+    pub fn best_backend(
+        &self,
+        plan: &Plan,
+    ) -> Result<(RunBackend<'_>, FallbackReason<'_>), UnsupportedReason<'_>> {
+        let reason = match self.virtual_time_backend(plan) {
             Ok(backend) => return Ok((backend, None)),
             Err(reason) => reason,
         };
-        match (reason, self.on_wall_clock(plan)) {
+        match (reason, self.wall_clock_backend(plan)) {
             (reason, Ok(backend)) => Ok((backend, Some(reason))),
-            (reason @ Refusal::Scenario(_), Err(Refusal::Scenario(_))) => Err(reason),
+            (reason @ UnsupportedReason::Scenario(_), Err(UnsupportedReason::Scenario(_))) => {
+                Err(reason)
+            }
             (_, Err(refusal)) => Err(refusal),
         }
     }

@@ -27,18 +27,18 @@ const UNANIMOUS_LINE_ALPHA: f64 = 0.01;
 /// The Kolmogorov-Smirnov critical value for a significance level of 0.001.
 const KS_CRITICAL_VALUE: f64 = 1.95;
 /// Smaller timing differences are treated as noise from scheduling and polling.
-const JITTER: Span = Span::millis(40);
+const TIMING_TOLERANCE: Span = Span::millis(40);
 
 /// Compares a real frequency (`real` out of `runs`) with a simulated one (`simulated` out of
 /// `all`), using a beta-binomial test. Unlike a binomial test, it allows for the sampling error of
 /// the simulated frequency, which matters once there are many real runs.
 #[must_use]
-pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Significance {
+pub fn compare_proportions(real: usize, runs: usize, simulated: usize, all: usize) -> Significance {
     // The halves are the Jeffreys prior.
     let hits = simulated as f64 + 0.5;
     let misses = (all - simulated) as f64 + 0.5;
-    let lower_tail = at_most(real, runs, hits, misses);
-    let upper_tail = at_most(runs - real, runs, misses, hits);
+    let lower_tail = beta_binomial_cdf(real, runs, hits, misses);
+    let upper_tail = beta_binomial_cdf(runs - real, runs, misses, hits);
 
     let is_unanimous = simulated == 0 || simulated == all;
     let alpha = if is_unanimous && runs < RUNS_MIN { UNANIMOUS_LINE_ALPHA } else { LINE_ALPHA };
@@ -47,7 +47,7 @@ pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Signific
 
 /// Returns the probability of at most `successes` in `trials`, if the probability of a success has
 /// a beta distribution with the parameters `hits` and `misses`.
-fn at_most(successes: usize, trials: usize, hits: f64, misses: f64) -> f64 {
+fn beta_binomial_cdf(successes: usize, trials: usize, hits: f64, misses: f64) -> f64 {
     // Begin with the probability of no success. It underflows in a large sample, so use logarithms.
     let all_miss =
         (0..trials).map(|trial| (misses + trial as f64) / (hits + misses + trial as f64));
@@ -68,7 +68,7 @@ fn at_most(successes: usize, trials: usize, hits: f64, misses: f64) -> f64 {
 /// Compares real and simulated timings with a two-sample Kolmogorov-Smirnov test. Outliers count as
 /// a difference even in a small sample.
 #[must_use]
-pub fn times(real: &Distribution, simulated: &Distribution) -> Significance {
+pub fn compare_times(real: &Distribution, simulated: &Distribution) -> Significance {
     let Some((min, max)) = simulated.min().zip(simulated.max()) else {
         return if real.count() == 0 { Significance::Same } else { Significance::Differs };
     };
@@ -95,7 +95,7 @@ pub fn times(real: &Distribution, simulated: &Distribution) -> Significance {
 /// Counts the real values that lie well outside the simulated range from `min` to `max`.
 fn count_outliers(real: &Distribution, min: Span, max: Span) -> usize {
     // Allow a margin, since the simulated sample may not include the extremes.
-    let margin = Span((max.0 - min.0) / 4).max(JITTER.times(4));
+    let margin = Span((max.0 - min.0) / 4).max(TIMING_TOLERANCE.times(4));
     real.values()
         .iter()
         .filter(|value| value.0 + margin.0 < min.0 || value.0 > max.0 + margin.0)
@@ -106,7 +106,8 @@ fn count_outliers(real: &Distribution, min: Span, max: Span) -> usize {
 /// `distance` anywhere. `second` is shifted by the jitter, so that small offsets are ignored.
 fn is_earlier(first: &Distribution, second: &Distribution, distance: f64) -> bool {
     first.values().iter().any(|value| {
-        fraction_up_to(first, value.0) - fraction_up_to(second, value.0 + JITTER.0) > distance
+        fraction_up_to(first, value.0) - fraction_up_to(second, value.0 + TIMING_TOLERANCE.0)
+            > distance
     })
 }
 
@@ -132,34 +133,39 @@ mod tests {
         let simulated = uniform_sample(1, 500, 2_000, 4_000);
         let called = |low, high, likeness| {
             (2..102)
-                .filter(|&seed| times(&uniform_sample(seed, 20, low, high), &simulated) == likeness)
+                .filter(|&seed| {
+                    compare_times(&uniform_sample(seed, 20, low, high), &simulated) == likeness
+                })
                 .count()
         };
         assert!(called(2_000, 4_000, Significance::Same) >= 98);
         assert!(called(3_200, 5_000, Significance::Differs) >= 98);
         assert_eq!(
-            times(&uniform_sample(3, 2, 2_000, 4_000), &simulated),
+            compare_times(&uniform_sample(3, 2, 2_000, 4_000), &simulated),
             Significance::TooFewRuns
         );
-        assert_eq!(times(&uniform_sample(3, 1, 9_000, 9_001), &simulated), Significance::Differs);
+        assert_eq!(
+            compare_times(&uniform_sample(3, 1, 9_000, 9_001), &simulated),
+            Significance::Differs
+        );
     }
 
     #[test]
     fn single_run_only_differs_from_unanimous_seeds() {
-        assert_eq!(share(1, 1, 0, SEEDS_MIN), Significance::Differs);
-        assert_eq!(share(1, 1, 0, 200), Significance::Differs);
-        assert_eq!(share(0, 1, 200, 200), Significance::Differs);
-        assert_eq!(share(1, 1, 3, 200), Significance::Same);
-        assert_eq!(share(0, 20, 100, 200), Significance::Differs);
-        assert_eq!(share(7, 20, 100, 200), Significance::Same);
+        assert_eq!(compare_proportions(1, 1, 0, SEEDS_MIN), Significance::Differs);
+        assert_eq!(compare_proportions(1, 1, 0, 200), Significance::Differs);
+        assert_eq!(compare_proportions(0, 1, 200, 200), Significance::Differs);
+        assert_eq!(compare_proportions(1, 1, 3, 200), Significance::Same);
+        assert_eq!(compare_proportions(0, 20, 100, 200), Significance::Differs);
+        assert_eq!(compare_proportions(7, 20, 100, 200), Significance::Same);
     }
 
     #[test]
     fn many_real_runs_do_not_turn_sampling_error_into_a_difference() {
-        assert_eq!(share(2, 20, 0, 200), Significance::Same);
-        assert_eq!(share(5, 20, 0, 200), Significance::Differs);
-        assert_eq!(share(5_000, 10_000, 90, 200), Significance::Same);
-        assert_eq!(share(5_000, 10_000, 50, 200), Significance::Differs);
-        assert_eq!(share(10_000, 10_000, 200, 200), Significance::Same);
+        assert_eq!(compare_proportions(2, 20, 0, 200), Significance::Same);
+        assert_eq!(compare_proportions(5, 20, 0, 200), Significance::Differs);
+        assert_eq!(compare_proportions(5_000, 10_000, 90, 200), Significance::Same);
+        assert_eq!(compare_proportions(5_000, 10_000, 50, 200), Significance::Differs);
+        assert_eq!(compare_proportions(10_000, 10_000, 200, 200), Significance::Same);
     }
 }

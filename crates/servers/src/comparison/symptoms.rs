@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::comparison::evidence::{Evidence, Topic};
+use crate::comparison::evidence::{ComparedOutput, RunObservations};
 use sim_store::rules::majority;
 
 /// An estimate of how often real servers violate an invariant.
@@ -16,13 +16,13 @@ pub enum RealReproduction {
     /// value is the number of violating runs.
     TooRare(usize),
     /// A violating run produces no observable symptoms.
-    NoSign,
+    NoSymptom,
     /// The number of real runs that show the symptoms, and the total number of real runs.
-    Seen(usize, usize),
+    Observed(usize, usize),
     /// Nearly all simulated runs violate the invariant, so there is no baseline. Holds the number
     /// of real runs whose final state matches the violating runs, and the total number of real
     /// runs.
-    EndedAlike(usize, usize),
+    NoBaseline(usize, usize),
 }
 
 /// A line counts as a symptom if its frequency differs by at least this much between violating and
@@ -42,7 +42,7 @@ pub(super) struct Symptoms<'a> {
 
 #[derive(Debug)]
 struct SymptomLine<'a> {
-    topic: &'a Topic,
+    source: &'a ComparedOutput,
     text: &'a str,
     /// True if violating runs contain the line, and false if they lack it.
     is_present: bool,
@@ -51,7 +51,10 @@ struct SymptomLine<'a> {
 impl<'a> Symptoms<'a> {
     /// Derives the symptoms by comparing failing and passing runs. Returns `None` if no symptoms
     /// are found.
-    pub(super) fn of(violating: &'a [Evidence], passing: &'a [Evidence]) -> Option<Symptoms<'a>> {
+    pub(super) fn from_runs(
+        violating: &'a [RunObservations],
+        passing: &'a [RunObservations],
+    ) -> Option<Symptoms<'a>> {
         let has_baseline = passing.len() >= MIN_PASSING_RUNS;
         let lines = if has_baseline {
             distinctive_lines(violating, passing)
@@ -68,19 +71,21 @@ impl<'a> Symptoms<'a> {
 
     /// Returns true if `run` shows most of the symptoms. Without a baseline, all symptoms are
     /// required.
-    pub(super) fn matches(&self, run: &Evidence) -> bool {
+    pub(super) fn matches(&self, run: &RunObservations) -> bool {
         let total = self.lines.len();
         let required = if self.are_distinctive { majority(total) } else { total };
-        let shown =
-            self.lines.iter().filter(|line| run.has_line(line.topic, line.text) == line.is_present);
+        let shown = self
+            .lines
+            .iter()
+            .filter(|line| run.has_line(line.source, line.text) == line.is_present);
         shown.count() >= required
     }
 }
 
 /// Returns the lines that are far more or far less frequent in violating runs than in passing runs.
 fn distinctive_lines<'a>(
-    violating: &'a [Evidence],
-    passing: &'a [Evidence],
+    violating: &'a [RunObservations],
+    passing: &'a [RunObservations],
 ) -> Vec<SymptomLine<'a>> {
     let mut gaps = line_frequencies(violating);
     for (line, frequency) in line_frequencies(passing) {
@@ -89,28 +94,30 @@ fn distinctive_lines<'a>(
 
     gaps.into_iter()
         .filter(|(_, gap)| gap.abs() >= MIN_FREQUENCY_GAP)
-        .map(|((topic, text), gap)| SymptomLine { topic, text, is_present: gap > 0.0 })
+        .map(|((source, text), gap)| SymptomLine { source, text, is_present: gap > 0.0 })
         .collect()
 }
 
 /// Returns the lines of the final state that most of the runs have.
-fn typical_final_state(runs: &[Evidence]) -> Vec<SymptomLine<'_>> {
+fn typical_final_state(runs: &[RunObservations]) -> Vec<SymptomLine<'_>> {
     let mut lines = Vec::new();
-    for ((topic, text), frequency) in line_frequencies(runs) {
-        if matches!(topic, Topic::Nodes(_)) && frequency >= MIN_FREQUENCY_GAP {
-            lines.push(SymptomLine { topic, text, is_present: true });
+    for ((source, text), frequency) in line_frequencies(runs) {
+        if matches!(source, ComparedOutput::NodeTable(_)) && frequency >= MIN_FREQUENCY_GAP {
+            lines.push(SymptomLine { source, text, is_present: true });
         }
     }
     lines
 }
 
 /// Returns the frequency of each log line and final-state line, as a fraction of `runs`.
-fn line_frequencies(runs: &[Evidence]) -> BTreeMap<(&Topic, &str), f64> {
-    let mut counts: BTreeMap<(&Topic, &str), f64> = BTreeMap::new();
-    let of_nodes = runs.iter().flat_map(|run| &run.said);
-    for (topic, lines) in of_nodes.filter(|(topic, _)| !matches!(topic, Topic::Output(..))) {
+fn line_frequencies(runs: &[RunObservations]) -> BTreeMap<(&ComparedOutput, &str), f64> {
+    let mut counts: BTreeMap<(&ComparedOutput, &str), f64> = BTreeMap::new();
+    let output_lines = runs.iter().flat_map(|run| &run.lines);
+    for (output, lines) in
+        output_lines.filter(|(output, _)| !matches!(output, ComparedOutput::Command(..)))
+    {
         for line in lines {
-            *counts.entry((topic, line)).or_default() += 1.0 / runs.len() as f64;
+            *counts.entry((output, line)).or_default() += 1.0 / runs.len() as f64;
         }
     }
     counts
@@ -122,14 +129,17 @@ mod tests {
     use sim_runner::runner::record::Ending;
 
     /// Builds a run with the given final state and log for node 7000.
-    fn run(state: &[&str], logged: &[&str]) -> Evidence {
+    fn run(state: &[&str], logged: &[&str]) -> RunObservations {
         let lines = |of: &[&str]| of.iter().map(|&line| line.to_owned()).collect();
         let name = || "7000".to_owned();
-        Evidence {
-            ending: Ending::Done,
+        RunObservations {
+            outcome: Ending::Done,
             failure: None,
-            said: [(Topic::Nodes(name()), lines(state)), (Topic::Log(name()), lines(logged))]
-                .into(),
+            lines: [
+                (ComparedOutput::NodeTable(name()), lines(state)),
+                (ComparedOutput::Log(name()), lines(logged)),
+            ]
+            .into(),
             times: Vec::new(),
             outages: Vec::new(),
         }
@@ -139,18 +149,21 @@ mod tests {
     fn symptoms_distinguish_violating_runs() {
         let broken = vec![run(&["7001 master", "7002 master"], &["took over", "ready"]); 30];
         let held = vec![run(&["7001 slave", "7002 master"], &["ready"]); 30];
-        let signs = Symptoms::of(&broken, &held).unwrap();
+        let signs = Symptoms::from_runs(&broken, &held).unwrap();
         assert_eq!(signs.lines.len(), 3);
         let with_other_words = run(&["7001 master", "7002 master"], &["took over", "a new line"]);
         assert!(signs.matches(&with_other_words));
         assert!(!signs.matches(&run(&["7001 slave", "7002 master"], &["a new line"])));
-        assert!(Symptoms::of(&broken, &broken).is_none(), "identical runs should have no symptoms");
+        assert!(
+            Symptoms::from_runs(&broken, &broken).is_none(),
+            "identical runs should have no symptoms"
+        );
     }
 
     #[test]
     fn final_state_is_used_without_a_baseline() {
         let broken = vec![run(&["7000 master", "7001 master", "7002 master"], &["ready"]); 30];
-        let signs = Symptoms::of(&broken, &[]).unwrap();
+        let signs = Symptoms::from_runs(&broken, &[]).unwrap();
         assert!(!signs.are_distinctive);
         let same = run(&["7000 master", "7001 master", "7002 master"], &["something else"]);
         assert!(signs.matches(&same));

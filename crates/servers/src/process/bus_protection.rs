@@ -10,48 +10,48 @@ use std::time::{Duration, Instant};
 
 use crate::process::group::ProcessGroup;
 use crate::process::program::ServerProgram;
-use crate::process::{POLL_INTERVAL, RealError, command_in};
+use crate::process::{POLL_INTERVAL, RealServerError, command_in_directory};
 use sim_store::rules::Since;
 
 pub(crate) const DIRECTIVE: &str = "cluster-bus-port-protected-mode";
 /// The arguments with which a protected server starts without TLS.
-pub(crate) const WAIVER: [&str; 2] = ["--cluster-bus-port-protected-mode", "no"];
+pub(crate) const OPT_OUT_ARGUMENTS: [&str; 2] = ["--cluster-bus-port-protected-mode", "no"];
 
 /// No release of an earlier series has the directive.
-const MAY_HAVE_DIRECTIVE: Since = Since::redis(8, 2);
+const DIRECTIVE_SINCE: Since = Since::redis(8, 2);
 
 /// An empty configuration for a cluster node. Without a port, the server exits before it listens.
 const PROBE_ARGUMENTS: [&str; 7] =
     ["/dev/null", "--cluster-enabled", "yes", "--bind", "127.0.0.1", "--port", "0"];
 /// The last message of a server that has accepted that configuration.
-const ACCEPTED: &str = "not listen anywhere";
+const ACCEPTED_MESSAGE: &str = "not listen anywhere";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns true if a program refuses to start a cluster node without TLS by default.
-pub(crate) fn is_default(program: &ServerProgram) -> Result<bool, RealError> {
-    if !MAY_HAVE_DIRECTIVE.is_in(program.release()) {
+pub(crate) fn is_default(program: &ServerProgram) -> Result<bool, RealServerError> {
+    if !DIRECTIVE_SINCE.is_in(program.release()) {
         return Ok(false);
     }
 
     // A server that has the directive but does not enforce it also names it, in a warning.
     let output = probe(program)?;
-    Ok(output.contains(DIRECTIVE) && !output.contains(ACCEPTED))
+    Ok(output.contains(DIRECTIVE) && !output.contains(ACCEPTED_MESSAGE))
 }
 
-/// Returns true if a redis.conf sets the directive. [`WAIVER`] would override that setting.
+/// Returns true if a redis.conf sets the directive. [`OPT_OUT_ARGUMENTS`] would override that setting.
 pub(crate) fn is_set_in(config: &str) -> bool {
     let mut names = config.lines().filter_map(|line| line.split_whitespace().next());
     names.any(|name| name.eq_ignore_ascii_case(DIRECTIVE))
 }
 
 /// Runs a program with [`PROBE_ARGUMENTS`], and returns its output.
-fn probe(program: &ServerProgram) -> Result<String, RealError> {
-    let cannot_run = RealError::cannot_run(&program.path);
+fn probe(program: &ServerProgram) -> Result<String, RealServerError> {
+    let cannot_run = RealServerError::cannot_run(&program.path);
     let group = ProcessGroup::new(None)?;
     let output_path = group.directory().join("output");
     let output = File::create(&output_path).map_err(cannot_run)?;
 
-    let mut command = command_in(group.directory(), &program.path).map_err(cannot_run)?;
+    let mut command = command_in_directory(group.directory(), &program.path).map_err(cannot_run)?;
     command
         .args(PROBE_ARGUMENTS)
         .stdin(Stdio::null())

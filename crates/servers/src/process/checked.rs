@@ -17,7 +17,7 @@ use crate::process::client::RespClient;
 use crate::process::group::ProcessGroup;
 use crate::process::server::Server;
 use crate::process::terminal::TerminalProgram;
-use crate::process::{RealError, command_in};
+use crate::process::{RealServerError, command_in_directory};
 use sim_engine::codec::{ReplyDecoder, write_command};
 use sim_store::resp::{Args, Reply};
 
@@ -46,7 +46,7 @@ pub fn prepare_server(
     port: u16,
     files: ServerFiles<'_>,
     settings: Vec<String>,
-) -> Result<Server, RealError> {
+) -> Result<Server, RealServerError> {
     prepare_server_in(allowlist, group.directory(), program, port, files, settings)
 }
 
@@ -59,19 +59,20 @@ pub(super) fn prepare_server_in(
     port: u16,
     files: ServerFiles<'_>,
     settings: Vec<String>,
-) -> Result<Server, RealError> {
+) -> Result<Server, RealServerError> {
     for line in files.config.lines() {
-        allowlist.config_line(line)?;
+        allowlist.check_config_line(line)?;
     }
     for line in files.nodes_conf.unwrap_or_default().lines() {
-        allowlist.nodes_conf_line(line)?;
+        allowlist.check_nodes_conf_line(line)?;
     }
 
     let directory = run_directory.join(directory_name(files.name));
     let server = Server::new(program, directory, port, files.config, settings)?;
     if let Some(text) = files.nodes_conf {
         let path = server.file("nodes.conf");
-        fs::write(&path, text).map_err(RealError::refused(format!("write {}", path.display())))?;
+        fs::write(&path, text)
+            .map_err(RealServerError::system_call(format!("write {}", path.display())))?;
     }
     Ok(server)
 }
@@ -89,7 +90,7 @@ fn directory_name(name: &str) -> String {
 
 /// An error from a [`CheckedClient`].
 #[derive(Debug, thiserror::Error)]
-pub enum CheckedError {
+pub enum CheckedClientError {
     #[error(transparent)]
     NotAllowed(#[from] NotAllowed),
     /// The connection failed or timed out.
@@ -111,9 +112,9 @@ impl CheckedClient {
         allowlist: &Allowlist,
         address: SocketAddr,
         timeout: Duration,
-    ) -> Result<CheckedClient, CheckedError> {
+    ) -> Result<CheckedClient, CheckedClientError> {
         allowlist.address(address)?;
-        let client = RespClient::connect_within(address, timeout)?;
+        let client = RespClient::connect_with_timeout(address, timeout)?;
         Ok(CheckedClient { client, allowlist: allowlist.clone() })
     }
 
@@ -121,8 +122,8 @@ impl CheckedClient {
     ///
     /// # Errors
     /// Fails if the command is not allowed, the connection is lost, or the reply times out.
-    pub fn call(&mut self, command: &Args) -> Result<Reply, CheckedError> {
-        self.allowlist.command(command)?;
+    pub fn call(&mut self, command: &Args) -> Result<Reply, CheckedClientError> {
+        self.allowlist.check_command(command)?;
         Ok(self.client.call(command)?)
     }
 }
@@ -133,14 +134,14 @@ pub(crate) struct CheckedConnection {
     stream: TcpStream,
     allowlist: Allowlist,
     unsent: Vec<u8>,
-    replies: ReplyDecoder,
+    decoder: ReplyDecoder,
 }
 
 impl CheckedConnection {
     pub(crate) fn connect(
         allowlist: &Allowlist,
         address: SocketAddr,
-    ) -> Result<Self, CheckedError> {
+    ) -> Result<Self, CheckedClientError> {
         allowlist.address(address)?;
         let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
         stream.set_nodelay(true)?;
@@ -149,14 +150,14 @@ impl CheckedConnection {
             stream,
             allowlist: allowlist.clone(),
             unsent: Vec::new(),
-            replies: ReplyDecoder::default(),
+            decoder: ReplyDecoder::default(),
         })
     }
 
     /// Queues a command and writes as much as the socket accepts. [`CheckedConnection::exchange`]
     /// writes the remainder and reports I/O errors.
     pub(crate) fn send(&mut self, command: &Args) -> Result<(), NotAllowed> {
-        self.allowlist.command(command)?;
+        self.allowlist.check_command(command)?;
         write_command(command, &mut self.unsent);
         self.flush();
         Ok(())
@@ -177,12 +178,12 @@ impl CheckedConnection {
         let mut buffer = [0; 16 << 10];
         match self.stream.read(&mut buffer) {
             Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-            Ok(count) => self.replies.push(&buffer[..count]),
+            Ok(count) => self.decoder.push(&buffer[..count]),
             Err(error)
                 if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
             Err(error) => return Err(error),
         }
-        while let Some(reply) = self.replies.take().map_err(|_| ErrorKind::InvalidData)? {
+        while let Some(reply) = self.decoder.take().map_err(|_| ErrorKind::InvalidData)? {
             receive(reply);
         }
         Ok(())
@@ -225,20 +226,20 @@ impl CheckedCli {
         program: &Path,
         arguments: &[String],
         is_piped: bool,
-    ) -> Result<CheckedCli, RealError> {
-        let input = allowlist.cli_arguments(arguments)?;
-        let cannot_run = RealError::cannot_run(program);
+    ) -> Result<CheckedCli, RealServerError> {
+        let input = allowlist.check_cli_arguments(arguments)?;
+        let cannot_run = RealServerError::cannot_run(program);
 
-        let mut command = command_in(group.directory(), program).map_err(cannot_run)?;
+        let mut command = command_in_directory(group.directory(), program).map_err(cannot_run)?;
         command.args(arguments);
 
         // Isolate the run from the user's history and preferences.
         command.env("HOME", group.directory());
-        for brand in ["REDISCLI", "VALKEYCLI"] {
-            command.env(format!("{brand}_HISTFILE"), "/dev/null");
-            command.env(format!("{brand}_RCFILE"), "/dev/null");
-            command.env_remove(format!("{brand}_AUTH"));
-            command.env_remove(format!("{brand}_CLUSTER_YES"));
+        for product in ["REDISCLI", "VALKEYCLI"] {
+            command.env(format!("{product}_HISTFILE"), "/dev/null");
+            command.env(format!("{product}_RCFILE"), "/dev/null");
+            command.env_remove(format!("{product}_AUTH"));
+            command.env_remove(format!("{product}_CLUSTER_YES"));
         }
 
         let terminal = TerminalProgram::start(group, &mut command, is_piped).map_err(cannot_run)?;
@@ -250,9 +251,9 @@ impl CheckedCli {
     ///
     /// # Errors
     /// Fails if the allow-list rejects the line.
-    pub fn type_line(&mut self, line: &str) -> Result<(), NotAllowed> {
-        self.allowlist.cli_input(self.input, line)?;
-        let _ = self.terminal.type_line(line);
+    pub fn send_line(&mut self, line: &str) -> Result<(), NotAllowed> {
+        self.allowlist.check_cli_input(self.input, line)?;
+        let _ = self.terminal.send_line(line);
         Ok(())
     }
 
@@ -297,11 +298,11 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let foreign = CheckedClient::connect(&Allowlist::new([]), address, TIMEOUT);
-        assert!(matches!(foreign, Err(CheckedError::NotAllowed(_))));
+        assert!(matches!(foreign, Err(CheckedClientError::NotAllowed(_))));
         let mut client =
             CheckedClient::connect(&Allowlist::new([address]), address, TIMEOUT).unwrap();
         let reply = client.call(&args(["CONFIG", "SET", "dir", "elsewhere"]));
-        assert!(matches!(reply, Err(CheckedError::NotAllowed(_))));
+        assert!(matches!(reply, Err(CheckedClientError::NotAllowed(_))));
         drop(client);
         let mut received = Vec::new();
         listener.accept().unwrap().0.read_to_end(&mut received).unwrap();
@@ -315,9 +316,9 @@ mod tests {
             let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
             CheckedCli::start(&allowlist, &group, Path::new("true"), &arguments, false)
         };
-        assert!(matches!(start("-p 7000 --rdb dump"), Err(RealError::NotAllowed(_))));
+        assert!(matches!(start("-p 7000 --rdb dump"), Err(RealServerError::NotAllowed(_))));
         let mut session = start("-p 7000").unwrap();
-        assert_eq!(session.type_line("acl save").unwrap_err().subject, "`ACL SAVE`");
+        assert_eq!(session.send_line("acl save").unwrap_err().subject, "`ACL SAVE`");
         assert_eq!(session.into_output().0, "");
     }
 
@@ -328,9 +329,9 @@ mod tests {
             let files = ServerFiles { name: "../a:7000", config, nodes_conf };
             prepare_server(&allowlist, &group, Path::new("unused"), 7000, files, Vec::new())
         };
-        assert!(matches!(prepare("hz 10\ndir ..\n", None), Err(RealError::NotAllowed(_))));
+        assert!(matches!(prepare("hz 10\ndir ..\n", None), Err(RealServerError::NotAllowed(_))));
         let foreign = Some("id 127.0.0.1:7001@17001 master");
-        assert!(matches!(prepare("", foreign), Err(RealError::NotAllowed(_))));
+        assert!(matches!(prepare("", foreign), Err(RealServerError::NotAllowed(_))));
         assert_eq!(fs::read_dir(group.directory()).unwrap().count(), 0);
         let server = prepare("hz 10\n", None).unwrap();
         assert_eq!(server.file("redis.conf"), group.directory().join("-.-a-7000/redis.conf"));

@@ -16,14 +16,14 @@ use rustix::process::{self, Pid, Signal, WaitOptions, WaitStatus};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
 use crate::process::group::GuardedGroup;
-use crate::process::{POLL_INTERVAL, RealError};
+use crate::process::{POLL_INTERVAL, RealServerError};
 
 /// The grace period between forwarding a signal and sending SIGKILL.
-pub const GRACE: Duration = Duration::from_secs(10);
+pub const GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// The grace period between SIGTERM and SIGKILL for processes that outlive the command.
-const LEFTOVER_GRACE: Duration = Duration::from_secs(2);
+const ORPHAN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// Shells report death by a signal as 128 plus the signal number.
-const SIGNAL_BASE: i32 = 128;
+const SIGNAL_EXIT_CODE_BASE: i32 = 128;
 
 /// A running command. This type reaps every child of the current process, so no other code may wait
 /// for a child while the command is running.
@@ -34,7 +34,7 @@ pub struct SupervisedCommand {
     pid: Pid,
     exit_code: Option<u8>,
     /// Unrelated child processes: the guard process and any children inherited through `exec`.
-    unrelated: BTreeSet<i32>,
+    unrelated_children: BTreeSet<i32>,
     /// The termination signal that was sent, and the deadline for SIGKILL.
     termination: Option<(Signal, Instant)>,
     /// The processes outside the group that have already been sent the termination signal.
@@ -50,7 +50,7 @@ impl SupervisedCommand {
     ///
     /// # Errors
     /// Fails if the program cannot be run.
-    pub fn spawn(command: &mut Command) -> Result<SupervisedCommand, RealError> {
+    pub fn spawn(command: &mut Command) -> Result<SupervisedCommand, RealServerError> {
         // If this call fails, processes that leave the group are not cleaned up.
         #[cfg(target_os = "linux")]
         let _ = process::set_child_subreaper(Some(process::getpid()));
@@ -62,7 +62,7 @@ impl SupervisedCommand {
             wants_terminal: None,
             group: None,
             exit_code: None,
-            unrelated: children().into_iter().map(Pid::as_raw_pid).collect(),
+            unrelated_children: children().into_iter().map(Pid::as_raw_pid).collect(),
             termination: None,
             signalled: BTreeSet::new(),
             terminal: File::open("/dev/tty").ok(),
@@ -85,17 +85,17 @@ impl SupervisedCommand {
             Err(cause) => {
                 // There is no process for `drop` to wait for.
                 supervised.exit_code = Some(1);
-                Err(RealError::CannotRun { program: command.get_program().into(), cause })
+                Err(RealServerError::CannotRun { program: command.get_program().into(), cause })
             }
         }
     }
 
     /// Forwards a signal to the command and its descendants, and starts the grace period.
     pub fn terminate(&mut self, signal: Signal) {
-        self.end_within(signal, GRACE);
+        self.terminate_with_grace(signal, GRACE_PERIOD);
     }
 
-    fn end_within(&mut self, signal: Signal, grace: Duration) {
+    fn terminate_with_grace(&mut self, signal: Signal, grace: Duration) {
         if self.termination.is_none() {
             self.termination = Some((signal, Instant::now() + grace));
             self.signal_group(signal);
@@ -111,12 +111,12 @@ impl SupervisedCommand {
 
         // Once the command has exited, end the processes that it has left behind.
         if self.exit_code.is_some() {
-            self.end_within(Signal::TERM, LEFTOVER_GRACE);
+            self.terminate_with_grace(Signal::TERM, ORPHAN_GRACE_PERIOD);
         }
 
         // Nothing more is due until termination has been requested.
         let (signal, deadline) = self.termination?;
-        let alive = self.alive();
+        let alive = self.live_processes();
         if alive.is_empty() || Instant::now() >= deadline {
             self.kill();
             return Some(self.exit_code.unwrap_or(1));
@@ -136,7 +136,7 @@ impl SupervisedCommand {
 
     /// Kills the command and all its descendants.
     pub fn kill(&mut self) {
-        self.take_back_terminal();
+        self.reclaim_terminal();
         // Dropping the group kills its members.
         self.group = None;
 
@@ -145,7 +145,7 @@ impl SupervisedCommand {
         loop {
             self.reap();
             let mut has_killed_any = false;
-            for pid in self.alive() {
+            for pid in self.live_processes() {
                 let result = process::kill_process(pid, Signal::KILL);
                 has_killed_any |= result.is_ok();
             }
@@ -163,7 +163,7 @@ impl SupervisedCommand {
         // SIGCONT.
         if process::getsid(None).ok() != Some(process::getpgrp()) {
             self.signal_group(Signal::TSTP);
-            self.take_back_terminal();
+            self.reclaim_terminal();
             let _ = nix::sys::signal::raise(nix::sys::signal::SIGSTOP);
         }
         self.signal_group(Signal::CONT);
@@ -177,9 +177,10 @@ impl SupervisedCommand {
 
     /// Returns the command's process and its orphaned descendants. All of the command's other
     /// processes descend from these.
-    fn alive(&self) -> Vec<Pid> {
+    fn live_processes(&self) -> Vec<Pid> {
         let mut alive = children();
-        alive.retain(|pid| *pid != self.pid && !self.unrelated.contains(&pid.as_raw_pid()));
+        alive
+            .retain(|pid| *pid != self.pid && !self.unrelated_children.contains(&pid.as_raw_pid()));
         if self.exit_code.is_none() {
             alive.push(self.pid);
         }
@@ -198,7 +199,7 @@ impl SupervisedCommand {
                 // Only the command received the Ctrl-Z. Stop this process too, because the shell is
                 // waiting for it.
                 Some(Signal::TSTP) if self.has_terminal => {
-                    self.take_back_terminal();
+                    self.reclaim_terminal();
                     let _ = process::kill_current_process_group(Signal::TSTP);
                 }
                 None if pid == self.pid => self.exit_code = Some(shell_exit_code(status)),
@@ -223,7 +224,7 @@ impl SupervisedCommand {
         let _ = process::kill_process_group(group, Signal::CONT);
     }
 
-    fn take_back_terminal(&mut self) {
+    fn reclaim_terminal(&mut self) {
         if self.has_terminal
             && let Some(terminal) = &self.terminal
         {
@@ -242,7 +243,7 @@ impl Drop for SupervisedCommand {
 
 /// Returns the exit code that a shell would report for a process that has ended.
 fn shell_exit_code(status: WaitStatus) -> u8 {
-    let signal_code = status.terminating_signal().map(|signal| SIGNAL_BASE + signal);
+    let signal_code = status.terminating_signal().map(|signal| SIGNAL_EXIT_CODE_BASE + signal);
     let code = status.exit_status().or(signal_code);
     code.and_then(|code| code.try_into().ok()).unwrap_or(1)
 }

@@ -14,7 +14,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct RespClient {
     reader: BufReader<TcpStream>,
-    replies: ReplyDecoder,
+    decoder: ReplyDecoder,
 }
 
 impl RespClient {
@@ -24,14 +24,14 @@ impl RespClient {
     }
 
     /// Connects with a timeout, which also applies to every later read.
-    pub fn connect_within(address: SocketAddr, timeout: Duration) -> io::Result<RespClient> {
+    pub fn connect_with_timeout(address: SocketAddr, timeout: Duration) -> io::Result<RespClient> {
         RespClient::from_stream(TcpStream::connect_timeout(&address, timeout)?, timeout)
     }
 
     fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<RespClient> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
-        Ok(RespClient { reader: BufReader::new(stream), replies: ReplyDecoder::default() })
+        Ok(RespClient { reader: BufReader::new(stream), decoder: ReplyDecoder::default() })
     }
 
     /// Sends a command and waits for its reply.
@@ -54,8 +54,8 @@ impl RespClient {
     /// Fails if the connection is lost or the read times out.
     pub fn read_reply(&mut self) -> io::Result<Reply> {
         loop {
-            let reply = self.replies.take();
-            if let Some(reply) = reply.map_err(|bad| bad_data(&bad.to_string()))? {
+            let reply = self.decoder.take();
+            if let Some(reply) = reply.map_err(|bad| invalid_data(&bad.to_string()))? {
                 return Ok(reply);
             }
             let bytes = self.reader.fill_buf()?;
@@ -63,7 +63,7 @@ impl RespClient {
             if count == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            self.replies.push(bytes);
+            self.decoder.push(bytes);
             self.reader.consume(count);
         }
     }
@@ -79,18 +79,18 @@ impl RespClient {
             match line.trim_end().split_at_checked(1) {
                 None => {}
                 Some(("$", length)) => {
-                    let length = length.parse().map_err(|_| bad_data(&line))?;
+                    let length = length.parse().map_err(|_| invalid_data(&line))?;
                     let mut bytes = vec![0; length];
                     self.reader.read_exact(&mut bytes)?;
                     return Ok(Reply::Bulk(bytes));
                 }
                 Some(("-", error)) => return Ok(Reply::Error(error.to_owned())),
-                Some(_) => return Err(bad_data(&line)),
+                Some(_) => return Err(invalid_data(&line)),
             }
         }
     }
 }
 
-fn bad_data(what: &str) -> io::Error {
+fn invalid_data(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("invalid RESP data: {what}"))
 }

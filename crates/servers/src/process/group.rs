@@ -8,12 +8,12 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 
-use crate::process::RealError;
+use crate::process::RealServerError;
 
 /// The shell script that the guard process runs. It blocks until its stdin is closed, which happens
 /// when the parent process exits. It then removes the directory in `$1`, if any, and kills the
 /// whole group. The guard ignores signals that are intended for the other members of the group.
-const GUARD: &str = r#"trap '' HUP INT QUIT TERM TSTP; echo; read -r _; [ -z "$1" ] || rm -rf -- "$1"; kill -KILL 0"#;
+const GUARD_SCRIPT: &str = r#"trap '' HUP INT QUIT TERM TSTP; echo; read -r _; [ -z "$1" ] || rm -rf -- "$1"; kill -KILL 0"#;
 
 /// A process group that is killed on drop, or when this process exits for any reason.
 #[derive(Debug)]
@@ -24,16 +24,16 @@ pub(super) struct GuardedGroup {
 
 impl GuardedGroup {
     /// Starts a guard process that has no directory to remove.
-    pub(super) fn without_directory() -> Result<GuardedGroup, RealError> {
+    pub(super) fn without_directory() -> Result<GuardedGroup, RealServerError> {
         GuardedGroup::new(Path::new(""))
     }
 
     /// Starts the guard process, which removes `directory` if this process dies. An empty path
     /// disables the removal.
-    pub(super) fn new(directory: &Path) -> Result<GuardedGroup, RealError> {
-        let cannot_run = RealError::cannot_run(Path::new("sh"));
+    pub(super) fn new(directory: &Path) -> Result<GuardedGroup, RealServerError> {
+        let cannot_run = RealServerError::cannot_run(Path::new("sh"));
         let guard = Command::new("sh")
-            .args(["-c", GUARD, "guard"])
+            .args(["-c", GUARD_SCRIPT, "guard"])
             .arg(directory)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -85,7 +85,7 @@ pub(super) struct GuardedDirectory {
 
 #[cfg(target_os = "linux")]
 impl GuardedDirectory {
-    pub(super) fn new() -> Result<GuardedDirectory, RealError> {
+    pub(super) fn new() -> Result<GuardedDirectory, RealServerError> {
         let parent = std::env::temp_dir();
         let action = format!("create a directory in the temporary directory {}", parent.display());
 
@@ -95,11 +95,11 @@ impl GuardedDirectory {
             .rand_bytes(16)
             .disable_cleanup(true)
             .make_in(parent, |_| Ok(()))
-            .map_err(RealError::refused(&action))?;
+            .map_err(RealServerError::system_call(&action))?;
         let path = name.path().to_owned();
 
         let guard = GuardedGroup::new(&path)?;
-        std::fs::create_dir(&path).map_err(RealError::refused(action))?;
+        std::fs::create_dir(&path).map_err(RealServerError::system_call(action))?;
         Ok(GuardedDirectory { path, _guard: guard })
     }
 
@@ -137,18 +137,20 @@ impl ProcessGroup {
     ///
     /// # Errors
     /// Fails if the directory cannot be created or the guard cannot be started.
-    pub fn new(keep: Option<&Path>) -> Result<ProcessGroup, RealError> {
+    pub fn new(keep: Option<&Path>) -> Result<ProcessGroup, RealServerError> {
         let Some(kept) = keep else {
             let temporary = tempfile::Builder::new()
                 .prefix("sim-")
                 .tempdir()
-                .map_err(RealError::refused("create a temporary directory"))?;
+                .map_err(RealServerError::system_call("create a temporary directory"))?;
             let group = GuardedGroup::new(temporary.path())?;
             return Ok(ProcessGroup { group, directory: GroupDirectory::Temporary(temporary) });
         };
 
-        std::fs::create_dir_all(kept)
-            .map_err(RealError::refused(format!("create directory {}", kept.display())))?;
+        std::fs::create_dir_all(kept).map_err(RealServerError::system_call(format!(
+            "create directory {}",
+            kept.display()
+        )))?;
         let kept = std::path::absolute(kept).unwrap_or_else(|_| kept.to_owned());
         // With an empty path, the guard removes nothing.
         let group = GuardedGroup::without_directory()?;

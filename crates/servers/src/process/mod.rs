@@ -30,65 +30,65 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// An error while starting or controlling real servers.
 #[derive(Debug, thiserror::Error)]
-pub enum RealError {
+pub enum RealServerError {
     /// The program could not be executed.
     #[error("cannot run {}: {cause}", program.display())]
     CannotRun { program: PathBuf, cause: io::Error },
     /// The program is not a Redis or Valkey server.
-    #[error("{} is not a Redis or Valkey server{}", program.display(), quoted(says))]
-    NoServer {
+    #[error("{} is not a Redis or Valkey server{}", program.display(), quoted(version_output))]
+    NotAServer {
         program: PathBuf,
         /// The output of `--version`.
-        says: String,
+        version_output: String,
     },
     /// Not enough ports are free.
     #[error("cannot find {0} free ports between 11000 and 20999 with free bus ports (+10000)")]
     NoPorts(usize),
     /// A server exited during startup.
-    #[error("a server exited during startup; its last log lines were:\n{}", last.join("\n"))]
-    Died {
+    #[error("a server exited during startup; its last log lines were:\n{}", log_tail.join("\n"))]
+    ExitedAtStartup {
         /// The last lines of the server's log.
-        last: Vec<String>,
+        log_tail: Vec<String>,
     },
     /// A wait timed out.
-    #[error("timed out after {} s waiting for {what}", waited.as_secs())]
-    InVain { what: String, waited: Duration },
+    #[error("timed out after {} s waiting for {condition}", waited.as_secs())]
+    TimedOut { condition: String, waited: Duration },
     /// A system call failed.
-    #[error("cannot {what}: {cause}")]
-    Refused {
+    #[error("cannot {operation}: {cause}")]
+    SystemCall {
         /// The failed operation, as a verb phrase.
-        what: String,
+        operation: String,
         cause: io::Error,
     },
     /// The allowlist rejected input before it reached a process.
     #[error("{0}: {reason}", reason = .0.reason)]
     NotAllowed(#[from] allowlist::NotAllowed),
     /// The allowlist rejected a step at run time, after its placeholders were filled in.
-    #[error("`{step}`: {refusal}: {}", refusal.reason)]
+    #[error("`{step}`: {reason}: {}", reason.reason)]
     StepNotAllowed {
         /// The text of the step.
         step: String,
         /// The step's byte range in the scenario.
         span: std::ops::Range<usize>,
-        refusal: allowlist::NotAllowed,
+        reason: allowlist::NotAllowed,
     },
 }
 
-impl RealError {
+impl RealServerError {
     /// Returns a closure for `map_err` that adds the failed operation to an I/O error.
-    pub fn refused(what: impl Into<String>) -> impl FnOnce(io::Error) -> RealError {
-        let what = what.into();
-        move |cause| RealError::Refused { what, cause }
+    pub fn system_call(what: impl Into<String>) -> impl FnOnce(io::Error) -> RealServerError {
+        let operation = what.into();
+        move |cause| RealServerError::SystemCall { operation, cause }
     }
 
     /// Returns a closure for `map_err` that blames an I/O error on the attempt to run `program`.
-    fn cannot_run(program: &Path) -> impl Fn(io::Error) -> RealError + Copy {
-        move |cause| RealError::CannotRun { program: program.to_owned(), cause }
+    fn cannot_run(program: &Path) -> impl Fn(io::Error) -> RealServerError + Copy {
+        move |cause| RealServerError::CannotRun { program: program.to_owned(), cause }
     }
 }
 
 /// Returns a command that runs `program` in `directory`.
-fn command_in(directory: &Path, program: &Path) -> io::Result<Command> {
+fn command_in_directory(directory: &Path, program: &Path) -> io::Result<Command> {
     // A bare name is looked up in PATH. Other paths must not depend on the working directory.
     let is_bare_name = program.components().count() == 1;
     let path = if is_bare_name { program.to_owned() } else { std::path::absolute(program)? };

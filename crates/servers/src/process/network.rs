@@ -16,24 +16,24 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::process::RealError;
+use crate::process::RealServerError;
 use crate::process::ports::BUS_OFFSET;
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
 
 /// The initial TCP retransmission timeouts for data and for SYN packets.
-const DATA_RETRY: Duration = Duration::from_millis(200);
-const CONNECTION_RETRY: Duration = Duration::from_secs(1);
+const DATA_RETRY_TIMEOUT: Duration = Duration::from_millis(200);
+const CONNECT_RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The offset of the sender's client port in a cluster bus message header.
-const PORT_IN_MESSAGE: usize = 10;
+const SENDER_PORT_OFFSET: usize = 10;
 /// The position of the sender's node ID in a cluster bus message header.
-const ID_IN_MESSAGE: Range<usize> = 40..80;
+const SENDER_ID_POSITION: Range<usize> = 40..80;
 /// The REPLCONF option that precedes a replica's announced port.
 const REPLICA_PORT_MARKER: &[u8] = b"listening-port\r\n";
 /// The argument that precedes the importing node's ID during an atomic slot migration.
 const IMPORTER_ID_MARKER: &[u8] = b"NODE-ID\r\n";
 /// How many reads to inspect when identifying the sender on a new connection.
-const IDENTIFYING_READS: u32 = 4;
+const MAX_READS_TO_IDENTIFY: u32 = 4;
 /// The sentinel node number for a client, or for a sender that has not been identified yet.
 const CLIENT: u32 = u32::MAX;
 
@@ -51,7 +51,7 @@ struct SharedPaths {
     changed: Condvar,
     is_shut_down: AtomicBool,
     /// The port that each node announces.
-    announced: Vec<u16>,
+    announced_ports: Vec<u16>,
     /// Maps the node IDs seen in bus messages to node numbers.
     ids: Mutex<BTreeMap<Vec<u8>, u32>>,
 }
@@ -63,11 +63,11 @@ struct NodeProxy {
     announced: u16,
     real: u16,
     /// The listener threads, or `None` while the server is down.
-    listening: Option<Listening>,
+    listeners: Option<ProxyListeners>,
 }
 
 #[derive(Debug)]
-struct Listening {
+struct ProxyListeners {
     is_open: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -96,13 +96,13 @@ impl ProxyNetwork {
             paths: Mutex::new(Paths::new(node_count)),
             changed: Condvar::new(),
             is_shut_down: AtomicBool::new(false),
-            announced: ports.iter().map(|(announced, _)| *announced).collect(),
+            announced_ports: ports.iter().map(|(announced, _)| *announced).collect(),
             ids: Mutex::default(),
         };
 
         let mut proxies = Vec::new();
         for (number, &(announced, real)) in (0..).zip(ports) {
-            proxies.push(NodeProxy { node: NodeNo(number), announced, real, listening: None });
+            proxies.push(NodeProxy { node: NodeNo(number), announced, real, listeners: None });
         }
         ProxyNetwork { shared: Arc::new(shared), proxies }
     }
@@ -111,25 +111,25 @@ impl ProxyNetwork {
     ///
     /// # Errors
     /// Fails if one of the ports is in use by another process.
-    pub fn open(&mut self, node: NodeNo) -> Result<(), RealError> {
+    pub fn open(&mut self, node: NodeNo) -> Result<(), RealServerError> {
         let proxy = &mut self.proxies[node.index()];
-        if proxy.listening.is_some() {
+        if proxy.listeners.is_some() {
             return Ok(());
         }
 
         let is_open = Arc::new(AtomicBool::new(true));
-        let listening = proxy.listening.insert(Listening { is_open, threads: Vec::new() });
+        let listeners = proxy.listeners.insert(ProxyListeners { is_open, threads: Vec::new() });
         for (kind, offset) in [(PortKind::Clients, 0), (PortKind::Bus, BUS_OFFSET)] {
             let port = proxy.announced + offset;
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-                .map_err(RealError::refused(format!("listen on port {port}")))?;
+                .map_err(RealServerError::system_call(format!("listen on port {port}")))?;
 
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, proxy.real + offset));
             let target = ProxyTarget { node: proxy.node, address, kind };
             let shared = Arc::clone(&self.shared);
-            let is_open = Arc::clone(&listening.is_open);
+            let is_open = Arc::clone(&listeners.is_open);
             let acceptor = thread::spawn(move || accept_loop(&shared, &listener, &is_open, target));
-            listening.threads.push(acceptor);
+            listeners.threads.push(acceptor);
         }
         Ok(())
     }
@@ -137,7 +137,7 @@ impl ProxyNetwork {
     /// Stops listening for a node, so that new connections are refused.
     pub fn close(&mut self, node: NodeNo) {
         let proxy = &mut self.proxies[node.index()];
-        let Some(Listening { is_open, threads }) = proxy.listening.take() else { return };
+        let Some(ProxyListeners { is_open, threads }) = proxy.listeners.take() else { return };
         is_open.store(false, Ordering::Relaxed);
         for (offset, thread) in [0, BUS_OFFSET].into_iter().zip(threads) {
             // Connect once to wake the thread from `accept`, then join it. The kernel keeps
@@ -154,7 +154,7 @@ impl ProxyNetwork {
     }
 
     /// Modifies the paths and wakes any blocked connections.
-    pub fn change(&self, change: impl FnOnce(&mut Paths)) {
+    pub fn update_paths(&self, change: impl FnOnce(&mut Paths)) {
         change(&mut self.shared.lock());
         self.shared.changed.notify_all();
     }
@@ -179,7 +179,7 @@ impl SharedPaths {
     /// network shuts down.
     fn wait_for_delivery(&self, from: Site, to: Site) -> Option<()> {
         let sent = Instant::now();
-        self.wait_for_retry(DATA_RETRY, |paths| !paths.between(from, to).is_closed())?;
+        self.wait_for_retry(DATA_RETRY_TIMEOUT, |paths| !paths.between(from, to).is_closed())?;
         let delay = self.lock().between(from, to).delay;
         // The nanosecond part of the clock is random enough for jitter.
         let jitter = u64::from(sent.elapsed().subsec_nanos()) % (delay.high.0 - delay.low.0 + 1);
@@ -189,9 +189,9 @@ impl SharedPaths {
 
     /// Blocks until a connection attempt would succeed. Returns `None` if the peer disconnects
     /// first or the network shuts down.
-    fn establish(&self, incoming: &TcpStream, from: Site, to: Site) -> Option<()> {
+    fn wait_for_connect(&self, incoming: &TcpStream, from: Site, to: Site) -> Option<()> {
         // The TCP handshake needs both directions.
-        let waited = self.wait_for_retry(CONNECTION_RETRY, |paths| {
+        let waited = self.wait_for_retry(CONNECT_RETRY_TIMEOUT, |paths| {
             !paths.between(from, to).is_closed() && !paths.between(to, from).is_closed()
         })?;
         if !waited.is_zero() && is_peer_closed(incoming) {
@@ -242,7 +242,7 @@ impl SharedPaths {
     }
 
     fn node_at(&self, port: u16) -> Option<u32> {
-        let node = self.announced.iter().position(|&announced| announced == port)?;
+        let node = self.announced_ports.iter().position(|&announced| announced == port)?;
         u32::try_from(node).ok()
     }
 
@@ -251,7 +251,7 @@ impl SharedPaths {
     }
 
     /// Identifies the sending node from the first bytes of a connection, if possible.
-    fn sender(&self, bytes: &[u8], kind: PortKind) -> Option<u32> {
+    fn identify_sender(&self, bytes: &[u8], kind: PortKind) -> Option<u32> {
         match kind {
             PortKind::Bus => self.identify_bus_peer(bytes),
             PortKind::Clients => {
@@ -262,9 +262,9 @@ impl SharedPaths {
 
     /// Identifies the sender of a bus message by its port, and remembers its node ID.
     fn identify_bus_peer(&self, bytes: &[u8]) -> Option<u32> {
-        let port = bytes.get(PORT_IN_MESSAGE..PORT_IN_MESSAGE + 2)?;
+        let port = bytes.get(SENDER_PORT_OFFSET..SENDER_PORT_OFFSET + 2)?;
         let node = self.node_at(u16::from_be_bytes([port[0], port[1]]))?;
-        if let Some(id) = bytes.get(ID_IN_MESSAGE) {
+        if let Some(id) = bytes.get(SENDER_ID_POSITION) {
             self.ids().insert(id.to_vec(), node);
         }
         Some(node)
@@ -321,15 +321,15 @@ fn bridge(shared: &SharedPaths, incoming: &TcpStream, target: ProxyTarget) {
         scope.spawn(|| {
             let mut reads = 0;
             pump(incoming, &outgoing, |bytes| {
-                if reads < IDENTIFYING_READS {
+                if reads < MAX_READS_TO_IDENTIFY {
                     reads += 1;
-                    if let Some(node) = shared.sender(bytes, target.kind) {
+                    if let Some(node) = shared.identify_sender(bytes, target.kind) {
                         sender.store(node, Ordering::Relaxed);
                     }
                 }
                 // The first bytes also wait for the simulated TCP handshake.
                 if reads == 1 {
-                    shared.establish(incoming, site_of(&sender), server)?;
+                    shared.wait_for_connect(incoming, site_of(&sender), server)?;
                 }
                 shared.wait_for_delivery(site_of(&sender), server)
             });
@@ -419,16 +419,17 @@ mod tests {
         let id = [b'a'; 40];
         let command = [&b"*5\r\n$3\r\nCONF\r\n$7\r\nNODE-ID\r\n$40\r\n"[..], &id, b"\r\n"].concat();
         let mut message = [0; 80];
-        message[PORT_IN_MESSAGE..][..2].copy_from_slice(&7002_u16.to_be_bytes());
-        message[ID_IN_MESSAGE].copy_from_slice(&id);
+        message[SENDER_PORT_OFFSET..][..2].copy_from_slice(&7002_u16.to_be_bytes());
+        message[SENDER_ID_POSITION].copy_from_slice(&id);
         let inputs = [(&command[..], PortKind::Clients), (&message, PortKind::Bus)];
-        let senders = [0, 1, 0].map(|at| network.shared.sender(inputs[at].0, inputs[at].1));
+        let senders =
+            [0, 1, 0].map(|at| network.shared.identify_sender(inputs[at].0, inputs[at].1));
         assert_eq!(senders, [None, Some(1), Some(1)]);
     }
 
     #[test]
     fn data_sent_during_a_cut_arrives_after_healing() {
-        let ports = ports::free(4).unwrap();
+        let ports = ports::find_free(4).unwrap();
         let mut network = ProxyNetwork::new(&[(ports[0], ports[1]), (ports[2], ports[3])]);
         echo(ports[1] + BUS_OFFSET);
         network.open(NodeNo(0)).unwrap();
@@ -436,7 +437,7 @@ mod tests {
         stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
         // Build the start of a bus message from the second node.
         let mut message = [0; 12];
-        message[PORT_IN_MESSAGE..].copy_from_slice(&ports[2].to_be_bytes());
+        message[SENDER_PORT_OFFSET..].copy_from_slice(&ports[2].to_be_bytes());
         let mut answer = [0; 12];
         stream.write_all(&message).unwrap();
         stream.read_exact(&mut answer).unwrap();
@@ -444,10 +445,10 @@ mod tests {
 
         stream.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
         let [first, second] = [0, 1].map(|node| Site::Node(NodeNo(node)));
-        network.change(|paths| paths.change(second, first, |path| path.cut = true));
+        network.update_paths(|paths| paths.change(second, first, |path| path.cut = true));
         stream.write_all(&message).unwrap();
         assert!(stream.read_exact(&mut answer).is_err(), "the cut should block the reply");
-        network.change(Paths::heal);
+        network.update_paths(Paths::heal);
         stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
         stream.read_exact(&mut answer).unwrap();
 
@@ -461,14 +462,14 @@ mod tests {
         #[test]
         #[ignore = "wall clock"]
         fn connection_closed_during_a_cut_delivers_nothing() {
-            let ports = ports::free(4).unwrap();
+            let ports = ports::find_free(4).unwrap();
             let mut network = ProxyNetwork::new(&[(ports[0], ports[1]), (ports[2], ports[3])]);
             let server = TcpListener::bind((Ipv4Addr::LOCALHOST, ports[1] + BUS_OFFSET)).unwrap();
             network.open(NodeNo(0)).unwrap();
             let [first, second] = [0, 1].map(|node| Site::Node(NodeNo(node)));
-            network.change(|paths| paths.change(first, second, |path| path.cut = true));
+            network.update_paths(|paths| paths.change(first, second, |path| path.cut = true));
             let mut message = [0; 12];
-            message[PORT_IN_MESSAGE..].copy_from_slice(&ports[2].to_be_bytes());
+            message[SENDER_PORT_OFFSET..].copy_from_slice(&ports[2].to_be_bytes());
             for is_given_up in [true, false] {
                 let bus = (Ipv4Addr::LOCALHOST, ports[0] + BUS_OFFSET);
                 let mut stream = TcpStream::connect(bus).unwrap();
@@ -477,12 +478,12 @@ mod tests {
                 let (mut accepted, _) = server.accept().unwrap();
                 accepted.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
                 assert!(read(&mut accepted).is_err(), "the cut should block the message");
-                network.change(Paths::heal);
+                network.update_paths(Paths::heal);
                 assert!(read(&mut accepted).is_err(), "the first retry should take a second");
                 accepted.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
                 let count = read(&mut accepted).unwrap();
                 assert_eq!(count, if kept.is_some() { message.len() } else { 0 });
-                network.change(|paths| paths.change(first, second, |path| path.cut = true));
+                network.update_paths(|paths| paths.change(first, second, |path| path.cut = true));
             }
         }
     }

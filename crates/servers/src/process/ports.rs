@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use crate::process::RealError;
+use crate::process::RealServerError;
 
 /// The range of client ports. It is chosen so that the bus ports, which are 10000 higher, stay
 /// above it and below the usual ephemeral port range.
@@ -17,7 +17,7 @@ pub const BUS_OFFSET: u16 = 10_000;
 
 /// The number of ports tried so far. The search starts at an offset derived from the PID, so that
 /// concurrent processes rarely collide.
-static TAKEN: AtomicU16 = AtomicU16::new(0);
+static PORTS_TRIED: AtomicU16 = AtomicU16::new(0);
 
 /// The number of reservations that a process keeps. Each one takes a file descriptor.
 const RESERVATIONS_MAX: usize = 96;
@@ -29,7 +29,7 @@ static RESERVATIONS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
 ///
 /// # Errors
 /// Fails if there are not enough free ports.
-pub fn free(count: usize) -> Result<Vec<u16>, RealError> {
+pub fn find_free(count: usize) -> Result<Vec<u16>, RealServerError> {
     let mut found = Vec::new();
     for _ in 0..PORTS.len() {
         if found.len() == count {
@@ -39,14 +39,14 @@ pub fn free(count: usize) -> Result<Vec<u16>, RealError> {
             found.push(port);
         }
     }
-    if found.len() == count { Ok(found) } else { Err(RealError::NoPorts(count)) }
+    if found.len() == count { Ok(found) } else { Err(RealServerError::NoPorts(count)) }
 }
 
 /// Advances the search, and returns the next port to try.
 fn next_candidate() -> u16 {
     let port_count = PORTS.len() as u32;
     let start = std::process::id().wrapping_mul(97) % port_count;
-    let taken = u32::from(TAKEN.fetch_add(1, Ordering::Relaxed));
+    let taken = u32::from(PORTS_TRIED.fetch_add(1, Ordering::Relaxed));
     PORTS.start + ((start + taken) % port_count) as u16
 }
 
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn port_is_not_free_if_its_bus_port_is_bound() {
-        let [port] = free(1).unwrap()[..] else { panic!("expected exactly one port") };
+        let [port] = find_free(1).unwrap()[..] else { panic!("expected exactly one port") };
         let _server = TcpListener::bind((Ipv4Addr::LOCALHOST, port + BUS_OFFSET)).unwrap();
         assert!(!is_free(port));
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::process::{POLL_INTERVAL, RealError};
+use crate::process::{POLL_INTERVAL, RealServerError};
 use sim_store::rules::version::Release;
 
 /// How long to wait for `--version` before concluding that the program is not a server.
@@ -15,22 +15,22 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerProgram {
     pub path: PathBuf,
-    pub brand: Brand,
+    pub product: ServerProduct,
     /// The version number, such as `8.2.3`.
     pub version: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Brand {
+pub enum ServerProduct {
     Redis,
     Valkey,
 }
 
 impl fmt::Display for ServerProgram {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let brand = match self.brand {
-            Brand::Redis => "Redis",
-            Brand::Valkey => "Valkey",
+        let brand = match self.product {
+            ServerProduct::Redis => "Redis",
+            ServerProduct::Valkey => "Valkey",
         };
         write!(f, "{brand} {}", self.version)
     }
@@ -41,30 +41,36 @@ impl ServerProgram {
     ///
     /// # Errors
     /// Fails if the program cannot be run, or is neither Redis nor Valkey.
-    pub fn detect(path: &Path) -> Result<ServerProgram, RealError> {
+    pub fn detect(path: &Path) -> Result<ServerProgram, RealServerError> {
         ServerProgram::from_version_text(path, &version_text(path)?)
     }
 
     /// Identifies a server by the output of `--version`.
-    pub(super) fn from_version_text(path: &Path, output: &str) -> Result<ServerProgram, RealError> {
+    pub(super) fn from_version_text(
+        path: &Path,
+        output: &str,
+    ) -> Result<ServerProgram, RealServerError> {
         let first_line = output.lines().next().unwrap_or_default().trim();
-        let brand = if first_line.starts_with("Redis server") {
-            Some(Brand::Redis)
+        let product = if first_line.starts_with("Redis server") {
+            Some(ServerProduct::Redis)
         } else if first_line.starts_with("Valkey server") {
-            Some(Brand::Valkey)
+            Some(ServerProduct::Valkey)
         } else if first_line.starts_with("Server v=7.2.") {
             // Valkey 7.2 does not print its name.
-            Some(Brand::Valkey)
+            Some(ServerProduct::Valkey)
         } else {
             None
         };
         let version = first_line.split_whitespace().find_map(|word| word.strip_prefix("v="));
 
-        let Some((brand, version)) = brand.zip(version) else {
+        let Some((product, version)) = product.zip(version) else {
             let excerpt = first_line.chars().take(80).collect();
-            return Err(RealError::NoServer { program: path.to_owned(), says: excerpt });
+            return Err(RealServerError::NotAServer {
+                program: path.to_owned(),
+                version_output: excerpt,
+            });
         };
-        Ok(ServerProgram { path: path.to_owned(), brand, version: version.to_owned() })
+        Ok(ServerProgram { path: path.to_owned(), product, version: version.to_owned() })
     }
 
     /// Returns the program's release. Unstable builds call themselves 255.255.255, so a number that
@@ -76,9 +82,9 @@ impl ServerProgram {
         }
 
         let [major, minor, patch] = numbers;
-        match self.brand {
-            Brand::Redis => Release::Redis(major, minor, patch),
-            Brand::Valkey => Release::Valkey(major, minor, patch),
+        match self.product {
+            ServerProduct::Redis => Release::Redis(major, minor, patch),
+            ServerProduct::Valkey => Release::Valkey(major, minor, patch),
         }
     }
 
@@ -91,8 +97,8 @@ impl ServerProgram {
 }
 
 /// Returns the output of `--version`.
-fn version_text(path: &Path) -> Result<String, RealError> {
-    let cannot_run = RealError::cannot_run(path);
+fn version_text(path: &Path) -> Result<String, RealServerError> {
+    let cannot_run = RealServerError::cannot_run(path);
     let mut child = Command::new(path)
         .arg("--version")
         .stdin(Stdio::null())
@@ -107,7 +113,10 @@ fn version_text(path: &Path) -> Result<String, RealError> {
         if started.elapsed() > VERSION_TIMEOUT {
             let _ = child.kill();
             let _ = child.wait();
-            return Err(RealError::NoServer { program: path.to_owned(), says: String::new() });
+            return Err(RealServerError::NotAServer {
+                program: path.to_owned(),
+                version_output: String::new(),
+            });
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -130,8 +139,8 @@ mod tests {
     #[test]
     fn other_programs_are_rejected() {
         let error = ServerProgram::detect(Path::new("/bin/echo")).unwrap_err();
-        assert!(matches!(error, RealError::NoServer { .. }), "{error}");
+        assert!(matches!(error, RealServerError::NotAServer { .. }), "{error}");
         let error = ServerProgram::detect(Path::new("/no/such/redis-server")).unwrap_err();
-        assert!(matches!(error, RealError::CannotRun { .. }), "{error}");
+        assert!(matches!(error, RealServerError::CannotRun { .. }), "{error}");
     }
 }

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::process::client::RespClient;
 use crate::process::group::ProcessGroup;
-use crate::process::{POLL_INTERVAL, RealError, last_lines};
+use crate::process::{POLL_INTERVAL, RealServerError, last_lines};
 use sim_store::resp::args;
 
 /// The timeout for a server to start or to shut down cleanly.
@@ -21,9 +21,9 @@ pub(crate) const SERVER_TIMEOUT: Duration = Duration::from_secs(40);
 /// arrives during an allocation.
 pub(crate) const CRASH_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The number of log lines to show when a server exits unexpectedly.
-const LAST_LINES: usize = 6;
+const LOG_TAIL_LINES: usize = 6;
 /// The name of the log file in a server's directory.
-pub const LOG: &str = "redis.log";
+pub const LOG_FILE: &str = "redis.log";
 /// The file that captures stdout and stderr. The server prints errors there before it has opened
 /// its log.
 pub(super) const OUTPUT_FILE: &str = "printed.txt";
@@ -52,10 +52,11 @@ impl Server {
         port: u16,
         config: &str,
         settings: Vec<String>,
-    ) -> Result<Server, RealError> {
+    ) -> Result<Server, RealServerError> {
         let operation = format!("write to {}", directory.display());
-        fs::create_dir_all(&directory).map_err(RealError::refused(&operation))?;
-        fs::write(directory.join("redis.conf"), config).map_err(RealError::refused(&operation))?;
+        fs::create_dir_all(&directory).map_err(RealServerError::system_call(&operation))?;
+        fs::write(directory.join("redis.conf"), config)
+            .map_err(RealServerError::system_call(&operation))?;
 
         Ok(Server {
             program: program.to_owned(),
@@ -93,8 +94,8 @@ impl Server {
     ///
     /// # Errors
     /// Fails if the program cannot be run.
-    pub fn launch(&mut self, group: &ProcessGroup) -> Result<(), RealError> {
-        let cannot_run = RealError::cannot_run(&self.program);
+    pub fn launch(&mut self, group: &ProcessGroup) -> Result<(), RealServerError> {
+        let cannot_run = RealServerError::cannot_run(&self.program);
         let output = File::create(self.file(OUTPUT_FILE)).map_err(cannot_run)?;
 
         let mut command = Command::new(&self.program);
@@ -103,7 +104,7 @@ impl Server {
             .args(["--port", &self.port.to_string(), "--bind", "127.0.0.1"])
             .arg("--dir")
             .arg(&self.directory)
-            .args(["--logfile", LOG, "--daemonize", "no"])
+            .args(["--logfile", LOG_FILE, "--daemonize", "no"])
             .args(&self.settings)
             .env("TZ", "UTC")
             .stdin(Stdio::null())
@@ -120,15 +121,15 @@ impl Server {
     ///
     /// # Errors
     /// Fails if the process exits or the wait times out.
-    pub fn wait_until_ready(&mut self) -> Result<(), RealError> {
+    pub fn wait_until_ready(&mut self) -> Result<(), RealServerError> {
         let begin = Instant::now();
         while !self.is_ready() {
             if !self.is_running() {
-                return Err(RealError::Died { last: self.last_output() });
+                return Err(RealServerError::ExitedAtStartup { log_tail: self.last_output() });
             }
             if begin.elapsed() > SERVER_TIMEOUT {
-                let what = format!("the server on port {} to start", self.port);
-                return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
+                let condition = format!("the server on port {} to start", self.port);
+                return Err(RealServerError::TimedOut { condition, waited: SERVER_TIMEOUT });
             }
             thread::sleep(POLL_INTERVAL);
         }
@@ -137,7 +138,7 @@ impl Server {
 
     /// Returns true if the server replies to PING and has finished loading its dataset.
     pub(crate) fn is_ready(&self) -> bool {
-        let client = RespClient::connect_within(self.address(), Duration::from_secs(1));
+        let client = RespClient::connect_with_timeout(self.address(), Duration::from_secs(1));
         let reply = client.and_then(|mut client| client.call(&args(["PING"])));
         reply.is_ok_and(|reply| !reply.error().is_some_and(|error| error.starts_with("LOADING")))
     }
@@ -145,8 +146,8 @@ impl Server {
     /// Returns the last lines of the server's stdout and stderr, or of its log if both are empty.
     #[must_use]
     pub fn last_output(&self) -> Vec<String> {
-        let printed = last_lines(&self.file(OUTPUT_FILE), LAST_LINES);
-        let logged = last_lines(&self.file(LOG), LAST_LINES);
+        let printed = last_lines(&self.file(OUTPUT_FILE), LOG_TAIL_LINES);
+        let logged = last_lines(&self.file(LOG_FILE), LOG_TAIL_LINES);
         if printed.is_empty() { logged } else { printed }
     }
 
@@ -201,15 +202,15 @@ impl Server {
     ///
     /// # Errors
     /// Fails if the wait times out.
-    pub fn wait_until_ended(&mut self) -> Result<(), RealError> {
+    pub fn wait_for_exit(&mut self) -> Result<(), RealServerError> {
         let begin = Instant::now();
         while self.is_running() {
             if self.has_crashed.load(Ordering::Relaxed) && begin.elapsed() > CRASH_REPORT_TIMEOUT {
                 self.kill();
             }
             if begin.elapsed() > SERVER_TIMEOUT {
-                let what = format!("the server on port {} to exit", self.port);
-                return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
+                let condition = format!("the server on port {} to exit", self.port);
+                return Err(RealServerError::TimedOut { condition, waited: SERVER_TIMEOUT });
             }
             thread::sleep(POLL_INTERVAL);
         }

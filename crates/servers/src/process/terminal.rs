@@ -20,15 +20,15 @@ const END_OF_INPUT: &[u8] = &[4];
 #[derive(Debug)]
 pub struct TerminalProgram {
     child: Child,
-    keyboard: File,
-    screen: Collected,
+    input: File,
+    screen: OutputReader,
     /// The program's stdout, if it is redirected to a pipe.
-    piped: Option<Collected>,
+    piped_stdout: Option<OutputReader>,
 }
 
 /// Output collected by a background thread.
 #[derive(Debug)]
-struct Collected {
+struct OutputReader {
     bytes: Arc<Mutex<Vec<u8>>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -61,10 +61,10 @@ impl TerminalProgram {
         // Close our copies of the terminal, or the reader would never see EOF.
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
 
-        let keyboard = File::from(keyboard);
-        let screen = collect(keyboard.try_clone()?);
-        let piped = child.stdout.take().map(collect);
-        Ok(TerminalProgram { child, keyboard, screen, piped })
+        let input = File::from(keyboard);
+        let screen = collect(input.try_clone()?);
+        let piped_stdout = child.stdout.take().map(collect);
+        Ok(TerminalProgram { child, input, screen, piped_stdout })
     }
 
     /// Returns the terminal output so far, including echoed input.
@@ -77,8 +77,8 @@ impl TerminalProgram {
     ///
     /// # Errors
     /// Fails if the program has exited.
-    pub fn type_line(&mut self, line: &str) -> io::Result<()> {
-        self.keyboard.write_all(format!("{line}\n").as_bytes())
+    pub fn send_line(&mut self, line: &str) -> io::Result<()> {
+        self.input.write_all(format!("{line}\n").as_bytes())
     }
 
     /// Sends Ctrl-D.
@@ -86,7 +86,7 @@ impl TerminalProgram {
     /// # Errors
     /// Fails if the program has exited.
     pub fn end_input(&mut self) -> io::Result<()> {
-        self.keyboard.write_all(END_OF_INPUT)
+        self.input.write_all(END_OF_INPUT)
     }
 
     /// Returns the exit code, or `None` if the program is still running. Death by a signal is
@@ -106,7 +106,7 @@ impl TerminalProgram {
     pub fn into_output(mut self) -> (String, String) {
         let _ = self.child.wait();
         self.screen.finish();
-        let piped = self.piped.as_mut().map(|piped| {
+        let piped = self.piped_stdout.as_mut().map(|piped| {
             piped.finish();
             piped.text()
         });
@@ -146,7 +146,7 @@ fn open_child_side(master: &OwnedFd) -> io::Result<File> {
         .open(name.to_string_lossy().as_ref())
 }
 
-fn collect(mut stream: impl Read + Send + 'static) -> Collected {
+fn collect(mut stream: impl Read + Send + 'static) -> OutputReader {
     let bytes = Arc::new(Mutex::new(Vec::new()));
     let shared = Arc::clone(&bytes);
     let thread = thread::spawn(move || {
@@ -158,10 +158,10 @@ fn collect(mut stream: impl Read + Send + 'static) -> Collected {
             shared.extend(&buffer[..count]);
         }
     });
-    Collected { bytes, thread: Some(thread) }
+    OutputReader { bytes, thread: Some(thread) }
 }
 
-impl Collected {
+impl OutputReader {
     fn text(&self) -> String {
         let bytes = self.bytes.lock().unwrap_or_else(PoisonError::into_inner);
         String::from_utf8_lossy(&bytes).into_owned()

@@ -35,23 +35,23 @@ impl NodeSnapshot {
     }
 }
 
-pub(crate) fn test_key(slot: Slot) -> String {
+pub(crate) fn probe_key(slot: Slot) -> String {
     format!("trial:{{{}}}:dry-run", hash_tag(slot))
 }
 
 /// Returns a read and a write that change nothing, because the key does not exist.
-pub(crate) fn test_commands(key: &str) -> Vec<Args> {
+pub(crate) fn probe_commands(key: &str) -> Vec<Args> {
     vec![args(["ASKING"]), args(["GET", key]), args(["ASKING"]), args(["SET", key, "", "XX"])]
 }
 
-/// Interprets the replies to a batch that starts with [`test_commands`]. They end before the first
+/// Interprets the replies to a batch that starts with [`probe_commands`]. They end before the first
 /// command that the server holds.
-pub(crate) fn test_result(commands: &[Args], replies: &[Reply]) -> ObservedService {
-    let holds_writes = replies.len() < commands.len();
+pub(crate) fn parse_probe_replies(commands: &[Args], replies: &[Reply]) -> ObservedService {
+    let blocks_writes = replies.len() < commands.len();
     let get_reply = replies.get(1);
     let set_reply = replies.get(3);
-    match access(get_reply, set_reply, holds_writes) {
-        Ok(access) => ObservedService::Tested { access, holds_writes },
+    match access_from_replies(get_reply, set_reply, blocks_writes) {
+        Ok(access) => ObservedService::Probed { access, blocks_writes },
         Err(UnknownError) => ObservedService::Unknown,
     }
 }
@@ -59,12 +59,12 @@ pub(crate) fn test_result(commands: &[Args], replies: &[Reply]) -> ObservedServi
 /// An error, such as NOPERM, that does not show how other clients are treated.
 struct UnknownError;
 
-fn access(
+fn access_from_replies(
     read: Option<&Reply>,
     write: Option<&Reply>,
     holds_writes: bool,
 ) -> Result<Access, UnknownError> {
-    Ok(match (obstacle(read)?, obstacle(write)?) {
+    Ok(match (unavailable_cause(read)?, unavailable_cause(write)?) {
         (Some(to_reads), _) => Access::Down(to_reads),
         (None, None) if !holds_writes => Access::Served,
         (None, None | Some(UnavailableCause::Pause(_))) => {
@@ -74,7 +74,7 @@ fn access(
     })
 }
 
-fn obstacle(reply: Option<&Reply>) -> Result<Option<UnavailableCause>, UnknownError> {
+fn unavailable_cause(reply: Option<&Reply>) -> Result<Option<UnavailableCause>, UnknownError> {
     let Some(reply) = reply else { return Ok(Some(UnavailableCause::Pause(PauseReason::Unknown))) };
     let Some(error) = reply.error() else { return Ok(None) };
     Ok(Some(match error.split(' ').next().unwrap_or_default() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::process::allowlist::{Allowlist, CliInput, NotAllowed, is_set_by_the_run};
+use crate::process::allowlist::{Allowlist, CliInput, NotAllowed, is_host_specific_directive};
 use sim_engine::network::NodeNo;
 use sim_node::config::rewrite;
 use sim_runner::runner::interpreter::resolve;
@@ -19,7 +19,7 @@ use sim_store::shared_sort::SharedSort;
 const NODES_MAX: usize = 100;
 
 /// Rewrites a scenario's addresses to those of its real servers. By default, they are the same.
-pub(crate) trait Translation {
+pub(crate) trait AddressTranslation {
     fn translate_cli(&self, cli: &RedisCli) -> RedisCli {
         cli.clone()
     }
@@ -36,21 +36,27 @@ pub(crate) trait Translation {
 pub(super) struct Untranslated;
 
 #[cfg(target_os = "linux")]
-impl Translation for Untranslated {}
+impl AddressTranslation for Untranslated {}
 
 /// Returns the parts of a scenario that must not reach real processes.
-pub(crate) fn not_allowed(
+pub(crate) fn disallowed_input(
     plan: &Plan,
     allowlist: &Allowlist,
-    addresses: &dyn Translation,
+    addresses: &dyn AddressTranslation,
 ) -> Vec<Diagnostic> {
-    let mut run = DryRun { plan, addresses, allowlist, names: BTreeMap::new(), found: Vec::new() };
-    run.check_configs();
-    run.check_nodes_confs();
+    let mut check = AllowlistCheck {
+        plan,
+        addresses,
+        allowlist,
+        names: BTreeMap::new(),
+        diagnostics: Vec::new(),
+    };
+    check.check_configs();
+    check.check_nodes_confs();
     for planned in &plan.steps {
-        run.check_step(planned);
+        check.check_step(planned);
     }
-    run.found
+    check.diagnostics
 }
 
 pub(crate) fn too_many_nodes(plan: &Plan) -> Option<Diagnostic> {
@@ -61,7 +67,7 @@ pub(crate) fn too_many_nodes(plan: &Plan) -> Option<Diagnostic> {
     Some(Diagnostic::new(message, 0..0, format!("expected at most {NODES_MAX} nodes")))
 }
 
-pub(crate) fn refused(what: &str, span: ByteSpan, label: &str) -> Diagnostic {
+pub(crate) fn unsupported_error(what: &str, span: ByteSpan, label: &str) -> Diagnostic {
     Diagnostic::new(format!("`{what}` is not supported on real servers"), span, label)
 }
 
@@ -75,32 +81,32 @@ pub(crate) fn in_file_order(mut found: Vec<Diagnostic>) -> Vec<Diagnostic> {
 
 /// Converts a refusal into a diagnostic at `span`.
 #[must_use]
-pub fn refusal_at(refusal: NotAllowed, span: ByteSpan) -> Diagnostic {
+pub fn not_allowed_error(refusal: NotAllowed, span: ByteSpan) -> Diagnostic {
     Diagnostic::new(refusal.to_string(), span, refusal.reason)
 }
 
-struct DryRun<'a> {
+struct AllowlistCheck<'a> {
     plan: &'a Plan,
-    addresses: &'a dyn Translation,
+    addresses: &'a dyn AddressTranslation,
     allowlist: &'a Allowlist,
     /// The names that `let` has bound so far, with example values.
     names: BTreeMap<String, BoundValue>,
-    found: Vec<Diagnostic>,
+    diagnostics: Vec<Diagnostic>,
 }
 
-impl DryRun<'_> {
+impl AllowlistCheck<'_> {
     fn report(&mut self, verdict: Result<(), NotAllowed>, span: &ByteSpan) {
         if let Err(refusal) = verdict {
-            self.found.push(refusal_at(refusal, span.clone()));
+            self.diagnostics.push(not_allowed_error(refusal, span.clone()));
         }
     }
 
     fn check_configs(&mut self) {
         for node in &self.plan.nodes {
-            for line in node.config.lines.iter().filter(|line| !is_set_by_the_run(line)) {
-                if let Err(refusal) = self.allowlist.config_line(line) {
+            for line in node.config.lines.iter().filter(|line| !is_host_specific_directive(line)) {
+                if let Err(refusal) = self.allowlist.check_config_line(line) {
                     let span = self.origin_of(line, node.address.port()).unwrap_or(0..0);
-                    self.found.push(refusal_at(refusal, span));
+                    self.diagnostics.push(not_allowed_error(refusal, span));
                 }
             }
         }
@@ -121,14 +127,15 @@ impl DryRun<'_> {
     fn check_nodes_confs(&mut self) {
         for conf in &self.plan.nodes_confs {
             let text = self.addresses.translate_nodes_conf(&conf.value);
-            let verdict = text.lines().try_for_each(|line| self.allowlist.nodes_conf_line(line));
+            let verdict =
+                text.lines().try_for_each(|line| self.allowlist.check_nodes_conf_line(line));
             self.report(verdict, &conf.span);
         }
     }
 
     fn check_step(&mut self, planned: &PlannedStep) {
         let resolved =
-            if planned.has_runtime_placeholders { self.with_examples(planned) } else { None };
+            if planned.has_runtime_placeholders { self.substitute_examples(planned) } else { None };
         match &resolved.as_ref().unwrap_or(planned).step {
             Step::Command(Command::RedisCli(cli)) => self.check_redis_cli(cli, &planned.span),
             Step::Send(query)
@@ -142,7 +149,7 @@ impl DryRun<'_> {
 
     /// Replaces each `{name}` in a step and its input lines with an example value. The real value
     /// is checked when it is sent.
-    fn with_examples(&self, planned: &PlannedStep) -> Option<PlannedStep> {
+    fn substitute_examples(&self, planned: &PlannedStep) -> Option<PlannedStep> {
         let example_id = "0".repeat(40).parse().ok();
         let id_and_port = |node| (example_id, self.plan.roster.address(node).port());
         resolve(self.plan, planned, &self.names, &id_and_port).ok()
@@ -158,7 +165,7 @@ impl DryRun<'_> {
             self.addresses.translate_cli(cli)
         };
 
-        let input = match self.allowlist.cli_arguments(&cli.words) {
+        let input = match self.allowlist.check_cli_arguments(&cli.words) {
             Ok(input) => input,
             Err(refusal) => {
                 self.report(Err(refusal), span);
@@ -168,7 +175,7 @@ impl DryRun<'_> {
         };
 
         for typed in &cli.stdin {
-            self.report(self.allowlist.cli_input(input, &typed.text), &typed.span);
+            self.report(self.allowlist.check_cli_input(input, &typed.text), &typed.span);
         }
     }
 
@@ -179,12 +186,12 @@ impl DryRun<'_> {
         let is_unrestricted = has_fixed_name
             && first.first().is_some_and(|name| Allowlist::is_unrestricted(name.as_bytes()));
         if is_unrestricted || first == second {
-            return self.allowlist.command(&first);
+            return self.allowlist.check_command(&first);
         }
 
         // Check every repetition, because `{n}` could expand to a port number.
         for repetition in 0..query.times {
-            self.allowlist.command(&self.translated_command(query, repetition))?;
+            self.allowlist.check_command(&self.translated_command(query, repetition))?;
         }
         Ok(())
     }

@@ -9,12 +9,12 @@ pub struct DebuggerStop {
     pub node: NodeNo,
     pub at: Time,
     /// Called with the server's process ID when the wait begins.
-    pub announce: fn(u32),
+    pub on_stop: fn(u32),
 }
 
 /// The outcome of running a scenario again with the same seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Repetition {
+pub enum DeterminismCheck {
     Identical,
     /// The first turn that differs belongs to this node, at this scenario time.
     Differs(NodeNo, Time),

@@ -14,13 +14,13 @@ pub type ExtraClients<'a> = &'a mut dyn FnMut(&mut dyn ClientNetwork) -> Time;
 /// A transport whose clients can be anywhere in the network.
 pub trait ClientNetwork: Transport {
     /// Like [`Transport::connect`], for a client at `from`.
-    fn connect_at(&mut self, from: Site, to: SocketAddr) -> ClientNo;
+    fn connect_from(&mut self, from: Site, to: SocketAddr) -> ClientNo;
 
     fn current_paths(&self) -> Paths;
 }
 
 impl ClientNetwork for World {
-    fn connect_at(&mut self, from: Site, to: SocketAddr) -> ClientNo {
+    fn connect_from(&mut self, from: Site, to: SocketAddr) -> ClientNo {
         self.client_connect_at(from, to.ip(), to.port())
     }
 

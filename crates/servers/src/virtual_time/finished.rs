@@ -4,7 +4,7 @@ use std::path::Path;
 use std::{fmt, io};
 
 use crate::virtual_time::view::{NodeSource, RealView};
-use crate::virtual_time::{Trace, TurnRecording};
+use crate::virtual_time::{ServerTrace, TurnRecording};
 use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
@@ -19,10 +19,10 @@ use sim_store::time::Time;
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     #[error("real servers can only run on virtual time on Linux")]
-    Platform,
+    UnsupportedPlatform,
     /// Parts of the scenario are not supported or not allowed on real servers.
     #[error("{}", .0.first().map_or("", |first| &first.message))]
-    Refused(Vec<Diagnostic>),
+    Unsupported(Vec<Diagnostic>),
     #[cfg(all(feature = "servers", target_os = "linux"))]
     #[error(transparent)]
     Lockstep(#[from] crate::process::lockstep::LockstepError),
@@ -34,8 +34,8 @@ impl RunError {
     #[must_use]
     pub fn is_host_problem(&self) -> bool {
         match self {
-            RunError::Platform => true,
-            RunError::Refused(_) => false,
+            RunError::UnsupportedPlatform => true,
+            RunError::Unsupported(_) => false,
             #[cfg(all(feature = "servers", target_os = "linux"))]
             RunError::Lockstep(error) => error.is_host_problem(),
         }
@@ -43,13 +43,13 @@ impl RunError {
 }
 
 /// A finished run. Its servers stay alive, with their clocks stopped, until it is dropped.
-pub struct RealFinished {
+pub struct ServerRun {
     /// Of the counters, only the time, events (turns), connections and commands are filled in.
     pub summary: Summary,
     /// The time at which the script started.
-    pub began: Time,
+    pub started_at: Time,
     pub ended: Time,
-    pub trace: Trace,
+    pub trace: ServerTrace,
     /// The nodes that crashed although the scenario did not ask for it. The script continues after
     /// a crash, but the summary reports the first crash as the run's failure.
     pub crashed: Vec<NodeNo>,
@@ -60,12 +60,12 @@ pub struct RealFinished {
     /// The protocol decisions that were observed, for measuring coverage. Details may be missing.
     pub decisions: Vec<Notice>,
     /// How the script ended, regardless of any crashes.
-    pub script_ending: Ending,
+    pub script_outcome: Ending,
     pub recording: TurnRecording,
     pub(super) nodes: Box<dyn NodeSource>,
 }
 
-impl RealFinished {
+impl ServerRun {
     /// Returns the final state of the nodes.
     #[must_use]
     pub fn view(&self) -> impl ClusterView + '_ {
@@ -93,7 +93,7 @@ impl RealFinished {
     }
 }
 
-impl fmt::Debug for RealFinished {
+impl fmt::Debug for ServerRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RealFinished").field("summary", &self.summary).finish_non_exhaustive()
     }

@@ -1,6 +1,6 @@
 //! The redis.conf and nodes.conf with which real servers start.
 
-use crate::process::allowlist::is_set_by_the_run;
+use crate::process::allowlist::is_host_specific_directive;
 use sim_engine::world::{Setup, World};
 use sim_scenario::plan::{NodePlan, Plan};
 use sim_store::id::NodeId;
@@ -21,7 +21,7 @@ pub(crate) struct InitialFiles {
 impl InitialFiles {
     /// Generates the files of all nodes. A simulated cluster with the given setup provides the
     /// nodes.conf of a pre-formed cluster.
-    pub(crate) fn of(plan: &Plan, setup: Setup) -> Vec<InitialFiles> {
+    pub(crate) fn generate_all(plan: &Plan, setup: Setup) -> Vec<InitialFiles> {
         let world: World = World::new(setup);
         let mut files = Vec::new();
         for (node, planned) in plan.roster.all().zip(&plan.nodes) {
@@ -38,7 +38,7 @@ impl InitialFiles {
         for line in node.config.lines.iter() {
             let terminated = format!("{line}\n");
             scenario_config.push_str(&terminated);
-            if !is_set_by_the_run(line) {
+            if !is_host_specific_directive(line) {
                 config.push_str(&terminated);
             }
         }

@@ -5,7 +5,7 @@
 //! platforms, [`Servers`] cannot be created.
 //!
 //! *Architecture invariant:* querying a real node is visible to that node, so the queries depend
-//! only on the plan and the seed, never on the options or the sink. Tools read the [`Trace`]
+//! only on the plan and the seed, never on the options or the sink. Tools read the [`ServerTrace`]
 //! afterwards. One seed therefore gives the same run under every command. Only a run that may end
 //! early also inspects the replicas, once its cluster has settled.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
@@ -35,21 +35,23 @@ mod unavailable;
 #[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
 pub(crate) mod view;
 
-pub use debugging::{DebuggerStop, Repetition};
+pub use debugging::{DebuggerStop, DeterminismCheck};
 pub use extra_clients::{ClientNetwork, ExtraClients};
-pub use finished::{RealFinished, RunError};
+pub use finished::{RunError, ServerRun};
 #[cfg(all(feature = "servers", target_os = "linux"))]
-pub use run::{run_coarse, run_unchecked, run_with_clients};
+pub use run::{run_unchecked, run_with_clients, run_with_coarse_polling};
 pub use snapshot::NodeSnapshot;
-pub use sweep::{SweepError, sweep, tallied_sweep, unobservable};
-pub use trace::{ObservedService, Trace, TraceEvent};
+pub use sweep::{SweepError, sweep, sweep_counting_failures, unobservable_reason};
+pub use trace::{ObservedService, ServerTrace, ServerTraceEvent};
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
-pub use unavailable::{Servers, TurnRecording, preflight, run, run_variant, run_with_stop};
+pub use unavailable::{
+    Servers, TurnRecording, preflight, run, run_variant, run_with_debugger_stop,
+};
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
-pub use unavailable::{run_coarse, run_unchecked};
+pub use unavailable::{run_unchecked, run_with_coarse_polling};
 #[cfg(all(feature = "servers", target_os = "linux"))]
 pub use {
     preflight::preflight,
-    run::{TurnRecording, run, run_variant, run_with_stop},
+    run::{TurnRecording, run, run_variant, run_with_debugger_stop},
     servers::Servers,
 };

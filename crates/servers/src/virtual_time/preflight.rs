@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 
 use crate::process::allowlist::Allowlist;
-use crate::process::lockstep::unsupported;
+use crate::process::lockstep::unsupported_reason;
 use crate::process::ports::BUS_OFFSET;
 use crate::virtual_time::Servers;
 use crate::virtual_time::allowed::{
-    Untranslated, in_file_order, not_allowed, refused, too_many_nodes,
+    Untranslated, disallowed_input, in_file_order, too_many_nodes, unsupported_error,
 };
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;
@@ -24,11 +24,11 @@ pub fn preflight(plan: &Plan, servers: &Servers) -> Result<(), Vec<Diagnostic>> 
     if let Some(error) = too_many_nodes(plan) {
         errors.push(error);
     } else {
-        errors.extend(not_allowed(plan, &Allowlist::new(addresses(plan)), &Untranslated));
+        errors.extend(disallowed_input(plan, &Allowlist::new(addresses(plan)), &Untranslated));
         for node in &plan.nodes {
             errors.extend(missing_program(plan, node, servers));
             errors.extend(unsupported_address(plan, node));
-            errors.extend(foreign_announcements(plan, node));
+            errors.extend(check_announce_directives(plan, node));
         }
     }
 
@@ -40,7 +40,7 @@ pub fn preflight(plan: &Plan, servers: &Servers) -> Result<(), Vec<Diagnostic>> 
             "recording" => "a recorded session can only be replayed on simulated nodes",
             _ => "this key changes the model; to change a real server, patch its source",
         };
-        errors.push(refused(key.value, key.span.clone(), label));
+        errors.push(unsupported_error(key.value, key.span.clone(), label));
     }
 
     if errors.is_empty() { Ok(()) } else { Err(in_file_order(errors)) }
@@ -55,12 +55,12 @@ pub(super) fn addresses(plan: &Plan) -> impl Iterator<Item = SocketAddr> {
 /// Returns an error if a node selects a program that is not on the command line.
 fn missing_program(plan: &Plan, node: &NodePlan, servers: &Servers) -> Option<Diagnostic> {
     let choice = node.server.as_ref()?;
-    if servers.chosen(plan, node).is_some() {
+    if servers.selected_program(plan, node).is_some() {
         return None;
     }
 
     Some(match &choice.value {
-        ServerChoice::Version(_) => no_program_of(plan.server_version(node)?, &choice.span),
+        ServerChoice::Version(_) => no_matching_program(plan.server_version(node)?, &choice.span),
         ServerChoice::Label(label) => {
             let message = format!("no program has the label `{label}`");
             Diagnostic::new(message, choice.span.clone(), "not on the command line")
@@ -80,7 +80,7 @@ fn unsupported_address(plan: &Plan, node: &NodePlan) -> Option<Diagnostic> {
 
 /// Returns an error for each directive that gives a node another IP or port. The run drops these
 /// directives, which is only harmless if they state the node's actual address.
-fn foreign_announcements(plan: &Plan, node: &NodePlan) -> Vec<Diagnostic> {
+fn check_announce_directives(plan: &Plan, node: &NodePlan) -> Vec<Diagnostic> {
     let port = node.address.port();
     let bus_port = port.saturating_add(BUS_OFFSET);
 
@@ -99,7 +99,11 @@ fn foreign_announcements(plan: &Plan, node: &NodePlan) -> Vec<Diagnostic> {
         if !is_unset && value != actual {
             let whole_file = 0..0;
             let span = directive_span(plan, name).unwrap_or(whole_file);
-            errors.push(refused(name, span, "a real server uses and announces its own address"));
+            errors.push(unsupported_error(
+                name,
+                span,
+                "a real server uses and announces its own address",
+            ));
         }
     }
     errors
@@ -111,7 +115,7 @@ fn directive_span(plan: &Plan, name: &str) -> Option<ByteSpan> {
     Some(directive.name.span.clone())
 }
 
-fn no_program_of(name: &str, span: &ByteSpan) -> Diagnostic {
+fn no_matching_program(name: &str, span: &ByteSpan) -> Diagnostic {
     let message = format!("no program matches the version `{name}`");
     Diagnostic::new(message, span.clone(), "no `--server` has this version")
         .hint(format!("add `--server {name}=PATH`"))
@@ -123,26 +127,28 @@ fn unsupported_step(planned: &PlannedStep, servers: &Servers) -> Option<Diagnost
     let span = planned.span.clone();
 
     match &planned.step {
-        Step::Upgrade(..) => match servers.of_upgrade(planned) {
+        Step::Upgrade(..) => match servers.for_upgrade(planned) {
             Some(_) => None,
-            None => Some(no_program_of(planned.upgrade_version()?, &span)),
+            None => Some(no_matching_program(planned.upgrade_version()?, &span)),
         },
-        Step::Pods(pods) if pods.options.loading.0 > 0 => {
-            Some(refused("loading", span, "a real server's loading time depends on its data"))
-        }
+        Step::Pods(pods) if pods.options.loading.0 > 0 => Some(unsupported_error(
+            "loading",
+            span,
+            "a real server's loading time depends on its data",
+        )),
         Step::Pods(pods) if pods.options.rewrites_addresses || !pods.options.keeps_data => {
             let reason = "a real server's nodes.conf cannot be edited or kept separately";
-            Some(refused(text, span, reason))
+            Some(unsupported_error(text, span, reason))
         }
         Step::RestartAt(node, to) => {
-            let reason = unsupported(&Fault::Move(*node, *to))?;
-            Some(refused(text, span, reason))
+            let reason = unsupported_reason(&Fault::Move(*node, *to))?;
+            Some(unsupported_error(text, span, reason))
         }
         step => {
-            let reason = step.faults().iter().find_map(unsupported)?;
+            let reason = step.faults().iter().find_map(unsupported_reason)?;
             // Quote the whole step, because the verb alone may be supported, as `power-off` is
             // without a crash point.
-            Some(refused(text, span, reason))
+            Some(unsupported_error(text, span, reason))
         }
     }
 }

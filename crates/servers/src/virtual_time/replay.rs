@@ -1,11 +1,11 @@
-//! Replays a [`Trace`] to the consumers of simulated runs, so that measures, timelines and pages
+//! Replays a [`ServerTrace`] to the consumers of simulated runs, so that measures, timelines and pages
 //! are defined once for real and simulated nodes.
 
 use std::collections::BTreeSet;
 use std::ops::DerefMut;
 
 use crate::virtual_time::events::{self, BUG_REPORT_START, EventSink};
-use crate::virtual_time::{Trace, TraceEvent};
+use crate::virtual_time::{ServerTrace, ServerTraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::message::LinkKind;
 use sim_engine::world::observe::{
@@ -18,33 +18,33 @@ use sim_scenario::plan::Plan;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Span, Time, Wall};
 
-impl Trace {
+impl ServerTrace {
     /// Sends `observer` the [records](sim_engine::world::observe) of faults, commands and notices.
     pub fn replay(&self, plan: &Plan, observer: &mut dyn Observer) {
-        events::read(plan, self, ObserverRecords::new(plan, observer));
+        events::derive_events(plan, self, ObserverSink::new(plan, observer));
     }
 
     /// Adds the events of the run to a story.
     pub fn add_to(&self, plan: &Plan, trace: &mut ObservedTrace<'_>) {
         trace.data = self.data_record();
-        events::read(plan, self, StoryEvents { story: trace, is_in_script: false });
+        events::derive_events(plan, self, TraceSink { trace, is_in_script: false });
     }
 }
 
 /// Converts events into the records of an observer, which `O` owns or borrows.
-pub(super) struct ObserverRecords<O> {
+pub(super) struct ObserverSink<O> {
     pub(super) observer: O,
-    wants: Subscription,
+    subscription: Subscription,
     start: Wall,
     now: Time,
     /// The nodes that have crashed since they last started.
     crashed: BTreeSet<NodeNo>,
 }
 
-impl<O: DerefMut<Target: Observer>> ObserverRecords<O> {
+impl<O: DerefMut<Target: Observer>> ObserverSink<O> {
     pub(super) fn new(plan: &Plan, observer: O) -> Self {
-        ObserverRecords {
-            wants: observer.subscription(),
+        ObserverSink {
+            subscription: observer.subscription(),
             observer,
             start: plan.header.start,
             now: Time::ZERO,
@@ -65,7 +65,7 @@ impl<O: DerefMut<Target: Observer>> ObserverRecords<O> {
             _ => {}
         }
 
-        if self.wants.covers(&payload) {
+        if self.subscription.covers(&payload) {
             let record = WorldRecord {
                 at: self.now,
                 wall: self.start + Span(self.now.0),
@@ -78,17 +78,17 @@ impl<O: DerefMut<Target: Observer>> ObserverRecords<O> {
     }
 }
 
-impl<O: DerefMut<Target: Observer>> EventSink for ObserverRecords<O> {
-    fn begin(&mut self, at: Time, event: &TraceEvent, ids: &Ids) {
+impl<O: DerefMut<Target: Observer>> EventSink for ObserverSink<O> {
+    fn begin(&mut self, at: Time, event: &ServerTraceEvent, ids: &Ids) {
         self.now = at;
         let what = match *event {
-            TraceEvent::Command(node, ref args) => {
+            ServerTraceEvent::Command(node, ref args) => {
                 RecordPayload::Command { node, client: LinkId(0), kind: LinkKind::Call, args }
             }
             // A measurement starts when the crash does. The exit follows the bug report, and it is
             // not traced on the wall clock.
-            TraceEvent::Fault(Fault::Crash(node)) => RecordPayload::Crashed { node },
-            TraceEvent::Log(node, ref line) if line.contains(BUG_REPORT_START) => {
+            ServerTraceEvent::Fault(Fault::Crash(node)) => RecordPayload::Crashed { node },
+            ServerTraceEvent::Log(node, ref line) if line.contains(BUG_REPORT_START) => {
                 RecordPayload::Crashed { node }
             }
             _ => return,
@@ -96,7 +96,7 @@ impl<O: DerefMut<Target: Observer>> EventSink for ObserverRecords<O> {
         self.record(what, ids);
     }
 
-    fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids) {
+    fn update_service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids) {
         self.record(RecordPayload::Service(node, update), ids);
     }
 
@@ -107,19 +107,19 @@ impl<O: DerefMut<Target: Observer>> EventSink for ObserverRecords<O> {
     }
 }
 
-struct StoryEvents<'s, 'p> {
-    story: &'s mut ObservedTrace<'p>,
+struct TraceSink<'s, 'p> {
+    trace: &'s mut ObservedTrace<'p>,
     is_in_script: bool,
 }
 
-impl EventSink for StoryEvents<'_, '_> {
-    fn begin(&mut self, at: Time, event: &TraceEvent, _: &Ids) {
-        self.is_in_script |= matches!(event, TraceEvent::Step(_));
-        self.story.begin_event(at, matches!(event, TraceEvent::Command(..)));
+impl EventSink for TraceSink<'_, '_> {
+    fn begin(&mut self, at: Time, event: &ServerTraceEvent, _: &Ids) {
+        self.is_in_script |= matches!(event, ServerTraceEvent::Step(_));
+        self.trace.begin_event(at, matches!(event, ServerTraceEvent::Command(..)));
     }
 
-    fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, _: &Ids) {
-        self.story.push_service_change(node, update);
+    fn update_service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, _: &Ids) {
+        self.trace.push_service_change(node, update);
     }
 
     fn push(&mut self, kind: EventKind, is_initial_state: bool, ids: &Ids) {
@@ -144,7 +144,7 @@ impl EventSink for StoryEvents<'_, '_> {
             )
         );
         if !is_only_for_checker {
-            self.story.push(kind, is_initial_state, ids);
+            self.trace.push(kind, is_initial_state, ids);
         }
     }
 }

@@ -73,7 +73,7 @@ impl Servers {
     #[must_use]
     pub fn title(&self, plan: &Plan) -> String {
         let mut titles: Vec<String> = Vec::new();
-        for title in plan.nodes.iter().map(|node| self.of_node(plan, node).server().to_string()) {
+        for title in plan.nodes.iter().map(|node| self.for_node(plan, node).server().to_string()) {
             if !titles.contains(&title) {
                 titles.push(title);
             }
@@ -86,7 +86,7 @@ impl Servers {
     #[must_use]
     pub fn builds(&self, plan: &Plan) -> String {
         let mut builds: Vec<String> = Vec::new();
-        for program in self.used(plan) {
+        for program in self.used_programs(plan) {
             let mut words = program.version_line().split_whitespace();
             let build = match words.find_map(|word| word.strip_prefix("build=")) {
                 Some(id) => format!("{} (build {id})", program.server()),
@@ -102,7 +102,7 @@ impl Servers {
     /// Returns the labels of the programs that no node or `upgrade` step selects.
     #[must_use]
     pub fn unused_labels(&self, plan: &Plan) -> Vec<&str> {
-        let used = self.used(plan);
+        let used = self.used_programs(plan);
         let is_used = |program| used.iter().any(|other| std::ptr::eq(*other, program));
         let unused = self.labelled.iter().filter(|(_, program)| !is_used(program));
         unused.map(|(label, _)| label.as_str()).collect()
@@ -114,15 +114,15 @@ impl Servers {
     pub fn substitutions(&self, plan: &Plan) -> Vec<String> {
         let mut notes = Vec::new();
         for name in plan.server_versions() {
-            let Some(program) = self.of_version(name) else { continue };
+            let Some(program) = self.for_version(name) else { continue };
             let note = format!("version `{name}` runs on {}", program.server());
-            if !denotes(name, release(program)) && !notes.contains(&note) {
+            if !matches_release(name, release(program)) && !notes.contains(&note) {
                 notes.push(note);
             }
         }
 
-        let mut upgrades = plan.steps.iter().filter_map(|planned| self.of_upgrade(planned));
-        if let Some(program) = upgrades.find(|program| program.protects_bus()) {
+        let mut upgrades = plan.steps.iter().filter_map(|planned| self.for_upgrade(planned));
+        if let Some(program) = upgrades.find(|program| program.has_bus_protection()) {
             notes.push(format!(
                 "{} does not start a cluster node without TLS unless `{}` is `no`. The run sets \
                  that for nodes whose configuration lacks the directive",
@@ -134,39 +134,39 @@ impl Servers {
     }
 
     /// Returns the program of each node and of each `upgrade` step.
-    fn used(&self, plan: &Plan) -> Vec<&ProbedProgram> {
-        let upgrades = plan.steps.iter().filter_map(|planned| self.of_upgrade(planned));
-        plan.nodes.iter().map(|node| self.of_node(plan, node)).chain(upgrades).collect()
+    fn used_programs(&self, plan: &Plan) -> Vec<&ProbedProgram> {
+        let upgrades = plan.steps.iter().filter_map(|planned| self.for_upgrade(planned));
+        plan.nodes.iter().map(|node| self.for_node(plan, node)).chain(upgrades).collect()
     }
 
     /// Returns a node's initial program. Preflight has rejected choices that match no program.
-    pub(super) fn of_node(&self, plan: &Plan, node: &NodePlan) -> &ProbedProgram {
-        self.chosen(plan, node).unwrap_or(&self.default)
+    pub(super) fn for_node(&self, plan: &Plan, node: &NodePlan) -> &ProbedProgram {
+        self.selected_program(plan, node).unwrap_or(&self.default)
     }
 
     /// Returns the program that a node selects with its `server` or `version` key.
-    pub(super) fn chosen(&self, plan: &Plan, node: &NodePlan) -> Option<&ProbedProgram> {
+    pub(super) fn selected_program(&self, plan: &Plan, node: &NodePlan) -> Option<&ProbedProgram> {
         match &node.server.as_ref()?.value {
-            ServerChoice::Label(label) => self.with_label(label),
-            ServerChoice::Version(_) => self.of_version(plan.server_version(node)?),
+            ServerChoice::Label(label) => self.find_by_label(label),
+            ServerChoice::Version(_) => self.for_version(plan.server_version(node)?),
         }
     }
 
     /// Returns the program that a step selects, if it is an `upgrade`.
-    pub(super) fn of_upgrade(&self, step: &PlannedStep) -> Option<&ProbedProgram> {
-        self.of_version(step.upgrade_version()?)
+    pub(super) fn for_upgrade(&self, step: &PlannedStep) -> Option<&ProbedProgram> {
+        self.for_version(step.upgrade_version()?)
     }
 
     /// Returns the program for a version, as a scenario spells it. A label with the same text
     /// comes first, then the same release, and then the same series.
-    fn of_version(&self, name: &str) -> Option<&ProbedProgram> {
-        if let Some(program) = self.with_label(name) {
+    fn for_version(&self, name: &str) -> Option<&ProbedProgram> {
+        if let Some(program) = self.find_by_label(name) {
             return Some(program);
         }
 
         let wanted: Release = name.parse().ok()?;
-        self.with_release(|other| other == wanted)
-            .or_else(|| self.with_release(|other| other.is_in_series_of(wanted)))
+        self.find_by_release(|other| other == wanted)
+            .or_else(|| self.find_by_release(|other| other.is_in_series_of(wanted)))
             .or_else(|| {
                 // A development build has no series of its own, so it counts as its nearest model.
                 let (_, model) = nearest_model(&self.default);
@@ -175,7 +175,7 @@ impl Servers {
     }
 
     /// Returns the first program whose label is a wanted release, or else the first that is one.
-    fn with_release(&self, is_wanted: impl Fn(Release) -> bool) -> Option<&ProbedProgram> {
+    fn find_by_release(&self, is_wanted: impl Fn(Release) -> bool) -> Option<&ProbedProgram> {
         for (label, program) in &self.labelled {
             if label.parse().is_ok_and(&is_wanted) {
                 return Some(program);
@@ -186,13 +186,13 @@ impl Servers {
         std::iter::once(&self.default).chain(labelled).find(|program| is_wanted(release(program)))
     }
 
-    fn with_label(&self, wanted: &str) -> Option<&ProbedProgram> {
+    fn find_by_label(&self, wanted: &str) -> Option<&ProbedProgram> {
         self.labelled.iter().find(|(label, _)| label == wanted).map(|(_, program)| program)
     }
 }
 
 /// Returns true if `name` is this release, or its series without a patch number.
-fn denotes(name: &str, release: Release) -> bool {
+fn matches_release(name: &str, release: Release) -> bool {
     let Ok(named) = name.parse::<Release>() else { return false };
     if Release::has_patch_number(name) { named == release } else { named.is_in_series_of(release) }
 }

@@ -1,4 +1,4 @@
-//! Sweeps on real servers. The measures are computed from each run's [`Trace`](super::Trace).
+//! Sweeps on real servers. The measures are computed from each run's [`ServerTrace`](super::ServerTrace).
 
 use std::num::NonZeroUsize;
 
@@ -22,12 +22,12 @@ pub enum SweepError {
     #[error("seed {}: {error}", seed.0)]
     Run { seed: Seed, error: RunError },
     #[error(transparent)]
-    Threads(#[from] NoThreads),
+    ThreadPool(#[from] NoThreads),
 }
 
 /// Returns the reason why a measure cannot be taken on real servers, or `None` if it can.
 #[must_use]
-pub fn unobservable(measure: &Measure, plan: &Plan) -> Option<&'static str> {
+pub fn unobservable_reason(measure: &Measure, plan: &Plan) -> Option<&'static str> {
     match &measure.quantity {
         Quantity::Count(Count::Total(Total::Packets | Total::Bytes)) => {
             Some("the bus traffic of real servers is not counted")
@@ -50,7 +50,7 @@ pub fn unobservable(measure: &Measure, plan: &Plan) -> Option<&'static str> {
     }
 }
 
-/// Like [`Sweep::run_while`], but on real servers. Check the measures with [`unobservable`] first.
+/// Like [`Sweep::run_while`], but on real servers. Check the measures with [`unobservable_reason`] first.
 ///
 /// # Errors
 /// Returns the error of the lowest seed that cannot be run.
@@ -61,14 +61,14 @@ pub fn sweep(
     token: &CancellationToken,
     done: &(dyn Fn() + Sync),
 ) -> Result<Results, SweepError> {
-    tallied_sweep(sweep, servers, threads, token, done, &FailedStepStats::default())
+    sweep_counting_failures(sweep, servers, threads, token, done, &FailedStepStats::default())
 }
 
 /// Like [`sweep`], and adds the failed steps of each run to `stats`.
 ///
 /// # Errors
 /// Fails like [`sweep`].
-pub fn tallied_sweep(
+pub fn sweep_counting_failures(
     sweep: &Sweep<'_>,
     servers: &Servers,
     threads: NonZeroUsize,

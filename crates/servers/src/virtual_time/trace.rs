@@ -15,12 +15,12 @@ use sim_store::time::{Span, Time};
 /// Everything that was observed during a run, in time order. It includes the cluster's startup,
 /// which precedes the script.
 #[derive(Debug, Clone, Default)]
-pub struct Trace {
-    pub events: Vec<(Time, TraceEvent)>,
+pub struct ServerTrace {
+    pub events: Vec<(Time, ServerTraceEvent)>,
 }
 
 #[derive(Debug, Clone)]
-pub enum TraceEvent {
+pub enum ServerTraceEvent {
     /// The script reached the step with this index. The step may still wait for its `at` time.
     Step(usize),
     /// A fault was applied, by a step, a timer or a pattern. Every process begins with a
@@ -47,19 +47,19 @@ pub enum TraceEvent {
     /// A node replies again after it was blocked for this long, for example in MIGRATE.
     Stalled(NodeNo, Span),
     /// A workload was stopped and audited.
-    Workload(Box<WorkloadOutcome>),
+    WorkloadAudited(Box<WorkloadOutcome>),
     /// A node's treatment of clients has changed. This is only observed on virtual time.
-    Service(NodeNo, ObservedService),
+    ServiceChanged(NodeNo, ObservedService),
     /// The keys were read back after the run.
-    Data(Box<DataRecord>),
+    KeysReadBack(Box<DataRecord>),
 }
 
-impl Trace {
+impl ServerTrace {
     /// Returns the record of data, which is unobserved unless the keys were read back.
     #[must_use]
     pub fn data_record(&self) -> DataRecord {
         let found = self.events.iter().rev().find_map(|(_, event)| match event {
-            TraceEvent::Data(record) => Some(DataRecord::clone(record)),
+            ServerTraceEvent::KeysReadBack(record) => Some(DataRecord::clone(record)),
             _ => None,
         });
         found.unwrap_or_default()
@@ -71,9 +71,9 @@ impl Trace {
 #[non_exhaustive]
 pub enum ObservedService {
     /// The result of a GET and a SET, without the reason for a pause or for CLUSTERDOWN.
-    Tested {
+    Probed {
         access: Access,
-        holds_writes: bool,
+        blocks_writes: bool,
     },
     /// The process has never owned or imported a slot, so there is nothing to test.
     Redirects,
@@ -84,25 +84,25 @@ pub enum ObservedService {
     Unblocked,
 }
 
-impl TraceEvent {
+impl ServerTraceEvent {
     /// Returns the node that an observation is about. Faults and steps have none.
     #[must_use]
     pub fn node(&self) -> Option<NodeNo> {
         match *self {
-            TraceEvent::Snapshot(node, _)
-            | TraceEvent::SnapshotText { node, .. }
-            | TraceEvent::Log(node, _)
-            | TraceEvent::Exit(node, _)
-            | TraceEvent::Command(node, _)
-            | TraceEvent::Executed(node, _)
-            | TraceEvent::MasterLink { node, .. }
-            | TraceEvent::Service(node, _)
-            | TraceEvent::Loaded(node)
-            | TraceEvent::Stalled(node, _) => Some(node),
-            TraceEvent::Step(_)
-            | TraceEvent::Fault(_)
-            | TraceEvent::Workload(_)
-            | TraceEvent::Data(_) => None,
+            ServerTraceEvent::Snapshot(node, _)
+            | ServerTraceEvent::SnapshotText { node, .. }
+            | ServerTraceEvent::Log(node, _)
+            | ServerTraceEvent::Exit(node, _)
+            | ServerTraceEvent::Command(node, _)
+            | ServerTraceEvent::Executed(node, _)
+            | ServerTraceEvent::MasterLink { node, .. }
+            | ServerTraceEvent::ServiceChanged(node, _)
+            | ServerTraceEvent::Loaded(node)
+            | ServerTraceEvent::Stalled(node, _) => Some(node),
+            ServerTraceEvent::Step(_)
+            | ServerTraceEvent::Fault(_)
+            | ServerTraceEvent::WorkloadAudited(_)
+            | ServerTraceEvent::KeysReadBack(_) => None,
         }
     }
 }

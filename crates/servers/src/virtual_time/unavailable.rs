@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::virtual_time::{DebuggerStop, RealFinished, Repetition, RunError};
+use crate::virtual_time::{DebuggerStop, Repetition, RunError, ServerRun};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Sink;
 use sim_scenario::diagnostic::Diagnostic;
@@ -15,11 +15,11 @@ pub enum Servers {}
 
 impl Servers {
     pub fn single(_: &Path) -> Result<Servers, RunError> {
-        Err(RunError::Platform)
+        Err(RunError::UnsupportedPlatform)
     }
 
     pub fn new(_: &Path, _: &[(String, PathBuf)]) -> Result<Servers, RunError> {
-        Err(RunError::Platform)
+        Err(RunError::UnsupportedPlatform)
     }
 
     pub fn version(&self) -> &'static str {
@@ -68,11 +68,11 @@ pub fn run(
     servers: &Servers,
     _: &Options,
     _: &mut dyn Sink,
-) -> Result<RealFinished, RunError> {
+) -> Result<ServerRun, RunError> {
     match *servers {}
 }
 
-pub use run as run_coarse;
+pub use run as run_with_coarse_polling;
 pub use run as run_unchecked;
 
 pub fn run_variant(
@@ -81,17 +81,17 @@ pub fn run_variant(
     servers: &Servers,
     _: &Options,
     _: &mut dyn Sink,
-) -> Result<RealFinished, RunError> {
+) -> Result<ServerRun, RunError> {
     match *servers {}
 }
 
-pub fn run_with_stop(
+pub fn run_with_debugger_stop(
     _: &Plan,
     servers: &Servers,
     _: &Options,
     _: Option<DebuggerStop>,
     _: &mut dyn Sink,
-) -> Result<RealFinished, RunError> {
+) -> Result<ServerRun, RunError> {
     match *servers {}
 }
 

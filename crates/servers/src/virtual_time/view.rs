@@ -56,7 +56,12 @@ pub(crate) trait NodeSource {
 
     /// Executes a batch that ends with `count` reads, and returns their replies. This also works on
     /// a node that considers the cluster to be down.
-    fn read_last(&self, node: NodeNo, batch: &[Args], count: usize) -> Option<Vec<Reply>> {
+    fn call_with_trailing_reads(
+        &self,
+        node: NodeNo,
+        batch: &[Args],
+        count: usize,
+    ) -> Option<Vec<Reply>> {
         let mut replies = self.call(node, batch)?;
 
         if replies.iter().any(|reply| reply.error() == Some("CLUSTERDOWN The cluster is down")) {
@@ -76,7 +81,7 @@ pub(crate) trait NodeSource {
 
     /// Executes a read-only command on a node's own data.
     fn read(&self, node: NodeNo, command: Args) -> Option<Reply> {
-        self.read_last(node, &read_batch(command), 1)?.pop()
+        self.call_with_trailing_reads(node, &read_batch(command), 1)?.pop()
     }
 }
 
@@ -213,7 +218,7 @@ impl ClusterView for RealView<'_> {
         let name = ids.intern(snapshot.myself()?.id);
 
         let (access, has_postponed_writes) = match self.source.service(node, snapshot) {
-            ObservedService::Tested { access, holds_writes: has_postponed_writes } => {
+            ObservedService::Probed { access, blocks_writes: has_postponed_writes } => {
                 (access, has_postponed_writes)
             }
             ObservedService::Unknown if self.is_loading(node) => {

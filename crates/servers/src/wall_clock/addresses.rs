@@ -14,20 +14,20 @@ const DEFAULT_PORT: u16 = 6379;
 
 /// Maps each node's scenario address to its real address.
 #[derive(Debug, Clone)]
-pub(crate) struct AddressBook {
+pub(crate) struct AddressMap {
     pub(crate) scenario: NodeDirectory,
     pub(crate) real: NodeDirectory,
 }
 
-impl AddressBook {
+impl AddressMap {
     /// Assigns each node one of `ports` on the loopback interface.
-    pub(crate) fn new(scenario: &NodeDirectory, ports: &[u16]) -> AddressBook {
+    pub(crate) fn new(scenario: &NodeDirectory, ports: &[u16]) -> AddressMap {
         let mut real = NodeDirectory::default();
         for &port in ports {
             // This cannot fail, because the ports are distinct.
             let _ = real.add(SocketAddr::new(DEFAULT_IP, port));
         }
-        AddressBook { scenario: scenario.clone(), real }
+        AddressMap { scenario: scenario.clone(), real }
     }
 
     pub(crate) fn port(&self, node: NodeNo) -> u16 {
@@ -44,7 +44,7 @@ impl AddressBook {
     }
 
     /// Rewrites a redis-cli invocation to use the real addresses.
-    pub(crate) fn redis_cli(&self, cli: &RedisCli) -> RedisCli {
+    pub(crate) fn redis_cli_to_real(&self, cli: &RedisCli) -> RedisCli {
         // Make the default port explicit, so that it is translated too.
         let mut cli = cli.clone();
         let names_port = cli.words.iter().any(|word| word == "-p") || cli.is_cluster_manager();
@@ -54,32 +54,32 @@ impl AddressBook {
 
         let mut translated = self.renaming(&Some).redis_cli(&cli).unwrap_or(cli);
         let command_start = translated.words.len() - translated.command().len();
-        self.translate_rest(&mut translated.words[command_start..]);
+        self.translate_special_cases(&mut translated.words[command_start..]);
         for typed in &mut translated.stdin {
-            typed.text = self.typed_line(&typed.text);
+            typed.text = self.input_line_to_real(&typed.text);
         }
         translated
     }
 
     /// Rewrites a line of an interactive session, which may begin with a repeat count.
-    fn typed_line(&self, line: &str) -> String {
+    fn input_line_to_real(&self, line: &str) -> String {
         let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let has_repeat_count = words.len() > 1 && words[0].parse::<i32>().is_ok();
         let command = words.split_off(usize::from(has_repeat_count));
-        words.extend(self.command(&command));
+        words.extend(self.command_to_real(&command));
         words.join(" ")
     }
 
     /// Rewrites the addresses in a command that is sent directly, without redis-cli.
-    pub(crate) fn command(&self, words: &[String]) -> Vec<String> {
+    pub(crate) fn command_to_real(&self, words: &[String]) -> Vec<String> {
         let mut words = self.renaming(&Some).words(words);
-        self.translate_rest(&mut words);
+        self.translate_special_cases(&mut words);
         words
     }
 
     /// Translates the addresses that [`Renaming`] does not handle: the targets of `connect` and
     /// `FAILOVER TO`, and the bus port of `CLUSTER MEET`.
-    fn translate_rest(&self, words: &mut [String]) {
+    fn translate_special_cases(&self, words: &mut [String]) {
         let [name, arguments @ ..] = words else { return };
 
         if name.eq_ignore_ascii_case("connect") {
@@ -145,7 +145,7 @@ impl AddressBook {
     }
 
     /// Replaces the real addresses in a reply with the scenario's addresses.
-    pub(crate) fn reply(&self, reply: Reply) -> Reply {
+    pub(crate) fn reply_to_scenario(&self, reply: Reply) -> Reply {
         match reply {
             Reply::Error(error) => Reply::Error(self.text(&error)),
             Reply::Bulk(bytes) => match String::from_utf8(bytes) {
@@ -156,7 +156,7 @@ impl AddressBook {
                 Reply::Int(self.text(&number.to_string()).parse().unwrap_or(number))
             }
             Reply::Array(parts) => {
-                Reply::Array(parts.into_iter().map(|part| self.reply(part)).collect())
+                Reply::Array(parts.into_iter().map(|part| self.reply_to_scenario(part)).collect())
             }
             other => other,
         }
@@ -203,7 +203,7 @@ mod tests {
         for address in ["127.0.0.1:7000", "10.0.0.1:6379", "10.0.0.2:6379"] {
             scenario.add(address.parse().unwrap()).unwrap();
         }
-        let book = AddressBook::new(&scenario, &[12_000, 12_001, 12_002]);
+        let book = AddressMap::new(&scenario, &[12_000, 12_001, 12_002]);
         for (real, there) in [
             ("MOVED 5 127.0.0.1:12000", "MOVED 5 127.0.0.1:7000"),
             ("a 127.0.0.1:12001@22001 slave", "a 10.0.0.1:6379@16379 slave"),
@@ -224,7 +224,7 @@ mod tests {
                 "-p 12000 cluster meet 127.0.0.1 12001 22001",
             ),
         ] {
-            let cli = book.redis_cli(&RedisCli::new(words(input), CliRunMode::Foreground));
+            let cli = book.redis_cli_to_real(&RedisCli::new(words(input), CliRunMode::Foreground));
             assert_eq!(cli.words, words(expected));
         }
     }

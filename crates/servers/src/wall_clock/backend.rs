@@ -3,14 +3,14 @@
 use std::process::Command;
 use std::time::Instant;
 
-use crate::process::RealError;
-use crate::virtual_time::TraceEvent;
-use crate::wall_clock::cluster::{RealCluster, wall};
+use crate::process::RealServerError;
+use crate::virtual_time::ServerTraceEvent;
+use crate::wall_clock::cluster::{RealCluster, wall_time};
 use crate::wall_clock::poller::NodePoller;
-use crate::wall_clock::sockets::{Addressing, Sockets};
+use crate::wall_clock::sockets::{AddressMode, Sockets};
 use crate::wall_clock::terminal::{FinishedCli, RealTerminal};
 use crate::wall_clock::view::RealView;
-use crate::wall_clock::workload::{RealWorkload, can_be_counted};
+use crate::wall_clock::workload::{RealWorkload, is_counter_supported};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Counter, Transport, WorkloadSummary};
@@ -27,7 +27,7 @@ use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
 /// The interval at which `wait until` queries the nodes.
-const PERIOD: Span = Span::millis(10);
+const WAIT_POLL_INTERVAL: Span = Span::millis(10);
 /// The job of every redis-cli that no step waits for.
 const DETACHED_JOB: Job = Job::Beside(0);
 
@@ -41,11 +41,11 @@ pub(crate) struct RealRun<'a, 's> {
     script: ScriptState,
     sockets: Sockets,
     /// The nodes to start as soon as their processes have exited.
-    launches: Vec<NodeNo>,
+    pending_starts: Vec<NodeNo>,
     terminals: Vec<TerminalJob>,
     workloads: Vec<RealWorkload>,
     /// The system error or allow-list refusal that cancelled the run.
-    error: Option<RealError>,
+    error: Option<RealServerError>,
 }
 
 struct TerminalJob {
@@ -63,7 +63,7 @@ impl<'a, 's> RealRun<'a, 's> {
             started,
             cluster.addresses.clone(),
             cluster.allowlist.clone(),
-            Addressing::Scenario,
+            AddressMode::Scenario,
         );
 
         RealRun {
@@ -73,23 +73,23 @@ impl<'a, 's> RealRun<'a, 's> {
             sink,
             script: ScriptState::new(plan, seed, None),
             sockets,
-            launches: Vec::new(),
+            pending_starts: Vec::new(),
             terminals: Vec::new(),
-            workloads: RealWorkload::all_of(&cluster, seed),
+            workloads: RealWorkload::create_all(&cluster, seed),
             error: None,
             cluster,
         }
     }
 
     /// Executes the script, and returns how it ended along with the failure, if any.
-    pub(crate) fn run(&mut self) -> Result<(Ending, Option<Diagnostic>), RealError> {
+    pub(crate) fn run(&mut self) -> Result<(Ending, Option<Diagnostic>), RealServerError> {
         // In a trace, every process begins with a start, even if it was running before the script.
         let nodes = self.plan.roster.all();
         let running: Vec<NodeNo> =
             nodes.filter(|&node| self.status(node) == ProcessStatus::Running).collect();
         self.poller.wait_for_first_polls(running.len());
         for node in running {
-            self.poller.add_at(Time::ZERO, TraceEvent::Fault(Fault::Start(node)));
+            self.poller.add_at(Time::ZERO, ServerTraceEvent::Fault(Fault::Start(node)));
         }
 
         let result = self.interpreter().run_script().and_then(|()| self.interpreter().end_script());
@@ -108,12 +108,12 @@ impl<'a, 's> RealRun<'a, 's> {
     }
 
     /// Cancels the run because of the step at `span`.
-    fn cancel(&mut self, error: impl Into<RealError>, span: ByteSpan) -> Halt {
+    fn cancel(&mut self, error: impl Into<RealServerError>, span: ByteSpan) -> Halt {
         self.error.get_or_insert(match error.into() {
-            RealError::NotAllowed(refusal) => {
+            RealServerError::NotAllowed(reason) => {
                 let step = self.plan.steps.iter().find(|step| step.span == span);
                 let step = step.map(|step| step.text.clone()).unwrap_or_default();
-                RealError::StepNotAllowed { step, span, refusal }
+                RealServerError::StepNotAllowed { step, span, reason }
             }
             other => other,
         });
@@ -122,7 +122,7 @@ impl<'a, 's> RealRun<'a, 's> {
 
     /// Halts the run if an earlier operation recorded an error that it could not return.
     fn check(&mut self) -> RunResult {
-        match self.sockets.refusal.take() {
+        match self.sockets.last_rejection.take() {
             Some(refusal) => Err(self.cancel(refusal, self.script.span.clone())),
             None if self.error.is_some() => Err(Halt::Cancelled),
             None => Ok(()),
@@ -133,7 +133,7 @@ impl<'a, 's> RealRun<'a, 's> {
     fn poll(&mut self) -> RunResult {
         let whole_file = 0..0;
         self.cluster.poll().map_err(|error| self.cancel(error, whole_file))?;
-        for node in std::mem::take(&mut self.launches) {
+        for node in std::mem::take(&mut self.pending_starts) {
             self.start_when_down(node);
         }
 
@@ -156,9 +156,9 @@ impl<'a, 's> RealRun<'a, 's> {
         self.terminals.iter().position(|entry| entry.job == job && is_wanted(&entry.terminal))
     }
 
-    fn start_terminal(&mut self, job: Job, cli: &RedisCli, typing: Span) -> RunResult {
+    fn start_terminal(&mut self, job: Job, cli: &RedisCli, typing_delay: Span) -> RunResult {
         let span = self.script.span.clone();
-        let terminal = RealTerminal::start(&self.cluster, cli, span.clone(), typing);
+        let terminal = RealTerminal::start(&self.cluster, cli, span.clone(), typing_delay);
         let terminal = terminal.map_err(|error| self.cancel(error, span))?;
         self.terminals.push(TerminalJob { job, terminal });
         Ok(())
@@ -171,16 +171,24 @@ impl<'a, 's> RealRun<'a, 's> {
         };
         let terminal = self.terminals.remove(index).terminal;
         let span = terminal.span.clone();
-        let FinishedCli { cli, text, piped, code } = terminal.finish(&self.cluster.addresses)?;
+        let FinishedCli { cli, text, piped_output, exit_code } =
+            terminal.finish(&self.cluster.addresses)?;
 
         if matches!(job, Job::Beside(_)) {
             let now = self.now();
-            self.script.record_unawaited_cli(now, span, cli, text.clone(), &piped, code);
+            self.script.record_unawaited_cli(
+                now,
+                span,
+                cli,
+                text.clone(),
+                &piped_output,
+                exit_code,
+            );
         } else {
-            self.script.set_cli_output(cli, text.clone(), &piped, code);
+            self.script.set_cli_output(cli, text.clone(), &piped_output, exit_code);
         }
         self.emit(RecordEvent::Output(job, Channel::Stdout, text))?;
-        self.emit(RecordEvent::Exited(job, code))
+        self.emit(RecordEvent::Exited(job, exit_code))
     }
 
     fn workload(&mut self, name: &str) -> Option<&mut RealWorkload> {
@@ -213,7 +221,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     fn emit(&mut self, what: RecordEvent) -> RunResult {
         // The collector never cancels a run, so the result can be ignored.
-        let _ = self.sink.record(&Record { at: self.sockets.now(), wall: wall(), what });
+        let _ = self.sink.record(&Record { at: self.sockets.now(), wall: wall_time(), what });
         self.check()
     }
 
@@ -250,14 +258,16 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
             if self.now() >= deadline {
                 return Ok(false);
             }
-            self.advance(deadline.min(self.now() + PERIOD))?;
+            self.advance(deadline.min(self.now() + WAIT_POLL_INTERVAL))?;
         }
         Ok(true)
     }
 
     fn status(&self, node: NodeNo) -> ProcessStatus {
         match self.cluster.status(node) {
-            ProcessStatus::Crashing if self.launches.contains(&node) => ProcessStatus::Starting,
+            ProcessStatus::Crashing if self.pending_starts.contains(&node) => {
+                ProcessStatus::Starting
+            }
             status => status,
         }
     }
@@ -276,9 +286,12 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     /// This backend is only used for comparisons, which leave out the invariants.
     fn expect_invariants(&mut self, _: &[Invariant], text: &str) -> RunResult {
-        let already =
+        let remark =
             Some(StepDuration::skip_note("invariants cannot be checked on the wall clock"));
-        self.emit(RecordEvent::Step(text.to_owned(), StepDuration { time: Span::ZERO, already }))
+        self.emit(RecordEvent::Step(
+            text.to_owned(),
+            StepDuration { time: Span::ZERO, already: remark },
+        ))
     }
 
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
@@ -298,7 +311,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
     fn start_when_down(&mut self, node: NodeNo) {
         match self.cluster.status(node) {
             ProcessStatus::Down => drop(self.apply(&Fault::Start(node))),
-            _ => self.launches.push(node),
+            _ => self.pending_starts.push(node),
         }
     }
 
@@ -350,7 +363,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
     fn start_workload(&mut self, name: &str) {
         let RealCluster { addresses, allowlist, .. } = &self.cluster;
         let sockets =
-            Sockets::new(self.started, addresses.clone(), allowlist.clone(), Addressing::Real);
+            Sockets::new(self.started, addresses.clone(), allowlist.clone(), AddressMode::Real);
         if let Some(workload) = self.workload(name) {
             workload.start(sockets);
         }
@@ -376,6 +389,6 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
     }
 
     fn supports_counter(&self, counter: Counter) -> bool {
-        can_be_counted(counter)
+        is_counter_supported(counter)
     }
 }

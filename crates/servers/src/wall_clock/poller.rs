@@ -1,4 +1,4 @@
-//! Polls nodes that run on the wall clock, and records their state changes in a [`Trace`].
+//! Polls nodes that run on the wall clock, and records their state changes in a [`ServerTrace`].
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::process::allowlist::Allowlist;
 use crate::process::checked::CheckedClient;
-use crate::virtual_time::{NodeSnapshot, Trace, TraceEvent};
+use crate::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent};
 use sim_engine::network::NodeNo;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
@@ -23,7 +23,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) struct NodePoller {
     started: Instant,
     /// The events, in the order in which they were added.
-    trace: Arc<Mutex<Trace>>,
+    trace: Arc<Mutex<ServerTrace>>,
     is_stopped: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -62,7 +62,7 @@ impl NodePoller {
                 if let Some(snapshot) = &current
                     && previous.is_none_or(|previous| !is_same_state(&previous, snapshot))
                 {
-                    let event = TraceEvent::Snapshot(node, Arc::clone(snapshot));
+                    let event = ServerTraceEvent::Snapshot(node, Arc::clone(snapshot));
                     lock(&trace).events.push((elapsed(started), event));
                 }
 
@@ -81,16 +81,16 @@ impl NodePoller {
     }
 
     /// Records an event at the current time.
-    pub(crate) fn add(&self, event: TraceEvent) {
+    pub(crate) fn add(&self, event: ServerTraceEvent) {
         self.add_at(elapsed(self.started), event);
     }
 
-    pub(crate) fn add_at(&self, at: Time, event: TraceEvent) {
+    pub(crate) fn add_at(&self, at: Time, event: ServerTraceEvent) {
         lock(&self.trace).events.push((at, event));
     }
 
     /// Stops polling and returns the recorded events in time order.
-    pub(crate) fn finish(mut self) -> Trace {
+    pub(crate) fn finish(mut self) -> ServerTrace {
         self.is_stopped.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
             let _ = thread.join();
@@ -126,7 +126,7 @@ fn poll_node(client: &mut Option<CheckedClient>, port: u16) -> Option<NodeSnapsh
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         *client = CheckedClient::connect(&Allowlist::new([address]), address, POLL_TIMEOUT).ok();
     }
-    let snapshot = NodeSnapshot::take(client.as_mut()?);
+    let snapshot = NodeSnapshot::fetch(client.as_mut()?);
     if snapshot.is_none() {
         *client = None;
     }

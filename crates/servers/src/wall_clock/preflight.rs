@@ -4,9 +4,9 @@
 //! placeholder ports.
 
 use crate::process::allowlist::Allowlist;
-pub use crate::virtual_time::allowed::refusal_at;
-use crate::virtual_time::allowed::{self, Translation};
-use crate::wall_clock::addresses::AddressBook;
+pub use crate::virtual_time::allowed::not_allowed_error;
+use crate::virtual_time::allowed::{self, AddressTranslation};
+use crate::wall_clock::addresses::AddressMap;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{NodePlan, Plan};
 use sim_scenario::step::RedisCli;
@@ -17,19 +17,19 @@ use sim_store::id::Endpoint;
 const FIRST_PORT: u16 = 43_211;
 
 /// Returns the parts of a scenario that must not reach real processes.
-pub(crate) fn not_allowed(plan: &Plan) -> Vec<Diagnostic> {
+pub(crate) fn disallowed_input(plan: &Plan) -> Vec<Diagnostic> {
     let ports: Vec<u16> = (FIRST_PORT..=u16::MAX).take(plan.nodes.len()).collect();
-    let addresses = AddressBook::new(&plan.roster, &ports);
-    allowed::not_allowed(plan, &Allowlist::loopback(ports), &addresses)
+    let addresses = AddressMap::new(&plan.roster, &ports);
+    allowed::disallowed_input(plan, &Allowlist::loopback(ports), &addresses)
 }
 
-impl Translation for AddressBook {
+impl AddressTranslation for AddressMap {
     fn translate_cli(&self, cli: &RedisCli) -> RedisCli {
-        self.redis_cli(cli)
+        self.redis_cli_to_real(cli)
     }
 
     fn translate_command(&self, words: &[String]) -> Vec<String> {
-        self.command(words)
+        self.command_to_real(words)
     }
 
     fn translate_nodes_conf(&self, text: &str) -> String {
@@ -40,29 +40,30 @@ impl Translation for AddressBook {
 /// Returns an error for each address outside the scenario's cluster that simulated nodes would
 /// gossip to a real server.
 #[must_use]
-pub fn foreign_addresses(plan: &Plan) -> Vec<Diagnostic> {
+pub fn check_external_addresses(plan: &Plan) -> Vec<Diagnostic> {
     let allowlist = Allowlist::new(plan.nodes.iter().map(|node| node.address));
 
     let mut errors = Vec::new();
-    errors.extend(foreign_announcement(plan, &allowlist));
+    errors.extend(check_announced_addresses(plan, &allowlist));
     for conf in &plan.nodes_confs {
-        let verdict = conf.value.lines().try_for_each(|line| allowlist.nodes_conf_line(line));
+        let verdict = conf.value.lines().try_for_each(|line| allowlist.check_nodes_conf_line(line));
         if let Err(refusal) = verdict {
-            errors.push(refusal_at(refusal, conf.span.clone()));
+            errors.push(not_allowed_error(refusal, conf.span.clone()));
         }
     }
     errors
 }
 
 /// Returns an error for the first simulated node that announces an address outside the cluster.
-fn foreign_announcement(plan: &Plan, allowlist: &Allowlist) -> Option<Diagnostic> {
+fn check_announced_addresses(plan: &Plan, allowlist: &Allowlist) -> Option<Diagnostic> {
     let mut simulated = plan.nodes.iter().filter(|node| !node.real);
-    let refusal = simulated.find_map(|node| allowlist.endpoint(announced_endpoint(node)).err())?;
+    let refusal =
+        simulated.find_map(|node| allowlist.check_endpoint(announced_endpoint(node)).err())?;
 
     let mut names = plan.directives.iter().map(|directive| &directive.name);
     let origin =
         names.find(|name| name.value.to_ascii_lowercase().starts_with("cluster-announce-"))?;
-    Some(refusal_at(refusal, origin.span.clone()))
+    Some(not_allowed_error(refusal, origin.span.clone()))
 }
 
 fn announced_endpoint(node: &NodePlan) -> Endpoint {

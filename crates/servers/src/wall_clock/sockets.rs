@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use crate::process::POLL_INTERVAL;
 use crate::process::allowlist::{Allowlist, NotAllowed};
-use crate::process::checked::{CheckedConnection, CheckedError};
-use crate::wall_clock::addresses::AddressBook;
+use crate::process::checked::{CheckedClientError, CheckedConnection};
+use crate::wall_clock::addresses::AddressMap;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::workload::Transport;
 use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, WorkloadClient};
@@ -17,7 +17,7 @@ use sim_store::time::{EventId, Time};
 
 /// The addresses that the user of the sockets works with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Addressing {
+pub(crate) enum AddressMode {
     /// Those of the scenario, which are translated to and from the real ones.
     Scenario,
     Real,
@@ -26,16 +26,16 @@ pub(crate) enum Addressing {
 /// A [`Transport`] over TCP. Its clock measures the wall-clock time since the start of the script.
 #[derive(Debug)]
 pub(crate) struct Sockets {
-    begun: Instant,
-    addresses: AddressBook,
+    started_at: Instant,
+    addresses: AddressMap,
     allowlist: Allowlist,
     /// Whether addresses are translated in connections, commands and replies. Workloads turn this
     /// off, because a counter value can look like a port.
-    translates: bool,
+    translates_addresses: bool,
     sockets: BTreeMap<ClientNo, Socket>,
-    opened: u32,
+    opened_count: u32,
     /// The most recent input that the allow-list rejected.
-    pub(crate) refusal: Option<NotAllowed>,
+    pub(crate) last_rejection: Option<NotAllowed>,
 }
 
 #[derive(Debug)]
@@ -47,14 +47,22 @@ struct Socket {
 
 impl Sockets {
     pub(crate) fn new(
-        begun: Instant,
-        addresses: AddressBook,
+        started_at: Instant,
+        addresses: AddressMap,
         allowlist: Allowlist,
-        addressing: Addressing,
+        mode: AddressMode,
     ) -> Sockets {
         let sockets = BTreeMap::new();
-        let translates = addressing == Addressing::Scenario;
-        Sockets { begun, addresses, allowlist, translates, sockets, opened: 0, refusal: None }
+        let translates_addresses = mode == AddressMode::Scenario;
+        Sockets {
+            started_at,
+            addresses,
+            allowlist,
+            translates_addresses,
+            sockets,
+            opened_count: 0,
+            last_rejection: None,
+        }
     }
 
     /// Waits until a socket is ready or `time` is reached, then performs any pending I/O. The wait
@@ -68,7 +76,11 @@ impl Sockets {
         for Socket { connection, events, .. } in self.sockets.values_mut() {
             let Some(open) = connection else { continue };
             let outcome = open.exchange(|reply| {
-                let reply = if self.translates { self.addresses.reply(reply) } else { reply };
+                let reply = if self.translates_addresses {
+                    self.addresses.reply_to_scenario(reply)
+                } else {
+                    reply
+                };
                 events.push_back(ClientEvent::Reply(reply));
             });
             if outcome.is_err() {
@@ -95,33 +107,33 @@ impl Sockets {
         let event =
             if connection.is_some() { ClientEvent::Connected } else { ClientEvent::Refused };
 
-        self.opened += 1;
-        let client = ClientNo(self.opened);
+        self.opened_count += 1;
+        let client = ClientNo(self.opened_count);
         self.sockets.insert(client, Socket { connection, owner, events: [event].into() });
         client
     }
 
     fn try_connect(&mut self, to: SocketAddr) -> Option<CheckedConnection> {
-        let address = if self.translates { self.addresses.to_real(to)? } else { to };
+        let address = if self.translates_addresses { self.addresses.to_real(to)? } else { to };
         match CheckedConnection::connect(&self.allowlist, address) {
             Ok(connection) => Some(connection),
-            Err(CheckedError::NotAllowed(refusal)) => {
-                self.refusal = Some(refusal);
+            Err(CheckedClientError::NotAllowed(refusal)) => {
+                self.last_rejection = Some(refusal);
                 None
             }
-            Err(CheckedError::Io(_)) => None,
+            Err(CheckedClientError::Io(_)) => None,
         }
     }
 }
 
 impl Transport for Sockets {
     fn now(&self) -> Time {
-        Time(u64::try_from(self.begun.elapsed().as_micros()).unwrap_or(u64::MAX))
+        Time(u64::try_from(self.started_at.elapsed().as_micros()).unwrap_or(u64::MAX))
     }
 
     fn address(&self, node: NodeNo) -> SocketAddr {
         let directory =
-            if self.translates { &self.addresses.scenario } else { &self.addresses.real };
+            if self.translates_addresses { &self.addresses.scenario } else { &self.addresses.real };
         directory.address(node)
     }
 
@@ -134,15 +146,15 @@ impl Transport for Sockets {
     }
 
     fn send(&mut self, client: ClientNo, mut command: Arc<Args>) {
-        if self.translates {
+        if self.translates_addresses {
             let words = command.iter().map(|word| String::from_utf8_lossy(word).into_owned());
-            command = args(self.addresses.command(&words.collect::<Vec<_>>())).into();
+            command = args(self.addresses.command_to_real(&words.collect::<Vec<_>>())).into();
         }
 
         let Some(socket) = self.sockets.get_mut(&client) else { return };
         let Some(connection) = &mut socket.connection else { return };
         if let Err(refusal) = connection.send(&command) {
-            self.refusal = Some(refusal);
+            self.last_rejection = Some(refusal);
         }
     }
 

@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use crate::process::RealError;
+use crate::process::RealServerError;
 use crate::process::allowlist::NotAllowed;
 use crate::process::checked::CheckedCli;
-use crate::wall_clock::addresses::AddressBook;
+use crate::wall_clock::addresses::AddressMap;
 use crate::wall_clock::cluster::RealCluster;
 use sim_engine::admin::ExitCode;
 use sim_runner::runner::Halt;
@@ -42,8 +42,8 @@ pub(crate) struct FinishedCli {
     pub(crate) cli: RedisCli,
     pub(crate) text: String,
     /// The input of the pipeline.
-    pub(crate) piped: String,
-    pub(crate) code: u8,
+    pub(crate) piped_output: String,
+    pub(crate) exit_code: u8,
 }
 
 impl RealTerminal {
@@ -53,9 +53,9 @@ impl RealTerminal {
         cli: &RedisCli,
         span: ByteSpan,
         typing_time: Span,
-    ) -> Result<RealTerminal, RealError> {
+    ) -> Result<RealTerminal, RealServerError> {
         let original = cli.clone();
-        let mut cli = cluster.addresses.redis_cli(cli);
+        let mut cli = cluster.addresses.redis_cli_to_real(cli);
         Ok(RealTerminal {
             span,
             program: cluster.start_client(&cli)?,
@@ -96,7 +96,7 @@ impl RealTerminal {
         self.answered_screen_len = screen.len();
 
         if let Some(line) = self.pending_input.pop_front() {
-            self.program.type_line(&line.text)?;
+            self.program.send_line(&line.text)?;
         } else if self.awaits_eof {
             self.awaits_eof = false;
             self.program.end_input();
@@ -118,7 +118,7 @@ impl RealTerminal {
 
     /// Returns the output, translated to the scenario's addresses, and the exit code of the
     /// pipeline.
-    pub(crate) fn finish(mut self, addresses: &AddressBook) -> Result<FinishedCli, Halt> {
+    pub(crate) fn finish(mut self, addresses: &AddressMap) -> Result<FinishedCli, Halt> {
         if let Some(question) = self.unanswered_prompt {
             let failure = Diagnostic::new("an answer is missing", self.span, question)
                 .hint("answer in a step that starts with `> `");
@@ -126,7 +126,7 @@ impl RealTerminal {
         }
 
         let code = self.program.exit_code().and_then(|code| u8::try_from(code).ok());
-        let (screen, piped) = self.program.into_output();
+        let (screen, piped_output) = self.program.into_output();
         let screen = addresses.text(&screen);
 
         if let Some(unread) = self.pending_input.into_iter().find(|line| !line.is_optional) {
@@ -138,12 +138,12 @@ impl RealTerminal {
         }
 
         let unfiltered = FilterOutput {
-            output: addresses.text(&piped).into_bytes(),
+            output: addresses.text(&piped_output).into_bytes(),
             code: ExitCode(code.unwrap_or(255)),
         };
         let filtered = run_pipeline(&self.cli.filters, unfiltered);
         let text = screen + &String::from_utf8_lossy(&filtered.output);
-        Ok(FinishedCli { cli: self.original, text, piped, code: filtered.code.0 })
+        Ok(FinishedCli { cli: self.original, text, piped_output, exit_code: filtered.code.0 })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Finds the parts of a scenario that cannot run on real servers. These are faults that only the
 //! simulator can inject, and input that the allowlist refuses.
 
-use crate::virtual_time::allowed::{in_file_order, refused, too_many_nodes};
-use crate::wall_clock::preflight::not_allowed;
+use crate::virtual_time::allowed::{in_file_order, too_many_nodes, unsupported_error};
+use crate::wall_clock::preflight::disallowed_input;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep, ServerChoice};
@@ -13,27 +13,27 @@ use sim_store::time::Span;
 /// Returns an error, in file order, for each part of a scenario that is unsupported or not allowed
 /// on real servers.
 #[must_use]
-pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
+pub fn unsupported_parts(plan: &Plan) -> Vec<Diagnostic> {
     let mut errors: Vec<Diagnostic> = plan.steps.iter().filter_map(unsupported_step).collect();
     errors.extend(too_many_nodes(plan));
 
     let whole_file = 0..0;
     if plan.nodes.iter().any(|node| node.config.defects != Defects::default()) {
         let label = "defects can only be injected into simulated nodes";
-        errors.push(refused("defects", whole_file.clone(), label));
+        errors.push(unsupported_error("defects", whole_file.clone(), label));
     }
     if plan.nodes.iter().any(|node| node.clock_offset != 0) {
         let label = "all real servers share this machine's clock";
-        errors.push(refused("clock-offset", whole_file, label));
+        errors.push(unsupported_error("clock-offset", whole_file, label));
     }
     for choice in plan.nodes.iter().filter_map(|node| node.server.as_ref()) {
         if matches!(choice.value, ServerChoice::Label(_)) {
             let label = "on the wall clock, all servers run the same executable";
-            errors.push(refused("server", choice.span.clone(), label));
+            errors.push(unsupported_error("server", choice.span.clone(), label));
         }
     }
 
-    errors.extend(not_allowed(plan));
+    errors.extend(disallowed_input(plan));
     in_file_order(errors)
 }
 
@@ -93,11 +93,11 @@ fn unsupported_fault(fault: &Fault) -> Option<&'static str> {
 }
 
 /// Latencies below this threshold are treated as equivalent to loopback.
-const SLOW: Span = Span::millis(2);
+const LATENCY_THRESHOLD: Span = Span::millis(2);
 
 /// Returns true if the scenario's latency is high enough that real traffic must be delayed.
 pub(crate) fn is_slow(plan: &Plan) -> bool {
-    plan.header.network.latency_high >= SLOW
+    plan.header.network.latency_high >= LATENCY_THRESHOLD
 }
 
 /// Returns true if the scenario has network faults or added latency, both of which require proxies.

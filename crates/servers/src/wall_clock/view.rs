@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::process::checked::CheckedClient;
 pub(crate) use crate::virtual_time::NodeSnapshot;
 use crate::virtual_time::ObservedService;
-use crate::virtual_time::admission::{test_commands, test_key, test_result};
+use crate::virtual_time::admission::{parse_probe_replies, probe_commands, probe_key};
 pub(crate) use crate::virtual_time::view::RealView;
 use crate::virtual_time::view::{NodeSource, cluster_node_timeout, own_id};
 use crate::wall_clock::cluster::RealCluster;
@@ -22,7 +22,7 @@ use sim_store::resp::{Args, Reply};
 use sim_store::time::Span;
 
 impl NodeSnapshot {
-    pub(crate) fn take(client: &mut CheckedClient) -> Option<NodeSnapshot> {
+    pub(crate) fn fetch(client: &mut CheckedClient) -> Option<NodeSnapshot> {
         let [info, nodes] = NodeSnapshot::commands();
         NodeSnapshot::from_replies(&client.call(&info).ok()?, &client.call(&nodes).ok()?)
     }
@@ -66,13 +66,13 @@ impl NodeSource for RealCluster<'_> {
         let last_range = snapshot.myself().and_then(|myself| myself.slots.runs().last());
         let Some((_, slot)) = last_range else { return ObservedService::Redirects };
 
-        let commands = test_commands(&test_key(slot));
+        let commands = probe_commands(&probe_key(slot));
         match self.call(node, &commands) {
-            Some(replies) => test_result(&commands, &replies),
+            Some(replies) => parse_probe_replies(&commands, &replies),
             // The commands have really waited, so the pause or stall is a long one.
-            None => ObservedService::Tested {
+            None => ObservedService::Probed {
                 access: Access::Down(UnavailableCause::Blocked),
-                holds_writes: true,
+                blocks_writes: true,
             },
         }
     }

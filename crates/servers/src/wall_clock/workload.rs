@@ -37,7 +37,7 @@ pub(crate) struct RealWorkload {
 
 impl RealWorkload {
     /// Creates the scenario's workloads without starting them.
-    pub(crate) fn all_of(cluster: &RealCluster<'_>, seed: Seed) -> Vec<RealWorkload> {
+    pub(crate) fn create_all(cluster: &RealCluster<'_>, seed: Seed) -> Vec<RealWorkload> {
         let addresses: Vec<SocketAddr> = cluster.addresses.real.addresses().collect();
         let members: Vec<NodeNo> = cluster.plan.roster.members().collect();
         let workloads = (0..).zip(&cluster.plan.workloads).map(|(number, planned)| {
@@ -99,8 +99,8 @@ impl RealWorkload {
 
 /// Advances the clients. Returns the time of their next action, or `None` once they have stopped.
 fn drive(workload: &mut WorkloadDriver, sockets: &mut Sockets) -> Option<Time> {
-    for (client, news) in sockets.take_events() {
-        workload.deliver(sockets, client, news);
+    for (client, event) in sockets.take_events() {
+        workload.deliver(sockets, client, event);
     }
     workload.advance(sockets);
     if !workload.is_running() && workload.is_idle() {
@@ -111,7 +111,7 @@ fn drive(workload: &mut WorkloadDriver, sockets: &mut Sockets) -> Option<Time> {
 }
 
 /// Returns true if a statistic can be computed for servers on the wall clock.
-pub(crate) fn can_be_counted(counter: Counter) -> bool {
+pub(crate) fn is_counter_supported(counter: Counter) -> bool {
     !matches!(
         counter,
         Counter::LostByFailover

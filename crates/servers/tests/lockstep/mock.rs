@@ -14,8 +14,8 @@ use tempfile::TempDir;
 use crate::support::{address, setup};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use sim_servers::process::RealError;
-use sim_servers::process::lockstep::{Cluster, Hang, LockstepError};
+use sim_servers::process::RealServerError;
+use sim_servers::process::lockstep::{HangReason, LockstepCluster, LockstepError};
 use sim_store::time::Span;
 
 /// The compiled `mock.c`, which each test only has to link.
@@ -63,8 +63,8 @@ impl Mock {
     }
 }
 
-pub(crate) fn run(program: &Path, seed: u64) -> Result<Cluster, LockstepError> {
-    let mut cluster = Cluster::new(&setup(program, 1, "", seed)?)?;
+pub(crate) fn run(program: &Path, seed: u64) -> Result<LockstepCluster, LockstepError> {
+    let mut cluster = LockstepCluster::new(&setup(program, 1, "", seed)?)?;
     cluster.start(NodeNo(0))?;
     cluster.run_for(Span::secs(1_000))?;
     Ok(cluster)
@@ -108,9 +108,9 @@ fn the_temporary_directory_may_have_any_name() {
 #[test]
 fn unsuitable_programs_are_rejected() {
     let error = run(Path::new("/bin/echo"), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::Real(RealError::NoServer { .. })), "{error}");
+    assert!(matches!(error, LockstepError::Process(RealServerError::NotAServer { .. })), "{error}");
     let error = run(Path::new("/no/such/server"), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::Real(RealError::CannotRun { .. })), "{error}");
+    assert!(matches!(error, LockstepError::Process(RealServerError::CannotRun { .. })), "{error}");
     let mock = Mock::new("spin", &["-static"]);
     let error = run(&mock.program, 1).unwrap_err();
     assert!(matches!(error, LockstepError::StaticallyLinked(_)), "{error}");
@@ -118,9 +118,9 @@ fn unsuitable_programs_are_rejected() {
     let error = run(&mock.wrapper(r#"exec env -i MOCK "$@""#), 1).unwrap_err();
     assert!(matches!(error, LockstepError::NotPreloaded(_)), "{error}");
     let error = run(&mock.wrapper(r#"setsid MOCK "$@""#), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::LeftGroup(_)), "{error}");
+    assert!(matches!(error, LockstepError::LeftProcessGroup(_)), "{error}");
     let error = run(&mock.wrapper("exec yes"), 1).unwrap_err();
-    assert!(matches!(error, LockstepError::Real(RealError::NoServer { .. })), "{error}");
+    assert!(matches!(error, LockstepError::Process(RealServerError::NotAServer { .. })), "{error}");
     assert_not_listening("idle_with_child");
 }
 
@@ -145,13 +145,13 @@ fn error(behaviour: &str) -> LockstepError {
 #[ignore = "slow"]
 fn spinning_is_reported() {
     for behaviour in ["spin", "spin_on_sockets"] {
-        assert!(matches!(error(behaviour), LockstepError::Hung { hang: Hang::Spinning, .. }));
+        assert!(matches!(error(behaviour), LockstepError::Hung { hang: HangReason::Spinning, .. }));
     }
 }
 
 #[test]
 fn hangs_and_unsupported_calls_are_reported() {
-    assert!(matches!(error("block"), LockstepError::Hung { hang: Hang::Blocked(_), .. }));
+    assert!(matches!(error("block"), LockstepError::Hung { hang: HangReason::Blocked(_), .. }));
     for behaviour in ["arm_timer", "start_stray_thread"] {
         assert!(matches!(error(behaviour), LockstepError::Unsupported { .. }), "{behaviour}");
     }
@@ -160,7 +160,7 @@ fn hangs_and_unsupported_calls_are_reported() {
 #[test]
 fn busy_program_takes_virtual_time_and_receives_signals() {
     let mock = Mock::new("poll_clock", &[]);
-    let mut cluster = Cluster::new(&setup(&mock.program, 1, "", 1).unwrap()).unwrap();
+    let mut cluster = LockstepCluster::new(&setup(&mock.program, 1, "", 1).unwrap()).unwrap();
     cluster.start(NodeNo(0)).unwrap();
     cluster.run_for(Span::millis(50)).unwrap();
     cluster.terminate(NodeNo(0));
@@ -171,7 +171,7 @@ fn busy_program_takes_virtual_time_and_receives_signals() {
 #[test]
 fn resuming_interrupts_epoll_but_not_a_sleep() {
     let mock = Mock::new("await_interruption", &[]);
-    let mut cluster = Cluster::new(&setup(&mock.program, 1, "", 1).unwrap()).unwrap();
+    let mut cluster = LockstepCluster::new(&setup(&mock.program, 1, "", 1).unwrap()).unwrap();
     cluster.start(NodeNo(0)).unwrap();
     for _ in 0..3 {
         cluster.run_for(Span::secs(3)).unwrap();
@@ -217,7 +217,7 @@ fn writes_block_until_the_peer_reads() {
 fn power_failure_keeps_only_durable_data() {
     let mock = Mock::new("write_files", &[]);
     let survivors = |sync_time, wait| {
-        let mut cluster = Cluster::new(&setup(&mock.program, 1, "", 1).unwrap()).unwrap();
+        let mut cluster = LockstepCluster::new(&setup(&mock.program, 1, "", 1).unwrap()).unwrap();
         cluster.apply(&Fault::SlowDisk(NodeNo(0), Span::secs(sync_time))).unwrap();
         cluster.start(NodeNo(0)).unwrap();
         cluster.run_for(Span::millis(wait)).unwrap();
@@ -244,11 +244,11 @@ fn first_nondeterministic_turn_is_identified() {
 #[test]
 fn configuration_must_pass_the_allowlist() {
     let mock = Mock::new("spin", &[]);
-    let error = Cluster::new(&setup(&mock.program, 1, "dir ..\n", 1).unwrap()).unwrap_err();
-    assert!(matches!(error, LockstepError::Real(RealError::NotAllowed(_))), "{error}");
+    let error = LockstepCluster::new(&setup(&mock.program, 1, "dir ..\n", 1).unwrap()).unwrap_err();
+    assert!(matches!(error, LockstepError::Process(RealServerError::NotAllowed(_))), "{error}");
 }
 
-fn run_directory(cluster: &Cluster) -> PathBuf {
+fn run_directory(cluster: &LockstepCluster) -> PathBuf {
     let link = format!("/proc/{}/cwd", cluster.pid(NodeNo(0)).unwrap());
     fs::read_link(link).unwrap().parent().unwrap().to_owned()
 }

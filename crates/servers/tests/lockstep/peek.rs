@@ -3,17 +3,17 @@
 use crate::support::{address, call, for_each_server, standalone, start, text};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
-use sim_servers::process::lockstep::Cluster;
+use sim_servers::process::lockstep::LockstepCluster;
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 
 const NODE: NodeNo = NodeNo(0);
 
-fn peek(cluster: &mut Cluster, line: &str) -> Option<Reply> {
+fn peek(cluster: &mut LockstepCluster, line: &str) -> Option<Reply> {
     cluster.peek(NODE, &[args(line.split(' '))]).unwrap().map(|mut replies| replies.remove(0))
 }
 
-fn echoes(cluster: &mut Cluster) -> bool {
+fn echoes(cluster: &mut LockstepCluster) -> bool {
     peek(cluster, "ECHO it").inspect(|reply| assert_eq!(*reply, Reply::bulk("it"))).is_some()
 }
 

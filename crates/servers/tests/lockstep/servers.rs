@@ -8,7 +8,7 @@ use crate::support::{
     wait_for,
 };
 use sim_engine::network::{NodeNo, Site};
-use sim_servers::process::lockstep::{ClientState, Cluster, LockstepError};
+use sim_servers::process::lockstep::{ClientState, LockstepCluster, LockstepError};
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 
@@ -179,7 +179,7 @@ fn rejected_configuration_is_a_result() {
 fn io_threads_work_or_are_reported() {
     for_each_server(|server| {
         let run = || -> Result<u64, LockstepError> {
-            let mut c = Cluster::new(&setup(server, 1, "io-threads 4\n", 1)?)?;
+            let mut c = LockstepCluster::new(&setup(server, 1, "io-threads 4\n", 1)?)?;
             c.start(NodeNo(0))?;
             c.run_for(Span::millis(200))?;
             let clients: Vec<_> = (0..50).map(|_| c.connect(address(0), None).unwrap()).collect();

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use sim_engine::network::{NetworkConfig, NodeNo};
 use sim_servers::process::lockstep::{
-    Cluster, LockstepError, LockstepNodeSetup, LockstepSetup, ProbedProgram,
+    LockstepCluster, LockstepError, LockstepNodeSetup, LockstepSetup, ProbedProgram,
 };
 use sim_store::resp::{Reply, args};
 use sim_store::rng::Seed;
@@ -50,19 +50,19 @@ pub(crate) fn for_each_server(test: impl Fn(&Path)) {
     }
 }
 
-pub(crate) fn call(cluster: &mut Cluster, node: u32, line: &str) -> Reply {
+pub(crate) fn call(cluster: &mut LockstepCluster, node: u32, line: &str) -> Reply {
     let reply = cluster.call(address(node), &args(line.split(' ')), TIMEOUT);
     reply.unwrap_or_else(|error| {
         panic!("{line:.40}: {error}\n{}\n{:?}", cluster.log(NodeNo(node)), cluster.exits())
     })
 }
 
-pub(crate) fn text(cluster: &mut Cluster, node: u32, line: &str) -> String {
+pub(crate) fn text(cluster: &mut LockstepCluster, node: u32, line: &str) -> String {
     let reply = call(cluster, node, line);
     reply.text().unwrap_or_else(|| panic!("{line:.40}: {reply:?}")).to_owned()
 }
 
-pub(crate) fn wait_for(cluster: &mut Cluster, node: u32, line: &str, expected: &str) {
+pub(crate) fn wait_for(cluster: &mut LockstepCluster, node: u32, line: &str, expected: &str) {
     let until = cluster.now() + Span::secs(60);
     while !text(cluster, node, line).contains(expected) {
         assert!(cluster.now() < until, "no `{expected}`:\n{}", cluster.log(NodeNo(node)));
@@ -70,13 +70,13 @@ pub(crate) fn wait_for(cluster: &mut Cluster, node: u32, line: &str, expected: &
     }
 }
 
-pub(crate) fn start(cluster: &mut Cluster, node: u32) {
+pub(crate) fn start(cluster: &mut LockstepCluster, node: u32) {
     cluster.start(NodeNo(node)).unwrap();
     cluster.run_for(Span::millis(37)).unwrap();
 }
 
-pub(crate) fn standalone(server: &Path, nodes: u32, config: &str) -> Cluster {
-    let mut cluster = Cluster::new(&setup(server, nodes, config, 1).unwrap()).unwrap();
+pub(crate) fn standalone(server: &Path, nodes: u32, config: &str) -> LockstepCluster {
+    let mut cluster = LockstepCluster::new(&setup(server, nodes, config, 1).unwrap()).unwrap();
     for node in 0..nodes {
         start(&mut cluster, node);
     }
@@ -84,8 +84,8 @@ pub(crate) fn standalone(server: &Path, nodes: u32, config: &str) -> Cluster {
 }
 
 /// Forms a cluster in which nodes 3 to 5 replicate nodes 0 to 2.
-pub(crate) fn form(server: &Path, config: &str, seed: u64) -> Cluster {
-    let mut cluster = Cluster::new(&setup(server, 6, config, seed).unwrap()).unwrap();
+pub(crate) fn form(server: &Path, config: &str, seed: u64) -> LockstepCluster {
+    let mut cluster = LockstepCluster::new(&setup(server, 6, config, seed).unwrap()).unwrap();
     let c = &mut cluster;
     for node in 0..6 {
         start(c, node);

@@ -58,7 +58,7 @@ fn serve_shard(version: &str, speed: &str) -> Served {
 /// Starts a real server that owns every slot, and returns it with the name of its model.
 fn start_real(program: &Path, group: &ProcessGroup) -> (Server, &'static str) {
     let start = |config| {
-        let port = ports::free(1).expect("a free port")[0];
+        let port = ports::find_free(1).expect("a free port")[0];
         let directory = group.directory().join(port.to_string());
         let mut server = Server::new(program, directory, port, config, Vec::new())?;
         server.launch(group).and_then(|()| server.wait_until_ready()).map(|()| server)

@@ -107,7 +107,7 @@ impl Cluster {
 
     /// Returns a node's log, across all of its restarts.
     fn log(&self, node: usize) -> String {
-        fs::read_to_string(self.servers.file(self.order[node], server::LOG)).expect("a log")
+        fs::read_to_string(self.servers.file(self.order[node], server::LOG_FILE)).expect("a log")
     }
 
     fn until(&self, what: &str, holds: impl FnMut() -> bool) {

@@ -28,7 +28,7 @@ fn read_only_commands_print_the_same_2_11_13() {
         &["--cluster", "call", &first, "set", "foo", "bar"],
         &["--cluster", "call", &first, "ping", "--cluster-only-replicas"],
         &["--cluster", "call", &first, "xrange", "s", "-", "+"],
-        &["--cluster", "check", &format!("127.0.0.1:{}", ports::free(1).unwrap()[0])],
+        &["--cluster", "check", &format!("127.0.0.1:{}", ports::find_free(1).unwrap()[0])],
         &["--cluster", "check", &servers.address(alone)],
         &["--cluster", "check", &first, "-a", "secret"],
         &["--cluster", "check", &first, "-a", "secret", "--no-auth-warning"],

@@ -167,7 +167,7 @@ impl ProbingClients {
         }
 
         let address = net.address(node);
-        let client = *connection.client.get_or_insert_with(|| net.connect_at(site, address));
+        let client = *connection.client.get_or_insert_with(|| net.connect_from(site, address));
         for (request, command) in commands {
             connection.sent.push(request);
             net.send(client, command);

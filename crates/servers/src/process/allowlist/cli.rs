@@ -21,9 +21,9 @@ const OPTIONS: &str = "
     --cluster-replicas --cluster-slots --cluster-threshold --cluster-timeout --cluster-to
 ";
 /// Subcommands of `--cluster` whose operands are all addresses.
-const ONLY_ADDRESSES: &str = "add-node check create fix import info rebalance reshard";
+const ALL_ADDRESS_SUBCOMMANDS: &str = "add-node check create fix import info rebalance reshard";
 /// Subcommands of `--cluster` whose first operand is an address.
-const ADDRESS_FIRST: &str = "call del-node set-timeout";
+const FIRST_ADDRESS_SUBCOMMANDS: &str = "call del-node set-timeout";
 /// Commands that an interactive redis-cli executes itself.
 const LOCAL_COMMANDS: &str = "? clear exit help quit";
 /// The maximum length of an input line. A terminal truncates lines at 4095 bytes, which could turn
@@ -41,7 +41,7 @@ pub enum CliInput {
 
 /// The parts of a command line that determine where redis-cli connects and what it sends.
 #[derive(Debug, Default)]
-struct CliLine<'a> {
+struct CliCommandLine<'a> {
     host: Option<&'a str>,
     port: Option<&'a str>,
     reads_last_argument_from_stdin: bool,
@@ -59,20 +59,23 @@ impl Allowlist {
     /// # Errors
     /// Returns an error if an option or command is not allowed, or if redis-cli would connect to an
     /// address that is not part of the run.
-    pub fn cli_arguments(&self, arguments: &[String]) -> Result<CliInput, NotAllowed> {
-        let line = CliLine::parse(arguments)?;
+    pub fn check_cli_arguments(&self, arguments: &[String]) -> Result<CliInput, NotAllowed> {
+        let line = CliCommandLine::parse(arguments)?;
 
         // `--cluster` takes its addresses from its operands instead of `-h` and `-p`.
         let uses_host_options = line.subcommand.is_none() && !line.prints_help_or_version;
         if uses_host_options || line.host.is_some() || line.port.is_some() {
-            self.host_and_port(line.host.unwrap_or("127.0.0.1"), line.port.unwrap_or("6379"))?;
+            self.check_host_and_port(
+                line.host.unwrap_or("127.0.0.1"),
+                line.port.unwrap_or("6379"),
+            )?;
         }
 
         match line.subcommand {
-            Some(subcommand) => self.cluster_manager(subcommand, &line)?,
+            Some(subcommand) => self.check_cluster_operands(subcommand, &line)?,
             // Without a command, redis-cli starts an interactive session.
             None if line.operands.is_empty() => return Ok(CliInput::Commands),
-            None => self.command(line.operands)?,
+            None => self.check_command(line.operands)?,
         }
 
         if line.reads_last_argument_from_stdin && !line.has_unrestricted_command() {
@@ -83,47 +86,51 @@ impl Allowlist {
     }
 
     /// Checks the operands of `--cluster SUBCOMMAND`.
-    fn cluster_manager(&self, subcommand: &str, line: &CliLine<'_>) -> Result<(), NotAllowed> {
+    fn check_cluster_operands(
+        &self,
+        subcommand: &str,
+        line: &CliCommandLine<'_>,
+    ) -> Result<(), NotAllowed> {
         if subcommand == "help" {
             return Ok(());
         }
 
-        let address_count = if is_listed(ONLY_ADDRESSES, subcommand) {
+        let address_count = if is_listed(ALL_ADDRESS_SUBCOMMANDS, subcommand) {
             line.operands.len()
-        } else if is_listed(ADDRESS_FIRST, subcommand) {
+        } else if is_listed(FIRST_ADDRESS_SUBCOMMANDS, subcommand) {
             line.operands.len().min(1)
         } else {
-            return Err(unlisted(&format!("--cluster {subcommand}")));
+            return Err(option_not_allowed(&format!("--cluster {subcommand}")));
         };
         let (addresses, other_operands) = line.operands.split_at(address_count);
         for address in addresses {
-            self.address_operand(address)?;
+            self.check_address_operand(address)?;
         }
 
         if subcommand == "import"
             && let Some(source) = line.cluster_from
         {
-            self.address_operand(source)?;
+            self.check_address_operand(source)?;
         }
         if subcommand == "call" {
-            self.command(other_operands)?;
+            self.check_command(other_operands)?;
         }
         Ok(())
     }
 
     /// Checks an operand of the form `HOST:PORT`.
-    fn address_operand(&self, address: &str) -> Result<(), NotAllowed> {
+    fn check_address_operand(&self, address: &str) -> Result<(), NotAllowed> {
         let Some((host, port)) = address.rsplit_once(':') else {
             let reason = "expected HOST:PORT of a node, as one word";
             return Err(NotAllowed::new(format!("the address `{address}`"), reason));
         };
-        self.host_and_port(host, port)?;
+        self.check_host_and_port(host, port)?;
         Ok(())
     }
 
     /// Checks a line of input to redis-cli. Fails if the command is not allowed, or if the terminal
     /// would alter the line.
-    pub fn cli_input(&self, input: CliInput, line: &str) -> Result<(), NotAllowed> {
+    pub fn check_cli_input(&self, input: CliInput, line: &str) -> Result<(), NotAllowed> {
         check_printable(line, "a typed line")?;
         if line.len() > LINE_BYTES_MAX {
             let subject = format!("a typed line of more than {LINE_BYTES_MAX} bytes");
@@ -139,18 +146,21 @@ impl Allowlist {
         match without_repeat_count(&words) {
             [name, ..] if is_local_command(name) => Ok(()),
             [name, host, port] if name.eq_ignore_ascii_case(b"connect") => {
-                self.host_and_port(&String::from_utf8_lossy(host), &String::from_utf8_lossy(port))?;
+                self.check_host_and_port(
+                    &String::from_utf8_lossy(host),
+                    &String::from_utf8_lossy(port),
+                )?;
                 Ok(())
             }
-            command => self.command(command),
+            command => self.check_command(command),
         }
     }
 }
 
-impl<'a> CliLine<'a> {
+impl<'a> CliCommandLine<'a> {
     /// Splits the arguments of redis-cli into options and operands. Fails on an unlisted option.
-    fn parse(mut unparsed: &'a [String]) -> Result<CliLine<'a>, NotAllowed> {
-        let mut line = CliLine::default();
+    fn parse(mut unparsed: &'a [String]) -> Result<CliCommandLine<'a>, NotAllowed> {
+        let mut line = CliCommandLine::default();
         while let Some((word, following)) = unparsed.split_first() {
             let word_count;
             if word.starts_with('-') {
@@ -199,7 +209,7 @@ impl<'a> CliLine<'a> {
                 self.prints_help_or_version |= matches!(flag, "-v" | "--version" | "--help");
                 return Ok(0);
             }
-            _ => return Err(unlisted(option)),
+            _ => return Err(option_not_allowed(option)),
         }
         Ok(1)
     }
@@ -221,6 +231,6 @@ fn is_local_command(name: &[u8]) -> bool {
     is_listed(LOCAL_COMMANDS, &String::from_utf8_lossy(name).to_ascii_lowercase())
 }
 
-fn unlisted(option: &str) -> NotAllowed {
+fn option_not_allowed(option: &str) -> NotAllowed {
     NotAllowed::new(format!("`redis-cli {option}`"), "not on the list of allowed options")
 }

@@ -79,7 +79,7 @@ const SUBCOMMANDS: [(&str, &str); 16] = [
 
 /// Commands that run Lua scripts. They are refused like any other unlisted command, but with a more
 /// specific error message.
-const SCRIPTS: &str = "eval eval_ro evalsha evalsha_ro fcall fcall_ro";
+const SCRIPT_COMMANDS: &str = "eval eval_ro evalsha evalsha_ro fcall fcall_ro";
 
 impl Allowlist {
     /// Returns true if the command is allowed regardless of its arguments.
@@ -97,7 +97,7 @@ impl Allowlist {
     /// # Errors
     /// Returns an error if the command or subcommand is not allowed, or if it refers to a file or
     /// an address that is not part of the run.
-    pub fn command(&self, words: &[impl AsRef<[u8]>]) -> Result<(), NotAllowed> {
+    pub fn check_command(&self, words: &[impl AsRef<[u8]>]) -> Result<(), NotAllowed> {
         let Some(name) = words.first() else { return Ok(()) };
         if Allowlist::is_unrestricted(name.as_ref()) || is_empty_function_restore(words) {
             return Ok(());
@@ -109,11 +109,11 @@ impl Allowlist {
         let arguments: Vec<&str> = decoded[1..].iter().map(AsRef::as_ref).collect();
 
         match name.as_str() {
-            "replicaof" | "slaveof" if is_no_one(&arguments) => {}
+            "replicaof" | "slaveof" if is_replicaof_no_one(&arguments) => {}
             "replicaof" | "slaveof" | "migrate" => {
                 // Fewer arguments are safe, because the server rejects them with an arity error.
                 if let [host, port, ..] = arguments[..] {
-                    self.host_and_port(host, port)?;
+                    self.check_host_and_port(host, port)?;
                 }
             }
             "failover" => {
@@ -121,27 +121,27 @@ impl Allowlist {
                     if let [keyword, host, port] = option
                         && keyword.eq_ignore_ascii_case("to")
                     {
-                        self.host_and_port(host, port)?;
+                        self.check_host_and_port(host, port)?;
                     }
                 }
             }
-            _ => self.container(&name, &arguments)?,
+            _ => self.check_container_command(&name, &arguments)?,
         }
         Ok(())
     }
 
     /// Checks a container command, such as CLUSTER. Any other command is refused.
-    fn container(&self, name: &str, arguments: &[&str]) -> Result<(), NotAllowed> {
+    fn check_container_command(&self, name: &str, arguments: &[&str]) -> Result<(), NotAllowed> {
         let Some((_, allowed)) = SUBCOMMANDS.iter().find(|(container, _)| *container == name)
         else {
-            return Err(unlisted(name, is_listed(SCRIPTS, name)));
+            return Err(command_not_allowed(name, is_listed(SCRIPT_COMMANDS, name)));
         };
 
         let Some((subcommand, arguments)) = arguments.split_first() else { return Ok(()) };
         let subcommand = subcommand.to_ascii_lowercase();
         if subcommand != "help" && !is_listed(allowed, &subcommand) {
             let is_script = matches!(name, "script" | "function");
-            return Err(unlisted(&format!("{name} {subcommand}"), is_script));
+            return Err(command_not_allowed(&format!("{name} {subcommand}"), is_script));
         }
 
         match (name, subcommand.as_str()) {
@@ -158,20 +158,20 @@ impl Allowlist {
                     check_printable(rule, "an ACL rule")?;
                 }
             }
-            ("cluster", "meet") => self.cluster_meet(arguments)?,
+            ("cluster", "meet") => self.check_cluster_meet(arguments)?,
             _ => {}
         }
         Ok(())
     }
 
     /// Checks the arguments of `CLUSTER MEET host port [bus-port]`.
-    fn cluster_meet(&self, arguments: &[&str]) -> Result<(), NotAllowed> {
+    fn check_cluster_meet(&self, arguments: &[&str]) -> Result<(), NotAllowed> {
         let [host, port, optional @ ..] = arguments else { return Ok(()) };
-        let node = self.host_and_port(host, port)?;
+        let node = self.check_host_and_port(host, port)?;
 
         let Some(bus_port) = optional.first() else { return Ok(()) };
         let cport = bus_port.parse().unwrap_or_default();
-        self.endpoint(Endpoint { ip: Some(node.ip()), port: node.port(), cport, pport: 0 })
+        self.check_endpoint(Endpoint { ip: Some(node.ip()), port: node.port(), cport, pport: 0 })
     }
 }
 
@@ -186,12 +186,12 @@ fn is_empty_function_restore(words: &[impl AsRef<[u8]>]) -> bool {
 }
 
 /// Returns true for the arguments of `REPLICAOF NO ONE`.
-fn is_no_one(arguments: &[&str]) -> bool {
+fn is_replicaof_no_one(arguments: &[&str]) -> bool {
     let [first, second] = arguments else { return false };
     first.eq_ignore_ascii_case("no") && second.eq_ignore_ascii_case("one")
 }
 
-fn unlisted(command: &str, is_script: bool) -> NotAllowed {
+fn command_not_allowed(command: &str, is_script: bool) -> NotAllowed {
     let reason = if is_script {
         "the commands that a script calls cannot be checked"
     } else {

@@ -88,7 +88,7 @@ const FILE_NAMES: [(&str, &str); 4] = [
 ];
 
 /// Machine-specific directives.
-const SET_BY_THE_RUN: &str = "
+const HOST_SPECIFIC: &str = "
     aclfile bind bind-source-addr cluster-announce-bus-port cluster-announce-ip cluster-announce-port cluster-config-file
     cluster-port daemonize dir enable-debug-command logfile pidfile port supervised unixsocket unixsocketgroup
     unixsocketperm
@@ -98,15 +98,15 @@ const SET_BY_THE_RUN: &str = "
 /// run. Such lines are dropped rather than refused, so that a production configuration works
 /// unmodified.
 #[must_use]
-pub fn is_set_by_the_run(line: &str) -> bool {
+pub fn is_host_specific_directive(line: &str) -> bool {
     let name = line.split(' ').next().unwrap_or_default();
-    is_listed(SET_BY_THE_RUN, &name.to_ascii_lowercase()) && !line.contains(char::is_control)
+    is_listed(HOST_SPECIFIC, &name.to_ascii_lowercase()) && !line.contains(char::is_control)
 }
 
 impl Allowlist {
     /// Checks a line of redis.conf. Fails if the directive or its value is not allowed, or if the
     /// server could parse it as several lines.
-    pub fn config_line(&self, line: &str) -> Result<(), NotAllowed> {
+    pub fn check_config_line(&self, line: &str) -> Result<(), NotAllowed> {
         let first_word = line.split_whitespace().next().unwrap_or_default();
         let directive = format!("the directive `{first_word}`");
         check_printable(&line.replace('\t', " "), &directive)?;
@@ -138,7 +138,7 @@ pub(super) fn check(name: &str, value: &str) -> Result<(), NotAllowed> {
         return Ok(());
     }
 
-    let reason = if is_listed(SET_BY_THE_RUN, &name) {
+    let reason = if is_listed(HOST_SPECIFIC, &name) {
         "the run chooses the paths and addresses of its servers"
     } else {
         "not on the list of allowed directives"

@@ -21,7 +21,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 pub use cli::CliInput;
-pub use directives::is_set_by_the_run;
+pub use directives::is_host_specific_directive;
 
 use crate::process::ports::BUS_OFFSET;
 use sim_store::id::Endpoint;
@@ -73,7 +73,10 @@ impl Allowlist {
     /// Checks that a bus address matches the client and bus ports of a node. If the address has no
     /// IP, only the ports are checked, because the receiver then uses the peer address of the
     /// connection.
-    pub fn endpoint(&self, Endpoint { ip, port, cport, .. }: Endpoint) -> Result<(), NotAllowed> {
+    pub fn check_endpoint(
+        &self,
+        Endpoint { ip, port, cport, .. }: Endpoint,
+    ) -> Result<(), NotAllowed> {
         let is_node = match ip {
             Some(ip) => self.nodes.contains(&SocketAddr::new(ip, port)),
             None => self.nodes.iter().any(|node| node.port() == port),
@@ -86,7 +89,7 @@ impl Allowlist {
     }
 
     /// Checks a host and port given as command arguments, and returns the address.
-    fn host_and_port(&self, host: &str, port: &str) -> Result<SocketAddr, NotAllowed> {
+    fn check_host_and_port(&self, host: &str, port: &str) -> Result<SocketAddr, NotAllowed> {
         // Never resolve other host names, since the DNS lookup itself would send traffic outside
         // the machine.
         let ip = match host {

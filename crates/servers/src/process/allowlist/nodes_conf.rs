@@ -13,7 +13,7 @@ const AUXILIARY_FIELDS: &str = "availability-zone nodename shard-id";
 
 impl Allowlist {
     /// Checks that every address on a nodes.conf line belongs to one of the run's nodes.
-    pub fn nodes_conf_line(&self, line: &str) -> Result<(), NotAllowed> {
+    pub fn check_nodes_conf_line(&self, line: &str) -> Result<(), NotAllowed> {
         check_printable(&line.replace('\t', " "), "nodes.conf")?;
         let words = match split_args(line.as_bytes()) {
             Some(words) if line.len() <= LINE_BYTES_MAX => words,
@@ -31,11 +31,11 @@ impl Allowlist {
         }
         let is_myself =
             remaining.first().is_some_and(|flags| flags.split(',').any(|flag| flag == "myself"));
-        self.nodes_conf_address(address, is_myself)
+        self.check_nodes_conf_address(address, is_myself)
     }
 
     /// Checks an address column of the form `ip:port@cport[,hostname[,name=value]...]`.
-    fn nodes_conf_address(&self, column: &str, is_myself: bool) -> Result<(), NotAllowed> {
+    fn check_nodes_conf_address(&self, column: &str, is_myself: bool) -> Result<(), NotAllowed> {
         let mut fields = column.split(',');
         let address = fields.next().unwrap_or_default();
         let endpoint = parse_endpoint(address).ok_or_else(|| NotAllowed::address(address))?;
@@ -44,7 +44,7 @@ impl Allowlist {
         // overwritten at startup, and a peer with no ports either, which cannot be contacted.
         let has_ports = endpoint.port != 0 || endpoint.cport != 0;
         if endpoint.ip.is_some() {
-            self.endpoint(endpoint)?;
+            self.check_endpoint(endpoint)?;
         } else if !is_myself && has_ports {
             return Err(NotAllowed::address(address));
         }

@@ -25,7 +25,7 @@ fn assert_verdicts(check: impl Fn(&str) -> Result<(), NotAllowed>, cases: &[(&st
 #[test]
 fn commands_are_checked_with_their_subcommands_and_arguments() {
     assert_verdicts(
-        |line| allowlist().command(&words(line)),
+        |line| allowlist().check_command(&words(line)),
         &[
             ("SeT dir /x", ""),
             ("shutdown nosave", ""),
@@ -60,7 +60,7 @@ fn commands_are_checked_with_their_subcommands_and_arguments() {
 #[test]
 fn config_lines_are_parsed_like_the_server() {
     assert_verdicts(
-        |line| allowlist().config_line(line),
+        |line| allowlist().check_config_line(line),
         &[
             ("save \"\"", ""),
             ("appenddirname aof-7000", ""),
@@ -79,7 +79,7 @@ fn config_lines_are_parsed_like_the_server() {
 #[test]
 fn nodes_conf_rejects_foreign_addresses() {
     assert_verdicts(
-        |line| allowlist().nodes_conf_line(line),
+        |line| allowlist().check_nodes_conf_line(line),
         &[
             ("vars currentEpoch 0", ""),
             ("id :6379@16379 myself,master", ""),
@@ -96,7 +96,7 @@ fn nodes_conf_rejects_foreign_addresses() {
 #[test]
 fn arguments_of_redis_cli_are_checked() {
     assert_verdicts(
-        |line| allowlist().cli_arguments(&words(line)).map(drop),
+        |line| allowlist().check_cli_arguments(&words(line)).map(drop),
         &[
             ("--version", ""),
             ("-c -p 7000 set --rdb -s", ""),
@@ -133,7 +133,7 @@ fn arguments_of_redis_cli_are_checked() {
 fn typed_lines_are_checked() {
     let truncated = format!("{}cluster meet 127.0.0.1 7001", " ".repeat(4_070));
     assert_verdicts(
-        |line| allowlist().cli_input(CliInput::Commands, line),
+        |line| allowlist().check_cli_input(CliInput::Commands, line),
         &[
             ("", ""),
             ("3 incr n", ""),
@@ -147,13 +147,13 @@ fn typed_lines_are_checked() {
             (&truncated, "a typed line of more than 4000 bytes"),
         ],
     );
-    assert_eq!(allowlist().cli_input(CliInput::Data, "yes"), Ok(()));
+    assert_eq!(allowlist().check_cli_input(CliInput::Data, "yes"), Ok(()));
 }
 
 /// Fails when a command or directive is added to the model but not to the allow-list.
 #[test]
 fn allowlist_covers_the_modelled_commands_and_directives() {
-    let is_refused = |name: &&str| allowlist().command(&[name]).is_err();
+    let is_refused = |name: &&str| allowlist().check_command(&[name]).is_err();
     let refused: Vec<&str> = command::names().filter(is_refused).collect();
     let expected = "eval evalsha host: pfdebug pfselftest post psync replconf sync";
     assert_eq!(refused.join(" "), expected);
@@ -161,7 +161,10 @@ fn allowlist_covers_the_modelled_commands_and_directives() {
         let default = config::Config::default().get(directive.name).unwrap_or_default();
         for name in directive.names() {
             let line = format!("{name} \"{default}\"");
-            assert!(is_set_by_the_run(&line) || allowlist().config_line(&line).is_ok(), "{line}");
+            assert!(
+                is_host_specific_directive(&line) || allowlist().check_config_line(&line).is_ok(),
+                "{line}"
+            );
         }
     }
 }

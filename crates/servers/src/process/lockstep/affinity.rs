@@ -10,19 +10,19 @@ use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::unistd::Pid;
 
 const THIS_THREAD: Pid = Pid::from_raw(0);
-const PINNED_TIME: Duration = Duration::from_millis(200);
+const PIN_DURATION: Duration = Duration::from_millis(200);
 /// The time in which the kernel can move the thread away from a CPU that other work needs too.
-const RELEASED_TIME: Duration = Duration::from_millis(5);
+const RELEASE_DURATION: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Copy)]
-enum Placement {
-    Free,
+enum CpuAffinity {
+    Unpinned,
     Pinned { cpu: usize, allowed: CpuSet, since: Instant },
     Released { since: Instant },
 }
 
 thread_local! {
-    static PLACEMENT: Cell<Placement> = const { Cell::new(Placement::Free) };
+    static PLACEMENT: Cell<CpuAffinity> = const { Cell::new(CpuAffinity::Unpinned) };
 }
 
 /// The CPU of a server's main thread.
@@ -39,45 +39,45 @@ impl ServerCpu {
     /// Moves the server to this thread's CPU. Call this before each turn.
     pub(super) fn follow_driver(&mut self, server_pid: u32) {
         match PLACEMENT.get() {
-            Placement::Pinned { since, .. } if since.elapsed() >= PINNED_TIME => {
+            CpuAffinity::Pinned { since, .. } if since.elapsed() >= PIN_DURATION => {
                 release_thread();
                 return;
             }
-            Placement::Released { since } if since.elapsed() < RELEASED_TIME => return,
+            CpuAffinity::Released { since } if since.elapsed() < RELEASE_DURATION => return,
             _ => {}
         }
 
         let Some(cpu) = pin_thread() else { return };
         if self.0 != Some(cpu) {
             self.0 = Some(cpu);
-            let _ = restrict(Pid::from_raw(server_pid as i32), cpu);
+            let _ = set_affinity(Pid::from_raw(server_pid as i32), cpu);
         }
     }
 }
 
 /// Restricts this thread to its current CPU, and returns that CPU.
 fn pin_thread() -> Option<usize> {
-    if let Placement::Pinned { cpu, .. } = PLACEMENT.get() {
+    if let CpuAffinity::Pinned { cpu, .. } = PLACEMENT.get() {
         return Some(cpu);
     }
 
     let allowed = sched_getaffinity(THIS_THREAD).ok()?;
     let cpu = sched_getcpu().ok()?;
-    restrict(THIS_THREAD, cpu).ok()?;
-    PLACEMENT.set(Placement::Pinned { cpu, allowed, since: Instant::now() });
+    set_affinity(THIS_THREAD, cpu).ok()?;
+    PLACEMENT.set(CpuAffinity::Pinned { cpu, allowed, since: Instant::now() });
     Some(cpu)
 }
 
 /// Gives this thread its CPUs back. Threads that it starts would otherwise inherit the single CPU.
 pub(crate) fn release_thread() {
-    if let Placement::Pinned { allowed, .. } = PLACEMENT.get() {
+    if let CpuAffinity::Pinned { allowed, .. } = PLACEMENT.get() {
         let _ = sched_setaffinity(THIS_THREAD, &allowed);
-        PLACEMENT.set(Placement::Released { since: Instant::now() });
+        PLACEMENT.set(CpuAffinity::Released { since: Instant::now() });
     }
 }
 
-fn restrict(thread: Pid, cpu: usize) -> nix::Result<()> {
-    let mut only = CpuSet::new();
-    only.set(cpu)?;
-    sched_setaffinity(thread, &only)
+fn set_affinity(thread: Pid, cpu: usize) -> nix::Result<()> {
+    let mut cpu_set = CpuSet::new();
+    cpu_set.set(cpu)?;
+    sched_setaffinity(thread, &cpu_set)
 }

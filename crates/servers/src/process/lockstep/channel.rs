@@ -7,54 +7,55 @@ use std::path::PathBuf;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::ioctl_fionbio;
 
-use crate::process::RealError;
+use crate::process::RealServerError;
 use crate::process::lockstep::memory_file::shared_path;
 use crate::process::lockstep::watchdog::SAMPLE_INTERVAL;
 
 /// The driver's ends. No call waits for longer than the watchdog's sample interval.
 #[derive(Debug)]
-pub(super) struct Channel {
+pub(super) struct PipeChannel {
     requests: PipeWriter,
     replies: PipeReader,
     /// Prevents an end-of-file until the library has opened the pipe.
-    placeholder: Option<PipeWriter>,
+    placeholder_writer: Option<PipeWriter>,
 }
 
 /// The server's ends. Safe Rust can only pass the standard descriptors, so one is passed by name.
-pub(super) struct RemoteEnds {
+pub(super) struct ServerPipeEnds {
     pub(super) requests: PipeReader,
     pub(super) replies: PathBuf,
 }
 
 /// The server has exited.
-pub(super) struct Closed;
+pub(super) struct ChannelClosed;
 
-impl Channel {
-    pub(super) fn new() -> Result<(Channel, RemoteEnds), RealError> {
-        let failed = |error| RealError::refused("create a pipe")(error);
+impl PipeChannel {
+    pub(super) fn new() -> Result<(PipeChannel, ServerPipeEnds), RealServerError> {
+        let failed = |error| RealServerError::system_call("create a pipe")(error);
         let (remote_requests, requests) = io::pipe().map_err(failed)?;
         let (replies, placeholder) = io::pipe().map_err(failed)?;
         ioctl_fionbio(&requests, true).map_err(|errno| failed(errno.into()))?;
 
-        let remote = RemoteEnds { requests: remote_requests, replies: shared_path(&placeholder)? };
-        Ok((Channel { requests, replies, placeholder: Some(placeholder) }, remote))
+        let remote =
+            ServerPipeEnds { requests: remote_requests, replies: shared_path(&placeholder)? };
+        Ok((PipeChannel { requests, replies, placeholder_writer: Some(placeholder) }, remote))
     }
 
     /// Returns the number of bytes written, which can be zero.
-    pub(super) fn write(&mut self, bytes: &[u8]) -> Result<usize, Closed> {
+    pub(super) fn write(&mut self, bytes: &[u8]) -> Result<usize, ChannelClosed> {
         match self.requests.write(bytes).map_err(|error| error.kind()) {
             Ok(count) => Ok(count),
             Err(ErrorKind::Interrupted | ErrorKind::WouldBlock) => {
                 await_any(&mut [PollFd::new(&self.requests, PollFlags::OUT)]);
                 Ok(0)
             }
-            Err(_) => Err(Closed),
+            Err(_) => Err(ChannelClosed),
         }
     }
 
     /// Returns the number of bytes read, which can be zero.
-    pub(super) fn read(&mut self, buffer: &mut [u8]) -> Result<usize, Closed> {
-        if self.placeholder.is_some() {
+    pub(super) fn read(&mut self, buffer: &mut [u8]) -> Result<usize, ChannelClosed> {
+        if self.placeholder_writer.is_some() {
             self.await_library();
             return Ok(0);
         }
@@ -66,7 +67,7 @@ impl Channel {
         match self.replies.read(buffer).map_err(|error| error.kind()) {
             Ok(count @ 1..) => Ok(count),
             Err(ErrorKind::Interrupted) => Ok(0),
-            Ok(0) | Err(_) => Err(Closed),
+            Ok(0) | Err(_) => Err(ChannelClosed),
         }
     }
 
@@ -77,7 +78,7 @@ impl Channel {
             PollFd::new(&self.requests, PollFlags::ERR),
         ]);
         if is_decided {
-            self.placeholder = None;
+            self.placeholder_writer = None;
         }
     }
 }

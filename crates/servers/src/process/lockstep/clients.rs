@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use crate::process::lockstep::{Cluster, LockstepError};
+use crate::process::lockstep::{LockstepCluster, LockstepError};
 use sim_engine::codec::{ReplyDecoder, RequestDecoder, write_command};
 use sim_engine::network::streams::StreamEvent;
 use sim_engine::network::{NodeNo, ProbeOutcome, Site};
@@ -11,7 +11,7 @@ use sim_node::effect::LinkId;
 use sim_store::resp::{Args, Reply};
 use sim_store::time::Span;
 
-/// An open client. It is not `Clone`, so it cannot be used after [`Cluster::disconnect`].
+/// An open client. It is not `Clone`, so it cannot be used after [`LockstepCluster::disconnect`].
 #[derive(Debug, PartialEq, Eq)]
 pub struct ClientId(LinkId);
 
@@ -41,7 +41,7 @@ pub enum ClientState {
 pub struct ServerWrites {
     pub count: u64,
     /// True if the last write began with an error reply.
-    pub is_error: bool,
+    pub last_was_error: bool,
 }
 
 #[derive(Debug)]
@@ -76,8 +76,8 @@ impl StreamClients {
     }
 }
 
-impl Cluster {
-    /// Starts connecting to a node. A client `beside` a node is subject to that node's partitions.
+impl LockstepCluster {
+    /// Starts connecting to a node. A client `colocated_with` a node is subject to that node's partitions.
     ///
     /// Any address can be dialled, because it only exists on the simulated network.
     ///
@@ -86,13 +86,13 @@ impl Cluster {
     pub fn connect(
         &mut self,
         to: SocketAddr,
-        beside: Option<NodeNo>,
+        colocated_with: Option<NodeNo>,
     ) -> Result<ClientId, LockstepError> {
         if to.is_ipv6() {
             return Err(LockstepError::InvalidAddress(to));
         }
 
-        let from = beside.map_or(Site::Clients, Site::Beside);
+        let from = colocated_with.map_or(Site::Clients, Site::Beside);
         let link = self.net.connect(self.now(), from, to);
         let client = StreamClient {
             state: ClientState::Connecting,
@@ -113,8 +113,8 @@ impl Cluster {
     /// # Errors
     /// Fails if the command is not allowed.
     pub fn send(&mut self, client: &ClientId, command: &Args) -> Result<(), LockstepError> {
-        self.allowlist.command(command)?;
-        self.logins.learn(command);
+        self.allowlist.check_command(command)?;
+        self.credentials.record_command(command);
         let mut bytes = Vec::new();
         write_command(command, &mut bytes);
         self.net.send(self.now(), client.0, bytes);
@@ -154,7 +154,7 @@ impl Cluster {
 
     /// Returns the outcome of a TCP keepalive probe sent now.
     #[must_use]
-    pub fn probe(&self, client: &ClientId) -> ProbeOutcome {
+    pub fn keepalive_probe(&self, client: &ClientId) -> ProbeOutcome {
         self.net.probe(self.now(), client.0)
     }
 

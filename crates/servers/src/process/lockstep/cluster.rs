@@ -9,10 +9,10 @@ use crate::process::allowlist::Allowlist;
 use crate::process::group::GuardedDirectory;
 use crate::process::lockstep::clients::StreamClients;
 use crate::process::lockstep::node::LockstepNode;
-use crate::process::lockstep::peek::Logins;
+use crate::process::lockstep::peek::KnownCredentials;
 use crate::process::lockstep::{
     Breakpoint, ClientKey, LockstepError, LockstepNodeSetup, LoggedLine, ProbedProgram, ServerExit,
-    Tapped, TappedEvent, TurnHistory,
+    TappedEvent, TappedEventKind, TurnHistory,
 };
 use sim_engine::network::graph::Paths;
 use sim_engine::network::streams::Streams;
@@ -47,9 +47,9 @@ pub enum MachineStatus {
     PoweredOff,
 }
 
-/// The work that [`Cluster::step`] has done.
+/// The work that [`LockstepCluster::step`] has done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stepped {
+pub enum StepOutcome {
     Turn(NodeNo),
     /// A client has received data or changed its state.
     Client(ClientKey),
@@ -68,7 +68,7 @@ enum DueWork {
 ///
 /// Methods that take a [`NodeNo`] panic if it is not an index into [`LockstepSetup::nodes`].
 #[derive(Debug)]
-pub struct Cluster {
+pub struct LockstepCluster {
     // Declared first so that the processes are killed before their directory is removed.
     pub(super) nodes: Vec<LockstepNode>,
     _directory: GuardedDirectory,
@@ -79,26 +79,26 @@ pub struct Cluster {
     /// Every address that a node has had or will have.
     addresses: BTreeSet<SocketAddr>,
     pub(super) allowlist: Allowlist,
-    pub(super) logins: Logins,
+    pub(super) credentials: KnownCredentials,
     pub(super) breakpoint: Option<Breakpoint>,
     exits: Vec<ServerExit>,
     log: Vec<LoggedLine>,
-    /// `None` until [`Cluster::start_tapping`].
-    tapped: Option<Vec<TappedEvent>>,
+    /// `None` until [`LockstepCluster::start_tapping`].
+    tapped_events: Option<Vec<TappedEvent>>,
     fingerprint: Fingerprint,
     history: TurnHistory,
 }
 
-impl Cluster {
+impl LockstepCluster {
     /// Writes the nodes' files. No node is started.
     ///
     /// # Errors
     /// Fails if an address or a file is not allowed.
-    pub fn new(setup: &LockstepSetup) -> Result<Cluster, LockstepError> {
-        Cluster::with_spare_addresses(setup, &[])
+    pub fn new(setup: &LockstepSetup) -> Result<LockstepCluster, LockstepError> {
+        LockstepCluster::with_spare_addresses(setup, &[])
     }
 
-    /// Like [`Cluster::new`], but also allows files and commands to name addresses that nodes only
+    /// Like [`LockstepCluster::new`], but also allows files and commands to name addresses that nodes only
     /// move to later.
     ///
     /// # Errors
@@ -106,7 +106,7 @@ impl Cluster {
     pub fn with_spare_addresses(
         setup: &LockstepSetup,
         spare: &[SocketAddr],
-    ) -> Result<Cluster, LockstepError> {
+    ) -> Result<LockstepCluster, LockstepError> {
         let initial: Vec<SocketAddr> = setup.nodes.iter().map(|node| node.address).collect();
         check_addresses(&initial, setup.network.client_ip)?;
         let addresses: BTreeSet<SocketAddr> = initial.iter().chain(spare).copied().collect();
@@ -114,13 +114,13 @@ impl Cluster {
 
         let directory = GuardedDirectory::new()?;
         let mut nodes = Vec::new();
-        let mut logins = Logins::default();
+        let mut credentials = KnownCredentials::default();
         for (number, node) in (0..).map(NodeNo).zip(&setup.nodes) {
             nodes.push(LockstepNode::new(number, node, setup.start, &allowlist, directory.path())?);
-            logins.learn_config(&node.config);
+            credentials.record_config(&node.config);
         }
 
-        Ok(Cluster {
+        Ok(LockstepCluster {
             nodes,
             _directory: directory,
             seed: setup.seed,
@@ -129,11 +129,11 @@ impl Cluster {
             clients: StreamClients::default(),
             addresses,
             allowlist,
-            logins,
+            credentials,
             breakpoint: None,
             exits: Vec::new(),
             log: Vec::new(),
-            tapped: None,
+            tapped_events: None,
             fingerprint: Fingerprint::default(),
             history: TurnHistory::default(),
         })
@@ -153,7 +153,7 @@ impl Cluster {
 
     /// Returns the number of turns so far, not counting peeks. Each costs two context switches.
     #[must_use]
-    pub fn turns(&self) -> u64 {
+    pub fn turn_count(&self) -> u64 {
         self.history.count()
     }
 
@@ -190,7 +190,7 @@ impl Cluster {
 
     /// Returns the time on a node's wall clock.
     #[must_use]
-    pub fn wall(&self, node: NodeNo) -> Wall {
+    pub fn wall_time(&self, node: NodeNo) -> Wall {
         Wall(self.now.0.saturating_add_signed(self.nodes[node.index()].clock.offset(self.now)))
     }
 
@@ -220,14 +220,14 @@ impl Cluster {
         std::mem::take(&mut self.log)
     }
 
-    /// Starts to keep bus packets and syncs of nodes.conf for [`Cluster::take_tapped`].
+    /// Starts to keep bus packets and syncs of nodes.conf for [`LockstepCluster::take_tapped_events`].
     pub(crate) fn start_tapping(&mut self) {
-        self.tapped.get_or_insert_default();
+        self.tapped_events.get_or_insert_default();
     }
 
     /// Drains the tapped events. They refer to positions in the log, so the caller must drain both.
-    pub(crate) fn take_tapped(&mut self) -> Vec<TappedEvent> {
-        self.tapped.as_mut().map(std::mem::take).unwrap_or_default()
+    pub(crate) fn take_tapped_events(&mut self) -> Vec<TappedEvent> {
+        self.tapped_events.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Returns the contents of a file in a node's directory. The name must not come from a scenario.
@@ -254,8 +254,8 @@ impl Cluster {
     /// # Errors
     /// Fails if a line is not allowed, or if the file cannot be written.
     pub fn write_config(&mut self, node: NodeNo, text: &str) -> Result<(), LockstepError> {
-        text.lines().try_for_each(|line| self.allowlist.config_line(line))?;
-        self.logins.learn_config(text);
+        text.lines().try_for_each(|line| self.allowlist.check_config_line(line))?;
+        self.credentials.record_config(text);
         Ok(self.nodes[node.index()].disk.write("redis.conf", text.as_bytes())?)
     }
 
@@ -264,7 +264,7 @@ impl Cluster {
     /// # Errors
     /// Fails if a line is not allowed, or if the file cannot be written.
     pub fn write_nodes_conf(&mut self, node: NodeNo, text: &str) -> Result<(), LockstepError> {
-        text.lines().try_for_each(|line| self.allowlist.nodes_conf_line(line))?;
+        text.lines().try_for_each(|line| self.allowlist.check_nodes_conf_line(line))?;
         Ok(self.nodes[node.index()].disk.write("nodes.conf", text.as_bytes())?)
     }
 
@@ -282,7 +282,7 @@ impl Cluster {
     /// Advances virtual time.
     ///
     /// # Errors
-    /// See [`Cluster::step`].
+    /// See [`LockstepCluster::step`].
     pub fn run_for(&mut self, span: Span) -> Result<(), LockstepError> {
         let until = self.now + span;
         while self.step(until)?.is_some() {}
@@ -294,7 +294,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if a server hangs or makes an unsupported call. That server is killed.
-    pub fn step(&mut self, until: Time) -> Result<Option<Stepped>, LockstepError> {
+    pub fn step(&mut self, until: Time) -> Result<Option<StepOutcome>, LockstepError> {
         let Some((due, work)) = self.next_work().filter(|&(due, _)| due <= until) else {
             self.now = self.now.max(until);
             return Ok(None);
@@ -306,7 +306,7 @@ impl Cluster {
             DueWork::Turn(node) => {
                 self.check_breakpoint(node)?;
                 self.run_turn(node, TurnKind::Scheduled)?;
-                Ok(Some(Stepped::Turn(node)))
+                Ok(Some(StepOutcome::Turn(node)))
             }
         }
     }
@@ -364,30 +364,33 @@ impl Cluster {
     /// Places a turn's packets before its log lines, and the `fsync` that ended it after them.
     fn tap_turn(&mut self, node: NodeNo, log_start: usize) {
         let LockstepNode { running, disk, .. } = &mut self.nodes[node.index()];
-        let synced = disk.synced_nodes_conf.take().map(Tapped::Synced);
+        let synced = disk.synced_nodes_conf.take().map(TappedEventKind::Synced);
         let packets = match running {
-            Some(running) => std::mem::take(&mut running.sockets.tapped),
-            None => vec![Tapped::Ended],
+            Some(running) => std::mem::take(&mut running.sockets.tapped_packets),
+            None => vec![TappedEventKind::ProcessEnded],
         };
 
-        let Some(tapped) = &mut self.tapped else { return };
-        for what in packets {
-            tapped.push(TappedEvent { node, log_position: log_start, what });
+        let Some(tapped) = &mut self.tapped_events else { return };
+        for kind in packets {
+            tapped.push(TappedEvent { node, log_position: log_start, kind });
         }
-        if let Some(what) = synced {
-            tapped.push(TappedEvent { node, log_position: self.log.len(), what });
+        if let Some(kind) = synced {
+            tapped.push(TappedEvent { node, log_position: self.log.len(), kind });
         }
     }
 
-    fn step_network(&mut self) -> Stepped {
-        let Some((link, event)) = self.net.step() else { return Stepped::Network };
+    fn step_network(&mut self) -> StepOutcome {
+        let Some((link, event)) = self.net.step() else { return StepOutcome::Network };
         let Some(Site::Node(node)) = self.net.site(link) else {
-            return self.clients.deliver(link, event).map_or(Stepped::Network, Stepped::Client);
+            return self
+                .clients
+                .deliver(link, event)
+                .map_or(StepOutcome::Network, StepOutcome::Client);
         };
         if let Some(running) = &mut self.nodes[node.index()].running {
             running.sockets.deliver(self.now, &mut self.net, link, event);
         }
-        Stepped::Network
+        StepOutcome::Network
     }
 }
 

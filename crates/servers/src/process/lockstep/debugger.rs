@@ -4,7 +4,7 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-use crate::process::lockstep::{Cluster, LockstepError};
+use crate::process::lockstep::{LockstepCluster, LockstepError};
 use sim_engine::network::NodeNo;
 use sim_store::time::Time;
 
@@ -16,10 +16,10 @@ pub struct Breakpoint {
     pub node: NodeNo,
     pub at: Time,
     /// Called with the server's real process ID when the wait begins.
-    pub announce: fn(u32),
+    pub on_stop: fn(u32),
 }
 
-impl Cluster {
+impl LockstepCluster {
     /// Sets the breakpoint. It does not change the run, because virtual time stands still for as
     /// long as the debugger keeps the server stopped.
     pub fn set_breakpoint(&mut self, breakpoint: Breakpoint) {
@@ -41,7 +41,7 @@ impl Cluster {
 
         self.breakpoint = None;
         running.process.allow_debugger()?;
-        (breakpoint.announce)(running.process.pid());
+        (breakpoint.on_stop)(running.process.pid());
         while is_waiting(running.process.pid()) {
             thread::sleep(POLL_INTERVAL);
         }

@@ -11,9 +11,9 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::process::RealError;
+use crate::process::RealServerError;
 use crate::process::lockstep::LockstepError;
-use crate::process::server::LOG;
+use crate::process::server::LOG_FILE;
 use sim_engine::world::FaultError;
 use sim_engine::world::disk::{DiskConfig, first_half};
 use sim_node::persistence::append_only::WRITE_BACK_AGE;
@@ -27,31 +27,33 @@ const MAX_COPIED: u64 = 256 << 10;
 
 /// The contents of a file at some moment.
 #[derive(Debug, Clone)]
-enum Image {
+enum FileImage {
     Bytes(Vec<u8>),
     Prefix(Arc<File>, u64),
 }
 
-impl Image {
-    fn of(file: &Arc<File>) -> io::Result<Image> {
+impl FileImage {
+    fn capture(file: &Arc<File>) -> io::Result<FileImage> {
         match file.metadata()?.len() {
-            length @ ..=MAX_COPIED => read_prefix(file, length).map(Image::Bytes),
-            length => Ok(Image::Prefix(Arc::clone(file), length)),
+            length @ ..=MAX_COPIED => read_prefix(file, length).map(FileImage::Bytes),
+            length => Ok(FileImage::Prefix(Arc::clone(file), length)),
         }
     }
 
-    fn equals(&self, other: &Image) -> bool {
+    fn equals(&self, other: &FileImage) -> bool {
         match (self, other) {
-            (Image::Bytes(a), Image::Bytes(b)) => a == b,
-            (Image::Prefix(a, m), Image::Prefix(b, n)) => Arc::ptr_eq(a, b) && m == n,
+            (FileImage::Bytes(a), FileImage::Bytes(b)) => a == b,
+            (FileImage::Prefix(a, m), FileImage::Prefix(b, n)) => Arc::ptr_eq(a, b) && m == n,
             _ => false,
         }
     }
 
     fn into_bytes(self) -> io::Result<Vec<u8>> {
         match self {
-            Image::Bytes(bytes) => Ok(bytes),
-            Image::Prefix(file, length) => read_prefix(&file, length.min(file.metadata()?.len())),
+            FileImage::Bytes(bytes) => Ok(bytes),
+            FileImage::Prefix(file, length) => {
+                read_prefix(&file, length.min(file.metadata()?.len()))
+            }
         }
     }
 }
@@ -67,9 +69,9 @@ struct TrackedFile {
     file: Arc<File>,
     inode: u64,
     /// `None` for a new file, which is empty after a power failure.
-    durable: Option<Image>,
+    durable: Option<FileImage>,
     /// An `fsync` in progress, and the time at which it completes.
-    syncing: Option<(Time, Image)>,
+    pending_sync: Option<(Time, FileImage)>,
     dirty_since: Option<Time>,
 }
 
@@ -77,24 +79,24 @@ impl TrackedFile {
     /// Starts tracking a file whose contents are not durable yet.
     fn open(path: &Path, inode: u64) -> io::Result<TrackedFile> {
         let file = Arc::new(File::open(path)?);
-        Ok(TrackedFile { file, inode, durable: None, syncing: None, dirty_since: None })
+        Ok(TrackedFile { file, inode, durable: None, pending_sync: None, dirty_since: None })
     }
 
     fn make_durable(&mut self) -> io::Result<()> {
-        self.durable = Some(Image::of(&self.file)?);
-        self.syncing = None;
+        self.durable = Some(FileImage::capture(&self.file)?);
+        self.pending_sync = None;
         self.dirty_since = None;
         Ok(())
     }
 
     fn is_dirty(&self) -> io::Result<bool> {
-        let current = Image::of(&self.file)?;
+        let current = FileImage::capture(&self.file)?;
         Ok(!self.durable.as_ref().is_some_and(|durable| durable.equals(&current)))
     }
 }
 
 /// Files by their path in the node's directory.
-type Contents = BTreeMap<PathBuf, Vec<u8>>;
+type FileContents = BTreeMap<PathBuf, Vec<u8>>;
 
 #[derive(Debug)]
 pub(super) struct NodeDisk {
@@ -106,18 +108,18 @@ pub(super) struct NodeDisk {
     /// The latest time at which the server can have written.
     last_turn: Time,
     next_write_back: Time,
-    snapshot: Option<Contents>,
+    snapshot: Option<FileContents>,
     /// The nodes.conf that the server has synced in the current turn.
     pub(super) synced_nodes_conf: Option<Vec<u8>>,
 }
 
-fn failed(error: io::Error) -> RealError {
-    RealError::refused("access a node's files")(error)
+fn disk_error(error: io::Error) -> RealServerError {
+    RealServerError::system_call("access a node's files")(error)
 }
 
 impl NodeDisk {
     /// Creates a disk on which the existing files are durable.
-    pub(super) fn new(directory: PathBuf) -> Result<NodeDisk, RealError> {
+    pub(super) fn new(directory: PathBuf) -> Result<NodeDisk, RealServerError> {
         let mut disk = NodeDisk {
             directory,
             config: DiskConfig::default(),
@@ -138,7 +140,7 @@ impl NodeDisk {
 
     pub(super) fn has_data_files(&self) -> io::Result<bool> {
         let mut files = Vec::new();
-        list(&self.directory, Path::new(""), &mut files)?;
+        list_files(&self.directory, Path::new(""), &mut files)?;
         // The allowlist enforces these extensions.
         let mut extensions = files.iter().filter_map(|(path, _)| path.extension());
         Ok(extensions.any(|extension| extension == "rdb" || extension == "aof"))
@@ -146,8 +148,8 @@ impl NodeDisk {
 
     /// Copies the server's files and its log into the directory `to`.
     pub(super) fn copy_to(&self, to: &Path) -> io::Result<()> {
-        let mut files = vec![(PathBuf::from(LOG), 0)];
-        list(&self.directory, Path::new(""), &mut files)?;
+        let mut files = vec![(PathBuf::from(LOG_FILE), 0)];
+        list_files(&self.directory, Path::new(""), &mut files)?;
 
         for (name, _inode) in &files {
             let target = to.join(name);
@@ -162,62 +164,62 @@ impl NodeDisk {
     }
 
     /// Writes a file durably.
-    pub(super) fn write(&mut self, name: &str, bytes: &[u8]) -> Result<(), RealError> {
-        fs::write(self.directory.join(name), bytes).map_err(failed)?;
-        self.scan().map_err(failed)?;
+    pub(super) fn write(&mut self, name: &str, bytes: &[u8]) -> Result<(), RealServerError> {
+        fs::write(self.directory.join(name), bytes).map_err(disk_error)?;
+        self.scan().map_err(disk_error)?;
         if let Some(entry) = self.entries.get_mut(Path::new(name)) {
-            entry.make_durable().map_err(failed)?;
+            entry.make_durable().map_err(disk_error)?;
         }
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, name: &str) -> Result<(), RealError> {
-        fs::remove_file(self.directory.join(name)).map_err(failed)?;
-        self.scan().map_err(failed)
+    pub(super) fn remove(&mut self, name: &str) -> Result<(), RealServerError> {
+        fs::remove_file(self.directory.join(name)).map_err(disk_error)?;
+        self.scan().map_err(disk_error)
     }
 
     /// Performs the writeback that is due before the server runs.
-    pub(super) fn begin_turn(&mut self, now: Time) -> Result<(), RealError> {
+    pub(super) fn begin_turn(&mut self, now: Time) -> Result<(), RealServerError> {
         if now >= self.next_write_back {
             self.next_write_back = now + WRITE_BACK_INTERVAL;
-            self.write_back(now).map_err(failed)?;
+            self.write_back(now).map_err(disk_error)?;
         }
         self.last_turn = now;
         Ok(())
     }
 
     /// Starts an `fsync` of a file or a directory.
-    pub(super) fn sync(&mut self, now: Time, inode: u64) -> Result<(), RealError> {
+    pub(super) fn sync(&mut self, now: Time, inode: u64) -> Result<(), RealServerError> {
         self.complete_syncs(now);
-        self.scan().map_err(failed)?;
+        self.scan().map_err(disk_error)?;
         let Some((name, entry)) = self.entries.iter_mut().find(|(_, entry)| entry.inode == inode)
         else {
             return Ok(());
         };
 
         // Later versions sync a temporary file, whose name a patch may change.
-        let image = Image::of(&entry.file).map_err(failed)?;
+        let image = FileImage::capture(&entry.file).map_err(disk_error)?;
         let starts_with_id =
-            matches!(&image, Image::Bytes(bytes) if NodeId::from_argument(bytes).is_some());
+            matches!(&image, FileImage::Bytes(bytes) if NodeId::from_argument(bytes).is_some());
         if starts_with_id || name.to_string_lossy().contains("nodes.conf") {
-            self.synced_nodes_conf = Some(image.clone().into_bytes().map_err(failed)?);
+            self.synced_nodes_conf = Some(image.clone().into_bytes().map_err(disk_error)?);
         }
         if self.config.honours_fsync {
-            entry.syncing = Some((now + self.sync_time, image));
+            entry.pending_sync = Some((now + self.sync_time, image));
         }
         Ok(())
     }
 
-    pub(super) fn sync_all(&mut self) -> Result<(), RealError> {
-        self.scan().map_err(failed)?;
-        self.entries.values_mut().try_for_each(TrackedFile::make_durable).map_err(failed)
+    pub(super) fn sync_all(&mut self) -> Result<(), RealServerError> {
+        self.scan().map_err(disk_error)?;
+        self.entries.values_mut().try_for_each(TrackedFile::make_durable).map_err(disk_error)
     }
 
     /// Discards the data that is not durable. The server must not be running.
-    pub(super) fn lose_power(&mut self, now: Time) -> Result<(), RealError> {
-        self.write_back(now).map_err(failed)?;
+    pub(super) fn simulate_power_loss(&mut self, now: Time) -> Result<(), RealServerError> {
+        self.write_back(now).map_err(disk_error)?;
         if self.config.loses_unsynced {
-            self.discard_unsynced().map_err(failed)?;
+            self.discard_unsynced().map_err(disk_error)?;
         }
         self.sync_all()
     }
@@ -231,8 +233,8 @@ impl NodeDisk {
             let path = self.directory.join(name);
             let durable = entry.durable.take();
 
-            let tears = self.config.torn_writes && name == Path::new("nodes.conf");
-            if tears
+            let is_torn_write = self.config.torn_writes && name == Path::new("nodes.conf");
+            if is_torn_write
                 && let Ok(text) = fs::read_to_string(&path)
                 && let Some(torn) = first_half(&text)
             {
@@ -247,8 +249,8 @@ impl NodeDisk {
     }
 
     /// Copies the data files, including unsynced writes.
-    pub(super) fn take_snapshot(&mut self) -> Result<(), RealError> {
-        self.snapshot = Some(self.contents().map_err(failed)?);
+    pub(super) fn take_snapshot(&mut self) -> Result<(), RealServerError> {
+        self.snapshot = Some(self.contents().map_err(disk_error)?);
         Ok(())
     }
 
@@ -258,27 +260,27 @@ impl NodeDisk {
     }
 
     pub(super) fn erase(&mut self) -> Result<(), LockstepError> {
-        self.replace(&Contents::new(), FaultError::NoFiles)
+        self.replace(&FileContents::new(), FaultError::NoFiles)
     }
 
     /// Replaces all data files, or returns `unchanged` if they already have these contents.
-    fn replace(&mut self, new: &Contents, unchanged: FaultError) -> Result<(), LockstepError> {
-        let old = self.contents().map_err(failed)?;
+    fn replace(&mut self, new: &FileContents, unchanged: FaultError) -> Result<(), LockstepError> {
+        let old = self.contents().map_err(disk_error)?;
         if old == *new {
             return Err(unchanged.into());
         }
         for name in old.keys() {
-            fs::remove_file(self.directory.join(name)).map_err(failed)?;
+            fs::remove_file(self.directory.join(name)).map_err(disk_error)?;
         }
         // Subdirectories are never removed, so those of a snapshot still exist.
         for (name, bytes) in new {
-            fs::write(self.directory.join(name), bytes).map_err(failed)?;
+            fs::write(self.directory.join(name), bytes).map_err(disk_error)?;
         }
         Ok(self.sync_all()?)
     }
 
     /// Reads every file except redis.conf, which is not part of a node's data.
-    fn contents(&mut self) -> io::Result<Contents> {
+    fn contents(&mut self) -> io::Result<FileContents> {
         self.scan()?;
         let names = self.entries.keys().filter(|name| *name != Path::new("redis.conf"));
         names.map(|name| Ok((name.clone(), fs::read(self.directory.join(name))?))).collect()
@@ -286,7 +288,7 @@ impl NodeDisk {
 
     fn complete_syncs(&mut self, now: Time) {
         for entry in self.entries.values_mut() {
-            if let Some((_, image)) = entry.syncing.take_if(|(ends, _)| *ends <= now) {
+            if let Some((_, image)) = entry.pending_sync.take_if(|(ends, _)| *ends <= now) {
                 entry.durable = Some(image);
                 entry.dirty_since = None;
             }
@@ -314,7 +316,7 @@ impl NodeDisk {
     /// Updates the entries for the files that the server has created, renamed or deleted.
     fn scan(&mut self) -> io::Result<()> {
         let mut files = Vec::new();
-        list(&self.directory, Path::new(""), &mut files)?;
+        list_files(&self.directory, Path::new(""), &mut files)?;
 
         // Match files by inode number, so that an entry follows a rename.
         let mut unmatched = std::mem::take(&mut self.entries);
@@ -349,14 +351,14 @@ fn remove_by_inode(
 }
 
 /// Collects the path and the inode number of every file that belongs to the server.
-fn list(root: &Path, prefix: &Path, found: &mut Vec<(PathBuf, u64)>) -> io::Result<()> {
+fn list_files(root: &Path, prefix: &Path, found: &mut Vec<(PathBuf, u64)>) -> io::Result<()> {
     for entry in fs::read_dir(root.join(prefix))? {
         let entry = entry?;
         let name = prefix.join(entry.file_name());
         let kind = entry.file_type()?;
         if kind.is_dir() {
-            list(root, &name, found)?;
-        } else if kind.is_file() && name != Path::new(LOG) {
+            list_files(root, &name, found)?;
+        } else if kind.is_file() && name != Path::new(LOG_FILE) {
             // On overlayfs, the directory entry's inode number can differ from that of `fstat`.
             found.push((name, entry.metadata()?.ino()));
         }

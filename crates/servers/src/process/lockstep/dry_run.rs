@@ -1,7 +1,7 @@
 //! Observations that a server cannot notice. See `preload/dry_run.c`.
 
 use crate::process::lockstep::protocol::{DRY_RUN_BYTES, DriverRecord, NodeRecord};
-use crate::process::lockstep::{Cluster, LockstepError};
+use crate::process::lockstep::{LockstepCluster, LockstepError};
 use sim_engine::codec::{ReplyDecoder, write_command};
 use sim_engine::network::NodeNo;
 use sim_engine::world::fingerprint::Fingerprint;
@@ -20,13 +20,13 @@ pub(crate) struct EventLoop {
     pub(crate) polls: u64,
 }
 
-impl Cluster {
+impl LockstepCluster {
     /// Returns `None` unless the node has a process that has entered its event loop.
     pub(crate) fn event_loop(&self, node: NodeNo) -> Option<EventLoop> {
         self.nodes[node.index()].running.as_ref()?.event_loop
     }
 
-    /// Executes commands in a copy of a server, as the client of [`Cluster::peek`]. The replies end
+    /// Executes commands in a copy of a server, as the client of [`LockstepCluster::peek`]. The replies end
     /// before the first command that the server postpones.
     ///
     /// Returns `None` if the server is not waiting for input, if that client is not connected, or
@@ -39,7 +39,7 @@ impl Cluster {
         let mut bytes = Vec::new();
         write_command(&args([MARKER]), &mut bytes);
         for command in commands {
-            self.allowlist.command(command)?;
+            self.allowlist.check_command(command)?;
             write_command(command, &mut bytes);
         }
         assert!(bytes.len() <= DRY_RUN_BYTES, "the commands must fit the library's buffer");
@@ -51,7 +51,7 @@ impl Cluster {
         running.process.begin_turn(self.now, &request)?;
 
         match running.process.receive(&mut Fingerprint::default())? {
-            Some(NodeRecord::DryReplies(bytes)) => Ok(bytes.as_deref().and_then(after_marker)),
+            Some(NodeRecord::DryRunReplies(bytes)) => Ok(bytes.as_deref().and_then(after_marker)),
             Some(_) => Err(running.process.protocol_error()),
             // The node's next turn reports its exit.
             None => Ok(None),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use rustix::io::Errno;
 
-use crate::process::RealError;
+use crate::process::RealServerError;
 use crate::process::allowlist::NotAllowed;
 use crate::process::lockstep::HostProblem;
 use sim_engine::world::FaultError;
@@ -13,7 +13,7 @@ use sim_store::time::{Span, Time};
 
 /// The reason why a process did not end its turn.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Hang {
+pub enum HangReason {
     #[error("used 3 s of CPU time without waiting or reading a clock")]
     Spinning,
     /// Holds the kernel functions in which the threads sleep, where Linux reveals them.
@@ -21,13 +21,13 @@ pub enum Hang {
     Blocked(String),
 }
 
-impl Hang {
-    fn advice(&self) -> &'static str {
+impl HangReason {
+    fn hint(&self) -> &'static str {
         match self {
-            Hang::Spinning => {
+            HangReason::Spinning => {
                 "; it may be in an endless loop, but if it uses I/O threads, set `io-threads 1`"
             }
-            Hang::Blocked(_) => "",
+            HangReason::Blocked(_) => "",
         }
     }
 }
@@ -35,7 +35,7 @@ impl Hang {
 #[derive(Debug, thiserror::Error)]
 pub enum LockstepError {
     #[error(transparent)]
-    Real(RealError),
+    Process(RealServerError),
     #[error(transparent)]
     Host(#[from] HostProblem),
     #[error(transparent)]
@@ -62,15 +62,15 @@ pub enum LockstepError {
          `setsid` or `timeout` from the wrapper script",
         .0.display()
     )]
-    LeftGroup(PathBuf),
+    LeftProcessGroup(PathBuf),
     #[error("{} did not listen on {address} within {waited} of virtual time", program.display())]
     NotListening { program: PathBuf, address: SocketAddr, waited: Span },
     #[error("{} did not finish `--version`: it {hang}", program.display())]
-    NoVersion { program: PathBuf, hang: Hang },
-    #[error("{} {hang}, at {}{}", program.display(), Span(at.0), hang.advice())]
-    Hung { program: PathBuf, at: Time, hang: Hang },
-    #[error("{} needs {what}, which is not supported on virtual time", program.display())]
-    Unsupported { program: PathBuf, what: String },
+    NoVersion { program: PathBuf, hang: HangReason },
+    #[error("{} {hang}, at {}{}", program.display(), Span(at.0), hang.hint())]
+    Hung { program: PathBuf, at: Time, hang: HangReason },
+    #[error("{} needs {feature}, which is not supported on virtual time", program.display())]
+    Unsupported { program: PathBuf, feature: String },
     #[error(
         "{} uses the hardware clock `{clock}`, which cannot run on virtual time: build it with \
          CFLAGS=-DNO_PROCESSOR_CLOCK and without USE_PROCESSOR_CLOCK",
@@ -95,18 +95,22 @@ impl LockstepError {
     /// Returns true if the machine caused the error, and not the server or the scenario.
     #[must_use]
     pub fn is_host_problem(&self) -> bool {
-        matches!(self, LockstepError::Host(_) | LockstepError::Real(RealError::Refused { .. }))
+        matches!(
+            self,
+            LockstepError::Host(_) | LockstepError::Process(RealServerError::SystemCall { .. })
+        )
     }
 }
 
-impl From<RealError> for LockstepError {
+impl From<RealServerError> for LockstepError {
     /// Names the resource that has run out, instead of the operation that happened to need it.
-    fn from(error: RealError) -> LockstepError {
-        if let RealError::Refused { cause, .. } | RealError::CannotRun { cause, .. } = &error
-            && let Some(problem) = Errno::from_io_error(cause).and_then(HostProblem::of_errno)
+    fn from(error: RealServerError) -> LockstepError {
+        if let RealServerError::SystemCall { cause, .. } | RealServerError::CannotRun { cause, .. } =
+            &error
+            && let Some(problem) = Errno::from_io_error(cause).and_then(HostProblem::from_errno)
         {
             return LockstepError::Host(problem);
         }
-        LockstepError::Real(error)
+        LockstepError::Process(error)
     }
 }

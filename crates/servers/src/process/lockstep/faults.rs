@@ -6,7 +6,7 @@ use rustix::process::Signal;
 
 use crate::process::lockstep::cluster::is_node_address;
 use crate::process::lockstep::protocol::DriverRecord;
-use crate::process::lockstep::{Cluster, LockstepError, MachineStatus};
+use crate::process::lockstep::{LockstepCluster, LockstepError, MachineStatus};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::disk::{DiskConfig, first_half};
@@ -15,9 +15,9 @@ use sim_store::time::{Time, Wall};
 
 const NODES_CONF: &str = "nodes.conf";
 
-/// Returns the reason why [`Cluster::apply`] always rejects a fault, or `None` if it is supported.
+/// Returns the reason why [`LockstepCluster::apply`] always rejects a fault, or `None` if it is supported.
 #[must_use]
-pub fn unsupported(fault: &Fault) -> Option<&'static str> {
+pub fn unsupported_reason(fault: &Fault) -> Option<&'static str> {
     match fault {
         Fault::Arm(..) | Fault::Disarm(_) => Some("crash points only exist in the model"),
         Fault::Trap(..) | Fault::Release(..) => {
@@ -47,29 +47,29 @@ impl WallClock {
     /// Returns the difference between the clock's reading and virtual time, in microseconds. The
     /// reading is never before 1970, and leaves the library room to add to it.
     pub(super) fn offset(&self, now: Time) -> i64 {
-        let offset = self.error.saturating_add(self.drifted(now));
+        let offset = self.error.saturating_add(self.accumulated_drift(now));
         offset.saturating_add_unsigned(self.start.0).clamp(-(now.0 as i64), i64::MAX / 4)
     }
 
-    fn drifted(&self, now: Time) -> i64 {
+    fn accumulated_drift(&self, now: Time) -> i64 {
         (i128::from(now.since(self.since).0) * i128::from(self.drift) / 1_000_000) as i64
     }
 
     fn set_drift(&mut self, now: Time, drift: i32) {
-        self.error = self.error.saturating_add(self.drifted(now));
+        self.error = self.error.saturating_add(self.accumulated_drift(now));
         self.drift = drift;
         self.since = now;
     }
 }
 
-impl Cluster {
+impl LockstepCluster {
     /// Applies a fault.
     ///
     /// # Errors
-    /// Fails, without changing anything, if the fault is [`unsupported`], names an unknown node or
+    /// Fails, without changing anything, if the fault is [`unsupported_reason`], names an unknown node or
     /// is not applicable in the current state. Also fails if a program or a file is not accessible.
     pub fn apply(&mut self, fault: &Fault) -> Result<(), LockstepError> {
-        if let Some(reason) = unsupported(fault) {
+        if let Some(reason) = unsupported_reason(fault) {
             return Err(LockstepError::UnsupportedFault(reason));
         }
         self.check(fault)?;
@@ -85,7 +85,7 @@ impl Cluster {
             Fault::PowerOff(node) => {
                 self.net.power_off(node);
                 self.kill(node);
-                self.nodes[node.index()].disk.lose_power(now)?;
+                self.nodes[node.index()].disk.simulate_power_loss(now)?;
             }
             Fault::Clock(node, error) => self.nodes[node.index()].clock.error = error,
             Fault::ClockJump(node, by) => self.jump_clock(node, by),
@@ -178,7 +178,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the node is running or its machine is already off.
-    pub fn switch_off(&mut self, node: NodeNo) -> Result<(), LockstepError> {
+    pub fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), LockstepError> {
         match self.status(node) {
             MachineStatus::Running | MachineStatus::Paused => {
                 return Err(FaultError::AlreadyRunning.into());

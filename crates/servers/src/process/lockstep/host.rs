@@ -53,7 +53,7 @@ pub enum HostProblem {
 
 impl HostProblem {
     /// Returns the problem if an error means that a resource has run out.
-    pub(super) fn of_errno(errno: Errno) -> Option<HostProblem> {
+    pub(super) fn from_errno(errno: Errno) -> Option<HostProblem> {
         match errno {
             Errno::NOSPC | Errno::DQUOT => Some(HostProblem::DiskFull(env::temp_dir())),
             Errno::FBIG => Some(HostProblem::FileSize),
@@ -64,7 +64,7 @@ impl HostProblem {
         }
     }
 
-    pub(super) fn of_exit(status: ExitStatus) -> Option<HostProblem> {
+    pub(super) fn from_exit(status: ExitStatus) -> Option<HostProblem> {
         match Signal::from_named_raw(status.signal()?)? {
             Signal::XCPU => Some(HostProblem::CpuTime),
             Signal::KILL => Some(HostProblem::Killed),
@@ -73,13 +73,13 @@ impl HostProblem {
     }
 
     /// Recognises an allocation that has failed under a limit on memory.
-    pub(super) fn of_log_line(line: &str) -> Option<HostProblem> {
+    pub(super) fn from_log_line(line: &str) -> Option<HostProblem> {
         let bytes = failed_allocation(line)?;
         (bytes <= MAX_PLAUSIBLE_ALLOCATION && has_memory_limit()).then_some(HostProblem::Memory)
     }
 
     /// Examines the output of a program that has exited before the library connected.
-    pub(super) fn of_startup(output: &str, library: &Path) -> Option<HostProblem> {
+    pub(super) fn from_startup_output(output: &str, library: &Path) -> Option<HostProblem> {
         const FAILED_MAPPINGS: [&str; 3] =
             ["Cannot allocate memory", "failed to map segment", "Sanitizer failed to allocate"];
         if has_memory_limit() && FAILED_MAPPINGS.iter().any(|text| output.contains(text)) {
@@ -122,19 +122,19 @@ pub(super) fn prepare_limits() -> Result<(), HostProblem> {
 
 /// Disables address randomisation for the processes that this thread starts, until it is dropped.
 /// Behaviour that depends on pointer values is then repeatable.
-pub(super) struct FixedAddresses {
+pub(super) struct NoAslrGuard {
     previous: Persona,
 }
 
-impl FixedAddresses {
+impl NoAslrGuard {
     /// Fails in some containers.
-    pub(super) fn enable() -> io::Result<FixedAddresses> {
+    pub(super) fn enable() -> io::Result<NoAslrGuard> {
         let previous = personality::set(personality::get()? | Persona::ADDR_NO_RANDOMIZE)?;
-        Ok(FixedAddresses { previous })
+        Ok(NoAslrGuard { previous })
     }
 }
 
-impl Drop for FixedAddresses {
+impl Drop for NoAslrGuard {
     fn drop(&mut self) {
         let _ = personality::set(self.previous);
     }
@@ -144,7 +144,7 @@ impl Drop for FixedAddresses {
 #[must_use]
 pub fn has_random_addresses() -> bool {
     let setting = fs::read_to_string("/proc/sys/kernel/randomize_va_space").unwrap_or_default();
-    setting.trim() != "0" && FixedAddresses::enable().is_err()
+    setting.trim() != "0" && NoAslrGuard::enable().is_err()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use crate::process::RealError;
+use crate::process::RealServerError;
 use crate::process::lockstep::process::LIBRARY_FILE;
 use sim_engine::network::NodeNo;
 use sim_store::time::Time;
@@ -19,23 +19,29 @@ pub struct LoggedLine {
 }
 
 #[derive(Debug)]
-pub(super) struct Log {
+pub(super) struct LogFollower {
     file: File,
     /// The complete lines so far.
     text: String,
     /// The length of the text that `take_lines` has returned.
-    taken: usize,
+    consumed_len: usize,
     /// The start of a line whose newline has not been written yet.
-    partial: Vec<u8>,
+    partial_line: Vec<u8>,
     /// The library's path, which is random and appears in stack traces.
     library: String,
 }
 
-impl Log {
-    pub(super) fn create(path: &Path) -> Result<Log, RealError> {
-        let cannot = RealError::refused(format!("create {}", path.display()));
-        let file = File::create_new(path).map_err(cannot)?;
-        Ok(Log { file, text: String::new(), taken: 0, partial: Vec::new(), library: String::new() })
+impl LogFollower {
+    pub(super) fn create(path: &Path) -> Result<LogFollower, RealServerError> {
+        let create_error = RealServerError::system_call(format!("create {}", path.display()));
+        let file = File::create_new(path).map_err(create_error)?;
+        Ok(LogFollower {
+            file,
+            text: String::new(),
+            consumed_len: 0,
+            partial_line: Vec::new(),
+            library: String::new(),
+        })
     }
 
     pub(super) fn set_library(&mut self, path: &Path) {
@@ -56,17 +62,17 @@ impl Log {
     pub(super) fn update(&mut self) {
         let mut buffer = [0; 1024];
         while let Ok(count @ 1..) = self.file.read(&mut buffer) {
-            self.partial.extend(&buffer[..count]);
+            self.partial_line.extend(&buffer[..count]);
         }
-        if let Some(end) = self.partial.iter().rposition(|&byte| byte == b'\n') {
-            let lines = self.decode(&self.partial[..=end]);
+        if let Some(end) = self.partial_line.iter().rposition(|&byte| byte == b'\n') {
+            let lines = self.decode(&self.partial_line[..=end]);
             self.text.push_str(&lines);
-            self.partial.drain(..=end);
+            self.partial_line.drain(..=end);
         }
     }
 
     pub(super) fn take_lines(&mut self) -> impl Iterator<Item = &str> {
-        let start = std::mem::replace(&mut self.taken, self.text.len());
+        let start = std::mem::replace(&mut self.consumed_len, self.text.len());
         self.text[start..].lines()
     }
 }

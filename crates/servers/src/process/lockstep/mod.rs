@@ -1,7 +1,7 @@
 //! Runs unmodified servers on virtual time, in lockstep with the simulated network.
 //!
 //! A preloaded library (`crates/servers/preload`) replaces each server's clocks, sockets and other
-//! sources of nondeterminism. The driver, [`Cluster`], lets one node run at a time, so a run depends
+//! sources of nondeterminism. The driver, [`LockstepCluster`], lets one node run at a time, so a run depends
 //! only on the program, the calls made to the driver and the seed.
 //! See `docs/internals/virtual-time.md`.
 
@@ -29,13 +29,13 @@ mod tap;
 mod watchdog;
 
 pub use clients::{ClientId, ClientKey, ClientState, ServerWrites};
-pub use cluster::{Cluster, LockstepSetup, MachineStatus, Stepped};
+pub use cluster::{LockstepCluster, LockstepSetup, MachineStatus, StepOutcome};
 pub use debugger::Breakpoint;
-pub use error::{Hang, LockstepError};
-pub use faults::unsupported;
+pub use error::{HangReason, LockstepError};
+pub use faults::unsupported_reason;
 pub use history::{DivergentTurn, TurnHistory};
 pub use host::{HostProblem, has_random_addresses};
 pub use log::LoggedLine;
 pub use node::{LockstepNodeSetup, ServerExit};
 pub use program::ProbedProgram;
-pub(crate) use tap::{Tapped, TappedEvent};
+pub(crate) use tap::{TappedEvent, TappedEventKind};

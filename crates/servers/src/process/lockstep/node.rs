@@ -13,14 +13,14 @@ use crate::process::checked::{ServerFiles, prepare_server_in};
 use crate::process::lockstep::disk::NodeDisk;
 use crate::process::lockstep::dry_run::EventLoop;
 use crate::process::lockstep::faults::WallClock;
-use crate::process::lockstep::log::Log;
+use crate::process::lockstep::log::LogFollower;
 use crate::process::lockstep::peek::PeekState;
 use crate::process::lockstep::process::PreloadedProcess;
 use crate::process::lockstep::protocol::{DriverRecord, NodeRecord};
 use crate::process::lockstep::sockets::{NodeSockets, SocketCallError};
 use crate::process::lockstep::{HostProblem, LockstepError, ProbedProgram};
-use crate::process::program::Brand;
-use crate::process::server::LOG;
+use crate::process::program::ServerProduct;
+use crate::process::server::LOG_FILE;
 use sim_engine::network::NodeNo;
 use sim_engine::network::streams::Streams;
 use sim_engine::world::fingerprint::Fingerprint;
@@ -56,17 +56,17 @@ pub struct ServerExit {
 #[derive(Debug)]
 pub(super) struct LockstepNode {
     number: NodeNo,
-    pub(super) running: Option<Running>,
+    pub(super) running: Option<RunningServer>,
     pub(super) program: ProbedProgram,
     pub(super) address: SocketAddr,
     pub(super) disk: NodeDisk,
-    pub(super) log: Log,
+    pub(super) log: LogFollower,
     pub(super) clock: WallClock,
-    starts: u64,
+    start_count: u64,
 }
 
 #[derive(Debug)]
-pub(super) struct Running {
+pub(super) struct RunningServer {
     pub(super) process: PreloadedProcess,
     pub(super) sockets: NodeSockets,
     pub(super) observer: PeekState,
@@ -80,14 +80,14 @@ pub(super) struct Running {
     pub(super) busy_until: Time,
     jitter: SmallRngStream,
     /// The lateness of the next timer. A peek does not draw a new one.
-    lateness: Span,
+    timer_delay: Span,
     /// The time that the process has spent without listening, or `None` once it has started.
-    starting_for: Option<Span>,
+    startup_elapsed: Option<Span>,
     /// The length of the log when the process started.
     log_start: usize,
 }
 
-impl Running {
+impl RunningServer {
     pub(super) fn has_input(&self) -> bool {
         !self.input.is_empty() || self.sockets.has_input()
     }
@@ -100,11 +100,11 @@ impl Running {
     /// Handles the `Wait` record that ends a turn.
     fn schedule_next_turn(&mut self, timer: Option<Time>, busy_until: Time, is_peek: bool) {
         if !is_peek {
-            self.lateness = self.jitter.span(Span::ZERO, TIMER_JITTER);
+            self.timer_delay = self.jitter.span(Span::ZERO, TIMER_JITTER);
         }
         self.busy_until = busy_until;
         self.deadline = match timer {
-            Some(expiry) if expiry > busy_until => Some(expiry + self.lateness),
+            Some(expiry) if expiry > busy_until => Some(expiry + self.timer_delay),
             Some(_) => Some(busy_until),
             None => None,
         };
@@ -144,10 +144,10 @@ impl LockstepNode {
             running: None,
             program: setup.program.clone(),
             address: setup.address,
-            log: Log::create(&server.file(LOG))?,
+            log: LogFollower::create(&server.file(LOG_FILE))?,
             disk: NodeDisk::new(node_directory)?,
             clock: WallClock::new(start),
-            starts: 0,
+            start_count: 0,
         })
     }
 
@@ -164,8 +164,8 @@ impl LockstepNode {
         }
 
         self.log.set_library(library);
-        self.starts += 1;
-        self.running = Some(Running {
+        self.start_count += 1;
+        self.running = Some(RunningServer {
             process,
             sockets: NodeSockets::new(self.number, self.address.ip()),
             observer: PeekState::default(),
@@ -176,8 +176,8 @@ impl LockstepNode {
             deadline: None,
             busy_until: now,
             jitter: self.random_stream(seed, RngPurpose::EventLoop),
-            lateness: Span::ZERO,
-            starting_for: Some(Span::ZERO),
+            timer_delay: Span::ZERO,
+            startup_elapsed: Some(Span::ZERO),
             log_start: self.log.text().len(),
         });
         Ok(())
@@ -196,32 +196,33 @@ impl LockstepNode {
 
     /// Returns a stream that is specific to the node's latest process.
     fn random_stream(&self, seed: Seed, purpose: RngPurpose) -> SmallRngStream {
-        seed.small_stream(purpose, self.number.0.into(), self.starts)
+        seed.small_stream(purpose, self.number.0.into(), self.start_count)
     }
 
     fn arguments(&self) -> Vec<String> {
         let ip = self.address.ip().to_string();
         let port = self.address.port().to_string();
-        let mut arguments = vec!["redis.conf", "--bind", &ip, "--port", &port, "--logfile", LOG];
+        let mut arguments =
+            vec!["redis.conf", "--bind", &ip, "--port", &port, "--logfile", LOG_FILE];
         arguments.extend(["--daemonize", "no", "--protected-mode", "no"]);
         // A shared jemalloc starts its background thread without going through the library.
         arguments.extend(["--jemalloc-bg-thread", "no"]);
 
         // Scenarios may use DEBUG, which is disabled by default since Redis 7.
         let server = self.program.server();
-        let is_redis_6 = server.brand == Brand::Redis && server.version.starts_with("6.");
+        let is_redis_6 = server.product == ServerProduct::Redis && server.version.starts_with("6.");
         if !is_redis_6 {
             arguments.extend(["--enable-debug-command", "yes"]);
         }
-        if self.needs_bus_waiver() {
-            arguments.extend(bus_protection::WAIVER);
+        if self.needs_bus_protection_opt_out() {
+            arguments.extend(bus_protection::OPT_OUT_ARGUMENTS);
         }
         arguments.into_iter().map(str::to_owned).collect()
     }
 
     /// Decides for each start, because an upgrade changes the program and CONFIG REWRITE the file.
-    fn needs_bus_waiver(&self) -> bool {
-        if !self.program.protects_bus() {
+    fn needs_bus_protection_opt_out(&self) -> bool {
+        if !self.program.has_bus_protection() {
             return false;
         }
         let config = self.disk.read("redis.conf").unwrap_or_default();
@@ -268,7 +269,7 @@ impl LockstepNode {
                     return Ok(None);
                 }
                 NodeRecord::Socket(socket, call) => {
-                    let result = running.sockets.call(now, net, socket, call);
+                    let result = running.sockets.execute_call(now, net, socket, call);
                     result.map_err(|error| running.socket_error(&self.program, error))?;
                 }
                 NodeRecord::Sync(inode) => inode_to_sync = Some(inode),
@@ -276,9 +277,9 @@ impl LockstepNode {
                 NodeRecord::Unsupported(feature) => {
                     return Err(self.program.unsupported_error(feature));
                 }
-                NodeRecord::Shortage(problem) => return Err(problem.into()),
+                NodeRecord::ResourceExhausted(problem) => return Err(problem.into()),
                 NodeRecord::ClockName(clock) => self.program.check_clock(&clock)?,
-                NodeRecord::Hello { .. } | NodeRecord::DryReplies(_) => {
+                NodeRecord::Hello { .. } | NodeRecord::DryRunReplies(_) => {
                     return Err(running.process.protocol_error());
                 }
             }
@@ -306,7 +307,7 @@ impl LockstepNode {
             if let Some((_, clock)) = line.split_once(" * monotonic clock: ") {
                 self.program.check_clock(clock)?;
             }
-            if let Some(problem) = HostProblem::of_log_line(line) {
+            if let Some(problem) = HostProblem::from_log_line(line) {
                 return Err(problem.into());
             }
         }
@@ -316,12 +317,12 @@ impl LockstepNode {
     /// Fails if a new process will not listen in time. Call this after each turn.
     fn check_startup(&mut self, turn_start: Time) -> Result<(), LockstepError> {
         let Some(running) = &mut self.running else { return Ok(()) };
-        let Some(spent) = running.starting_for else { return Ok(()) };
+        let Some(spent) = running.startup_elapsed else { return Ok(()) };
 
         // A slow disk can delay a server for any length of time, so it lifts the limit.
         let has_slow_disk = self.disk.sync_time > Span::ZERO;
         if has_slow_disk || running.sockets.listens_on(self.address) {
-            running.starting_for = None;
+            running.startup_elapsed = None;
             return Ok(());
         }
 
@@ -329,7 +330,7 @@ impl LockstepNode {
         let until_next_turn =
             running.deadline.map_or(STARTUP_LIMIT, |deadline| deadline.since(turn_start));
         let spent = spent + until_next_turn;
-        running.starting_for = Some(spent);
+        running.startup_elapsed = Some(spent);
         if spent < STARTUP_LIMIT {
             return Ok(());
         }

@@ -4,8 +4,8 @@
 //! ordinary client, so it appears in CLIENT LIST and counts towards `maxclients`.
 
 use crate::process::lockstep::cluster::TurnKind;
-use crate::process::lockstep::node::Running;
-use crate::process::lockstep::{Cluster, LockstepError};
+use crate::process::lockstep::node::RunningServer;
+use crate::process::lockstep::{LockstepCluster, LockstepError};
 use sim_engine::codec::{ReplyDecoder, split_args, write_command};
 use sim_engine::network::NodeNo;
 use sim_store::resp::{Args, Reply, args};
@@ -13,7 +13,7 @@ use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// How long a node may compute without replying before it counts as busy. This is `MAX_DRIFT`.
-const PATIENCE: Span = Span::millis(1);
+const BUSY_TIMEOUT: Span = Span::millis(1);
 
 /// The state of a process's hidden connection.
 #[derive(Debug, Default)]
@@ -25,42 +25,44 @@ pub(super) struct PeekState {
 
 /// The AUTH commands for every password that the run has configured, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Logins(Vec<Args>);
+pub(super) struct KnownCredentials(Vec<Args>);
 
-impl Logins {
-    pub(super) fn learn_config(&mut self, text: &str) {
+impl KnownCredentials {
+    pub(super) fn record_config(&mut self, text: &str) {
         for words in text.lines().filter_map(|line| split_args(line.as_bytes())) {
-            self.learn_directive(&words);
+            self.record_directive(&words);
         }
     }
 
-    pub(super) fn learn(&mut self, command: &Args) {
+    pub(super) fn record_command(&mut self, command: &Args) {
         match &command[..] {
-            [config, set, pairs @ ..] if is(config, "config") && is(set, "set") => {
+            [config, set, pairs @ ..] if is_keyword(config, "config") && is_keyword(set, "set") => {
                 for pair in pairs.chunks(2) {
-                    self.learn_directive(pair);
+                    self.record_directive(pair);
                 }
             }
-            [acl, setuser, user, rules @ ..] if is(acl, "acl") && is(setuser, "setuser") => {
-                self.learn_user(user, rules);
+            [acl, setuser, user, rules @ ..]
+                if is_keyword(acl, "acl") && is_keyword(setuser, "setuser") =>
+            {
+                self.record_user(user, rules);
             }
             _ => {}
         }
     }
 
-    fn learn_directive(&mut self, words: &[Vec<u8>]) {
+    fn record_directive(&mut self, words: &[Vec<u8>]) {
         match words {
-            [name, password] if is(name, "requirepass") => self.add(b"default", password),
-            [name, user, rules @ ..] if is(name, "user") => self.learn_user(user, rules),
+            [name, password] if is_keyword(name, "requirepass") => self.add(b"default", password),
+            [name, user, rules @ ..] if is_keyword(name, "user") => self.record_user(user, rules),
             _ => {}
         }
     }
 
-    fn learn_user(&mut self, user: &[u8], rules: &[Vec<u8>]) {
+    fn record_user(&mut self, user: &[u8], rules: &[Vec<u8>]) {
         for rule in rules {
             if let Some(password) = rule.strip_prefix(b">") {
                 self.add(user, password);
-            } else if is(rule, "nopass") {
+            } else if is_keyword(rule, "nopass") {
                 // Any password will do, including the word itself.
                 self.add(user, rule);
             }
@@ -82,7 +84,7 @@ impl Logins {
     }
 }
 
-fn is(word: &[u8], name: &str) -> bool {
+fn is_keyword(word: &[u8], name: &str) -> bool {
     word.eq_ignore_ascii_case(name.as_bytes())
 }
 
@@ -90,7 +92,7 @@ fn starts_with_error(replies: &[Reply], prefix: &str) -> bool {
     replies.first().and_then(Reply::error).is_some_and(|error| error.starts_with(prefix))
 }
 
-impl Cluster {
+impl LockstepCluster {
     /// Executes commands on a node at once, whatever the state of the network. Virtual time does
     /// not advance, but the server's event loop runs, so equal runs must make equal peeks.
     ///
@@ -98,15 +100,15 @@ impl Cluster {
     /// A blocked node executes the commands later, and its replies are discarded.
     ///
     /// # Errors
-    /// Fails if a command is not allowed. See also [`Cluster::step`].
+    /// Fails if a command is not allowed. See also [`LockstepCluster::step`].
     pub fn peek(
         &mut self,
         node: NodeNo,
         commands: &[Args],
     ) -> Result<Option<Vec<Reply>>, LockstepError> {
         for command in commands {
-            self.allowlist.command(command)?;
-            self.logins.learn(command);
+            self.allowlist.check_command(command)?;
+            self.credentials.record_command(command);
         }
 
         let Some(replies) = self.exchange(node, commands)? else { return Ok(None) };
@@ -115,7 +117,7 @@ impl Cluster {
         }
 
         // Try the known passwords, and repeat the commands if one is accepted.
-        for login in self.logins.in_preferred_order() {
+        for login in self.credentials.in_preferred_order() {
             let Some(auth_replies) = self.exchange(node, &[login])? else { return Ok(None) };
             if auth_replies[0].error().is_none() {
                 return self.exchange(node, commands);
@@ -134,7 +136,7 @@ impl Cluster {
         let address = self.address(node);
         let now = self.now;
         let Some(running) = self.unpaused_process(node) else { return Ok(None) };
-        let is_busy = running.is_runnable() && running.busy_until >= now + PATIENCE;
+        let is_busy = running.is_runnable() && running.busy_until >= now + BUSY_TIMEOUT;
         if is_busy {
             return Ok(None);
         }
@@ -154,7 +156,7 @@ impl Cluster {
         }
 
         running.send_commands(commands);
-        let deadline = running.busy_until.max(now) + PATIENCE;
+        let deadline = running.busy_until.max(now) + BUSY_TIMEOUT;
         self.await_hidden_replies(node, commands.len(), deadline)
     }
 
@@ -174,7 +176,7 @@ impl Cluster {
 
             let new_replies = running.take_replies().ok_or(LockstepError::InvalidReply(address))?;
             if !new_replies.is_empty() {
-                deadline = running.busy_until + PATIENCE;
+                deadline = running.busy_until + BUSY_TIMEOUT;
             }
             replies.extend(new_replies);
 
@@ -188,12 +190,12 @@ impl Cluster {
         Ok(Some(replies))
     }
 
-    fn unpaused_process(&mut self, node: NodeNo) -> Option<&mut Running> {
+    fn unpaused_process(&mut self, node: NodeNo) -> Option<&mut RunningServer> {
         self.nodes[node.index()].running.as_mut().filter(|running| !running.is_paused)
     }
 }
 
-impl Running {
+impl RunningServer {
     fn send_commands(&mut self, commands: &[Args]) {
         let mut bytes = Vec::new();
         for command in commands {

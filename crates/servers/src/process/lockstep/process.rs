@@ -12,15 +12,15 @@ use rustix::process::{Pid, Resource, Rlimit, getpgid, prlimit, test_kill_process
 
 use crate::process::group::GuardedGroup;
 use crate::process::lockstep::affinity::{ServerCpu, release_thread};
-use crate::process::lockstep::channel::{Channel, Closed};
+use crate::process::lockstep::channel::{ChannelClosed, PipeChannel};
 use crate::process::lockstep::environment::reset_environment;
-use crate::process::lockstep::host::FixedAddresses;
+use crate::process::lockstep::host::NoAslrGuard;
 use crate::process::lockstep::memory_file::{memory_file, shared_path};
-use crate::process::lockstep::protocol::{DriverRecord, NodeRecord, WINDOW};
+use crate::process::lockstep::protocol::{DriverRecord, NodeRecord, RECEIVE_WINDOW};
 use crate::process::lockstep::watchdog::{Watchdog, has_live_members};
 use crate::process::lockstep::{HostProblem, LockstepError};
-use crate::process::server::LOG;
-use crate::process::{RealError, command_in};
+use crate::process::server::LOG_FILE;
+use crate::process::{RealServerError, command_in_directory};
 use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::time::Time;
 
@@ -36,7 +36,7 @@ pub(super) fn install_library() -> Result<File, LockstepError> {
         return Err(LockstepError::NoLibrary);
     }
     let mut file = memory_file(LIBRARY_FILE)?;
-    file.write_all(LIBRARY).map_err(RealError::refused("write the preloaded library"))?;
+    file.write_all(LIBRARY).map_err(RealServerError::system_call("write the preloaded library"))?;
     Ok(file)
 }
 
@@ -51,17 +51,17 @@ pub(super) struct PreloadedProcess {
     /// The ID of the server, which is not the child if a wrapper script does not use `exec`.
     server_pid: u32,
     cpu: ServerCpu,
-    channel: Channel,
+    channel: PipeChannel,
     /// The standard output and standard error.
     output: File,
     /// The records that the library has not sent. `None` once it has been read, after the server's exit.
-    unsent: Option<File>,
+    unsent_records: Option<File>,
     /// The bytes in `start..end` have been received but not parsed.
     buffer: Vec<u8>,
     start: usize,
     end: usize,
     /// The virtual time of the current turn, for error messages.
-    turn_began: Time,
+    turn_started_at: Time,
     watchdog: Watchdog,
     is_debugged: bool,
     /// True for a gcov build, until it hangs or exits.
@@ -76,20 +76,20 @@ impl PreloadedProcess {
         library: &Path,
         directory: &Path,
         now: Time,
-    ) -> Result<PreloadedProcess, RealError> {
-        let cannot_run = RealError::cannot_run(program);
+    ) -> Result<PreloadedProcess, RealServerError> {
+        let cannot_run = RealServerError::cannot_run(program);
 
-        let (channel, remote) = Channel::new()?;
+        let (channel, remote) = PipeChannel::new()?;
         let output = memory_file("output")?;
         let unsent = memory_file("unsent")?;
 
-        let mut command = command_in(directory, program).map_err(cannot_run)?;
+        let mut command = command_in_directory(directory, program).map_err(cannot_run)?;
         reset_environment(&mut command);
         command
             .args(arguments)
             .env("LD_PRELOAD", library)
             .env("SIM_FIRST_ARGUMENT", &arguments[0])
-            .env("SIM_LOG", LOG)
+            .env("SIM_LOG", LOG_FILE)
             .env("SIM_OUTPUT", shared_path(&unsent)?)
             .env("SIM_REPLIES", remote.replies)
             .stdin(remote.requests)
@@ -98,7 +98,7 @@ impl PreloadedProcess {
 
         let group = GuardedGroup::without_directory()?;
         // Most runs are repeatable even with random addresses, so a failure is not an error.
-        let _addresses = FixedAddresses::enable();
+        let _addresses = NoAslrGuard::enable();
         let cpu = ServerCpu::for_new_server();
         let child =
             group.spawn(&mut command).inspect_err(|_| release_thread()).map_err(cannot_run)?;
@@ -110,11 +110,11 @@ impl PreloadedProcess {
             cpu,
             channel,
             output,
-            unsent: Some(unsent),
-            buffer: vec![0; 4 * WINDOW],
+            unsent_records: Some(unsent),
+            buffer: vec![0; 4 * RECEIVE_WINDOW],
             start: 0,
             end: 0,
-            turn_began: now,
+            turn_started_at: now,
             watchdog: Watchdog::new(),
             is_debugged: false,
             can_write_coverage: false,
@@ -126,8 +126,8 @@ impl PreloadedProcess {
     }
 
     /// Returns the standard output and standard error so far.
-    pub(super) fn output(&self) -> Result<Vec<u8>, RealError> {
-        let failed = |error| RealError::refused("read a server's output")(error);
+    pub(super) fn output(&self) -> Result<Vec<u8>, RealServerError> {
+        let failed = |error| RealServerError::system_call("read a server's output")(error);
         let mut bytes = vec![0; self.output.metadata().map_err(failed)?.len() as usize];
         self.output.read_exact_at(&mut bytes, 0).map_err(failed)?;
         Ok(bytes)
@@ -143,8 +143,8 @@ impl PreloadedProcess {
     pub(super) fn allow_debugger(&mut self) -> Result<(), LockstepError> {
         self.is_debugged = true;
         let mut record = Vec::new();
-        DriverRecord::Debugger.write(&mut record);
-        self.begin_turn(self.turn_began, &record)
+        DriverRecord::AllowDebugger.write(&mut record);
+        self.begin_turn(self.turn_started_at, &record)
     }
 
     /// Waits until the library has connected and is ready for its first turn. Returns false if the
@@ -161,7 +161,10 @@ impl PreloadedProcess {
             (None, _) => {
                 self.exit_status()?;
                 let output = self.output()?;
-                return match HostProblem::of_startup(&String::from_utf8_lossy(&output), library) {
+                return match HostProblem::from_startup_output(
+                    &String::from_utf8_lossy(&output),
+                    library,
+                ) {
                     Some(problem) => Err(problem.into()),
                     None => Ok(false),
                 };
@@ -172,14 +175,14 @@ impl PreloadedProcess {
         // In another process group, the server could outlive the run.
         let group = Pid::from_raw(self.server_pid as i32).and_then(|pid| getpgid(Some(pid)).ok());
         if group != Some(self.group.id()) {
-            return Err(LockstepError::LeftGroup(self.program.clone()));
+            return Err(LockstepError::LeftProcessGroup(self.program.clone()));
         }
         Ok(true)
     }
 
     /// Sends a batch of records that ends in `Resume`.
     pub(super) fn begin_turn(&mut self, now: Time, mut batch: &[u8]) -> Result<(), LockstepError> {
-        self.turn_began = now;
+        self.turn_started_at = now;
         self.watchdog = Watchdog::new();
         self.cpu.follow_driver(self.server_pid);
 
@@ -188,7 +191,7 @@ impl PreloadedProcess {
                 Ok(0) => self.check_progress()?,
                 Ok(count) => batch = &batch[count..],
                 // `receive` reports the exit.
-                Err(Closed) => break,
+                Err(ChannelClosed) => break,
             }
         }
         Ok(())
@@ -237,10 +240,10 @@ impl PreloadedProcess {
                 self.end += count;
                 self.watchdog.note_output();
             }
-            Err(Closed) => {
+            Err(ChannelClosed) => {
                 self.can_write_coverage = false;
                 // The server has exited. The records that it had not sent yet are in a file.
-                let Some(file) = self.unsent.take() else { return false };
+                let Some(file) = self.unsent_records.take() else { return false };
                 let Some(records) = read_unsent(&file) else { return false };
                 self.buffer.splice(self.end..self.end, records.iter().copied());
                 self.end += records.len();
@@ -252,9 +255,10 @@ impl PreloadedProcess {
     /// Waits for the exit status after `receive` has returned `None`.
     pub(super) fn exit_status(&mut self) -> Result<ExitStatus, LockstepError> {
         loop {
-            let status = self.child.try_wait().map_err(RealError::refused("wait for a server"))?;
+            let status =
+                self.child.try_wait().map_err(RealServerError::system_call("wait for a server"))?;
             if let Some(status) = status {
-                return match HostProblem::of_exit(status) {
+                return match HostProblem::from_exit(status) {
                     Some(problem) => Err(problem.into()),
                     None => Ok(status),
                 };
@@ -274,14 +278,14 @@ impl PreloadedProcess {
         }
         let Err(hang) = self.watchdog.check(self.group.id()) else { return Ok(()) };
         self.can_write_coverage = false;
-        Err(LockstepError::Hung { program: self.program.clone(), at: self.turn_began, hang })
+        Err(LockstepError::Hung { program: self.program.clone(), at: self.turn_started_at, hang })
     }
 
     /// Lets the library write the coverage counters, and waits until the server has exited.
     fn write_coverage(&mut self) -> Result<(), LockstepError> {
         let mut record = Vec::new();
         DriverRecord::Quit.write(&mut record);
-        self.begin_turn(self.turn_began, &record)?;
+        self.begin_turn(self.turn_started_at, &record)?;
         while self.receive(&mut Fingerprint::default())?.is_some() {}
         Ok(())
     }
@@ -291,7 +295,7 @@ impl PreloadedProcess {
 fn read_unsent(file: &File) -> Option<Vec<u8>> {
     let mut length = [0; 8];
     file.read_exact_at(&mut length, 0).ok()?;
-    let mut records = vec![0; u64::from_ne_bytes(length).min(4 * WINDOW as u64) as usize];
+    let mut records = vec![0; u64::from_ne_bytes(length).min(4 * RECEIVE_WINDOW as u64) as usize];
     file.read_exact_at(&mut records, length.len() as u64).ok()?;
     Some(records)
 }

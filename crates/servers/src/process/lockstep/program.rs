@@ -13,7 +13,7 @@ use crate::process::lockstep::memory_file::shared_path;
 use crate::process::lockstep::process::{PreloadedProcess, install_library};
 use crate::process::lockstep::protocol::{DriverRecord, NodeRecord};
 use crate::process::program::ServerProgram;
-use crate::process::{RealError, bus_protection};
+use crate::process::{RealServerError, bus_protection};
 use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::time::Time;
 
@@ -25,13 +25,13 @@ const MAX_FILE_SIZE: u64 = 16 << 20;
 
 /// A checked program and a copy of the library. Clones are cheap, and can be shared between threads.
 #[derive(Debug, Clone)]
-pub struct ProbedProgram(Arc<Installed>);
+pub struct ProbedProgram(Arc<InstalledProgram>);
 
 #[derive(Debug)]
-struct Installed {
+struct InstalledProgram {
     server: ServerProgram,
     version_line: String,
-    protects_bus: bool,
+    has_bus_protection: bool,
     /// The name of the library in `LD_PRELOAD`, which refers to `_library_file`.
     library: PathBuf,
     _library_file: File,
@@ -58,12 +58,12 @@ impl ProbedProgram {
             Err(error) => return Err(error),
         };
 
-        let protects_bus = bus_protection::is_default(&server)?;
+        let has_bus_protection = bus_protection::is_default(&server)?;
 
-        Ok(ProbedProgram(Arc::new(Installed {
+        Ok(ProbedProgram(Arc::new(InstalledProgram {
             server,
             version_line,
-            protects_bus,
+            has_bus_protection,
             library,
             _library_file: library_file,
         })))
@@ -91,8 +91,8 @@ impl ProbedProgram {
     }
 
     /// Returns true if the program refuses to start a cluster node without TLS by default.
-    pub(crate) fn protects_bus(&self) -> bool {
-        self.0.protects_bus
+    pub(crate) fn has_bus_protection(&self) -> bool {
+        self.0.has_bus_protection
     }
 
     pub(super) fn library(&self) -> &Path {
@@ -110,7 +110,7 @@ impl ProbedProgram {
 
     /// Returns the error for a feature that the program needs and virtual time lacks.
     pub(super) fn unsupported_error(&self, feature: String) -> LockstepError {
-        LockstepError::Unsupported { program: self.server().path.clone(), what: feature }
+        LockstepError::Unsupported { program: self.server().path.clone(), feature }
     }
 }
 
@@ -144,7 +144,10 @@ fn identify_server(
 }
 
 /// Parses the output of `--version`.
-fn parse_version(program: &Path, output: &[u8]) -> Result<(ServerProgram, String), RealError> {
+fn parse_version(
+    program: &Path,
+    output: &[u8],
+) -> Result<(ServerProgram, String), RealServerError> {
     let output = String::from_utf8_lossy(&output[..output.len().min(MAX_OUTPUT)]);
 
     // Warnings from a wrapper script or the dynamic loader may precede the version.
@@ -173,7 +176,7 @@ fn run_to_exit(process: &mut PreloadedProcess) -> Result<bool, LockstepError> {
             Some(NodeRecord::Wait { deadline: Some(deadline), busy_until }) => {
                 now = deadline.max(busy_until);
             }
-            Some(NodeRecord::Shortage(problem)) => return Err(problem.into()),
+            Some(NodeRecord::ResourceExhausted(problem)) => return Err(problem.into()),
             Some(_) => break,
         }
     }

@@ -14,7 +14,7 @@ use sim_store::time::{Span, Time};
 
 pub(super) const MAX_SOCKETS: u32 = 4096;
 /// The size of a socket's receive buffer in the library, and the limit for a record's payload.
-pub(super) const WINDOW: usize = 65536;
+pub(super) const RECEIVE_WINDOW: usize = 65536;
 pub(super) const DRY_RUN_BYTES: usize = 512;
 const HEADER: usize = 24;
 const MAX_ERRNO: u64 = 4095;
@@ -60,8 +60,8 @@ mod kind {
 struct RecordHeader {
     kind: u32,
     socket: u32,
-    a: u64,
-    b: u64,
+    arg_a: u64,
+    arg_b: u64,
 }
 
 impl RecordHeader {
@@ -71,22 +71,22 @@ impl RecordHeader {
         RecordHeader {
             kind: u32::from_ne_bytes(half_words[0]),
             socket: u32::from_ne_bytes(half_words[1]),
-            a: u64::from_ne_bytes(words[1]),
-            b: u64::from_ne_bytes(words[2]),
+            arg_a: u64::from_ne_bytes(words[1]),
+            arg_b: u64::from_ne_bytes(words[2]),
         }
     }
 
     fn write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.kind.to_ne_bytes());
         out.extend_from_slice(&self.socket.to_ne_bytes());
-        out.extend_from_slice(&self.a.to_ne_bytes());
-        out.extend_from_slice(&self.b.to_ne_bytes());
+        out.extend_from_slice(&self.arg_a.to_ne_bytes());
+        out.extend_from_slice(&self.arg_b.to_ne_bytes());
     }
 
     /// Returns the number of bytes that follow the header of a record from a node.
     fn payload_length(&self) -> u64 {
         match self.kind {
-            kind::SEND | kind::UNSUPPORTED | kind::DRY_REPLIES | kind::CLOCK_NAME => self.a,
+            kind::SEND | kind::UNSUPPORTED | kind::DRY_REPLIES | kind::CLOCK_NAME => self.arg_a,
             _ => 0,
         }
     }
@@ -110,13 +110,13 @@ pub(super) enum NodeRecord {
     Sync(u64),
     Unsupported(String),
     /// A call has failed for lack of a real resource. The server does not continue.
-    Shortage(HostProblem),
+    ResourceExhausted(HostProblem),
     /// The server's name for its monotonic clock.
     ClockName(String),
     /// Precedes `Wait`, once the server has entered its event loop.
     EventLoop(EventLoop),
     /// The only reply to `DryRun`. Holds `None` if the dry run failed.
-    DryReplies(Option<Vec<u8>>),
+    DryRunReplies(Option<Vec<u8>>),
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -161,7 +161,7 @@ pub(super) enum DriverRecord<'a> {
         socket: u32,
         bytes: &'a [u8],
     },
-    Ended {
+    ConnectionEnded {
         socket: u32,
         error: Option<Errno>,
     },
@@ -172,7 +172,7 @@ pub(super) enum DriverRecord<'a> {
     },
     SyncTime(Span),
     /// Allows a debugger to attach.
-    Debugger,
+    AllowDebugger,
     /// Makes the library write the coverage counters and exit, without resuming the server.
     Quit,
     /// Passes bytes to a copy of the server, between two turns.
@@ -184,7 +184,7 @@ pub(super) enum DriverRecord<'a> {
 
 /// The bytes from a node are not a valid record.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Malformed;
+pub(super) struct MalformedRecord;
 
 impl DriverRecord<'_> {
     /// Appends the record to `out`: a header, and the payload if there is one.
@@ -197,7 +197,7 @@ impl DriverRecord<'_> {
 
     /// Maps the record's fields to those of the library's `struct record`.
     fn header(&self) -> RecordHeader {
-        let (kind, socket, a, b) = match *self {
+        let (kind, socket, arg_a, arg_b) = match *self {
             // These two records use the socket field for a third argument.
             DriverRecord::Start { pid, random, ip } => (kind::START, pid, random, ip_bits(ip)),
             DriverRecord::Resume { now, wall_offset, is_peek } => {
@@ -206,7 +206,7 @@ impl DriverRecord<'_> {
 
             DriverRecord::Signal(number) => (kind::SIGNAL, 0, number as u64, 0),
             DriverRecord::SyncTime(span) => (kind::SYNC_TIME, 0, span.0, 0),
-            DriverRecord::Debugger => (kind::DEBUGGER, 0, 0, 0),
+            DriverRecord::AllowDebugger => (kind::DEBUGGER, 0, 0, 0),
             DriverRecord::Quit => (kind::QUIT, 0, 0, 0),
 
             DriverRecord::Accepted { socket, peer, listener } => {
@@ -216,7 +216,7 @@ impl DriverRecord<'_> {
                 (kind::CONNECTED, socket, pack_address(local), 0)
             }
             DriverRecord::Data { socket, bytes } => (kind::DATA, socket, bytes.len() as u64, 0),
-            DriverRecord::Ended { socket, error } => {
+            DriverRecord::ConnectionEnded { socket, error } => {
                 (kind::ENDED, socket, error.map_or(0, Errno::raw_os_error) as u64, 0)
             }
             DriverRecord::Drained { socket, count } => (kind::DRAINED, socket, count as u64, 0),
@@ -224,19 +224,19 @@ impl DriverRecord<'_> {
                 (kind::DRY_RUN, socket, bytes.len() as u64, 0)
             }
         };
-        RecordHeader { kind, socket, a, b }
+        RecordHeader { kind, socket, arg_a, arg_b }
     }
 }
 
 impl NodeRecord {
     /// Parses the first record and returns it with its length, or `None` if it is incomplete.
-    pub(super) fn parse(bytes: &[u8]) -> Result<Option<(NodeRecord, usize)>, Malformed> {
+    pub(super) fn parse(bytes: &[u8]) -> Result<Option<(NodeRecord, usize)>, MalformedRecord> {
         let Some((header, body)) = bytes.split_first_chunk() else { return Ok(None) };
         let header = RecordHeader::parse(header);
 
         let length = header.payload_length();
-        if length > WINDOW as u64 || header.socket >= MAX_SOCKETS {
-            return Err(Malformed);
+        if length > RECEIVE_WINDOW as u64 || header.socket >= MAX_SOCKETS {
+            return Err(MalformedRecord);
         }
         let Some(payload) = body.get(..length as usize) else { return Ok(None) };
 
@@ -246,53 +246,59 @@ impl NodeRecord {
 
     /// Decodes a record of the preloaded library. The meaning of the header's arguments `a` and `b`
     /// depends on the record's kind.
-    fn decode(header: &RecordHeader, payload: &[u8]) -> Result<NodeRecord, Malformed> {
+    fn decode(header: &RecordHeader, payload: &[u8]) -> Result<NodeRecord, MalformedRecord> {
         Ok(match header.kind {
-            kind::HELLO => NodeRecord::Hello { pid: header.a as u32, has_coverage: header.b != 0 },
+            kind::HELLO => {
+                NodeRecord::Hello { pid: header.arg_a as u32, has_coverage: header.arg_b != 0 }
+            }
             kind::WAIT => {
-                let deadline = if header.a == NO_DEADLINE { None } else { Some(Time(header.a)) };
-                NodeRecord::Wait { deadline, busy_until: Time(header.b) }
+                let deadline =
+                    if header.arg_a == NO_DEADLINE { None } else { Some(Time(header.arg_a)) };
+                NodeRecord::Wait { deadline, busy_until: Time(header.arg_b) }
             }
             kind::UNSUPPORTED => {
                 NodeRecord::Unsupported(String::from_utf8_lossy(payload).into_owned())
             }
-            kind::SHORTAGE if (1..=MAX_ERRNO).contains(&header.a) => {
-                let errno = Errno::from_raw_os_error(header.a as i32);
-                NodeRecord::Shortage(HostProblem::of_errno(errno).ok_or(Malformed)?)
+            kind::SHORTAGE if (1..=MAX_ERRNO).contains(&header.arg_a) => {
+                let errno = Errno::from_raw_os_error(header.arg_a as i32);
+                NodeRecord::ResourceExhausted(
+                    HostProblem::from_errno(errno).ok_or(MalformedRecord)?,
+                )
             }
             kind::CLOCK_NAME => {
                 NodeRecord::ClockName(String::from_utf8_lossy(payload).into_owned())
             }
-            kind::CORRUPTED => return Err(Malformed),
-            kind::SYNC => NodeRecord::Sync(header.a),
-            kind::EVENT_LOOP => {
-                NodeRecord::EventLoop(EventLoop { is_waiting: header.a != 0, polls: header.b })
-            }
+            kind::CORRUPTED => return Err(MalformedRecord),
+            kind::SYNC => NodeRecord::Sync(header.arg_a),
+            kind::EVENT_LOOP => NodeRecord::EventLoop(EventLoop {
+                is_waiting: header.arg_a != 0,
+                polls: header.arg_b,
+            }),
             // This record uses the socket field as a success flag.
-            kind::DRY_REPLIES if header.socket == 0 => NodeRecord::DryReplies(None),
-            kind::DRY_REPLIES => NodeRecord::DryReplies(Some(payload.to_vec())),
+            kind::DRY_REPLIES if header.socket == 0 => NodeRecord::DryRunReplies(None),
+            kind::DRY_REPLIES => NodeRecord::DryRunReplies(Some(payload.to_vec())),
             _ => NodeRecord::Socket(header.socket, SocketCall::decode(header, payload)?),
         })
     }
 }
 
 impl SocketCall {
-    fn decode(header: &RecordHeader, payload: &[u8]) -> Result<SocketCall, Malformed> {
+    fn decode(header: &RecordHeader, payload: &[u8]) -> Result<SocketCall, MalformedRecord> {
         Ok(match header.kind {
-            kind::LISTEN => SocketCall::Listen(header.a as u16),
-            kind::CONNECT => SocketCall::Connect(unpack_address(header.a)),
+            kind::LISTEN => SocketCall::Listen(header.arg_a as u16),
+            kind::CONNECT => SocketCall::Connect(unpack_address(header.arg_a)),
             kind::SEND => SocketCall::Send(payload.to_vec()),
-            kind::CONSUMED => SocketCall::Consumed(header.a as usize),
+            kind::CONSUMED => SocketCall::Consumed(header.arg_a as usize),
             kind::SHUTDOWN => SocketCall::Shutdown,
             kind::CLOSE => SocketCall::Close,
             kind::NO_DELAY => SocketCall::NoDelay,
             // The two durations are the halves of the first argument.
             kind::KEEPALIVE => SocketCall::Keepalive(KeepaliveSettings {
-                idle: Span::secs(header.a >> 32),
-                interval: Span::secs((header.a as u32).into()),
-                probes: header.b as u32,
+                idle: Span::secs(header.arg_a >> 32),
+                interval: Span::secs((header.arg_a as u32).into()),
+                probes: header.arg_b as u32,
             }),
-            _ => return Err(Malformed),
+            _ => return Err(MalformedRecord),
         })
     }
 }
@@ -318,9 +324,9 @@ fn unpack_address(bits: u64) -> SocketAddr {
 mod tests {
     use super::*;
 
-    fn header(kind: u32, socket: u32, a: u64) -> Vec<u8> {
+    fn header(kind: u32, socket: u32, arg_a: u64) -> Vec<u8> {
         let mut bytes = Vec::new();
-        RecordHeader { kind, socket, a, b: 0 }.write(&mut bytes);
+        RecordHeader { kind, socket, arg_a, arg_b: 0 }.write(&mut bytes);
         bytes
     }
 
@@ -341,9 +347,9 @@ mod tests {
         for bytes in [
             header(kind::START, 0, 0),
             header(kind::CLOSE, MAX_SOCKETS, 0),
-            header(kind::SEND, 0, WINDOW as u64 + 1),
+            header(kind::SEND, 0, RECEIVE_WINDOW as u64 + 1),
         ] {
-            assert_eq!(NodeRecord::parse(&bytes), Err(Malformed));
+            assert_eq!(NodeRecord::parse(&bytes), Err(MalformedRecord));
         }
     }
 

@@ -7,8 +7,8 @@ use std::net::{IpAddr, SocketAddr};
 use rustix::io::Errno;
 
 use crate::process::lockstep::ServerWrites;
-use crate::process::lockstep::protocol::{DriverRecord, MAX_SOCKETS, SocketCall, WINDOW};
-use crate::process::lockstep::tap::{PacketSplitter, Tapped};
+use crate::process::lockstep::protocol::{DriverRecord, MAX_SOCKETS, RECEIVE_WINDOW, SocketCall};
+use crate::process::lockstep::tap::{PacketSplitter, TappedEventKind};
 use sim_engine::network::streams::{DRAIN_STEP, StreamEvent, Streams};
 use sim_engine::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
@@ -47,50 +47,51 @@ impl NodeConnection {
     }
 
     fn has_input(&self) -> bool {
-        if self.inbox.is_empty() { self.end.is_some() } else { self.buffered < WINDOW }
+        if self.inbox.is_empty() { self.end.is_some() } else { self.buffered < RECEIVE_WINDOW }
     }
 }
 
 /// The connection that [`Cluster::peek`](super::Cluster::peek) uses. It bypasses the network.
 #[derive(Debug, Default)]
-struct Hidden {
+struct HiddenConnection {
     /// `None` if there is no connection, or if the server has closed it.
     socket: Option<u32>,
     received: Vec<u8>,
-    undrained: usize,
+    undrained_bytes: usize,
 }
 
 /// The input for a node's next turn, in the order of arrival, which epoll preserves.
 #[derive(Debug, Default)]
-struct Arrivals {
-    queue: Vec<Arrival>,
-    /// The sockets that have an `Input` in the queue.
+struct InputQueue {
+    queue: Vec<QueuedInput>,
+    /// The sockets that have an `Readable` in the queue.
     readable: BTreeSet<u32>,
 }
 
 #[derive(Debug)]
-enum Arrival {
+enum QueuedInput {
     Record(DriverRecord<'static>),
     /// This socket has data, or has reached the end of its stream.
-    Input(u32),
+    Readable(u32),
 }
 
-impl Arrivals {
+impl InputQueue {
     fn add_record(&mut self, record: DriverRecord<'static>) {
-        self.queue.push(Arrival::Record(record));
+        self.queue.push(QueuedInput::Record(record));
     }
 
     fn add_input(&mut self, socket: u32) {
         let is_new = self.readable.insert(socket);
         if is_new {
-            self.queue.push(Arrival::Input(socket));
+            self.queue.push(QueuedInput::Readable(socket));
         }
     }
 
     fn remove_input(&mut self, socket: u32) {
         let was_queued = self.readable.remove(&socket);
         if was_queued {
-            self.queue.retain(|arrival| !matches!(arrival, Arrival::Input(id) if *id == socket));
+            self.queue
+                .retain(|queued| !matches!(queued, QueuedInput::Readable(id) if *id == socket));
         }
     }
 }
@@ -102,10 +103,10 @@ pub(super) struct NodeSockets {
     listeners: BTreeMap<u32, SocketAddr>,
     connections: BTreeMap<u32, NodeConnection>,
     by_link: BTreeMap<LinkId, u32>,
-    arrivals: Arrivals,
-    hidden: Hidden,
+    input_queue: InputQueue,
+    hidden: HiddenConnection,
     /// The bus packets of the current turn.
-    pub(super) tapped: Vec<Tapped>,
+    pub(super) tapped_packets: Vec<TappedEventKind>,
 }
 
 impl NodeSockets {
@@ -116,9 +117,9 @@ impl NodeSockets {
             listeners: BTreeMap::new(),
             connections: BTreeMap::new(),
             by_link: BTreeMap::new(),
-            arrivals: Arrivals::default(),
-            hidden: Hidden::default(),
-            tapped: Vec::new(),
+            input_queue: InputQueue::default(),
+            hidden: HiddenConnection::default(),
+            tapped_packets: Vec::new(),
         }
     }
 
@@ -127,23 +128,23 @@ impl NodeSockets {
     }
 
     pub(super) fn has_input(&self) -> bool {
-        !self.arrivals.queue.is_empty()
+        !self.input_queue.queue.is_empty()
     }
 
     /// Encodes the queued events, with as much data as fits into the library's buffers.
     pub(super) fn write_input(&mut self, out: &mut Vec<u8>) {
-        for arrival in std::mem::take(&mut self.arrivals).queue {
-            let socket = match arrival {
-                Arrival::Record(record) => {
+        for queued in std::mem::take(&mut self.input_queue).queue {
+            let socket = match queued {
+                QueuedInput::Record(record) => {
                     record.write(out);
                     continue;
                 }
-                Arrival::Input(socket) => socket,
+                QueuedInput::Readable(socket) => socket,
             };
             let Some(connection) = self.connections.get_mut(&socket) else { continue };
-            while !connection.inbox.is_empty() && connection.buffered < WINDOW {
+            while !connection.inbox.is_empty() && connection.buffered < RECEIVE_WINDOW {
                 let (front, _) = connection.inbox.as_slices();
-                let count = front.len().min(WINDOW - connection.buffered);
+                let count = front.len().min(RECEIVE_WINDOW - connection.buffered);
                 DriverRecord::Data { socket, bytes: &front[..count] }.write(out);
                 connection.incoming.push(&front[..count]);
                 connection.inbox.drain(..count);
@@ -154,7 +155,7 @@ impl NodeSockets {
             if connection.inbox.is_empty()
                 && let Some(end) = connection.end.take()
             {
-                DriverRecord::Ended { socket, error: end.err() }.write(out);
+                DriverRecord::ConnectionEnded { socket, error: end.err() }.write(out);
             }
         }
     }
@@ -178,11 +179,11 @@ impl NodeSockets {
             StreamEvent::Accepted => unreachable!("handled above"),
             StreamEvent::Connected => {
                 let (local, _peer) = net.addresses(link);
-                self.arrivals.add_record(DriverRecord::Connected { socket, local });
+                self.input_queue.add_record(DriverRecord::Connected { socket, local });
             }
             StreamEvent::Data(bytes) => connection.inbox.extend(&bytes),
             StreamEvent::Drained(count) => {
-                self.arrivals.add_record(DriverRecord::Drained { socket, count });
+                self.input_queue.add_record(DriverRecord::Drained { socket, count });
             }
             StreamEvent::Closed => connection.end = Some(Ok(())),
             StreamEvent::Reset => connection.end = Some(Err(Errno::CONNRESET)),
@@ -191,7 +192,7 @@ impl NodeSockets {
         }
 
         if connection.has_input() {
-            self.arrivals.add_input(socket);
+            self.input_queue.add_input(socket);
         }
     }
 
@@ -211,7 +212,7 @@ impl NodeSockets {
         // The library allocates the even IDs.
         let socket = (1..MAX_SOCKETS).step_by(2).find(|id| !self.connections.contains_key(id))?;
         self.connections.insert(socket, NodeConnection::new(link));
-        self.arrivals.add_record(DriverRecord::Accepted { socket, peer, listener });
+        self.input_queue.add_record(DriverRecord::Accepted { socket, peer, listener });
         Some(socket)
     }
 
@@ -226,7 +227,7 @@ impl NodeSockets {
     /// Opens the hidden connection. Returns false if the server is not listening.
     pub(super) fn connect_hidden(&mut self, to: SocketAddr) -> bool {
         let socket = self.enqueue(to, SocketAddr::new(self.ip, HIDDEN_PORT), None);
-        self.hidden = Hidden { socket, ..Hidden::default() };
+        self.hidden = HiddenConnection { socket, ..HiddenConnection::default() };
         socket.is_some()
     }
 
@@ -235,18 +236,18 @@ impl NodeSockets {
         let Some(connection) = self.connections.get_mut(&socket) else { return };
         connection.inbox.extend(bytes);
         if connection.has_input() {
-            self.arrivals.add_input(socket);
+            self.input_queue.add_input(socket);
         }
     }
 
     /// Takes the bytes that the server has written to the hidden connection.
     pub(super) fn read_hidden(&mut self) -> Vec<u8> {
-        self.hidden.undrained += self.hidden.received.len();
+        self.hidden.undrained_bytes += self.hidden.received.len();
         if let Some(socket) = self.hidden.socket
-            && self.hidden.undrained >= DRAIN_STEP
+            && self.hidden.undrained_bytes >= DRAIN_STEP
         {
-            let count = std::mem::take(&mut self.hidden.undrained);
-            self.arrivals.add_record(DriverRecord::Drained { socket, count });
+            let count = std::mem::take(&mut self.hidden.undrained_bytes);
+            self.input_queue.add_record(DriverRecord::Drained { socket, count });
         }
         std::mem::take(&mut self.hidden.received)
     }
@@ -256,7 +257,7 @@ impl NodeSockets {
     }
 
     /// Executes a call that the server has made.
-    pub(super) fn call(
+    pub(super) fn execute_call(
         &mut self,
         now: Time,
         net: &mut Streams,
@@ -283,11 +284,11 @@ impl NodeSockets {
             (SocketCall::Send(bytes), Some(connection)) => {
                 if let Some(link) = connection.link {
                     connection.writes.count += 1;
-                    connection.writes.is_error = bytes.starts_with(b"-");
+                    connection.writes.last_was_error = bytes.starts_with(b"-");
                     connection.outgoing.push(&bytes);
-                    connection
-                        .outgoing
-                        .advance(bytes.len(), |packet| self.tapped.push(Tapped::Sent(packet)));
+                    connection.outgoing.advance(bytes.len(), |packet| {
+                        self.tapped_packets.push(TappedEventKind::Sent(packet))
+                    });
                     net.send(now, link, bytes);
                 } else if self.hidden.socket == Some(socket) {
                     self.hidden.received.extend(bytes);
@@ -306,12 +307,14 @@ impl NodeSockets {
             (SocketCall::Consumed(count), Some(connection)) => {
                 let left = connection.buffered.checked_sub(count);
                 connection.buffered = left.ok_or(SocketCallError::Invalid)?;
-                connection.incoming.advance(count, |packet| self.tapped.push(Tapped::Read(packet)));
+                connection.incoming.advance(count, |packet| {
+                    self.tapped_packets.push(TappedEventKind::Read(packet))
+                });
                 if let Some(link) = connection.link {
                     net.consume(now, link, count);
                 }
                 if connection.has_input() {
-                    self.arrivals.add_input(socket);
+                    self.input_queue.add_input(socket);
                 }
             }
             (SocketCall::Shutdown, Some(_)) => self.disconnect(now, net, socket),
@@ -347,7 +350,7 @@ impl NodeSockets {
 
         connection.inbox = VecDeque::new();
         connection.end = None;
-        self.arrivals.remove_input(socket);
+        self.input_queue.remove_input(socket);
         if self.hidden.socket == Some(socket) {
             self.hidden.socket = None;
         }

@@ -7,14 +7,14 @@ use sim_engine::network::NodeNo;
 const PREFIX_BYTES: usize = 8;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Tapped {
+pub(crate) enum TappedEventKind {
     Sent(Vec<u8>),
     /// The server has read the last byte of this packet.
     Read(Vec<u8>),
     /// The server has called `fsync` on a nodes.conf with these contents.
     Synced(Vec<u8>),
     /// The process has ended, and the packets of its last turn are unknown.
-    Ended,
+    ProcessEnded,
 }
 
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub(crate) struct TappedEvent {
     pub(crate) node: NodeNo,
     /// The number of untaken log lines that precede the event.
     pub(crate) log_position: usize,
-    pub(crate) what: Tapped,
+    pub(crate) kind: TappedEventKind,
 }
 
 /// Splits one direction of a connection into packets, unless it carries another protocol.
@@ -30,7 +30,7 @@ pub(crate) struct TappedEvent {
 pub(super) struct PacketSplitter {
     buffer: Vec<u8>,
     /// The number of bytes in `buffer` that the server has read or written.
-    passed: usize,
+    consumed: usize,
     is_ignored: bool,
 }
 
@@ -43,7 +43,7 @@ impl PacketSplitter {
 
     /// Marks `count` more bytes as read or written, and passes on the packets that they complete.
     pub(super) fn advance(&mut self, count: usize, mut on_packet: impl FnMut(Vec<u8>)) {
-        self.passed = self.buffer.len().min(self.passed + count);
+        self.consumed = self.buffer.len().min(self.consumed + count);
         while let Some(&[.., a, b, c, d]) = self.buffer.first_chunk::<PREFIX_BYTES>() {
             let length = u32::from_be_bytes([a, b, c, d]) as usize;
             if !self.buffer.starts_with(SIGNATURE) || length < PREFIX_BYTES {
@@ -51,12 +51,12 @@ impl PacketSplitter {
                 *self = PacketSplitter { is_ignored: true, ..PacketSplitter::default() };
                 return;
             }
-            if self.passed < length {
+            if self.consumed < length {
                 return;
             }
 
             let remainder = self.buffer.split_off(length);
-            self.passed -= length;
+            self.consumed -= length;
             on_packet(std::mem::replace(&mut self.buffer, remainder));
         }
     }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Pid;
 
-use crate::process::lockstep::Hang;
+use crate::process::lockstep::HangReason;
 
 pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_IDLE_SAMPLES: u32 = 20;
@@ -20,14 +20,14 @@ const MAX_TICKS: u64 = 300;
 /// The samples of one turn.
 #[derive(Debug)]
 pub(super) struct Watchdog {
-    sampled: Instant,
-    first_ticks: Option<u64>,
+    sampled_at: Instant,
+    initial_cpu_ticks: Option<u64>,
     idle_samples: u32,
 }
 
 impl Watchdog {
     pub(super) fn new() -> Watchdog {
-        Watchdog { sampled: Instant::now(), first_ticks: None, idle_samples: 0 }
+        Watchdog { sampled_at: Instant::now(), initial_cpu_ticks: None, idle_samples: 0 }
     }
 
     /// Notes that the node has sent records. It may have been idle only because its pipe was full.
@@ -37,26 +37,26 @@ impl Watchdog {
 
     /// Fails if the processes of `group` have used too much CPU time, or have been idle in too many
     /// samples. Call this at least every `SAMPLE_INTERVAL` during a turn.
-    pub(super) fn check(&mut self, group: Pid) -> Result<(), Hang> {
+    pub(super) fn check(&mut self, group: Pid) -> Result<(), HangReason> {
         // A socket timeout can expire slightly early, which must not skip a sample.
-        if self.sampled.elapsed() < SAMPLE_INTERVAL * 9 / 10 {
+        if self.sampled_at.elapsed() < SAMPLE_INTERVAL * 9 / 10 {
             return Ok(());
         }
-        self.sampled = Instant::now();
-        let processes = members(group);
+        self.sampled_at = Instant::now();
+        let processes = group_members(group);
 
         let cpu_ticks: u64 = processes.iter().map(|process| process.ticks).sum();
-        let first_ticks = *self.first_ticks.get_or_insert(cpu_ticks);
+        let first_ticks = *self.initial_cpu_ticks.get_or_insert(cpu_ticks);
         if cpu_ticks.saturating_sub(first_ticks) > MAX_TICKS {
-            return Err(Hang::Spinning);
+            return Err(HangReason::Spinning);
         }
 
-        let threads: Vec<Stat> = processes.iter().flat_map(Stat::threads).collect();
-        if !threads.iter().any(Stat::is_active) {
+        let threads: Vec<ProcStat> = processes.iter().flat_map(ProcStat::threads).collect();
+        if !threads.iter().any(ProcStat::is_active) {
             self.idle_samples += 1;
         }
         if self.idle_samples >= MAX_IDLE_SAMPLES {
-            return Err(Hang::Blocked(wait_channels(&threads)));
+            return Err(HangReason::Blocked(wait_channels(&threads)));
         }
         Ok(())
     }
@@ -65,11 +65,11 @@ impl Watchdog {
 /// Returns true if a process of the group may still hold files or locks.
 pub(super) fn has_live_members(group: Pid) -> bool {
     // The main thread becomes a zombie before the other threads have exited.
-    members(group).iter().flat_map(Stat::threads).any(|thread| !thread.has_exited())
+    group_members(group).iter().flat_map(ProcStat::threads).any(|thread| !thread.has_exited())
 }
 
 /// Lists the kernel functions in which the threads sleep.
-fn wait_channels(threads: &[Stat]) -> String {
+fn wait_channels(threads: &[ProcStat]) -> String {
     let names: BTreeSet<String> = threads
         .iter()
         .filter_map(|thread| fs::read_to_string(thread.path.join("wchan")).ok())
@@ -80,7 +80,7 @@ fn wait_channels(threads: &[Stat]) -> String {
 }
 
 /// The `stat` file of a process or thread.
-struct Stat {
+struct ProcStat {
     path: PathBuf,
     pid: i32,
     state: char,
@@ -89,9 +89,9 @@ struct Stat {
     ticks: u64,
 }
 
-impl Stat {
+impl ProcStat {
     /// Parses the `stat` file of a process or thread in /proc. Returns `None` for other entries.
-    fn read(entry: &fs::DirEntry) -> Option<Stat> {
+    fn read(entry: &fs::DirEntry) -> Option<ProcStat> {
         let pid = entry.file_name().to_str()?.parse().ok()?;
         let text = fs::read(entry.path().join("stat")).ok()?;
         let text = String::from_utf8_lossy(&text);
@@ -103,7 +103,7 @@ impl Stat {
         // `utime`, `stime`, `cutime` and `cstime` in proc(5).
         let cpu_times = fields.get(11..15)?;
 
-        Some(Stat {
+        Some(ProcStat {
             path: entry.path(),
             pid,
             state: state.chars().next()?,
@@ -112,7 +112,7 @@ impl Stat {
         })
     }
 
-    fn threads(&self) -> Vec<Stat> {
+    fn threads(&self) -> Vec<ProcStat> {
         stats(&self.path.join("task"))
     }
 
@@ -127,13 +127,13 @@ impl Stat {
 }
 
 /// Returns the processes of a group, except for its leader, which is the guard.
-fn members(group: Pid) -> Vec<Stat> {
+fn group_members(group: Pid) -> Vec<ProcStat> {
     let mut all = stats(Path::new("/proc"));
     all.retain(|process| process.group == group.as_raw_pid() && process.pid != process.group);
     all
 }
 
-fn stats(directory: &Path) -> Vec<Stat> {
+fn stats(directory: &Path) -> Vec<ProcStat> {
     let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
-    entries.flatten().filter_map(|entry| Stat::read(&entry)).collect()
+    entries.flatten().filter_map(|entry| ProcStat::read(&entry)).collect()
 }

@@ -14,7 +14,7 @@ const REPORT_LINES_MAX: usize = 12;
 const TAIL_LINES: usize = 3;
 
 /// Returns the events for the exit of a process that wrote `log`.
-pub(super) fn acts(node: NodeNo, status: ExitStatus, log: &[String]) -> Vec<EventKind> {
+pub(super) fn exit_events(node: NodeNo, status: ExitStatus, log: &[String]) -> Vec<EventKind> {
     let (status, exit) = match status.code() {
         Some(0) => return vec![EventKind::Exited(node, Some(Exit::Shutdown))],
         Some(code) => (AbortStatus::Code(code), Exit::Fatal),

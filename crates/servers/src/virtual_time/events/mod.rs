@@ -1,4 +1,4 @@
-//! Derives from a [`Trace`] the events that simulated nodes would have reported.
+//! Derives from a [`ServerTrace`] the events that simulated nodes would have reported.
 //!
 //! Roles, slots, epochs and failure flags come from snapshots of CLUSTER NODES. Elections, votes,
 //! resyncs and the reason for a FAIL flag come from the logs. Nothing else is inferred: if a server
@@ -15,7 +15,7 @@ mod snapshot;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::virtual_time::events::service::TracedService;
-use crate::virtual_time::{NodeSnapshot, Trace, TraceEvent};
+use crate::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::ServiceUpdate;
 use sim_engine::world::{Fault, View};
@@ -37,15 +37,15 @@ pub(super) const BUG_REPORT_START: &str = " BUG REPORT START";
 /// A consumer of the derived events.
 pub(super) trait EventSink {
     /// Announces the trace event from which the following acts are derived.
-    fn begin(&mut self, at: Time, event: &TraceEvent, ids: &Ids);
+    fn begin(&mut self, at: Time, event: &ServerTraceEvent, ids: &Ids);
 
     /// Receives an act. `is_initial_state` marks state that a node had when it started.
     fn push(&mut self, kind: EventKind, is_initial_state: bool, ids: &Ids);
 
-    fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids);
+    fn update_service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids);
 }
 
-pub(super) fn read(plan: &Plan, trace: &Trace, sink: impl EventSink) {
+pub(super) fn derive_events(plan: &Plan, trace: &ServerTrace, sink: impl EventSink) {
     let mut reader = TraceReader::new(plan, sink);
     for (at, event) in &trace.events {
         reader.read(*at, event);
@@ -67,7 +67,7 @@ struct TracedProcess {
     election_epoch: Epoch,
     is_electing: bool,
     /// True once stale data has been reported. Servers repeat that line while the condition lasts.
-    is_too_old: bool,
+    has_reported_stale_data: bool,
     /// A role change that was logged, and that the next snapshot should confirm.
     role_change: Option<RoleChange>,
     /// True if the end of an atomic slot import was logged since the last snapshot.
@@ -112,57 +112,61 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
     }
 
     /// Sends the sink everything that can be derived from the next event of the trace.
-    pub(super) fn read(&mut self, at: Time, event: &TraceEvent) {
+    pub(super) fn read(&mut self, at: Time, event: &ServerTraceEvent) {
         self.sink.begin(at, event, &self.ids);
 
         match event {
-            TraceEvent::Fault(fault) => self.fault(fault),
-            TraceEvent::Snapshot(node, snapshot) => self.snapshot(at, *node, snapshot),
-            TraceEvent::SnapshotText { node, info, nodes } => {
-                self.snapshot(at, *node, &NodeSnapshot::parse(info, nodes));
+            ServerTraceEvent::Fault(fault) => self.on_fault(fault),
+            ServerTraceEvent::Snapshot(node, snapshot) => self.on_snapshot(at, *node, snapshot),
+            ServerTraceEvent::SnapshotText { node, info, nodes } => {
+                self.on_snapshot(at, *node, &NodeSnapshot::parse(info, nodes));
             }
-            TraceEvent::Log(node, line) => {
+            ServerTraceEvent::Log(node, line) => {
                 let Some(process) = self.processes.get_mut(node) else { return };
                 process.log.push(line.clone());
                 process.service.note_log(line);
                 if let Some(event) = LogEvent::parse(line) {
-                    self.logged(at, *node, event);
+                    self.on_log_event(at, *node, event);
                 }
             }
-            TraceEvent::Exit(node, status) => {
+            ServerTraceEvent::Exit(node, status) => {
                 let Some(process) = self.processes.remove(node) else { return };
-                for kind in exit::acts(*node, *status, &process.log) {
-                    self.act(kind);
+                for kind in exit::exit_events(*node, *status, &process.log) {
+                    self.emit(kind);
                 }
             }
-            TraceEvent::Command(node, args) => self.command(*node, args),
-            TraceEvent::Executed(node, args) => {
+            ServerTraceEvent::Command(node, args) => self.on_command(*node, args),
+            ServerTraceEvent::Executed(node, args) => {
                 if let Some(order) = self.admin_command(*node, args) {
-                    self.notice(*node, Notice::AdminCommandSucceeded(order));
+                    self.emit_notice(*node, Notice::AdminCommandSucceeded(order));
                 }
             }
-            TraceEvent::MasterLink { node, up } => {
-                self.notice(*node, Notice::MasterLink { up: *up })
+            ServerTraceEvent::MasterLink { node, up } => {
+                self.emit_notice(*node, Notice::MasterLink { up: *up })
             }
-            TraceEvent::Loaded(node) => self.notice(*node, Notice::Serving),
-            TraceEvent::Stalled(node, span) => {
-                self.notice(*node, Notice::Stalled(Millis(span.as_millis() as i64)));
+            ServerTraceEvent::Loaded(node) => self.emit_notice(*node, Notice::Serving),
+            ServerTraceEvent::Stalled(node, span) => {
+                self.emit_notice(*node, Notice::Stalled(Millis(span.as_millis() as i64)));
             }
-            TraceEvent::Service(node, observed) => self.observed_service(*node, *observed),
-            TraceEvent::Step(_) | TraceEvent::Workload(_) | TraceEvent::Data(_) => {}
+            ServerTraceEvent::ServiceChanged(node, observed) => {
+                self.on_observed_service(*node, *observed)
+            }
+            ServerTraceEvent::Step(_)
+            | ServerTraceEvent::WorkloadAudited(_)
+            | ServerTraceEvent::KeysReadBack(_) => {}
         }
     }
 
-    fn fault(&mut self, fault: &Fault) {
-        self.act(EventKind::Fault(fault.clone()));
+    fn on_fault(&mut self, fault: &Fault) {
+        self.emit(EventKind::Fault(fault.clone()));
         match *fault {
             Fault::Start(node) => {
                 self.processes.insert(node, TracedProcess::default());
-                self.act(EventKind::Started(node, self.plan.nodes[node.index()].config.mode));
+                self.emit(EventKind::Started(node, self.plan.nodes[node.index()].config.mode));
             }
             Fault::Kill(node) | Fault::PowerOff(node) if self.processes.contains_key(&node) => {
                 self.processes.remove(&node);
-                self.act(EventKind::Exited(node, None));
+                self.emit(EventKind::Exited(node, None));
             }
             _ => {}
         }
@@ -174,16 +178,19 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
         AdminCommand::parse(args, |id| self.ids.find(id).filter(is_listed))
     }
 
-    fn command(&mut self, node: NodeNo, args: &Args) {
+    fn on_command(&mut self, node: NodeNo, args: &Args) {
         if let Some(command) = self.admin_command(node, args) {
-            self.notice(node, Notice::AdminCommandReceived(command));
+            self.emit_notice(node, Notice::AdminCommandReceived(command));
             return;
         }
 
         let [name, subcommand, arguments @ ..] = args.as_slice() else { return };
         if name.eq_ignore_ascii_case(b"debug") && subcommand.eq_ignore_ascii_case(b"sleep") {
             let [seconds] = arguments else { return };
-            self.notice(node, Notice::DebugSleep(Span::micros(parse_seconds_as_micros(seconds))));
+            self.emit_notice(
+                node,
+                Notice::DebugSleep(Span::micros(parse_seconds_as_micros(seconds))),
+            );
         } else if name.eq_ignore_ascii_case(b"client") && subcommand.eq_ignore_ascii_case(b"pause")
         {
             let Some(process) = self.processes.get_mut(&node) else { return };
@@ -191,11 +198,11 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
         }
     }
 
-    fn notice(&mut self, node: NodeNo, notice: Notice) {
-        self.act(EventKind::Notice(node, notice));
+    fn emit_notice(&mut self, node: NodeNo, notice: Notice) {
+        self.emit(EventKind::Notice(node, notice));
     }
 
-    fn act(&mut self, kind: EventKind) {
+    fn emit(&mut self, kind: EventKind) {
         self.push(kind, false);
     }
 

@@ -14,9 +14,9 @@ use sim_store::slot::Slot;
 #[derive(Debug, Default)]
 pub(super) struct TracedService {
     /// The access that the last dry run found. There is none on the wall clock.
-    tested_access: Option<Access>,
+    probed_access: Option<Access>,
     /// True if the last dry run found a write pause.
-    holds_writes: bool,
+    blocks_writes: bool,
     /// `None` while the cluster state is `ok`.
     down_reason: Option<DownReason>,
     open_slots: Vec<(Slot, SlotRoute)>,
@@ -39,7 +39,7 @@ impl TracedService {
             Some(reason) => Access::Down(UnavailableCause::ClusterDown(reason)),
             None => Access::Served,
         };
-        let mut access = self.tested_access.unwrap_or(implied_by_cluster_state);
+        let mut access = self.probed_access.unwrap_or(implied_by_cluster_state);
 
         // A reply does not give the reason for a pause or for CLUSTERDOWN.
         if let Access::WritesPostponed(why) | Access::WritesRefused(why) | Access::Down(why) =
@@ -55,45 +55,47 @@ impl TracedService {
         }
         Admission {
             access,
-            has_postponed_writes: self.holds_writes,
+            has_postponed_writes: self.blocks_writes,
             open_slots: self.open_slots.clone(),
         }
     }
 
-    fn set_test_result(&mut self, access: Option<Access>, holds_writes: bool) {
-        let has_pause_ended = self.holds_writes && !holds_writes;
+    fn set_probe_result(&mut self, access: Option<Access>, holds_writes: bool) {
+        let has_pause_ended = self.blocks_writes && !holds_writes;
         if has_pause_ended {
             self.pause_reason = PauseReason::Unknown;
         }
-        self.tested_access = access;
-        self.holds_writes = holds_writes;
+        self.probed_access = access;
+        self.blocks_writes = holds_writes;
     }
 
-    fn clear_test_result(&mut self) {
-        self.set_test_result(None, false);
+    fn clear_probe_result(&mut self) {
+        self.set_probe_result(None, false);
     }
 }
 
 impl<S: EventSink> TraceReader<'_, S> {
     /// Passes a change in a node's treatment of clients to the sink.
-    pub(super) fn observed_service(&mut self, node: NodeNo, observed: ObservedService) {
+    pub(super) fn on_observed_service(&mut self, node: NodeNo, observed: ObservedService) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         match observed {
-            ObservedService::Blocked => self.sink.service(node, ServiceUpdate::Blocked, &self.ids),
-            ObservedService::Unblocked => {
-                self.sink.service(node, ServiceUpdate::Unblocked, &self.ids);
+            ObservedService::Blocked => {
+                self.sink.update_service(node, ServiceUpdate::Blocked, &self.ids)
             }
-            ObservedService::Tested { access, holds_writes } => {
-                process.service.set_test_result(Some(access), holds_writes);
+            ObservedService::Unblocked => {
+                self.sink.update_service(node, ServiceUpdate::Unblocked, &self.ids);
+            }
+            ObservedService::Probed { access, blocks_writes } => {
+                process.service.set_probe_result(Some(access), blocks_writes);
                 self.publish_admission(node);
             }
             ObservedService::Redirects => {
-                process.service.clear_test_result();
+                process.service.clear_probe_result();
                 self.publish_admission(node);
             }
             ObservedService::Unknown => {
-                self.sink.service(node, ServiceUpdate::Unobservable, &self.ids);
-                process.service.clear_test_result();
+                self.sink.update_service(node, ServiceUpdate::Unobservable, &self.ids);
+                process.service.clear_probe_result();
                 self.publish_admission(node);
             }
         }
@@ -127,13 +129,13 @@ impl<S: EventSink> TraceReader<'_, S> {
     fn publish_admission(&mut self, node: NodeNo) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         let service = &mut process.service;
-        if !process.has_snapshot && service.tested_access.is_none() {
+        if !process.has_snapshot && service.probed_access.is_none() {
             return;
         }
 
         let admission = service.admission();
         if service.published.as_ref() != Some(&admission) {
-            self.sink.service(node, ServiceUpdate::Admission(&admission), &self.ids);
+            self.sink.update_service(node, ServiceUpdate::Admission(&admission), &self.ids);
             service.published = Some(admission);
         }
     }

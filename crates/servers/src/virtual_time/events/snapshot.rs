@@ -26,13 +26,13 @@ const SNAPSHOT_LAG: Span = Span::millis(50);
 /// A node's table, as listed by CLUSTER NODES.
 pub(super) struct ListedTable {
     pub(super) myself: NodeIx,
-    pub(super) entries: BTreeMap<NodeIx, ListedPeer>,
+    pub(super) entries: BTreeMap<NodeIx, ListedTableEntry>,
     /// The temporary IDs of nodes that are not in `entries` yet.
     handshakes: BTreeSet<NodeIx>,
     pub(super) slots: Owners<NodeIx>,
 }
 
-pub(super) struct ListedPeer {
+pub(super) struct ListedTableEntry {
     pub(super) role: NodeRole,
     pub(super) flags: Flags,
     pub(super) epoch: Epoch,
@@ -40,7 +40,7 @@ pub(super) struct ListedPeer {
 
 impl ListedTable {
     /// Returns `None` if there is no line for the node itself.
-    pub(super) fn of(lines: &[NodeLine], ids: &mut Ids) -> Option<ListedTable> {
+    pub(super) fn from_lines(lines: &[NodeLine], ids: &mut Ids) -> Option<ListedTable> {
         let myself = lines.iter().find(|line| line.flags.any(Flags::MYSELF))?;
         let mut table = ListedTable {
             myself: ids.intern(myself.id),
@@ -74,7 +74,8 @@ impl ListedTable {
         } else {
             NodeRole::Unknown
         };
-        self.entries.insert(name, ListedPeer { role, flags, epoch: Epoch(line.config_epoch) });
+        self.entries
+            .insert(name, ListedTableEntry { role, flags, epoch: Epoch(line.config_epoch) });
 
         for (first, last) in line.slots.runs() {
             self.slots.assign(first, last, Some(name));
@@ -99,12 +100,12 @@ impl ListedTable {
     /// Returns the notices for the handshakes that have ended or begun since `previous`.
     fn handshake_changes(&self, previous: &BTreeSet<NodeIx>) -> Vec<Notice> {
         let ended = previous.difference(&self.handshakes).copied().map(Notice::Forgotten);
-        let begun = self.handshakes.difference(previous).copied().map(Notice::HandshakeStarted);
-        ended.chain(begun).collect()
+        let started = self.handshakes.difference(previous).copied().map(Notice::HandshakeStarted);
+        ended.chain(started).collect()
     }
 
     /// Returns an `SlotsImported` notice for each change that moves slots from a peer to this node.
-    fn imports_among(&self, changes: &[Notice]) -> Vec<Notice> {
+    fn import_notices(&self, changes: &[Notice]) -> Vec<Notice> {
         let mut imports = Vec::new();
         for change in changes {
             if let Notice::Slots { first, last, from: Some(from), to } = *change
@@ -147,19 +148,20 @@ impl ListedTable {
     pub(super) fn coverage(&self, is_state_ok: bool, needs_all_slots: bool) -> Coverage {
         // Only masters that own slots count.
         let runs = self.slots.runs();
-        let owners = self.entries.iter().filter(|&(&name, peer)| {
-            peer.flags.is_master() && runs.iter().any(|run| run.owner == name)
+        let owners = self.entries.iter().filter(|&(&name, entry)| {
+            entry.flags.is_master() && runs.iter().any(|run| run.owner == name)
         });
         let masters = owners.clone().count() as u32;
-        let reachable = owners.clone().filter(|(_, peer)| !peer.flags.is_failing()).count() as u32;
+        let reachable =
+            owners.clone().filter(|(_, entry)| !entry.flags.is_failing()).count() as u32;
 
         if !is_state_ok && reachable < majority(masters) {
             return Coverage::Minority { reachable, masters };
         }
 
         if !is_state_ok && needs_all_slots {
-            for (&owner, peer) in owners {
-                if peer.flags.any(Flags::FAIL) {
+            for (&owner, entry) in owners {
+                if entry.flags.any(Flags::FAIL) {
                     return Coverage::OwnerFailed(owner);
                 }
             }
@@ -199,8 +201,10 @@ fn push_flag_changes(notices: &mut Vec<Notice>, view: &NodeView, peer: NodeIx, f
 
 impl<S: EventSink> TraceReader<'_, S> {
     /// Reports the differences between a node's snapshot and its previous state.
-    pub(super) fn snapshot(&mut self, at: Time, node: NodeNo, snapshot: &NodeSnapshot) {
-        let Some(mut table) = ListedTable::of(&snapshot.lines, &mut self.ids) else { return };
+    pub(super) fn on_snapshot(&mut self, at: Time, node: NodeNo, snapshot: &NodeSnapshot) {
+        let Some(mut table) = ListedTable::from_lines(&snapshot.lines, &mut self.ids) else {
+            return;
+        };
         let Some(process) = self.processes.get_mut(&node) else { return };
         table.apply_recently_logged(at, &process.logged_flags);
 
@@ -231,7 +235,7 @@ impl<S: EventSink> TraceReader<'_, S> {
             self.push(EventKind::Notice(node, notice), is_initial_state);
         }
         if is_ok != was_ok {
-            self.notice(node, Notice::State { ok: is_ok, reason: coverage });
+            self.emit_notice(node, Notice::State { ok: is_ok, reason: coverage });
         }
         self.update_service_from_snapshot(node, snapshot, coverage);
     }
@@ -253,7 +257,7 @@ impl<S: EventSink> TraceReader<'_, S> {
 
         let changes = table.changes(self.view.node(node));
         if has_imported {
-            notices.extend(table.imports_among(&changes));
+            notices.extend(table.import_notices(&changes));
         }
         notices.extend(changes);
         notices

@@ -1,6 +1,6 @@
 //! Connects the interpreter to real servers on virtual time.
 
-use crate::virtual_time::TraceEvent;
+use crate::virtual_time::ServerTraceEvent;
 use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::view::{NodeSource as _, RealView};
 use sim_engine::admin::tools::{CliProcesses, CliTransport};
@@ -34,14 +34,14 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn emit(&mut self, what: RecordEvent) -> RunResult {
         if let RecordEvent::Workload(outcome) = &what {
-            self.net.nodes.record(TraceEvent::Workload(outcome.clone()));
+            self.net.nodes.record(ServerTraceEvent::WorkloadAudited(outcome.clone()));
         }
-        let record = self.stamped(what);
+        let record = self.make_record(what);
         self.terminals.record(self.sink, &record)
     }
 
     fn emit_from_timer(&mut self, what: RecordEvent) -> RunResult {
-        let record = self.stamped(what);
+        let record = self.make_record(what);
         self.terminals.record_between_lines(self.sink, record)
     }
 
@@ -51,7 +51,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         match event {
             ScriptEvent::StepReached(index) => {
                 self.net.nodes.refresh();
-                self.net.nodes.record(TraceEvent::Step(index));
+                self.net.nodes.record(ServerTraceEvent::Step(index));
                 if let Some(checks) = &mut self.properties {
                     checks.note_step(&self.plan.steps[index..]);
                 }
@@ -98,12 +98,12 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         let run_time_limit = self.script.time_limit;
         let mut evaluated_version = None;
         loop {
-            self.net.nodes.watch_closely();
+            self.net.nodes.start_fast_polling();
 
             // The goal only needs another look if the state of the nodes may have changed.
             let version = Some(self.net.nodes.version());
             if evaluated_version != version && goal.is_reached(&RealView::new(&self.net.nodes)) {
-                self.net.nodes.stop_watching();
+                self.net.nodes.stop_fast_polling();
                 return Ok(true);
             }
             evaluated_version = version;
@@ -115,7 +115,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         }
 
         // The time is up, but the goal may have been reached since the last poll.
-        self.net.nodes.stop_watching();
+        self.net.nodes.stop_fast_polling();
         self.net.nodes.refresh();
         let is_reached = goal.is_reached(&RealView::new(&self.net.nodes));
         if !is_reached && deadline > run_time_limit {
@@ -144,8 +144,8 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         self.show_new_lines(nodes)
     }
 
-    fn expect_invariants(&mut self, which: &[Invariant], text: &str) -> RunResult {
-        self.expect_properties(which, text)
+    fn expect_invariants(&mut self, invariants: &[Invariant], text: &str) -> RunResult {
+        self.expect_properties(invariants, text)
     }
 
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
@@ -155,7 +155,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     fn inject(&mut self, faults: &[Fault]) -> RunResult {
         for fault in faults {
             if let Fault::ClockJump(node, by) = *fault {
-                let wall = self.net.nodes.with(|cluster| cluster.wall(node));
+                let wall = self.net.nodes.with_cluster(|cluster| cluster.wall_time(node));
                 self.script.check_clock_jump(wall, by)?;
             }
             let result = self.apply(fault);
@@ -174,7 +174,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn upgrade(&mut self, step: &PlannedStep) -> RunResult {
         let Step::Upgrade(targets, _) = &step.step else { return Ok(()) };
-        let program = self.servers.of_upgrade(step).expect("preflight has found a program");
+        let program = self.servers.for_upgrade(step).expect("preflight has found a program");
         for &node in targets {
             self.net.nodes.cluster().set_program(node, program.clone());
         }
@@ -190,7 +190,9 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     }
 
     fn server_version(&self) -> String {
-        self.net.nodes.with(|cluster| format!("{}\n", cluster.program(NodeNo(0)).version_line()))
+        self.net
+            .nodes
+            .with_cluster(|cluster| format!("{}\n", cluster.program(NodeNo(0)).version_line()))
     }
 
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
@@ -265,10 +267,10 @@ impl<'a> TerminalHost<'a> for VirtualRun<'a> {
     }
 
     fn cli_processes(&self) -> &CliProcesses {
-        &self.tools
+        &self.cli_processes
     }
 
     fn cli_processes_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport) {
-        (&mut self.tools, &mut self.net)
+        (&mut self.cli_processes, &mut self.net)
     }
 }

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::process::allowlist::Allowlist;
-use crate::process::lockstep::{ClientId, ClientKey, ClientState, LockstepError, Stepped};
-use crate::virtual_time::run::crashes::Requested;
+use crate::process::lockstep::{ClientId, ClientKey, ClientState, LockstepError, StepOutcome};
+use crate::virtual_time::run::crashes::RequestedExit;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::run::written_keys::{WrittenKeys, changes_subscriptions, has_word_at};
 use crate::virtual_time::servers::release;
 use crate::virtual_time::view::NodeSource as _;
-use crate::virtual_time::{ClientNetwork, TraceEvent};
+use crate::virtual_time::{ClientNetwork, ServerTraceEvent};
 use sim_engine::admin::tools::{CliId, CliTransport};
 use sim_engine::codec::ReplyDecoder;
 use sim_engine::network::graph::Paths;
@@ -26,12 +26,12 @@ use sim_store::time::{EventId, Time, Wall};
 /// Decodes the byte streams of clients into the events that they get from simulated nodes.
 pub(super) struct Connections {
     pub(super) nodes: RealNodes,
-    pub(super) written: WrittenKeys,
-    open: BTreeMap<ClientNo, StreamClient>,
-    numbers: BTreeMap<ClientKey, ClientNo>,
+    pub(super) written_keys: WrittenKeys,
+    open: BTreeMap<ClientNo, DecodingClient>,
+    client_numbers: BTreeMap<ClientKey, ClientNo>,
     inbox: ClientInbox,
-    opened: u32,
-    commands: u64,
+    opened_count: u32,
+    command_count: u64,
     unanswered: Vec<UnansweredCommand>,
 }
 
@@ -40,23 +40,23 @@ struct UnansweredCommand {
     client: ClientNo,
     node: NodeNo,
     command: Arc<Args>,
-    earlier_writes: u64,
+    prior_write_count: u64,
 }
 
-struct StreamClient {
+struct DecodingClient {
     id: ClientId,
-    to: SocketAddr,
+    address: SocketAddr,
     owner: Option<ClientOwner>,
     is_connected: bool,
-    replies: ReplyDecoder,
+    decoder: ReplyDecoder,
     /// The number of outstanding confirmations for a SUBSCRIBE or UNSUBSCRIBE. In RESP3, these
     /// commands get one push message per channel instead of a regular reply.
     awaited_confirmations: usize,
 }
 
-impl StreamClient {
+impl DecodingClient {
     fn take_reply(&mut self) -> Result<Option<resp3::Reply>, LockstepError> {
-        self.replies.take_typed().map_err(|_| LockstepError::InvalidReply(self.to))
+        self.decoder.take_typed().map_err(|_| LockstepError::InvalidReply(self.address))
     }
 
     fn event_for(&mut self, reply: resp3::Reply) -> ClientEvent {
@@ -105,32 +105,32 @@ impl Connections {
     pub(super) fn new(nodes: RealNodes) -> Connections {
         Connections {
             nodes,
-            written: WrittenKeys::default(),
+            written_keys: WrittenKeys::default(),
             open: BTreeMap::new(),
-            numbers: BTreeMap::new(),
+            client_numbers: BTreeMap::new(),
             inbox: ClientInbox::default(),
-            opened: 0,
-            commands: 0,
+            opened_count: 0,
+            command_count: 0,
             unanswered: Vec::new(),
         }
     }
 
     /// Returns the numbers of connections and commands so far.
     pub(super) fn counts(&self) -> (u64, u64) {
-        (self.opened.into(), self.commands)
+        (self.opened_count.into(), self.command_count)
     }
 
     /// Processes one event of the driver. Returns false if there is none by `until`.
     pub(super) fn step(&mut self, until: Time) -> bool {
         let position = self.nodes.trace.events.len();
-        let stepped = self.nodes.step(until);
+        let outcome = self.nodes.step(until);
         self.record_executions(position);
-        if let Some(Stepped::Client(id)) = stepped
-            && let Some(&client) = self.numbers.get(&id)
+        if let Some(StepOutcome::Client(id)) = outcome
+            && let Some(&client) = self.client_numbers.get(&id)
         {
             self.receive(client);
         }
-        stepped.is_some()
+        outcome.is_some()
     }
 
     /// Records the commands that have just succeeded. They are inserted at `trace_position`, so
@@ -141,21 +141,22 @@ impl Connections {
             // No reply can arrive on a closed connection.
             let Some(stream) = self.open.get(&sent.client) else {
                 let UnansweredCommand { node, command, .. } = self.unanswered.remove(index);
-                self.nodes.monitor().command_ended(node, &command, false);
+                self.nodes.monitor().on_command_ended(node, &command, false);
                 continue;
             };
 
-            let writes = self.nodes.with(|cluster| cluster.server_writes(sent.node, &stream.id));
-            let has_replied = writes.count > sent.earlier_writes;
+            let writes =
+                self.nodes.with_cluster(|cluster| cluster.server_writes(sent.node, &stream.id));
+            let has_replied = writes.count > sent.prior_write_count;
             if !has_replied {
                 index += 1;
                 continue;
             }
 
             let UnansweredCommand { node, command, .. } = self.unanswered.remove(index);
-            self.nodes.monitor().command_ended(node, &command, !writes.is_error);
-            if !writes.is_error {
-                let event = (self.nodes.now(), TraceEvent::Executed(node, command));
+            self.nodes.monitor().on_command_ended(node, &command, !writes.last_was_error);
+            if !writes.last_was_error {
+                let event = (self.nodes.now(), ServerTraceEvent::Executed(node, command));
                 self.nodes.trace.events.insert(trace_position, event);
                 self.nodes.refresh_node(node);
             }
@@ -176,10 +177,10 @@ impl Connections {
             self.inbox.deliver(client, stream.owner, ClientEvent::Connected);
         }
 
-        stream.replies.push(&self.nodes.cluster().read(&stream.id));
+        stream.decoder.push(&self.nodes.cluster().read(&stream.id));
         // An invalid reply also ends the loop, and `checked` keeps its error for the run.
-        while let Some(reply) = self.nodes.checked(stream.take_reply()).flatten() {
-            self.written.answered(client, &reply);
+        while let Some(reply) = self.nodes.ok_or_store_error(stream.take_reply()).flatten() {
+            self.written_keys.on_reply(client, &reply);
             self.inbox.deliver(client, stream.owner, stream.event_for(reply));
         }
 
@@ -191,22 +192,27 @@ impl Connections {
         }
     }
 
-    fn dial(&mut self, owner: Option<ClientOwner>, from: Site, to: SocketAddr) -> ClientNo {
-        let client = ClientNo(self.opened);
-        self.opened += 1;
-        let Ok(id) = self.nodes.cluster().connect(to, from.routing_site().node()) else {
+    fn open_connection(
+        &mut self,
+        owner: Option<ClientOwner>,
+        from: Site,
+        address: SocketAddr,
+    ) -> ClientNo {
+        let client = ClientNo(self.opened_count);
+        self.opened_count += 1;
+        let Ok(id) = self.nodes.cluster().connect(address, from.routing_site().node()) else {
             // The address is IPv6, so no node listens there.
             self.inbox.deliver(client, owner, ClientEvent::Refused);
             return client;
         };
-        self.numbers.insert(id.key(), client);
+        self.client_numbers.insert(id.key(), client);
         let decoder = ReplyDecoder::default();
-        let stream = StreamClient {
+        let stream = DecodingClient {
             id,
-            to,
+            address,
             owner,
             is_connected: false,
-            replies: decoder,
+            decoder,
             awaited_confirmations: 0,
         };
         self.open.insert(client, stream);
@@ -222,41 +228,41 @@ impl Connections {
             stream.awaited_confirmations = channels.len().max(1);
         }
 
-        self.commands += 1;
+        self.command_count += 1;
         if let Err(error) = self.nodes.cluster().send(&stream.id, &command) {
-            self.nodes.keep_error(error);
+            self.nodes.store_error(error);
         }
 
         let receiver_slots = || {
-            let node = self.nodes.node_at(stream.to)?;
+            let node = self.nodes.node_at(stream.address)?;
             self.nodes.claimed_slots(node)
         };
-        self.written.sent(client, &command, receiver_slots);
+        self.written_keys.on_command_sent(client, &command, receiver_slots);
 
         if matches!(stream.owner, Some(ClientOwner::Workload(_))) {
             return;
         }
-        let Some(node) = self.nodes.node_at(stream.to) else { return };
-        self.nodes.expect_effects_of(node, &command);
+        let Some(node) = self.nodes.node_at(stream.address) else { return };
+        self.nodes.prepare_for_command(node, &command);
 
         // The server's next write to this connection will show whether the command has succeeded.
         if has_word_at(&command, 0, "cluster") {
-            let writes = self.nodes.with(|cluster| cluster.server_writes(node, &stream.id));
+            let writes = self.nodes.with_cluster(|cluster| cluster.server_writes(node, &stream.id));
             self.unanswered.push(UnansweredCommand {
                 client,
                 node,
                 command: Arc::clone(&command),
-                earlier_writes: writes.count,
+                prior_write_count: writes.count,
             });
         }
-        self.nodes.monitor().command_sent(node, &command);
-        self.nodes.record(TraceEvent::Command(node, command));
+        self.nodes.monitor().on_command_sent(node, &command);
+        self.nodes.record(ServerTraceEvent::Command(node, command));
     }
 
     fn disconnect(&mut self, client: ClientNo) {
-        if let Some(StreamClient { id, .. }) = self.open.remove(&client) {
-            self.numbers.remove(&id.key());
-            self.written.closed(client);
+        if let Some(DecodingClient { id, .. }) = self.open.remove(&client) {
+            self.client_numbers.remove(&id.key());
+            self.written_keys.on_client_closed(client);
             self.nodes.cluster().disconnect(id);
         }
     }
@@ -264,11 +270,11 @@ impl Connections {
 
 impl RealNodes {
     /// Prepares for the pause, exit, change of state or flush that a command may cause.
-    fn expect_effects_of(&mut self, node: NodeNo, command: &Args) {
+    fn prepare_for_command(&mut self, node: NodeNo, command: &Args) {
         let now = self.now();
         let state = &mut self.states[node.index()];
         state.service.note_command(now, command);
-        state.requested = state.requested.max(Requested::by(command));
+        state.requested_exit = state.requested_exit.max(RequestedExit::from_command(command));
 
         let is_admin_command =
             command.first().is_some_and(|name| !Allowlist::is_unrestricted(name));
@@ -291,11 +297,11 @@ impl Transport for Connections {
     }
 
     fn connect(&mut self, to: SocketAddr) -> ClientNo {
-        self.dial(None, Site::Clients, to)
+        self.open_connection(None, Site::Clients, to)
     }
 
     fn connect_for(&mut self, owner: WorkloadClient, from: Site, to: SocketAddr) -> ClientNo {
-        self.dial(Some(ClientOwner::Workload(owner)), from, to)
+        self.open_connection(Some(ClientOwner::Workload(owner)), from, to)
     }
 
     fn send(&mut self, client: ClientNo, command: Arc<Args>) {
@@ -313,8 +319,8 @@ impl Transport for Connections {
 }
 
 impl ClientNetwork for Connections {
-    fn connect_at(&mut self, from: Site, to: SocketAddr) -> ClientNo {
-        self.dial(None, from, to)
+    fn connect_from(&mut self, from: Site, to: SocketAddr) -> ClientNo {
+        self.open_connection(None, from, to)
     }
 
     fn current_paths(&self) -> Paths {
@@ -328,12 +334,12 @@ impl CliTransport for Connections {
     }
 
     fn wall(&self) -> Wall {
-        self.nodes.wall()
+        self.nodes.wall_time()
     }
 
     fn release_at(&self, address: Option<SocketAddr>) -> Release {
         let node = address.and_then(|address| self.nodes.node_at(address)).unwrap_or(NodeNo(0));
-        self.nodes.with(|cluster| release(cluster.program(node)))
+        self.nodes.with_cluster(|cluster| release(cluster.program(node)))
     }
 
     fn allows_debug(&self, address: SocketAddr) -> bool {
@@ -342,7 +348,7 @@ impl CliTransport for Connections {
     }
 
     fn connect(&mut self, tool: CliId, from: Site, to: SocketAddr) -> ClientNo {
-        self.dial(Some(ClientOwner::Cli(tool)), from, to)
+        self.open_connection(Some(ClientOwner::Cli(tool)), from, to)
     }
 
     fn send(&mut self, client: ClientNo, command: Args) {
@@ -351,7 +357,7 @@ impl CliTransport for Connections {
 
     fn probe(&self, client: ClientNo) -> ProbeOutcome {
         let Some(stream) = self.open.get(&client) else { return ProbeOutcome::Answered };
-        self.nodes.with(|cluster| cluster.probe(&stream.id))
+        self.nodes.with_cluster(|cluster| cluster.keepalive_probe(&stream.id))
     }
 
     fn close(&mut self, client: ClientNo) {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::process::audit::{count_command, parse_count};
 use crate::virtual_time::run::nodes::RealNodes;
-use crate::virtual_time::run::yielded_slots::YieldedSlots;
+use crate::virtual_time::run::yielded_slots::ReleasedSlots;
 use crate::virtual_time::view::NodeSource as _;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{WorkloadDriver, WriteLoss, WriteLossCause, WriteLossEvent};
@@ -27,8 +27,8 @@ pub(super) struct ReplicaCopies {
     /// The slots that each node has ever claimed or imported.
     claimed: Vec<SlotSet>,
     /// The times at which masters began to claim slots, oldest first.
-    gains: Vec<SlotGain>,
-    yielded: Vec<YieldedSlots>,
+    slot_gains: Vec<SlotGain>,
+    released_slots: Vec<ReleasedSlots>,
     copies: Vec<KeyCopy>,
     /// The length of the trace at the last update.
     events_seen: usize,
@@ -36,7 +36,7 @@ pub(super) struct ReplicaCopies {
 
 struct MasterTerm {
     master: NodeNo,
-    began: Time,
+    started_at: Time,
 }
 
 struct SlotGain {
@@ -48,7 +48,7 @@ struct SlotGain {
 #[derive(Clone, Copy)]
 struct LiveProcess {
     /// The node's number of starts.
-    number: u32,
+    incarnation: u32,
     started: Time,
 }
 
@@ -69,18 +69,18 @@ struct KeyCopy {
     term: usize,
     /// The values for each workload.
     values: Vec<BTreeMap<String, u32>>,
-    purpose: CopyPurpose,
+    kind: CopyKind,
 }
 
-enum CopyPurpose {
+enum CopyKind {
     /// A master began this term with the keys, or imported them during it.
     Inherited(usize),
     /// A replica had the keys.
-    Held(HoldingPeriod),
+    OnReplica(RetentionPeriod),
 }
 
 /// The period from the start of a replica's process until it died or resynced.
-struct HoldingPeriod {
+struct RetentionPeriod {
     from: Time,
     until: Option<Time>,
     has_died: bool,
@@ -93,7 +93,7 @@ enum DiscardReason {
     Resynced,
 }
 
-impl HoldingPeriod {
+impl RetentionPeriod {
     /// Returns true if the replica still had its keys when `event` lost a write.
     fn covers(&self, event: &WriteLossEvent) -> bool {
         match event.cause {
@@ -117,8 +117,8 @@ impl ReplicaCopies {
         ReplicaCopies {
             nodes,
             claimed,
-            gains: Vec::new(),
-            yielded: Vec::new(),
+            slot_gains: Vec::new(),
+            released_slots: Vec::new(),
             terms: Vec::new(),
             copies: Vec::new(),
             events_seen: 0,
@@ -129,8 +129,8 @@ impl ReplicaCopies {
     /// event, before `nodes.data_changes` is cleared.
     pub(super) fn update(&mut self, nodes: &RealNodes, workloads: &[WorkloadDriver]) {
         // Offsets advance without an event in the trace.
-        for yielded in &mut self.yielded {
-            yielded.follow_offsets(nodes);
+        for yielded in &mut self.released_slots {
+            yielded.update_lagging_replicas(nodes);
         }
 
         let is_unchanged =
@@ -163,18 +163,18 @@ impl ReplicaCopies {
     fn update_process(&mut self, nodes: &RealNodes, node: NodeNo) {
         let number = match nodes.status(node) {
             ProcessStatus::Down | ProcessStatus::Crashing => None,
-            _ => Some(nodes.states[node.index()].starts),
+            _ => Some(nodes.states[node.index()].start_count),
         };
         let data = &mut self.nodes[node.index()];
-        if data.process.map(|process| process.number) == number {
+        if data.process.map(|process| process.incarnation) == number {
             return;
         }
 
-        let process = number.map(|number| LiveProcess { number, started: nodes.now() });
+        let process = number.map(|incarnation| LiveProcess { incarnation, started: nodes.now() });
         *data = NodeData { process, term: data.term, ..NodeData::default() };
         self.discard(node, nodes.now(), DiscardReason::Died);
-        for yielded in &mut self.yielded {
-            yielded.holders.retain(|&holder| holder != node);
+        for yielded in &mut self.released_slots {
+            yielded.synced_replicas.retain(|&holder| holder != node);
         }
     }
 
@@ -192,7 +192,7 @@ impl ReplicaCopies {
         }
 
         let slots = served_slots(nodes, node);
-        self.note_yielded_slots(nodes, node, &slots);
+        self.note_released_slots(nodes, node, &slots);
 
         let ever_claimed = &mut self.claimed[node.index()];
         ever_claimed.union_with(&slots);
@@ -228,11 +228,11 @@ impl ReplicaCopies {
         let previous_term = self.nodes[master.index()].term;
         self.begin_term(master, nodes.now());
         if let Some(term) = previous_term {
-            self.inherit(nodes, workloads, master, &slots, &[term]);
+            self.record_inherited_keys(nodes, workloads, master, &slots, &[term]);
         }
 
         if !slots.is_empty() {
-            self.gains.push(SlotGain { at: nodes.now(), master, slots });
+            self.slot_gains.push(SlotGain { at: nodes.now(), master, slots });
         }
     }
 
@@ -257,23 +257,23 @@ impl ReplicaCopies {
             }
         }
 
-        self.inherit(nodes, workloads, master, &slots, &source_terms);
-        self.gains.push(SlotGain { at: nodes.now(), master, slots });
+        self.record_inherited_keys(nodes, workloads, master, &slots, &source_terms);
+        self.slot_gains.push(SlotGain { at: nodes.now(), master, slots });
     }
 
-    fn note_yielded_slots(&mut self, nodes: &RealNodes, master: NodeNo, remaining: &SlotSet) {
+    fn note_released_slots(&mut self, nodes: &RealNodes, master: NodeNo, remaining: &SlotSet) {
         let NodeData { slots: Some(before), term: Some(term), .. } = &self.nodes[master.index()]
         else {
             return;
         };
         let slots = before.without(remaining);
         if !slots.is_empty() {
-            self.yielded.extend(YieldedSlots::new(nodes, master, *term, slots));
+            self.released_slots.extend(ReleasedSlots::new(nodes, master, *term, slots));
         }
     }
 
     /// Reads a master's keys in `slots`, and records that its term has them from `source_terms`.
-    fn inherit(
+    fn record_inherited_keys(
         &mut self,
         nodes: &RealNodes,
         workloads: &[WorkloadDriver],
@@ -288,8 +288,8 @@ impl ReplicaCopies {
 
         let values = read_keys(nodes, workloads, node, slots);
         for &term in source_terms {
-            let purpose = CopyPurpose::Inherited(current_term);
-            self.copies.push(KeyCopy { node, term, values: values.clone(), purpose });
+            let kind = CopyKind::Inherited(current_term);
+            self.copies.push(KeyCopy { node, term, values: values.clone(), kind });
         }
     }
 
@@ -313,13 +313,13 @@ impl ReplicaCopies {
 
     fn begin_term(&mut self, master: NodeNo, now: Time) {
         self.nodes[master.index()].term = Some(self.terms.len());
-        self.terms.push(MasterTerm { master, began: now });
+        self.terms.push(MasterTerm { master, started_at: now });
     }
 
     /// Notes that a node may no longer have the keys that were read from it.
     fn discard(&mut self, node: NodeNo, now: Time, reason: DiscardReason) {
         for copy in self.copies.iter_mut().filter(|copy| copy.node == node) {
-            if let CopyPurpose::Held(period) = &mut copy.purpose
+            if let CopyKind::OnReplica(period) = &mut copy.kind
                 && period.until.is_none()
             {
                 period.until = Some(now);
@@ -343,20 +343,20 @@ impl ReplicaCopies {
         let Some(term) = data.term else { return };
 
         let values = read_keys(nodes, workloads, node, &served_slots(nodes, node));
-        let period = HoldingPeriod { from: process.started, until: None, has_died: false };
-        self.copies.push(KeyCopy { node, term, values, purpose: CopyPurpose::Held(period) });
+        let period = RetentionPeriod { from: process.started, until: None, has_died: false };
+        self.copies.push(KeyCopy { node, term, values, kind: CopyKind::OnReplica(period) });
     }
 
     /// Returns the last time at which one of two masters began to claim a slot.
-    pub(super) fn contested_at(&self, slot: Slot, masters: [NodeNo; 2]) -> Option<Time> {
-        self.gains
+    pub(super) fn last_claim_time(&self, slot: Slot, masters: [NodeNo; 2]) -> Option<Time> {
+        self.slot_gains
             .iter()
             .rfind(|gain| masters.contains(&gain.master) && gain.slots.contains(slot))
             .map(|gain| gain.at)
     }
 
     /// Returns another node that has accepted writes for a slot at some time.
-    pub(super) fn rival(&self, slot: Slot, node: NodeNo) -> Option<NodeNo> {
+    pub(super) fn conflicting_owner(&self, slot: Slot, node: NodeNo) -> Option<NodeNo> {
         let mut claims = (0..).map(NodeNo).zip(&self.claimed);
         let (rival, _) = claims.find(|&(other, slots)| other != node && slots.contains(slot))?;
         Some(rival)
@@ -364,7 +364,7 @@ impl ReplicaCopies {
 
     /// Returns a replica that had the write of `loss` when `event` lost it. Writes are traced by
     /// term, which is a period in which a node is a master with one continuous data set.
-    pub(super) fn holder(
+    pub(super) fn replica_with_write(
         &self,
         workload: usize,
         loss: &WriteLoss,
@@ -381,16 +381,16 @@ impl ReplicaCopies {
         let acking_term = self
             .terms
             .iter()
-            .rposition(|term| term.master == acked_by && term.began <= acked_at)?;
+            .rposition(|term| term.master == acked_by && term.started_at <= acked_at)?;
         let mut terms_with_write = vec![acking_term];
         for copy in &self.copies {
             if !copy.has_write(workload, loss) || !terms_with_write.contains(&copy.term) {
                 continue;
             }
-            match &copy.purpose {
-                CopyPurpose::Inherited(term) => terms_with_write.push(*term),
-                CopyPurpose::Held(period) if period.covers(event) => return Some(copy.node),
-                CopyPurpose::Held(_) => {}
+            match &copy.kind {
+                CopyKind::Inherited(term) => terms_with_write.push(*term),
+                CopyKind::OnReplica(period) if period.covers(event) => return Some(copy.node),
+                CopyKind::OnReplica(_) => {}
             }
         }
 
@@ -400,12 +400,12 @@ impl ReplicaCopies {
             return None;
         }
         let slot = Slot::of_key(loss.key.as_bytes());
-        let yielded = self.yielded.iter().find(|yielded| {
+        let yielded = self.released_slots.iter().find(|yielded| {
             yielded.at >= acked_at
                 && terms_with_write.contains(&yielded.term)
                 && yielded.slots.contains(slot)
         })?;
-        yielded.holders.first().copied()
+        yielded.synced_replicas.first().copied()
     }
 }
 
@@ -450,7 +450,9 @@ fn read_workload_keys(
         // Without READONLY, a replica would redirect the reads to its master.
         let mut commands = vec![args(["READONLY"])];
         commands.extend(batch.iter().map(|key| count_command(workload.settings().command, key)));
-        let Some(replies) = nodes.read_last(node, &commands, batch.len()) else { continue };
+        let Some(replies) = nodes.call_with_trailing_reads(node, &commands, batch.len()) else {
+            continue;
+        };
 
         for (&key, reply) in batch.iter().zip(&replies) {
             if let Some(count) = parse_count(reply) {

@@ -30,24 +30,24 @@ const EXCERPT_LINES: usize = 40;
 
 /// The most drastic way in which the scenario has asked a process to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Requested {
-    Nothing,
+pub(super) enum RequestedExit {
+    None,
     Shutdown,
     Crash,
 }
 
-impl Requested {
-    pub(super) fn by(command: &Args) -> Requested {
+impl RequestedExit {
+    pub(super) fn from_command(command: &Args) -> RequestedExit {
         const FATAL_SUBCOMMANDS: [&str; 4] = ["assert", "oom", "panic", "segfault"];
 
         if has_word_at(command, 0, "shutdown") && !has_word_at(command, 1, "abort") {
-            Requested::Shutdown
+            RequestedExit::Shutdown
         } else if has_word_at(command, 0, "debug")
             && FATAL_SUBCOMMANDS.iter().any(|name| has_word_at(command, 1, name))
         {
-            Requested::Crash
+            RequestedExit::Crash
         } else {
-            Requested::Nothing
+            RequestedExit::None
         }
     }
 
@@ -56,10 +56,10 @@ impl Requested {
     fn is_violated_by(self, exit: &ServerExit, phase: ProcessStatus) -> bool {
         let has_crashed = exit.status.signal().is_some() || exit.log.contains(REPORT_START);
         match self {
-            Requested::Crash => false,
+            RequestedExit::Crash => false,
             _ if has_crashed => true,
-            Requested::Shutdown => !exit.status.success() && phase != ProcessStatus::Starting,
-            Requested::Nothing => phase != ProcessStatus::Starting,
+            RequestedExit::Shutdown => !exit.status.success() && phase != ProcessStatus::Starting,
+            RequestedExit::None => phase != ProcessStatus::Starting,
         }
     }
 }
@@ -68,14 +68,14 @@ impl Requested {
 pub(super) struct Crash {
     pub(super) node: NodeNo,
     at: Time,
-    end: CrashEnd,
+    end: CrashStatus,
     log: String,
 }
 
 impl Crash {
     /// Returns the failed assertion, the panic message or the signal, without times or process IDs.
     pub(super) fn site(&self) -> String {
-        if let CrashEnd::Sanitizer(report) = &self.end {
+        if let CrashStatus::SanitizerError(report) = &self.end {
             return report.site();
         }
         let report = self.log.rfind(REPORT_START).map_or("", |start| &self.log[start..]);
@@ -95,23 +95,23 @@ impl Crash {
         }
 
         match self.end {
-            CrashEnd::Exited(status) => status.to_string(),
+            CrashStatus::Exited(status) => status.to_string(),
             _ => "no crash report".to_owned(),
         }
     }
 }
 
 #[derive(PartialEq, Eq)]
-enum CrashEnd {
+enum CrashStatus {
     /// The server is still writing its crash report.
     Pending,
     Exited(ExitStatus),
     /// The crash handler did not finish, so the run killed the server.
     Killed,
     /// Only a child crashed, such as that of BGSAVE.
-    Child,
+    ChildCrashed,
     /// A sanitizer has reported an error, after which the process may have continued.
-    Sanitizer(SanitizerReport),
+    SanitizerError(SanitizerReport),
 }
 
 /// Returns the role of the process if a log line announces its crash.
@@ -165,46 +165,51 @@ impl RealNodes {
         if is_forked_child {
             let is_known = self.crashes.iter().any(|crash| crash.node == node && crash.at == now);
             if !is_known {
-                self.add_logged_crash(node, CrashEnd::Child);
+                self.add_logged_crash(node, CrashStatus::ChildCrashed);
             }
             return;
         }
 
         state.phase = ProcessStatus::Crashing;
         state.kill_at.get_or_insert(now + REPORT_TIMEOUT);
-        if state.requested != Requested::Crash {
+        if state.requested_exit != RequestedExit::Crash {
             // This keeps later lines and the exit from counting as further crashes.
-            state.requested = Requested::Crash;
-            self.add_logged_crash(node, CrashEnd::Pending);
+            state.requested_exit = RequestedExit::Crash;
+            self.add_logged_crash(node, CrashStatus::Pending);
         }
     }
 
     fn add_sanitizer_report(&mut self, node: NodeNo, tool: &str, first_line: &str) {
         // DEBUG SEGFAULT and the crash handler access invalid memory on purpose.
-        if self.states[node.index()].requested == Requested::Crash {
+        if self.states[node.index()].requested_exit == RequestedExit::Crash {
             return;
         }
 
         // A sanitizer writes its whole report within one turn.
-        let log = self.with(|cluster| cluster.log(node));
-        let end = CrashEnd::Sanitizer(SanitizerReport::extract(&log, tool, first_line));
-        self.crashes.push(Crash { node, at: self.now(), end, log });
+        let log = self.with_cluster(|cluster| cluster.log(node));
+        let status = CrashStatus::SanitizerError(SanitizerReport::extract(&log, tool, first_line));
+        self.crashes.push(Crash { node, at: self.now(), end: status, log });
     }
 
-    fn add_logged_crash(&mut self, node: NodeNo, end: CrashEnd) {
-        let log = self.with(|cluster| cluster.log(node));
-        self.crashes.push(Crash { node, at: self.now(), end, log });
+    fn add_logged_crash(&mut self, node: NodeNo, status: CrashStatus) {
+        let log = self.with_cluster(|cluster| cluster.log(node));
+        self.crashes.push(Crash { node, at: self.now(), end: status, log });
     }
 
     pub(super) fn check_exit(&mut self, exit: ServerExit) {
         let state = &mut self.states[exit.node.index()];
         state.kill_at = None;
 
-        let end = CrashEnd::Exited(exit.status);
-        if state.requested.is_violated_by(&exit, state.phase) {
-            self.crashes.push(Crash { node: exit.node, at: self.now(), end, log: exit.log });
+        let status = CrashStatus::Exited(exit.status);
+        if state.requested_exit.is_violated_by(&exit, state.phase) {
+            self.crashes.push(Crash {
+                node: exit.node,
+                at: self.now(),
+                end: status,
+                log: exit.log,
+            });
         } else {
-            self.complete_crash(exit.node, end, exit.log);
+            self.complete_crash(exit.node, status, exit.log);
         }
     }
 
@@ -216,19 +221,19 @@ impl RealNodes {
         }
 
         self.states[node.index()].kill_at = None;
-        let log = self.with(|cluster| cluster.log(node));
-        self.complete_crash(node, CrashEnd::Killed, log);
+        let log = self.with_cluster(|cluster| cluster.log(node));
+        self.complete_crash(node, CrashStatus::Killed, log);
         // The script may have killed it already.
         let _ = self.apply(&Fault::Kill(node));
     }
 
-    fn complete_crash(&mut self, node: NodeNo, end: CrashEnd, log: String) {
+    fn complete_crash(&mut self, node: NodeNo, status: CrashStatus, log: String) {
         let pending = self
             .crashes
             .iter_mut()
-            .rfind(|crash| crash.node == node && crash.end == CrashEnd::Pending);
+            .rfind(|crash| crash.node == node && crash.end == CrashStatus::Pending);
         if let Some(crash) = pending {
-            crash.end = end;
+            crash.end = status;
             crash.log = log;
         }
     }
@@ -237,12 +242,12 @@ impl RealNodes {
 /// Describes a crash that began during the step at `span`.
 pub(super) fn describe(plan: &Plan, seed: Seed, span: ByteSpan, crash: &Crash) -> Diagnostic {
     let failure = match &crash.end {
-        CrashEnd::Sanitizer(report) => format!("reported `{}`", report.site()),
-        CrashEnd::Child => "had a child process crash".to_owned(),
-        CrashEnd::Killed => "crashed and hung in its crash handler".to_owned(),
+        CrashStatus::SanitizerError(report) => format!("reported `{}`", report.site()),
+        CrashStatus::ChildCrashed => "had a child process crash".to_owned(),
+        CrashStatus::Killed => "crashed and hung in its crash handler".to_owned(),
         _ if crash.log.contains("ASSERTION FAILED") => "failed an assertion".to_owned(),
-        CrashEnd::Pending => "crashed".to_owned(),
-        CrashEnd::Exited(status) => match status.signal() {
+        CrashStatus::Pending => "crashed".to_owned(),
+        CrashStatus::Exited(status) => match status.signal() {
             Some(signal) => format!("crashed with signal {signal}"),
             None => format!("exited unexpectedly with code {}", status.code().unwrap_or_default()),
         },
@@ -253,7 +258,7 @@ pub(super) fn describe(plan: &Plan, seed: Seed, span: ByteSpan, crash: &Crash) -
     let message = format!("node {name} {failure} at +{time} (seed {})", seed.0);
     let label = if span.is_empty() { "before the first step" } else { "during this step" };
     let excerpt = match &crash.end {
-        CrashEnd::Sanitizer(report) => report.text(),
+        CrashStatus::SanitizerError(report) => report.text(),
         _ => excerpt(&crash.log),
     };
     let hint = format!("`--log {name}` shows its whole log. An excerpt:\n{excerpt}");
@@ -318,7 +323,8 @@ mod tests {
             assert_eq!(reporting_tool(&line("script: runtime error: x")), None);
 
             let log = format!("{REPORT_START}\n{}", line("==> db.c:5 'x' is not true"));
-            let crash = Crash { node: NodeNo(0), at: Time::ZERO, end: CrashEnd::Child, log };
+            let crash =
+                Crash { node: NodeNo(0), at: Time::ZERO, end: CrashStatus::ChildCrashed, log };
             assert_eq!(crash.site(), "db.c:5 'x' is not true");
         }
     }
@@ -338,7 +344,7 @@ mod tests {
             ("", "no crash report"),
         ] {
             let log = format!("{REPORT_START}\n{report}");
-            let crash = Crash { node: NodeNo(0), at: Time::ZERO, end: CrashEnd::Pending, log };
+            let crash = Crash { node: NodeNo(0), at: Time::ZERO, end: CrashStatus::Pending, log };
             assert_eq!(crash.site(), site);
         }
     }
@@ -359,7 +365,7 @@ mod tests {
         ] {
             let status = ExitStatus::from_raw(status);
             let exit = ServerExit { node: NodeNo(0), at: Time::ZERO, status, log: String::new() };
-            let requested = Requested::by(&args(command.split(' ')));
+            let requested = RequestedExit::from_command(&args(command.split(' ')));
             assert_eq!(requested.is_violated_by(&exit, phase), is_failure, "{command}: {status}");
         }
     }

@@ -1,6 +1,6 @@
 //! Reports log lines from the trace, for `log` steps and live logs.
 
-use crate::virtual_time::TraceEvent;
+use crate::virtual_time::ServerTraceEvent;
 use crate::virtual_time::run::VirtualRun;
 use sim_engine::network::NodeNo;
 use sim_runner::runner::interpreter::Backend as _;
@@ -11,16 +11,16 @@ use sim_store::text::log::{Level, Role};
 use sim_store::time::{Span, Wall};
 
 /// The positions in the trace up to which log lines have been shown.
-pub(super) struct ShownLogs {
+pub(super) struct LogCursors {
     live: LiveLogs,
     live_position: usize,
     /// The position of each node's last `log` step.
     positions: Vec<usize>,
 }
 
-impl ShownLogs {
-    pub(super) fn new(plan: &Plan, live: LiveLogs) -> ShownLogs {
-        ShownLogs { live, live_position: 0, positions: vec![0; plan.nodes.len()] }
+impl LogCursors {
+    pub(super) fn new(plan: &Plan, live: LiveLogs) -> LogCursors {
+        LogCursors { live, live_position: 0, positions: vec![0; plan.nodes.len()] }
     }
 }
 
@@ -57,7 +57,7 @@ impl VirtualRun<'_> {
     fn lines(&self, from: usize, is_wanted: impl Fn(NodeNo) -> bool) -> Vec<LogLine> {
         let events = self.net.nodes.trace.events[from..].iter();
         let lines = events.filter_map(|(at, event)| match event {
-            TraceEvent::Log(node, text) if is_wanted(*node) => {
+            ServerTraceEvent::Log(node, text) if is_wanted(*node) => {
                 Some(parse(*node, text, self.plan.header.start + Span(at.0)))
             }
             _ => None,

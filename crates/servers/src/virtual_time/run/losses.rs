@@ -33,7 +33,7 @@ impl DataDivergence {
 
 /// Returns the time and the cause of the loss of a write. `events` are in time order.
 /// `has_resynced` returns true for a stale master that has already discarded its own data.
-pub(super) fn explain(
+pub(super) fn find_loss_cause(
     events: &[DataDivergence],
     key: &str,
     ack: Ack,
@@ -92,22 +92,22 @@ impl RealNodes {
     }
 
     fn is_live(&self, id: NodeId) -> bool {
-        self.all().filter_map(|node| self.myself(node)).any(|myself| myself.id == id)
+        self.all().filter_map(|node| self.own_line(node)).any(|myself| myself.id == id)
     }
 
     /// Returns a node's line for itself in its last snapshot.
-    pub(super) fn myself(&self, node: NodeNo) -> Option<&NodeLine> {
+    pub(super) fn own_line(&self, node: NodeNo) -> Option<&NodeLine> {
         self.states[node.index()].snapshot.as_ref()?.myself()
     }
 
     pub(super) fn is_replica(&self, node: NodeNo) -> bool {
-        self.myself(node).is_some_and(|myself| myself.flags.is_replica())
+        self.own_line(node).is_some_and(|myself| myself.flags.is_replica())
     }
 
     /// Returns the slots that a node claims, unless another node has taken them over.
     pub(super) fn owned_slots(&self, node: NodeNo) -> SlotSet {
         let mut slots = SlotSet::default();
-        let Some(myself) = self.myself(node) else { return slots };
+        let Some(myself) = self.own_line(node) else { return slots };
         for (first, last) in myself.slots.runs() {
             if self.owner(first) == Some(node) {
                 slots.insert_run(first, last);
@@ -137,7 +137,8 @@ mod tests {
         };
         let events = [event(10, failover, 2), event(20, WriteLossCause::Restart(successor), 0)];
         let cause = |value, at, node| {
-            explain(&events, "key", Ack { value, at: Time(at), node }, |_| true).map(|(_, it)| it)
+            find_loss_cause(&events, "key", Ack { value, at: Time(at), node }, |_| true)
+                .map(|(_, it)| it)
         };
         assert_eq!(cause(3, 9, master), Some(failover));
         assert_eq!(cause(2, 8, master), Some(WriteLossCause::Restart(successor)));

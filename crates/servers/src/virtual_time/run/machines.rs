@@ -23,7 +23,7 @@ impl Machines for RealNodes {
     }
 
     fn has_power(&self, node: NodeNo) -> bool {
-        RealNodes::has_power(self, node)
+        RealNodes::is_powered_on(self, node)
     }
 
     fn address(&self, node: NodeNo) -> SocketAddr {
@@ -45,7 +45,7 @@ impl Machines for RealNodes {
     }
 
     fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        self.apply_with(&Fault::PowerOff(node), |cluster| cluster.switch_off(node))
+        self.apply_with(&Fault::PowerOff(node), |cluster| cluster.power_off_cleanly(node))
     }
 }
 

@@ -23,13 +23,13 @@ mod yielded_slots;
 
 pub use recording::TurnRecording;
 
-use crate::process::lockstep::{Breakpoint, Cluster, LockstepError, affinity};
-use crate::virtual_time::allowed::refusal_at;
+use crate::process::lockstep::{Breakpoint, LockstepCluster, LockstepError, affinity};
+use crate::virtual_time::allowed::not_allowed_error;
 use crate::virtual_time::{
-    DebuggerStop, ExtraClients, RealFinished, RunError, Servers, TraceEvent, preflight,
+    DebuggerStop, ExtraClients, RunError, ServerRun, ServerTraceEvent, Servers, preflight,
 };
 use connections::Connections;
-use logs::ShownLogs;
+use logs::LogCursors;
 use nodes::RealNodes;
 use properties::PropertyChecks;
 use sim_engine::admin::tools::CliProcesses;
@@ -46,7 +46,7 @@ use sim_store::time::{Span, Time};
 use workloads::WorkloadRuns;
 
 /// How often progress is reported, in virtual time.
-const PROGRESS: Span = Span::millis(500);
+const PROGRESS_INTERVAL: Span = Span::millis(500);
 
 /// Runs a plan on real servers and sends its records to `sink`. Of the options, `without_logs` and
 /// `ends_despite_clients` do not apply.
@@ -58,26 +58,26 @@ pub fn run(
     servers: &Servers,
     options: &Options,
     sink: &mut dyn Sink,
-) -> Result<RealFinished, RunError> {
-    run_with_stop(plan, servers, options, None, sink)
+) -> Result<ServerRun, RunError> {
+    run_with_debugger_stop(plan, servers, options, None, sink)
 }
 
 /// Like [`run()`], but can wait for a debugger.
 ///
 /// # Errors
 /// See [`run()`].
-pub fn run_with_stop(
+pub fn run_with_debugger_stop(
     plan: &Plan,
     servers: &Servers,
     options: &Options,
     stop: Option<DebuggerStop>,
     sink: &mut dyn Sink,
-) -> Result<RealFinished, RunError> {
-    run_adjusted(plan, servers, options, sink, None, |nodes| {
-        nodes.poll_as_needed_by(plan);
-        if let Some(DebuggerStop { node, at, announce }) = stop {
+) -> Result<ServerRun, RunError> {
+    run_with_setup(plan, servers, options, sink, None, |nodes| {
+        nodes.configure_polling(plan);
+        if let Some(DebuggerStop { node, at, on_stop }) = stop {
             let at = Time(at.0.saturating_add(nodes.warm_up.0));
-            nodes.cluster().set_breakpoint(Breakpoint { node, at, announce });
+            nodes.cluster().set_breakpoint(Breakpoint { node, at, on_stop });
         }
     })
 }
@@ -87,16 +87,16 @@ pub fn run_with_stop(
 ///
 /// # Errors
 /// See [`run()`].
-pub fn run_coarse(
+pub fn run_with_coarse_polling(
     plan: &Plan,
     servers: &Servers,
     options: &Options,
     sink: &mut dyn Sink,
-) -> Result<RealFinished, RunError> {
-    run_adjusted(plan, servers, options, sink, None, RealNodes::poll_rarely)
+) -> Result<ServerRun, RunError> {
+    run_with_setup(plan, servers, options, sink, None, RealNodes::use_coarse_polling)
 }
 
-/// Like [`run_coarse()`], but only for a script's output, the crashes and the logged changes. It
+/// Like [`run_with_coarse_polling()`], but only for a script's output, the crashes and the logged changes. It
 /// collects no evidence for invariants, conditions or the records of service and data.
 ///
 /// # Errors
@@ -106,8 +106,8 @@ pub fn run_unchecked(
     servers: &Servers,
     options: &Options,
     sink: &mut dyn Sink,
-) -> Result<RealFinished, RunError> {
-    run_adjusted(plan, servers, options, sink, None, RealNodes::skip_evidence)
+) -> Result<ServerRun, RunError> {
+    run_with_setup(plan, servers, options, sink, None, RealNodes::use_minimal_polling)
 }
 
 /// Like [`run()`] for a copy of `original` from which expectations have been removed. The nodes are
@@ -121,8 +121,8 @@ pub fn run_variant(
     servers: &Servers,
     options: &Options,
     sink: &mut dyn Sink,
-) -> Result<RealFinished, RunError> {
-    run_adjusted(plan, servers, options, sink, None, |nodes| nodes.poll_as_needed_by(original))
+) -> Result<ServerRun, RunError> {
+    run_with_setup(plan, servers, options, sink, None, |nodes| nodes.configure_polling(original))
 }
 
 /// Like [`run()`], with further clients that act from the start of the script.
@@ -135,42 +135,44 @@ pub fn run_with_clients(
     options: &Options,
     clients: ExtraClients<'_>,
     sink: &mut dyn Sink,
-) -> Result<RealFinished, RunError> {
-    run_adjusted(plan, servers, options, sink, Some(clients), |nodes| nodes.poll_as_needed_by(plan))
+) -> Result<ServerRun, RunError> {
+    run_with_setup(plan, servers, options, sink, Some(clients), |nodes| {
+        nodes.configure_polling(plan)
+    })
 }
 
 /// Runs a plan. `adjust` can change the polling or set a breakpoint before any node starts.
-fn run_adjusted(
+fn run_with_setup(
     plan: &Plan,
     servers: &Servers,
     options: &Options,
     sink: &mut dyn Sink,
     extra_clients: Option<ExtraClients<'_>>,
     adjust: impl FnOnce(&mut RealNodes),
-) -> Result<RealFinished, RunError> {
-    preflight(plan, servers).map_err(RunError::Refused)?;
+) -> Result<ServerRun, RunError> {
+    preflight(plan, servers).map_err(RunError::Unsupported)?;
 
     let seed = options.seed.unwrap_or(plan.header.seed);
     let mut nodes = startup::prepare(plan, servers, seed)?;
     adjust(&mut nodes);
 
-    let paths = nodes.with(|cluster| cluster.paths().clone());
+    let paths = nodes.with_cluster(|cluster| cluster.paths().clone());
     let run = VirtualRun {
         plan,
         servers,
         sink,
         script: ScriptState::new(plan, seed, options.until),
         net: Connections::new(nodes),
-        tools: CliProcesses::new(seed),
+        cli_processes: CliProcesses::new(seed),
         terminals: Terminals::default(),
         workloads: WorkloadRuns::new(plan, seed),
         actions: MachineActions::default(),
-        logs: ShownLogs::new(plan, options.live_logs.clone()),
+        logs: LogCursors::new(plan, options.live_logs.clone()),
         properties: PropertyChecks::new(plan, options, paths),
         extra_clients: extra_clients.map(|clients| clients as ExtraClients<'_>),
         extra_clients_due: None,
         crash_step: None,
-        began: Time::ZERO,
+        started_at: Time::ZERO,
         next_progress: Time::ZERO,
         error: None,
     };
@@ -185,17 +187,17 @@ struct VirtualRun<'a> {
     sink: &'a mut dyn Sink,
     script: ScriptState,
     net: Connections,
-    tools: CliProcesses,
+    cli_processes: CliProcesses,
     terminals: Terminals,
     workloads: WorkloadRuns,
     actions: MachineActions,
-    logs: ShownLogs,
+    logs: LogCursors,
     properties: Option<PropertyChecks<'a>>,
     extra_clients: Option<ExtraClients<'a>>,
     extra_clients_due: Option<Time>,
     /// The step during which the first crash began.
     crash_step: Option<ByteSpan>,
-    began: Time,
+    started_at: Time,
     next_progress: Time,
     /// The error that cancelled the run.
     error: Option<RunError>,
@@ -211,7 +213,7 @@ impl<'a> VirtualRun<'a> {
     }
 
     /// Runs the script to its end, and collects the results.
-    fn execute(mut self) -> Result<RealFinished, RunError> {
+    fn execute(mut self) -> Result<ServerRun, RunError> {
         // Looking for warnings can query the servers, so it must not depend on the sink.
         self.script.enable_warnings();
         let result = self.run_script();
@@ -234,17 +236,28 @@ impl<'a> VirtualRun<'a> {
         }
         let (script_ending, failure) = self.script.run_outcome(self.plan, result);
         let summary = self.summary(script_ending, failure);
-        self.into_finished(summary, script_ending)
+        self.into_result(summary, script_ending)
     }
 
     fn summary(&self, script_ending: Ending, script_failure: Option<Diagnostic>) -> Summary {
         let (ending, failure) =
             crashes::outcome(self.describe_first_crash(), script_ending, script_failure);
 
-        let (dialled, commands) = self.net.counts();
-        let events = self.net.nodes.with(Cluster::turns);
-        let stats = Stats { time: self.now(), events, dialled, commands, ..Stats::default() };
-        Summary { ending, failure, stats, fingerprint: self.net.nodes.with(Cluster::fingerprint) }
+        let (connection_count, commands) = self.net.counts();
+        let events = self.net.nodes.with_cluster(LockstepCluster::turn_count);
+        let stats = Stats {
+            time: self.now(),
+            events,
+            dialled: connection_count,
+            commands,
+            ..Stats::default()
+        };
+        Summary {
+            ending,
+            failure,
+            stats,
+            fingerprint: self.net.nodes.with_cluster(LockstepCluster::fingerprint),
+        }
     }
 
     fn describe_first_crash(&self) -> Option<Diagnostic> {
@@ -255,7 +268,7 @@ impl<'a> VirtualRun<'a> {
 
     /// Fails the run if its first crash or sanitizer report came from the queries after the script.
     fn add_late_crash(&mut self, summary: &mut Summary) {
-        self.net.nodes.collect();
+        self.net.nodes.collect_logs_and_exits();
         if self.crash_step.is_some() {
             return;
         }
@@ -268,17 +281,17 @@ impl<'a> VirtualRun<'a> {
     }
 
     /// Checks the properties and reads the keys back, after the script has ended.
-    fn into_finished(
+    fn into_result(
         mut self,
         mut summary: Summary,
-        script_ending: Ending,
-    ) -> Result<RealFinished, RunError> {
+        script_outcome: Ending,
+    ) -> Result<ServerRun, RunError> {
         // Take the recording first, because the queries below must not count towards it.
-        let recording = TurnRecording::of(&self.net.nodes);
+        let recording = TurnRecording::capture(&self.net.nodes);
 
         let mut report = self.property_report();
         let data = if self.net.nodes.needs_evidence {
-            read_back::data_record(&self.net.nodes, &self.net.written)
+            read_back::data_record(&self.net.nodes, &self.net.written_keys)
         } else {
             DataRecord::default()
         };
@@ -286,7 +299,7 @@ impl<'a> VirtualRun<'a> {
             report.data = data.clone();
         }
         self.add_late_crash(&mut summary);
-        self.net.nodes.record(TraceEvent::Data(Box::new(data)));
+        self.net.nodes.record(ServerTraceEvent::KeysReadBack(Box::new(data)));
 
         let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
         if let Some(error) = self.net.nodes.take_error() {
@@ -294,8 +307,8 @@ impl<'a> VirtualRun<'a> {
         }
 
         let mut nodes = Box::new(self.net.nodes);
-        Ok(RealFinished {
-            began: self.began,
+        Ok(ServerRun {
+            started_at: self.started_at,
             ended: summary.stats.time,
             summary,
             trace: std::mem::take(&mut nodes.trace),
@@ -303,7 +316,7 @@ impl<'a> VirtualRun<'a> {
             crash_site: nodes.crashes.first().map(crashes::Crash::site),
             report,
             decisions: nodes.protocol.take_decisions(),
-            script_ending,
+            script_outcome,
             recording,
             nodes,
         })
@@ -318,9 +331,9 @@ impl<'a> VirtualRun<'a> {
         })?;
         self.start_cluster()?;
 
-        self.began = self.now();
+        self.started_at = self.now();
         if self.extra_clients.is_some() {
-            self.extra_clients_due = Some(self.began);
+            self.extra_clients_due = Some(self.started_at);
         }
         self.interpreter().run_script()?;
         self.interpreter().end_script()
@@ -332,12 +345,12 @@ impl<'a> VirtualRun<'a> {
         self.check()?;
 
         // An alarm only fires once the servers and the network have nothing left to do by its time.
-        let alarm = self.next_alarm();
+        let alarm = self.next_deadline();
         let has_stepped = self.net.step(deadline.min(alarm));
         let is_alarm_due = !has_stepped && alarm <= deadline;
 
         if is_alarm_due {
-            self.net.nodes.poll_due();
+            self.net.nodes.poll_due_nodes();
             self.apply_due_faults();
         }
         self.actions.handle_exits(&mut self.net.nodes);
@@ -357,10 +370,10 @@ impl<'a> VirtualRun<'a> {
     }
 
     /// Returns the earliest time at which a client, a fault, a poll or a script timer is due.
-    fn next_alarm(&self) -> Time {
+    fn next_deadline(&self) -> Time {
         let alarms = [
-            self.tools.next_wake(),
-            self.workloads.next_alarm(),
+            self.cli_processes.next_wake(),
+            self.workloads.next_deadline(),
             self.actions.next_fault(),
             self.net.nodes.next_poll(),
             self.extra_clients_due,
@@ -375,7 +388,7 @@ impl<'a> VirtualRun<'a> {
             return Ok(());
         }
 
-        self.next_progress = now + PROGRESS;
+        self.next_progress = now + PROGRESS_INTERVAL;
         self.sink.progress(now);
         if cancellation::is_cancelled() {
             return Err(Halt::Cancelled);
@@ -386,7 +399,7 @@ impl<'a> VirtualRun<'a> {
     fn advance_clients(&mut self) {
         while let Some((owner, notification)) = self.net.take_notification() {
             match owner {
-                ClientOwner::Cli(tool) => self.tools.deliver(tool, notification),
+                ClientOwner::Cli(tool) => self.cli_processes.deliver(tool, notification),
                 ClientOwner::Workload(client) => {
                     self.workloads.deliver(&mut self.net, client, notification);
                 }
@@ -394,7 +407,7 @@ impl<'a> VirtualRun<'a> {
             }
         }
 
-        self.tools.advance(&mut self.net);
+        self.cli_processes.advance(&mut self.net);
         self.workloads.advance(&mut self.net);
         if self.extra_clients_due.is_some_and(|due| due <= self.now())
             && let Some(clients) = &mut self.extra_clients
@@ -411,7 +424,10 @@ impl<'a> VirtualRun<'a> {
         if let Some(error) = self.net.nodes.take_error() {
             self.error.get_or_insert(match error {
                 LockstepError::NotAllowed(refusal) => {
-                    RunError::Refused(vec![refusal_at(refusal, self.script.span.clone())])
+                    RunError::Unsupported(vec![not_allowed_error(
+                        refusal,
+                        self.script.span.clone(),
+                    )])
                 }
                 other => other.into(),
             });
@@ -419,7 +435,7 @@ impl<'a> VirtualRun<'a> {
         if self.error.is_some() { Err(Halt::Cancelled) } else { Ok(()) }
     }
 
-    fn stamped(&self, what: RecordEvent) -> Record {
-        Record { at: self.now(), wall: self.net.nodes.wall(), what }
+    fn make_record(&self, what: RecordEvent) -> Record {
+        Record { at: self.now(), wall: self.net.nodes.wall_time(), what }
     }
 }

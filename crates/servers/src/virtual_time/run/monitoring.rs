@@ -1,6 +1,6 @@
 //! Passes the driver's evidence to the [`ProtocolMonitor`].
 
-use crate::process::lockstep::{LoggedLine, Tapped, TappedEvent};
+use crate::process::lockstep::{LoggedLine, TappedEvent, TappedEventKind};
 use crate::virtual_time::events::protocol::ProtocolMonitor;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::servers::nearest_model;
@@ -26,7 +26,7 @@ impl RealNodes {
         for node in self.all() {
             if self.status(node) != ProcessStatus::Down {
                 let version = self.modelled_version(node);
-                self.monitor().warmed_up(node, version);
+                self.monitor().on_warmed_up(node, version);
             }
         }
     }
@@ -35,40 +35,40 @@ impl RealNodes {
         if !self.is_monitored {
             return;
         }
-        self.monitor().fault(fault);
+        self.monitor().on_fault(fault);
         if let Fault::Start(node) = *fault {
             let version = self.modelled_version(node);
-            let nodes_conf = self.with(|cluster| cluster.read_file(node, "nodes.conf"));
-            self.monitor().started(node, version, nodes_conf.as_deref());
+            let nodes_conf = self.with_cluster(|cluster| cluster.read_file(node, "nodes.conf"));
+            self.monitor().on_process_started(node, version, nodes_conf.as_deref());
         }
     }
 
     /// Passes on the new packets and syncs, merged with the `lines` of the same turns.
     pub(super) fn monitor_turns(&mut self, lines: &[LoggedLine]) {
-        let tapped = self.cluster().take_tapped();
+        let tapped = self.cluster().take_tapped_events();
         let monitor = self.monitor();
 
         let mut position = 0;
-        for TappedEvent { node, log_position, what } in tapped {
+        for TappedEvent { node, log_position, kind } in tapped {
             for line in &lines[position..log_position] {
-                monitor.logged(line.node, &line.text);
+                monitor.on_log(line.node, &line.text);
             }
             position = log_position;
 
-            match what {
-                Tapped::Sent(bytes) => monitor.packet_sent(node, &bytes),
-                Tapped::Read(bytes) => monitor.packet_read(node, &bytes),
-                Tapped::Synced(bytes) => monitor.synced(node, &bytes),
-                Tapped::Ended => monitor.ended(node),
+            match kind {
+                TappedEventKind::Sent(bytes) => monitor.on_packet_sent(node, &bytes),
+                TappedEventKind::Read(bytes) => monitor.on_packet_read(node, &bytes),
+                TappedEventKind::Synced(bytes) => monitor.on_config_synced(node, &bytes),
+                TappedEventKind::ProcessEnded => monitor.on_process_ended(node),
             }
         }
         for line in &lines[position..] {
-            monitor.logged(line.node, &line.text);
+            monitor.on_log(line.node, &line.text);
         }
     }
 
     fn modelled_version(&self, node: NodeNo) -> Version {
-        let (_name, version) = self.with(|cluster| nearest_model(cluster.program(node)));
+        let (_name, version) = self.with_cluster(|cluster| nearest_model(cluster.program(node)));
         version
     }
 }

@@ -6,15 +6,15 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::process::lockstep::{Cluster, LockstepError, MachineStatus, Stepped};
+use crate::process::lockstep::{LockstepCluster, LockstepError, MachineStatus, StepOutcome};
 use crate::virtual_time::ObservedService;
 use crate::virtual_time::events::protocol::ProtocolMonitor;
 use crate::virtual_time::initial_files::InitialFiles;
-use crate::virtual_time::run::crashes::{Crash, Requested};
-use crate::virtual_time::run::polling::Polling;
-use crate::virtual_time::run::service::ServiceWatch;
+use crate::virtual_time::run::crashes::{Crash, RequestedExit};
+use crate::virtual_time::run::polling::PollSchedule;
+use crate::virtual_time::run::service::ServiceMonitor;
 use crate::virtual_time::view::{NodeSource, cluster_node_timeout, own_id};
-use crate::virtual_time::{NodeSnapshot, Trace, TraceEvent};
+use crate::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent};
 use sim_engine::admin::DebugAccess;
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
@@ -31,15 +31,15 @@ use sim_store::time::{Span, Time, Wall};
 /// The driver, and everything that is known about its nodes. All times are the scenario's.
 pub(super) struct RealNodes {
     /// A view only has a shared reference, but a query needs a turn of the node.
-    cluster: RefCell<Cluster>,
+    cluster: RefCell<LockstepCluster>,
     /// The first error of the driver, which cancels the run.
     error: RefCell<Option<LockstepError>>,
     /// The driver's time at the scenario's time zero. A settled cluster starts before then.
     pub(super) warm_up: Span,
     start: Wall,
-    pub(super) states: Vec<NodeState>,
-    pub(super) polling: Polling,
-    pub(super) trace: Trace,
+    pub(super) states: Vec<RealNodeState>,
+    pub(super) polling: PollSchedule,
+    pub(super) trace: ServerTrace,
     pub(super) protocol: ProtocolMonitor,
     /// False during the warm-up.
     pub(super) is_monitored: bool,
@@ -51,7 +51,7 @@ pub(super) struct RealNodes {
     pub(super) data_changes: Vec<WriteLossCause>,
 }
 
-pub(super) struct NodeState {
+pub(super) struct RealNodeState {
     files: InitialFiles,
     pub(super) node_timeout: Option<Span>,
     /// The scenario's setting. The server itself always runs with DEBUG enabled.
@@ -59,8 +59,8 @@ pub(super) struct NodeState {
     /// The status of the process, if there is one and it is not paused.
     pub(super) phase: ProcessStatus,
     pub(super) snapshot: Option<Arc<NodeSnapshot>>,
-    pub(super) service: ServiceWatch,
-    pub(super) requested: Requested,
+    pub(super) service: ServiceMonitor,
+    pub(super) requested_exit: RequestedExit,
     /// The node's ID when it last replied.
     pub(super) id: Option<NodeId>,
     /// True from the start of a process until it has loaded its data.
@@ -72,25 +72,25 @@ pub(super) struct NodeState {
     /// The offset in the node's last reply to ROLE.
     pub(super) replication_offset: Option<i64>,
     /// The number of processes that have been started.
-    pub(super) starts: u32,
+    pub(super) start_count: u32,
 }
 
-impl NodeState {
-    fn new(files: InitialFiles, config: &Config) -> NodeState {
-        NodeState {
+impl RealNodeState {
+    fn new(files: InitialFiles, config: &Config) -> RealNodeState {
+        RealNodeState {
             files,
             node_timeout: cluster_node_timeout(config),
             debug_access: DebugAccess::of(config),
             phase: ProcessStatus::Down,
             snapshot: None,
-            service: ServiceWatch::new(config),
-            requested: Requested::Nothing,
+            service: ServiceMonitor::new(config),
+            requested_exit: RequestedExit::None,
             id: None,
             is_loading: false,
             kill_at: None,
             master_link: None,
             replication_offset: None,
-            starts: 0,
+            start_count: 0,
         }
     }
 
@@ -99,17 +99,19 @@ impl NodeState {
         match fault {
             Fault::Start(_) => {
                 self.phase = ProcessStatus::Starting;
-                self.requested = Requested::Nothing;
+                self.requested_exit = RequestedExit::None;
                 self.master_link = None;
                 self.is_loading = true;
                 self.kill_at = None;
-                self.starts += 1;
+                self.start_count += 1;
             }
             Fault::Kill(_) | Fault::PowerOff(_) => self.snapshot = None,
-            Fault::Terminate(_) => self.requested = self.requested.max(Requested::Shutdown),
+            Fault::Terminate(_) => {
+                self.requested_exit = self.requested_exit.max(RequestedExit::Shutdown)
+            }
             Fault::Crash(_) => {
                 self.phase = ProcessStatus::Crashing;
-                self.requested = Requested::Crash;
+                self.requested_exit = RequestedExit::Crash;
             }
             _ => {}
         }
@@ -118,15 +120,15 @@ impl NodeState {
 
 impl RealNodes {
     pub(super) fn new(
-        cluster: Cluster,
+        cluster: LockstepCluster,
         plan: &Plan,
         files: Vec<InitialFiles>,
         warm_up: Span,
     ) -> RealNodes {
-        let states: Vec<NodeState> = files
+        let states: Vec<RealNodeState> = files
             .into_iter()
             .zip(&plan.nodes)
-            .map(|(files, node)| NodeState::new(files, &node.config))
+            .map(|(files, node)| RealNodeState::new(files, &node.config))
             .collect();
         let configs = plan.nodes.iter().map(|node| node.config.clone()).collect();
 
@@ -138,20 +140,20 @@ impl RealNodes {
             error: RefCell::new(None),
             warm_up,
             start: plan.header.start,
-            polling: Polling::new(&states),
+            polling: PollSchedule::new(&states),
             states,
-            trace: Trace::default(),
+            trace: ServerTrace::default(),
             crashes: Vec::new(),
             exits_seen: 0,
             data_changes: Vec::new(),
         }
     }
 
-    pub(super) fn with<T>(&self, read: impl FnOnce(&Cluster) -> T) -> T {
+    pub(super) fn with_cluster<T>(&self, read: impl FnOnce(&LockstepCluster) -> T) -> T {
         read(&self.cluster.borrow())
     }
 
-    pub(super) fn cluster(&mut self) -> &mut Cluster {
+    pub(super) fn cluster(&mut self) -> &mut LockstepCluster {
         self.cluster.get_mut()
     }
 
@@ -160,19 +162,19 @@ impl RealNodes {
     }
 
     pub(super) fn now(&self) -> Time {
-        self.scenario_time(self.with(Cluster::now))
+        self.scenario_time(self.with_cluster(LockstepCluster::now))
     }
 
     fn scenario_time(&self, driver_time: Time) -> Time {
         Time(driver_time.0.saturating_sub(self.warm_up.0))
     }
 
-    pub(super) fn wall(&self) -> Wall {
+    pub(super) fn wall_time(&self) -> Wall {
         self.start + Span(self.now().0)
     }
 
-    pub(super) fn has_power(&self, node: NodeNo) -> bool {
-        self.with(|cluster| cluster.status(node)) != MachineStatus::PoweredOff
+    pub(super) fn is_powered_on(&self, node: NodeNo) -> bool {
+        self.with_cluster(|cluster| cluster.status(node)) != MachineStatus::PoweredOff
     }
 
     /// Returns the node that has an address. A node that is down may share it with a running one.
@@ -181,23 +183,23 @@ impl RealNodes {
         nodes.min_by_key(|&node| self.status(node) == ProcessStatus::Down)
     }
 
-    pub(super) fn record(&mut self, event: TraceEvent) {
+    pub(super) fn record(&mut self, event: ServerTraceEvent) {
         self.trace.events.push((self.now(), event));
     }
 
     /// Returns the value of a result, or keeps its error for [`RealNodes::take_error`].
-    pub(super) fn checked<T>(&self, result: Result<T, LockstepError>) -> Option<T> {
+    pub(super) fn ok_or_store_error<T>(&self, result: Result<T, LockstepError>) -> Option<T> {
         match result {
             Ok(value) => Some(value),
             Err(error) => {
-                self.keep_error(error);
+                self.store_error(error);
                 None
             }
         }
     }
 
     /// Keeps an error for [`RealNodes::take_error`], unless there is an earlier one.
-    pub(super) fn keep_error(&self, mut error: LockstepError) {
+    pub(super) fn store_error(&self, mut error: LockstepError) {
         if let LockstepError::Hung { at, .. } = &mut error {
             *at = self.scenario_time(*at);
         }
@@ -209,33 +211,33 @@ impl RealNodes {
     }
 
     /// Processes one event of the driver. Returns `None` if there is none by `until`.
-    pub(super) fn step(&mut self, until: Time) -> Option<Stepped> {
+    pub(super) fn step(&mut self, until: Time) -> Option<StepOutcome> {
         let until = Time(until.0.saturating_add(self.warm_up.0));
-        let stepped = self.cluster().step(until);
-        let stepped = self.checked(stepped)??;
-        if let Stepped::Turn(node) = stepped {
-            let has_logged = self.collect();
+        let outcome = self.cluster().step(until);
+        let outcome = self.ok_or_store_error(outcome)??;
+        if let StepOutcome::Turn(node) = outcome {
+            let has_logged = self.collect_logs_and_exits();
             self.after_turn(node, has_logged);
             for observed in self.all() {
                 self.observe_service(observed);
             }
         }
-        Some(stepped)
+        Some(outcome)
     }
 
     /// Records new log lines and exits. Returns true if there were any lines.
-    pub(super) fn collect(&mut self) -> bool {
+    pub(super) fn collect_logs_and_exits(&mut self) -> bool {
         let lines = self.cluster().take_log();
         let has_logged = !lines.is_empty();
         self.monitor_turns(&lines);
         for line in lines {
             self.check_log_line(line.node, &line.text);
             self.states[line.node.index()].service.note_log(&line.text);
-            self.record(TraceEvent::Log(line.node, line.text));
+            self.record(ServerTraceEvent::Log(line.node, line.text));
         }
         while let Some(exit) = self.cluster.get_mut().exits().get(self.exits_seen).cloned() {
             self.exits_seen += 1;
-            self.record(TraceEvent::Exit(exit.node, exit.status));
+            self.record(ServerTraceEvent::Exit(exit.node, exit.status));
             self.note_activity();
             self.states[exit.node.index()].snapshot = None;
             self.check_exit(exit);
@@ -252,23 +254,23 @@ impl RealNodes {
     pub(super) fn apply_with(
         &mut self,
         fault: &Fault,
-        inject: impl FnOnce(&mut Cluster) -> Result<(), LockstepError>,
+        inject: impl FnOnce(&mut LockstepCluster) -> Result<(), LockstepError>,
     ) -> Result<(), FaultError> {
         if let Fault::Pause(node) = *fault {
             // A paused node cannot be queried, so it is described by its last snapshot.
             self.refresh_node(node);
         }
         // A process may have acted or exited during a query, and that must precede the fault.
-        self.collect();
+        self.collect_logs_and_exits();
 
         match inject(self.cluster()) {
             Ok(()) => {}
             Err(LockstepError::Fault(error)) => return Err(error),
             // An error of the driver cancels the whole run at its next check.
-            Err(error) => self.keep_error(error),
+            Err(error) => self.store_error(error),
         }
 
-        self.record(TraceEvent::Fault(fault.clone()));
+        self.record(ServerTraceEvent::Fault(fault.clone()));
         self.monitor_fault(fault);
         self.note_fault();
         if let Some(node) = fault.nodes().first() {
@@ -279,7 +281,7 @@ impl RealNodes {
 
     /// Returns the last non-blank lines that a node's last process wrote before it exited.
     pub(super) fn last_output(&self, node: NodeNo, count: usize) -> String {
-        let log = self.with(|cluster| {
+        let log = self.with_cluster(|cluster| {
             let exit = cluster.exits().iter().rfind(|exit| exit.node == node);
             exit.map_or_else(|| cluster.log(node), |exit| exit.log.clone())
         });
@@ -289,14 +291,14 @@ impl RealNodes {
         lines[lines.len().saturating_sub(count)..].join("\n")
     }
 
-    /// Executes commands in a copy of a node. See [`Cluster::dry_run`].
+    /// Executes commands in a copy of a node. See [`LockstepCluster::dry_run`].
     pub(super) fn dry_run(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
         let replies = self.cluster.borrow_mut().dry_run(node, commands);
-        self.checked(replies)?
+        self.ok_or_store_error(replies)?
     }
 
-    fn text_of(&self, node: NodeNo, name: &str) -> Option<String> {
-        let bytes = self.with(|cluster| cluster.read_file(node, name))?;
+    fn read_text_file(&self, node: NodeNo, name: &str) -> Option<String> {
+        let bytes = self.with_cluster(|cluster| cluster.read_file(node, name))?;
         Some(String::from_utf8_lossy(&bytes).into_owned())
     }
 }
@@ -307,7 +309,7 @@ impl NodeSource for RealNodes {
     }
 
     fn status(&self, node: NodeNo) -> ProcessStatus {
-        match self.with(|cluster| cluster.status(node)) {
+        match self.with_cluster(|cluster| cluster.status(node)) {
             MachineStatus::Down | MachineStatus::PoweredOff => ProcessStatus::Down,
             MachineStatus::Paused => ProcessStatus::Paused,
             MachineStatus::Running => self.states[node.index()].phase,
@@ -315,7 +317,7 @@ impl NodeSource for RealNodes {
     }
 
     fn address(&self, node: NodeNo) -> SocketAddr {
-        self.with(|cluster| cluster.address(node))
+        self.with_cluster(|cluster| cluster.address(node))
     }
 
     fn node_timeout(&self, node: NodeNo) -> Option<Span> {
@@ -323,7 +325,7 @@ impl NodeSource for RealNodes {
     }
 
     fn paths(&self) -> Paths {
-        self.with(|cluster| cluster.paths().clone())
+        self.with_cluster(|cluster| cluster.paths().clone())
     }
 
     fn snapshot(&self, node: NodeNo) -> Option<Arc<NodeSnapshot>> {
@@ -332,7 +334,7 @@ impl NodeSource for RealNodes {
 
     fn call(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
         let replies = self.cluster.borrow_mut().peek(node, commands);
-        self.checked(replies)?
+        self.ok_or_store_error(replies)?
     }
 
     fn service(&self, node: NodeNo, _: &NodeSnapshot) -> ObservedService {
@@ -344,24 +346,24 @@ impl NodeSource for RealNodes {
     }
 
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
-        let NodeState { files, starts, .. } = &self.states[node.index()];
+        let RealNodeState { files, start_count, .. } = &self.states[node.index()];
         match file {
             NodeFile::Config => {
-                let text = self.text_of(node, "redis.conf")?;
+                let text = self.read_text_file(node, "redis.conf")?;
                 files.unchanged_config(&text).or(Some(text))
             }
             // Hide the stub nodes.conf that only exists to set the node's ID.
-            NodeFile::Nodes if files.has_id_only && *starts == 0 => None,
-            NodeFile::Nodes => self.text_of(node, "nodes.conf"),
-            NodeFile::Log => Some(self.with(|cluster| cluster.log(node))),
+            NodeFile::Nodes if files.has_id_only && *start_count == 0 => None,
+            NodeFile::Nodes => self.read_text_file(node, "nodes.conf"),
+            NodeFile::Log => Some(self.with_cluster(|cluster| cluster.log(node))),
         }
     }
 
     fn copy_files(&self, node: NodeNo, to: &Path) -> io::Result<()> {
-        self.with(|cluster| cluster.copy_files(node, to))
+        self.with_cluster(|cluster| cluster.copy_files(node, to))
     }
 
     fn saved_id(&self, node: NodeNo) -> Option<NodeId> {
-        own_id(&self.text_of(node, "nodes.conf")?)
+        own_id(&self.read_text_file(node, "nodes.conf")?)
     }
 }

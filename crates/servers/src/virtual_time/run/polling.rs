@@ -7,9 +7,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::virtual_time::run::nodes::{NodeState, RealNodes};
+use crate::virtual_time::run::nodes::{RealNodeState, RealNodes};
 use crate::virtual_time::view::NodeSource as _;
-use crate::virtual_time::{NodeSnapshot, TraceEvent};
+use crate::virtual_time::{NodeSnapshot, ServerTraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::ProcessStatus;
@@ -32,23 +32,23 @@ const QUIET_INTERVAL: Span = Span::secs(1);
 /// them trigger a query of their own.
 const FALLBACK_INTERVAL: Span = Span::secs(5);
 
-pub(super) struct Polling {
+pub(super) struct PollSchedule {
     commands: [Args; 3],
-    nodes: Vec<NodePolling>,
+    nodes: Vec<NodePollState>,
     /// How long changes remain likely after a fault, an admin command or another change.
-    aftermath: Span,
+    active_period: Span,
     active_until: Time,
     is_relaxed: bool,
     /// The time until which the script is waiting for a change.
-    watched_until: Time,
+    fast_polling_until: Time,
     /// With delay or loss, a node can become suspect at any time. A cut has a steady state.
-    has_erratic_paths: bool,
+    has_delay_or_loss: bool,
     /// Increases whenever the result of a condition may have changed.
     version: u64,
 }
 
 #[derive(Clone, Default)]
-struct NodePolling {
+struct NodePollState {
     last_query: Time,
     /// True if the node has had a turn since its last query.
     is_stale: bool,
@@ -58,37 +58,37 @@ struct NodePolling {
     last_reply: Time,
 }
 
-impl Polling {
-    pub(super) fn new(states: &[NodeState]) -> Polling {
+impl PollSchedule {
+    pub(super) fn new(states: &[RealNodeState]) -> PollSchedule {
         let timeout = states.iter().filter_map(|state| state.node_timeout).max();
         let [info, nodes] = NodeSnapshot::commands();
-        Polling {
+        PollSchedule {
             commands: [info, nodes, args(["ROLE"])],
-            nodes: vec![NodePolling::default(); states.len()],
+            nodes: vec![NodePollState::default(); states.len()],
             // A silent peer is pinged after half a timeout, and flagged one timeout later.
-            aftermath: timeout.unwrap_or_default().times(2) + QUIET_INTERVAL,
+            active_period: timeout.unwrap_or_default().times(2) + QUIET_INTERVAL,
             active_until: Time::ZERO,
             is_relaxed: false,
-            watched_until: Time::ZERO,
-            has_erratic_paths: false,
+            fast_polling_until: Time::ZERO,
+            has_delay_or_loss: false,
             version: 0,
         }
     }
 
     /// Returns the time of a node's next query, or `None` if its snapshot is current.
-    fn due(&self, node: &NodePolling) -> Option<Time> {
+    fn next_query_time(&self, node: &NodePollState) -> Option<Time> {
         if !node.is_stale {
             return None;
         }
 
-        let interval = if node.last_query < self.watched_until {
+        let interval = if node.last_query < self.fast_polling_until {
             ACTIVE_INTERVAL
         } else if self.is_relaxed && node.is_responsive {
             FALLBACK_INTERVAL
         } else if self.is_relaxed {
             // Only a query shows that a node is blocked. Most waits, such as an fsync, end at once.
             return Some(node.last_query.max(node.last_reply) + RELAXED_INTERVAL);
-        } else if self.has_erratic_paths || node.last_query < self.active_until {
+        } else if self.has_delay_or_loss || node.last_query < self.active_until {
             ACTIVE_INTERVAL
         } else {
             QUIET_INTERVAL
@@ -103,19 +103,19 @@ impl RealNodes {
     }
 
     /// Stops faults and changes from making the queries frequent.
-    pub(super) fn poll_rarely(&mut self) {
-        self.polling.aftermath = Span::ZERO;
+    pub(super) fn use_coarse_polling(&mut self) {
+        self.polling.active_period = Span::ZERO;
     }
 
     /// Queries a node only after a log line or a command, and otherwise at the longest interval.
-    pub(super) fn skip_evidence(&mut self) {
+    pub(super) fn use_minimal_polling(&mut self) {
         self.needs_evidence = false;
         self.polling.is_relaxed = true;
     }
 
     /// Queries only as often as the property checks need, if the plan has a step for them. Nodes
     /// that do not log their resyncs still have to be polled closely.
-    pub(super) fn poll_as_needed_by(&mut self, plan: &Plan) {
+    pub(super) fn configure_polling(&mut self, plan: &Plan) {
         let checks_properties =
             plan.steps.iter().any(|planned| matches!(planned.step, Step::ExpectInvariants(_)));
         let logs_resyncs = plan.nodes.iter().all(|node| node.config.loglevel <= Level::Notice);
@@ -125,32 +125,37 @@ impl RealNodes {
     }
 
     /// Keeps the queries frequent for the time being, because the script is waiting for a change.
-    pub(super) fn watch_closely(&mut self) {
-        self.polling.watched_until = self.now() + QUIET_INTERVAL;
+    pub(super) fn start_fast_polling(&mut self) {
+        self.polling.fast_polling_until = self.now() + QUIET_INTERVAL;
     }
 
-    /// Ends [`Self::watch_closely`] at once, unless the times of unlogged changes matter.
-    pub(super) fn stop_watching(&mut self) {
+    /// Ends [`Self::start_fast_polling`] at once, unless the times of unlogged changes matter.
+    pub(super) fn stop_fast_polling(&mut self) {
         if self.polling.is_relaxed {
-            self.polling.watched_until = Time::ZERO;
+            self.polling.fast_polling_until = Time::ZERO;
         }
     }
 
     /// Makes the queries frequent until the effects of an event have died down.
     pub(super) fn note_activity(&mut self) {
         self.polling.version += 1;
-        self.polling.active_until = self.now() + self.polling.aftermath;
+        self.polling.active_until = self.now() + self.polling.active_period;
     }
 
     pub(super) fn note_fault(&mut self) {
-        self.polling.has_erratic_paths =
-            self.with(|cluster| cluster.paths().impaired().any(|(.., path)| !path.cut));
+        self.polling.has_delay_or_loss =
+            self.with_cluster(|cluster| cluster.paths().impaired().any(|(.., path)| !path.cut));
         self.note_activity();
     }
 
     pub(super) fn next_poll(&self) -> Option<Time> {
         let kills = self.states.iter().filter_map(|state| state.kill_at);
-        self.polling.nodes.iter().filter_map(|node| self.polling.due(node)).chain(kills).min()
+        self.polling
+            .nodes
+            .iter()
+            .filter_map(|node| self.polling.next_query_time(node))
+            .chain(kills)
+            .min()
     }
 
     pub(super) fn after_turn(&mut self, node: NodeNo, has_logged: bool) {
@@ -177,14 +182,16 @@ impl RealNodes {
     }
 
     fn is_idle(&self, node: NodeNo) -> bool {
-        self.with(|cluster| cluster.event_loop(node)).is_some_and(|state| state.is_waiting)
+        self.with_cluster(|cluster| cluster.event_loop(node)).is_some_and(|state| state.is_waiting)
     }
 
     fn is_due(&self, node: NodeNo) -> bool {
-        self.polling.due(&self.polling.nodes[node.index()]).is_some_and(|due| due <= self.now())
+        self.polling
+            .next_query_time(&self.polling.nodes[node.index()])
+            .is_some_and(|due| due <= self.now())
     }
 
-    pub(super) fn poll_due(&mut self) {
+    pub(super) fn poll_due_nodes(&mut self) {
         for node in self.all() {
             self.kill_if_overdue(node);
             if self.is_due(node) {
@@ -236,7 +243,7 @@ impl RealNodes {
         }
 
         // The query has given the node turns, in which it may have logged something or exited.
-        self.collect();
+        self.collect_logs_and_exits();
         self.monitor_query(node, revision, replies.as_deref());
         self.observe_service(node);
     }
@@ -245,7 +252,7 @@ impl RealNodes {
     fn monitor_query(&mut self, node: NodeNo, revision: u64, replies: Option<&[Reply]>) {
         // An idle node that does not reply, as under CLIENT PAUSE, must not be queried forever.
         if replies.is_some() || self.is_idle(node) {
-            self.protocol.acknowledge(node, revision);
+            self.protocol.acknowledge_poll(node, revision);
         }
 
         let Some([info, nodes, _role]) = replies else { return };
@@ -254,14 +261,14 @@ impl RealNodes {
         }
         let Some(snapshot) = self.snapshot(node) else { return };
         let has_master_link = self.states[node.index()].master_link.is_some();
-        self.monitor().polled(node, &snapshot, has_master_link);
+        self.monitor().on_poll(node, &snapshot, has_master_link);
     }
 
     fn mark_responsive(&mut self, node: NodeNo, previous_status: ProcessStatus) {
         let now = self.now();
         if previous_status == ProcessStatus::Blocked {
             let silence = now.since(self.polling.nodes[node.index()].last_reply);
-            self.record(TraceEvent::Stalled(node, silence));
+            self.record(ServerTraceEvent::Stalled(node, silence));
         }
         self.polling.nodes[node.index()].last_reply = now;
         self.states[node.index()].phase = ProcessStatus::Running;
@@ -288,7 +295,7 @@ impl RealNodes {
         let state = &mut self.states[node.index()];
         if state.master_link != master {
             state.master_link = master;
-            self.record(TraceEvent::MasterLink { node, up: master.is_some() });
+            self.record(ServerTraceEvent::MasterLink { node, up: master.is_some() });
         }
     }
 
@@ -327,7 +334,7 @@ impl RealNodes {
         }
 
         self.note_snapshot(node, &snapshot);
-        self.record(TraceEvent::SnapshotText {
+        self.record(ServerTraceEvent::SnapshotText {
             node,
             info: info_text.into(),
             nodes: nodes_text.into(),
@@ -353,7 +360,7 @@ impl RealNodes {
         }
 
         self.states[node.index()].is_loading = false;
-        self.record(TraceEvent::Loaded(node));
+        self.record(ServerTraceEvent::Loaded(node));
         self.data_changes.push(WriteLossCause::Restart(node));
     }
 }

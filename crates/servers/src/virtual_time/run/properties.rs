@@ -1,11 +1,11 @@
 //! Checks the four properties, and combines their results with those of the protocol rules.
 
 use crate::virtual_time::events::TraceReader;
-use crate::virtual_time::replay::ObserverRecords;
+use crate::virtual_time::replay::ObserverSink;
 use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view::NodeSource as _;
-use crate::virtual_time::{Trace, TraceEvent};
+use crate::virtual_time::{ServerTrace, ServerTraceEvent};
 use sim_engine::invariants::{Invariant, PropertyChecker, Report};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
@@ -28,7 +28,7 @@ const SETTLE_CHECK_INTERVAL: Span = Span::millis(500);
 const MIN_QUIET_TIME: Span = Span::secs(6);
 
 pub(super) struct PropertyChecks<'p> {
-    reader: TraceReader<'p, ObserverRecords<Box<CheckerFeed>>>,
+    reader: TraceReader<'p, ObserverSink<Box<CheckerSink>>>,
     /// The number of trace events that the checker has received.
     position: usize,
     may_end_early: bool,
@@ -38,13 +38,13 @@ pub(super) struct PropertyChecks<'p> {
     next_settle_check: Time,
 }
 
-struct CheckerFeed {
+struct CheckerSink {
     checker: PropertyChecker,
     /// The number of `Fault::Start` records from the warm-up that remain to be skipped.
     warm_up_starts: usize,
 }
 
-impl Observer for CheckerFeed {
+impl Observer for CheckerSink {
     fn subscription(&self) -> Subscription {
         Subscription { faults: true, notices: true, views: true, ..Subscription::default() }
     }
@@ -74,7 +74,7 @@ impl<'p> PropertyChecks<'p> {
         let configs = plan.nodes.iter().map(|node| &node.config);
         let settled =
             plan.initial_cluster.filter(|formation| formation.start == StartState::Converged);
-        let feed = CheckerFeed {
+        let sink = CheckerSink {
             checker: PropertyChecker::new(Time::ZERO, paths, configs),
             warm_up_starts: settled.map_or(0, |formation| formation.nodes() as usize),
         };
@@ -83,7 +83,7 @@ impl<'p> PropertyChecks<'p> {
 
         Some(PropertyChecks {
             longest_timeout,
-            reader: TraceReader::new(plan, ObserverRecords::new(plan, Box::new(feed))),
+            reader: TraceReader::new(plan, ObserverSink::new(plan, Box::new(sink))),
             position: 0,
             may_end_early: options.ends_at_rest,
             is_in_last_wait: false,
@@ -99,7 +99,7 @@ impl<'p> PropertyChecks<'p> {
     }
 
     /// Sends the new events of the trace to the checker, and returns the checker.
-    fn catch_up(&mut self, trace: &Trace) -> &mut PropertyChecker {
+    fn catch_up(&mut self, trace: &ServerTrace) -> &mut PropertyChecker {
         let new_events = &trace.events[self.position..];
         let batches = new_events.chunk_by(|(time, event), (next_time, next_event)| {
             time == next_time && event.node() == next_event.node()
@@ -113,17 +113,18 @@ impl<'p> PropertyChecks<'p> {
     }
 
     /// Sends the checker the events of one node at one time.
-    fn send_batch(&mut self, batch: &[(Time, TraceEvent)]) {
+    fn send_batch(&mut self, batch: &[(Time, ServerTraceEvent)]) {
         for (at, event) in batch {
             // The checker expects a command in the same batch as its effects.
-            if let TraceEvent::Executed(node, args) = event {
-                self.reader.read(*at, &TraceEvent::Command(*node, args.clone()));
+            if let ServerTraceEvent::Executed(node, args) = event {
+                self.reader.read(*at, &ServerTraceEvent::Command(*node, args.clone()));
             }
             self.reader.read(*at, event);
         }
 
         let (at, first_event) = &batch[0];
-        let has_notices = batch.iter().any(|(_, event)| !matches!(event, TraceEvent::Service(..)));
+        let has_notices =
+            batch.iter().any(|(_, event)| !matches!(event, ServerTraceEvent::ServiceChanged(..)));
         if has_notices && let Some(node) = first_event.node() {
             let end_of_batch = RecordPayload::Notice { node, notice: Notice::EndOfBatch };
             self.checker().record(*at, &end_of_batch);
@@ -171,7 +172,7 @@ impl VirtualRun<'_> {
         let mut report = checker.report(nodes.now(), &audits);
         check_replicas(self.plan, nodes, checker, &mut report);
         nodes.check_imported_keys(&mut report);
-        Some(nodes.protocol.report_with(report))
+        Some(nodes.protocol.combined_report(report))
     }
 
     /// Executes `expect invariants`.
@@ -207,7 +208,7 @@ impl VirtualRun<'_> {
 
         let is_idle = self.script.next_timer() == NEVER
             && self.actions.is_idle()
-            && !self.tools.any_running()
+            && !self.cli_processes.any_running()
             && !self.workloads.any_running();
         if !is_idle {
             return false;

@@ -34,12 +34,13 @@ pub(super) fn data_record(nodes: &RealNodes, written: &WrittenKeys) -> DataRecor
             continue;
         }
 
-        let serving_nodes =
-            serving_nodes_by_slot.entry(key.slot).or_insert_with(|| nodes.readers_of(key.slot));
+        let serving_nodes = serving_nodes_by_slot
+            .entry(key.slot)
+            .or_insert_with(|| nodes.nodes_serving_reads(key.slot));
         let is_served = serving_nodes.iter().any(|&node| stored.has_key(node, key));
         if is_served {
             // A counter that has restarted at 1 may have been lost and then created again.
-            if written.restarted.contains(key) {
+            if written.reset_counters.contains(key) {
                 record.unknown.insert(key.clone());
             }
             continue;
@@ -51,7 +52,7 @@ pub(super) fn data_record(nodes: &RealNodes, written: &WrittenKeys) -> DataRecor
         let may_be_served = serving_nodes.iter().any(|&node| stored.is_unreadable(node));
         let may_have_copy =
             holders.is_empty() && nodes.all().any(|node| stored.is_unreadable(node));
-        if expectation == KeyExpectation::Either || may_be_served || may_have_copy {
+        if expectation == KeyExpectation::Uncertain || may_be_served || may_have_copy {
             record.unknown.insert(key.clone());
         } else if holders.is_empty() {
             lost.insert(key.clone());
@@ -171,7 +172,7 @@ impl RealNodes {
         databases: &BTreeSet<u32>,
     ) -> Option<BTreeSet<KeyName>> {
         if self.status(node) == ProcessStatus::Down {
-            let may_have_data = self.with(|cluster| cluster.may_have_data_files(node));
+            let may_have_data = self.with_cluster(|cluster| cluster.may_have_data_files(node));
             return if may_have_data { None } else { Some(BTreeSet::new()) };
         }
 
@@ -195,7 +196,7 @@ impl RealNodes {
     }
 
     /// Returns the nodes from which clients read the keys of a slot.
-    fn readers_of(&self, slot: Slot) -> Vec<NodeNo> {
+    fn nodes_serving_reads(&self, slot: Slot) -> Vec<NodeNo> {
         let mut readers = Vec::new();
         let mut masters = Vec::new();
         for (node, state) in self.all().zip(&self.states) {
@@ -213,7 +214,7 @@ impl RealNodes {
         }
 
         for master in masters.iter().filter(|master| master.myself.slots.contains(slot)) {
-            if masters.iter().any(|rival| master.yields_to(rival, slot)) {
+            if masters.iter().any(|rival| master.loses_slot_to(rival, slot)) {
                 continue;
             }
             readers.push(master.node);
@@ -242,7 +243,7 @@ struct MasterView<'n> {
 impl MasterView<'_> {
     /// Returns true if `rival` takes the clients of a slot that this master claims. The rules are
     /// those of the model's record.
-    fn yields_to(&self, rival: &MasterView<'_>, slot: Slot) -> bool {
+    fn loses_slot_to(&self, rival: &MasterView<'_>, slot: Slot) -> bool {
         let is_detached = self.view.lines.len() == 1 && self.myself.slots.len() < SLOTS;
         if is_detached {
             let lines = &rival.view.lines;

@@ -2,7 +2,7 @@
 
 use crate::process::lockstep::TurnHistory;
 use crate::virtual_time::run::nodes::RealNodes;
-use crate::virtual_time::{Repetition, RunError, Servers, run};
+use crate::virtual_time::{DeterminismCheck, RunError, Servers, run};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_scenario::plan::Plan;
@@ -17,8 +17,8 @@ pub struct TurnRecording {
 }
 
 impl TurnRecording {
-    pub(super) fn of(nodes: &RealNodes) -> TurnRecording {
-        nodes.with(|cluster| TurnRecording {
+    pub(super) fn capture(nodes: &RealNodes) -> TurnRecording {
+        nodes.with_cluster(|cluster| TurnRecording {
             history: cluster.history().clone(),
             warm_up: nodes.warm_up,
             missed_stop: cluster.has_breakpoint(),
@@ -40,12 +40,12 @@ impl TurnRecording {
         plan: &Plan,
         servers: &Servers,
         options: &Options,
-    ) -> Result<Repetition, RunError> {
+    ) -> Result<DeterminismCheck, RunError> {
         let second = run(plan, servers, options, &mut Silence)?.recording;
         let Some(turn) = self.history.divergence(&second.history) else {
-            return Ok(Repetition::Identical);
+            return Ok(DeterminismCheck::Identical);
         };
         let scenario_time = Time(turn.at.0.saturating_sub(self.warm_up.0));
-        Ok(Repetition::Differs(turn.node, scenario_time))
+        Ok(DeterminismCheck::Differs(turn.node, scenario_time))
     }
 }

@@ -121,7 +121,8 @@ impl RealNodes {
             batch.push(args(["PTTL".as_bytes(), &key.bytes]));
         }
         batch.push(args(["SELECT", "0"]));
-        let mut replies = self.read_last(node, &batch, 2 * keys.len() + 1)?.into_iter();
+        let mut replies =
+            self.call_with_trailing_reads(node, &batch, 2 * keys.len() + 1)?.into_iter();
 
         let mut values = Vec::new();
         for key in keys {
@@ -148,10 +149,10 @@ impl RealNodes {
         let Reply::Array(mut elements) = reply? else { return None };
 
         match kind.text()? {
-            "set" => elements.shared_sort_by(|a, b| bytes(a).cmp(bytes(b))),
+            "set" => elements.shared_sort_by(|a, b| reply_bytes(a).cmp(reply_bytes(b))),
             "hash" => {
                 let mut pairs: Vec<&[Reply]> = elements.chunks(2).collect();
-                pairs.shared_sort_by_key(|pair| bytes(&pair[0]));
+                pairs.shared_sort_by_key(|pair| reply_bytes(&pair[0]));
                 elements = pairs.concat();
             }
             // Releases print the same score with different numbers of digits.
@@ -177,7 +178,7 @@ impl RealNodes {
         let batch = [args(["READONLY"]), select, command, args(["SELECT", "0"])];
 
         // The command's reply is the last but one.
-        let reply = self.read_last(node, &batch, 2)?.swap_remove(0);
+        let reply = self.call_with_trailing_reads(node, &batch, 2)?.swap_remove(0);
         reply.error().is_none().then_some(reply)
     }
 }
@@ -206,7 +207,7 @@ fn stream_position(info: &str) -> [Option<&str>; 2] {
     [info_field(info, "master_replid"), offset]
 }
 
-fn bytes(reply: &Reply) -> &[u8] {
+fn reply_bytes(reply: &Reply) -> &[u8] {
     match reply {
         Reply::Bulk(bytes) => bytes,
         _ => &[],

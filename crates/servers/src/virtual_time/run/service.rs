@@ -3,11 +3,11 @@
 //! A dry run does not affect the server, but costs as much as dozens of turns. It is therefore only
 //! repeated when the result may have changed.
 
-use crate::virtual_time::admission::{test_commands, test_key, test_result};
+use crate::virtual_time::admission::{parse_probe_replies, probe_commands, probe_key};
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::servers::nearest_model;
 use crate::virtual_time::view::NodeSource as _;
-use crate::virtual_time::{NodeSnapshot, ObservedService, TraceEvent};
+use crate::virtual_time::{NodeSnapshot, ObservedService, ServerTraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{Access, PauseReason, UnavailableCause};
 use sim_engine::world::ProcessStatus;
@@ -28,30 +28,30 @@ const COMMAND_WINDOW: Span = Span::millis(5);
 const DIRECTIVES: [&str; 5] =
     ["loglevel", "min-replicas-", "min-slaves-", "maxmemory", "cluster-allow-reads-"];
 /// Parts of the log lines that accompany a pause or a load.
-const LOG_WORDS: [&str; 8] =
+const LOG_MARKERS: [&str; 8] =
     ["manual", "paus", "shut", "migrat", "export", "trim", "load", "state changed"];
 
 /// The state of the observation of one node.
 #[derive(Default)]
-pub(super) struct ServiceWatch {
+pub(super) struct ServiceMonitor {
     /// True if the node can start to refuse or hold writes without logging it.
     is_volatile: bool,
-    eager_until: Time,
+    fast_sampling_until: Time,
     process: WatchedProcess,
 }
 
 #[derive(Default)]
 struct WatchedProcess {
     /// The node's number of starts.
-    number: u32,
+    incarnation: u32,
     /// The iteration of the event loop in which the process is blocked.
-    blocked_in: Option<u64>,
+    blocked_iteration: Option<u64>,
     is_state_ok: bool,
     /// A slot for which the node does not redirect commands that follow ASKING.
     slot: Option<Slot>,
     /// A key in the last such slot. A node that has lost its slots can still keep their clients.
     key: Option<String>,
-    last: Option<ObservedService>,
+    last_service: Option<ObservedService>,
     paused_since: Option<Time>,
     /// The longest timeout of a CLIENT PAUSE since the previous pause ended.
     requested_pause: Option<Span>,
@@ -63,35 +63,35 @@ struct WatchedProcess {
     is_due: bool,
 }
 
-impl ServiceWatch {
-    pub(super) fn new(config: &Config) -> ServiceWatch {
+impl ServiceMonitor {
+    pub(super) fn new(config: &Config) -> ServiceMonitor {
         let is_volatile = config.min_replicas_to_write != 0
             || config.maxmemory != 0
             || config.loglevel > Level::Notice;
-        ServiceWatch { is_volatile, ..ServiceWatch::default() }
+        ServiceMonitor { is_volatile, ..ServiceMonitor::default() }
     }
 
     pub(super) fn note_log(&mut self, line: &str) {
         let line = line.to_ascii_lowercase();
         self.process.is_due |=
-            self.needs_samples() || LOG_WORDS.iter().any(|word| line.contains(word));
+            self.needs_samples() || LOG_MARKERS.iter().any(|word| line.contains(word));
     }
 
     pub(super) fn note_command(&mut self, now: Time, command: &Args) {
         if can_change_admission(command) {
             // The network or a transaction can delay the command for any length of time.
             self.is_volatile = true;
-            self.eager_until = now + COMMAND_WINDOW;
+            self.fast_sampling_until = now + COMMAND_WINDOW;
             self.process.requested_pause = self.process.requested_pause.max(pause_timeout(command));
         }
     }
 
     fn needs_samples(&self) -> bool {
         let is_transient = matches!(
-            self.process.last,
-            Some(ObservedService::Tested { access: Access::Down(UnavailableCause::Loading), .. })
+            self.process.last_service,
+            Some(ObservedService::Probed { access: Access::Down(UnavailableCause::Loading), .. })
         );
-        self.is_volatile || is_transient || self.process.holds_writes()
+        self.is_volatile || is_transient || self.process.blocks_writes()
     }
 
     fn is_due(&self, now: Time, polls: u64) -> bool {
@@ -102,8 +102,8 @@ impl ServiceWatch {
         if polls == process.sampled_iteration || !self.needs_samples() {
             return false;
         }
-        let interval = if process.holds_writes() { PAUSE_INTERVAL } else { SAMPLE_INTERVAL };
-        now < self.eager_until || now >= process.sampled_at + interval
+        let interval = if process.blocks_writes() { PAUSE_INTERVAL } else { SAMPLE_INTERVAL };
+        now < self.fast_sampling_until || now >= process.sampled_at + interval
     }
 }
 
@@ -138,13 +138,13 @@ fn is_admission_directive(word: &[u8]) -> bool {
 }
 
 impl WatchedProcess {
-    fn holds_writes(&self) -> bool {
-        matches!(self.last, Some(ObservedService::Tested { holds_writes: true, .. }))
+    fn blocks_writes(&self) -> bool {
+        matches!(self.last_service, Some(ObservedService::Probed { blocks_writes: true, .. }))
     }
 
     fn set_service(&mut self, now: Time, service: ObservedService) {
-        self.last = Some(service);
-        if self.holds_writes() {
+        self.last_service = Some(service);
+        if self.blocks_writes() {
             self.paused_since.get_or_insert(now);
         } else if self.paused_since.is_some() {
             self.paused_since = None;
@@ -178,7 +178,7 @@ impl WatchedProcess {
         }
         self.slot = slot;
         if let Some(slot) = slot {
-            self.key = Some(test_key(slot));
+            self.key = Some(probe_key(slot));
         }
     }
 }
@@ -190,11 +190,11 @@ impl RealNodes {
     }
 
     fn watched_process(&mut self, node: NodeNo) -> &mut WatchedProcess {
-        let number = self.states[node.index()].starts;
-        if self.states[node.index()].service.process.number != number {
-            let (_, version) = self.with(|cluster| nearest_model(cluster.program(node)));
+        let incarnation = self.states[node.index()].start_count;
+        if self.states[node.index()].service.process.incarnation != incarnation {
+            let (_, version) = self.with_cluster(|cluster| nearest_model(cluster.program(node)));
             self.states[node.index()].service.process = WatchedProcess {
-                number,
+                incarnation,
                 fixed_failover_pause: fixed_failover_pause(version),
                 ..Default::default()
             };
@@ -207,7 +207,9 @@ impl RealNodes {
         if !self.needs_evidence {
             return;
         }
-        let Some(event_loop) = self.with(|cluster| cluster.event_loop(node)) else { return };
+        let Some(event_loop) = self.with_cluster(|cluster| cluster.event_loop(node)) else {
+            return;
+        };
         if matches!(self.status(node), ProcessStatus::Paused | ProcessStatus::Crashing) {
             return;
         }
@@ -219,12 +221,12 @@ impl RealNodes {
         let state = &self.states[node.index()];
         let service = if state.is_loading {
             // The event loop never waits during a load.
-            ObservedService::Tested {
+            ObservedService::Probed {
                 access: Access::Down(UnavailableCause::Loading),
-                holds_writes: false,
+                blocks_writes: false,
             }
         } else if event_loop.is_waiting && state.service.is_due(now, event_loop.polls) {
-            self.test_admission(node)
+            self.probe_admission(node)
         } else {
             return;
         };
@@ -235,44 +237,48 @@ impl RealNodes {
         process.is_due = is_loading;
         process.sampled_at = now;
         process.sampled_iteration = event_loop.polls;
-        if process.last != Some(service) {
+        if process.last_service != Some(service) {
             process.set_service(now, service);
-            self.record(TraceEvent::Service(node, service));
+            self.record(ServerTraceEvent::ServiceChanged(node, service));
         }
     }
 
     /// Records that a node is blocked in another iteration of its event loop, or in none.
     fn update_blocked(&mut self, node: NodeNo, iteration: Option<u64>) {
-        let previous = std::mem::replace(&mut self.watched_process(node).blocked_in, iteration);
+        let previous =
+            std::mem::replace(&mut self.watched_process(node).blocked_iteration, iteration);
         if previous == iteration {
             return;
         }
 
         if previous.is_some() {
-            self.record(TraceEvent::Service(node, ObservedService::Unblocked));
+            self.record(ServerTraceEvent::ServiceChanged(node, ObservedService::Unblocked));
         }
         if iteration.is_some() {
-            self.record(TraceEvent::Service(node, ObservedService::Blocked));
+            self.record(ServerTraceEvent::ServiceChanged(node, ObservedService::Blocked));
         }
     }
 
     /// Finds out by a dry run how a node would treat a read and a write.
-    fn test_admission(&self, node: NodeNo) -> ObservedService {
+    fn probe_admission(&self, node: NodeNo) -> ObservedService {
         let process = &self.states[node.index()].service.process;
         // There is no test key until the process has owned or imported a slot.
         let Some(key) = &process.key else { return ObservedService::Redirects };
 
         // A write pause also holds PUBLISH, which reveals it where the SET gets an error first.
-        let mut commands = test_commands(key);
+        let mut commands = probe_commands(key);
         commands.push(args(["PUBLISH", key, ""]));
         let Some(replies) = self.dry_run(node, &commands) else { return ObservedService::Unknown };
-        test_result(&commands, &replies)
+        parse_probe_replies(&commands, &replies)
     }
 
     /// Returns the latest entry in a node's record of service, or tests the node if there is none.
     pub(super) fn observed_service(&self, node: NodeNo) -> ObservedService {
         let process = &self.states[node.index()].service.process;
-        process.last.filter(|_| !process.is_due).unwrap_or_else(|| self.test_admission(node))
+        process
+            .last_service
+            .filter(|_| !process.is_due)
+            .unwrap_or_else(|| self.probe_admission(node))
     }
 
     /// Returns the reason for a node's pause, and its length as far as it is known.

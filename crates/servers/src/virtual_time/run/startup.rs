@@ -1,13 +1,13 @@
 //! Creates the nodes, and starts those of a pre-formed cluster.
 
-use crate::process::lockstep::{Cluster, LockstepError, LockstepNodeSetup, LockstepSetup};
+use crate::process::lockstep::{LockstepCluster, LockstepError, LockstepNodeSetup, LockstepSetup};
 use crate::virtual_time::initial_files::InitialFiles;
 use crate::virtual_time::preflight::addresses;
 use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::servers::nearest_model;
 use crate::virtual_time::view::NodeSource as _;
-use crate::virtual_time::{Servers, TraceEvent};
+use crate::virtual_time::{ServerTraceEvent, Servers};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::{Fault, ProcessStatus, Setup, StartState};
@@ -22,7 +22,7 @@ use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::time::{Span, Time, Wall};
 
 /// The nodes of a settled cluster start within this period, so that their crons are out of phase.
-const SPREAD: Span = Span::secs(1);
+const STARTUP_SPREAD: Span = Span::secs(1);
 /// After the last start, masters need 2 s to accept writes, and a full sync needs up to 3 s more
 /// than `repl-diskless-sync-delay`.
 const TIME_TO_SETTLE: Span = Span::secs(3);
@@ -41,7 +41,7 @@ pub(super) fn prepare(
     // follow each node's program, whatever the plan says.
     let mut model = setup::of(plan, seed);
     for (node, planned) in model.nodes.iter_mut().zip(&plan.nodes) {
-        let (_name, version) = nearest_model(servers.of_node(plan, planned));
+        let (_name, version) = nearest_model(servers.for_node(plan, planned));
         node.config.upgrade(version);
     }
 
@@ -49,12 +49,12 @@ pub(super) fn prepare(
     let warm_up = warm_up_time(plan, &model);
     let start = Wall(model.start.0 - warm_up.0);
     model.start = start;
-    let files = InitialFiles::of(plan, model);
+    let files = InitialFiles::generate_all(plan, model);
 
     let mut nodes = Vec::new();
     for (node, files) in plan.nodes.iter().zip(&files) {
         nodes.push(LockstepNodeSetup {
-            program: servers.of_node(plan, node).clone(),
+            program: servers.for_node(plan, node).clone(),
             address: node.address,
             config: files.config.clone(),
             nodes_conf: files.nodes_conf.clone(),
@@ -63,7 +63,7 @@ pub(super) fn prepare(
     let setup = LockstepSetup { seed, start, network: plan.header.network.clone(), nodes };
     let all_addresses: Vec<_> = addresses(plan).collect();
 
-    let mut cluster = Cluster::with_spare_addresses(&setup, &all_addresses)?;
+    let mut cluster = LockstepCluster::with_spare_addresses(&setup, &all_addresses)?;
     cluster.configure_disks(plan.header.disks);
     for (node, planned) in plan.roster.all().zip(&plan.nodes) {
         cluster.jump_clock(node, planned.clock_offset);
@@ -80,7 +80,7 @@ pub(super) fn prepare(
 /// created in a settled state, but real servers have to get there, and that must not shift the
 /// times in the script.
 fn warm_up_time(plan: &Plan, model: &Setup) -> Span {
-    if plan.initial_cluster.is_none_or(|formation| formation.start != StartState::Converged) {
+    if plan.initial_cluster.is_none_or(|topology| topology.start != StartState::Converged) {
         return Span::ZERO;
     }
 
@@ -93,11 +93,11 @@ fn warm_up_time(plan: &Plan, model: &Setup) -> Span {
 
     // The script starts at a random point in the cycle of the masters' pings to their replicas.
     let has_replicas = longest_sync_delay.is_some();
-    let cycle = if has_replicas { PING_PERIOD } else { SPREAD };
-    let phase = startup_stream(model.seed, 0).span(Span::ZERO, cycle);
+    let cycle = if has_replicas { PING_PERIOD } else { STARTUP_SPREAD };
+    let phase = startup_rng(model.seed, 0).span(Span::ZERO, cycle);
 
     // The clocks cannot start before 1970.
-    let needed = SPREAD + TIME_TO_SETTLE + longest_sync_delay.unwrap_or(Span::ZERO) + phase;
+    let needed = STARTUP_SPREAD + TIME_TO_SETTLE + longest_sync_delay.unwrap_or(Span::ZERO) + phase;
     needed.min(Span(model.start.0))
 }
 
@@ -109,21 +109,21 @@ fn sync_delay(config: &Config) -> Span {
     Span::secs(config.repl_diskless_sync_delay.unsigned_abs().min(60))
 }
 
-fn startup_stream(seed: Seed, number: u64) -> SmallRngStream {
+fn startup_rng(seed: Seed, number: u64) -> SmallRngStream {
     seed.small_stream(RngPurpose::Schedule, u64::MAX, number)
 }
 
 impl VirtualRun<'_> {
     /// Starts a pre-formed cluster and waits until it serves.
     pub(super) fn start_cluster(&mut self) -> RunResult {
-        let Some(formation) = self.plan.initial_cluster else { return Ok(()) };
-        let members: Vec<NodeNo> =
-            self.plan.roster.all().take(formation.nodes() as usize).collect();
-        let starts_settled = formation.start == StartState::Converged;
+        let Some(topology) = self.plan.initial_cluster else { return Ok(()) };
+        let members: Vec<NodeNo> = self.plan.roster.all().take(topology.nodes() as usize).collect();
+        let starts_settled = topology.start == StartState::Converged;
         let warm_up = self.net.nodes.warm_up;
 
         // The nodes start at different times within this period.
-        let spread = if starts_settled { SPREAD.min(warm_up) } else { formation.start_spread };
+        let spread =
+            if starts_settled { STARTUP_SPREAD.min(warm_up) } else { topology.start_spread };
         self.schedule_starts(&members, spread);
         if warm_up > Span::ZERO {
             self.warm_up()?;
@@ -146,7 +146,7 @@ impl VirtualRun<'_> {
 
     /// Schedules each node's start at a random time within `spread`.
     fn schedule_starts(&mut self, nodes: &[NodeNo], spread: Span) {
-        let mut stream = startup_stream(self.script.seed, 1);
+        let mut stream = startup_rng(self.script.seed, 1);
         for &node in nodes {
             let time = Time::ZERO + stream.span(Span::ZERO, spread);
             self.actions.schedule.add(time, Fault::Start(node));
@@ -183,7 +183,7 @@ impl VirtualRun<'_> {
 
         // Drop the startup logs, and take the first snapshots.
         let nodes = &mut self.net.nodes;
-        nodes.trace.events.retain(|(_, event)| !matches!(event, TraceEvent::Log(..)));
+        nodes.trace.events.retain(|(_, event)| !matches!(event, ServerTraceEvent::Log(..)));
         nodes.start_monitoring();
         for node in nodes.all() {
             nodes.after_turn(node, true);
@@ -196,9 +196,9 @@ impl VirtualRun<'_> {
         let nodes = &mut self.net.nodes;
         let span = time.since(nodes.cluster().now());
         if let Err(error) = nodes.cluster().run_for(span) {
-            nodes.keep_error(error);
+            nodes.store_error(error);
         }
-        nodes.collect();
+        nodes.collect_logs_and_exits();
         self.check()
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::process::audit::read_count;
 use crate::virtual_time::run::connections::Connections;
 use crate::virtual_time::run::copies::ReplicaCopies;
-use crate::virtual_time::run::losses::{DataDivergence, explain};
+use crate::virtual_time::run::losses::{DataDivergence, find_loss_cause};
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view::NodeSource as _;
 use sim_engine::network::NodeNo;
@@ -47,7 +47,7 @@ impl WorkloadRuns {
         self.all[index].start_at(now);
     }
 
-    pub(super) fn next_alarm(&self) -> Option<Time> {
+    pub(super) fn next_deadline(&self) -> Option<Time> {
         self.all.iter().filter_map(WorkloadDriver::next_deadline).min()
     }
 
@@ -95,7 +95,9 @@ impl WorkloadRuns {
             let holders = summary
                 .losses
                 .iter()
-                .map(|loss| self.copies.holder(index, loss, &summary.events[loss.event]))
+                .map(|loss| {
+                    self.copies.replica_with_write(index, loss, &summary.events[loss.event])
+                })
                 .collect();
             audits.push(AuditedWrites { holders, summary });
         }
@@ -129,7 +131,7 @@ impl WorkloadRuns {
         key: &str,
         ack: Ack,
     ) -> (Time, WriteLossCause) {
-        explain(events, key, ack, |node| nodes.is_replica(node))
+        find_loss_cause(events, key, ack, |node| nodes.is_replica(node))
             .or_else(|| self.explain_by_slot_conflict(nodes, key, ack))
             // An unexplained loss is only known to have happened by now.
             .unwrap_or((nodes.now(), WriteLossCause::Unknown(ack.node)))
@@ -144,20 +146,21 @@ impl WorkloadRuns {
         ack: Ack,
     ) -> Option<(Time, WriteLossCause)> {
         let slot = Slot::of_key(key.as_bytes());
-        let rival = self.copies.rival(slot, ack.node)?;
+        let rival = self.copies.conflicting_owner(slot, ack.node)?;
         let winner = nodes.owner(slot).unwrap_or(rival);
         let loser = if winner == ack.node { rival } else { ack.node };
 
-        let has_yielded_slot =
+        let has_released_slot =
             nodes.snapshot(loser).is_some() && !nodes.owned_slots(loser).contains(slot);
         let cause = WriteLossCause::StaleMaster {
             master: loser,
             successor: winner,
-            epoch: nodes.myself(winner).map_or(0, |myself| myself.config_epoch),
-            is_resolved: nodes.is_replica(loser) || has_yielded_slot,
+            epoch: nodes.own_line(winner).map_or(0, |myself| myself.config_epoch),
+            is_resolved: nodes.is_replica(loser) || has_released_slot,
         };
 
-        let contested_at = self.copies.contested_at(slot, [loser, winner]).unwrap_or(nodes.now());
+        let contested_at =
+            self.copies.last_claim_time(slot, [loser, winner]).unwrap_or(nodes.now());
         Some((contested_at.max(ack.at), cause))
     }
 }

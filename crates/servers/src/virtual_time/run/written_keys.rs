@@ -18,7 +18,7 @@ pub(super) enum KeyExpectation {
     Present,
     Deleted,
     /// A command may have deleted the key or given it a TTL.
-    Either,
+    Uncertain,
 }
 
 /// The effect of a successful command on the existence of its keys.
@@ -27,7 +27,7 @@ enum WriteEffect {
     /// The keys exist, without a TTL.
     Sets,
     /// The keys exist, and keep any TTL.
-    Extends,
+    Updates,
     Deletes,
     Unknown,
 }
@@ -35,12 +35,12 @@ enum WriteEffect {
 impl WriteEffect {
     fn applied_to(self, before: Option<KeyExpectation>) -> KeyExpectation {
         match self {
-            WriteEffect::Extends if before == Some(KeyExpectation::Either) => {
-                KeyExpectation::Either
+            WriteEffect::Updates if before == Some(KeyExpectation::Uncertain) => {
+                KeyExpectation::Uncertain
             }
-            WriteEffect::Sets | WriteEffect::Extends => KeyExpectation::Present,
+            WriteEffect::Sets | WriteEffect::Updates => KeyExpectation::Present,
             WriteEffect::Deletes => KeyExpectation::Deleted,
-            WriteEffect::Unknown => KeyExpectation::Either,
+            WriteEffect::Unknown => KeyExpectation::Uncertain,
         }
     }
 }
@@ -49,7 +49,7 @@ impl WriteEffect {
 pub(super) struct WrittenKeys {
     pub(super) expected: BTreeMap<KeyName, KeyExpectation>,
     /// Counters and lists whose value or length restarted at 1, which suggests an earlier loss.
-    pub(super) restarted: BTreeSet<KeyName>,
+    pub(super) reset_counters: BTreeSet<KeyName>,
     sessions: BTreeMap<ClientNo, ClientSession>,
 }
 
@@ -58,10 +58,10 @@ struct ClientSession {
     database: u32,
     /// True once replies can no longer be matched to commands by their order.
     is_unordered: bool,
-    unanswered: VecDeque<SentCommand>,
+    unanswered: VecDeque<InFlightCommand>,
 }
 
-struct SentCommand {
+struct InFlightCommand {
     command: Arc<Args>,
     effect: WriteEffect,
     keys: Vec<KeyName>,
@@ -70,7 +70,7 @@ struct SentCommand {
 impl WrittenKeys {
     /// Notes the keys that a command may change, and queues it to be matched with its reply.
     /// `server_slots` returns the receiver's slots, or `None` if it is standalone.
-    pub(super) fn sent(
+    pub(super) fn on_command_sent(
         &mut self,
         client: ClientNo,
         command: &Arc<Args>,
@@ -113,7 +113,7 @@ impl WrittenKeys {
             self.mark_uncertain(&keys);
         }
         if !is_unordered {
-            let sent = SentCommand { command: Arc::clone(command), effect, keys };
+            let sent = InFlightCommand { command: Arc::clone(command), effect, keys };
             self.sessions.entry(client).or_default().unanswered.push_back(sent);
         }
     }
@@ -125,7 +125,7 @@ impl WrittenKeys {
         }
         for key in keys {
             if let Some(state @ KeyExpectation::Present) = self.expected.get_mut(key) {
-                *state = KeyExpectation::Either;
+                *state = KeyExpectation::Uncertain;
             }
         }
         for sent in self.sessions.values_mut().flat_map(|session| &mut session.unanswered) {
@@ -137,7 +137,7 @@ impl WrittenKeys {
     }
 
     /// Matches a reply with the client's oldest unanswered command, and applies its effect.
-    pub(super) fn answered(&mut self, client: ClientNo, reply: &Reply) {
+    pub(super) fn on_reply(&mut self, client: ClientNo, reply: &Reply) {
         let Some(session) = self.sessions.get_mut(&client) else { return };
         if matches!(reply, Reply::Push(_)) {
             return;
@@ -153,7 +153,7 @@ impl WrittenKeys {
             "reset" => session.database = 0,
             "debug" if has_word_at(&sent.command, 1, "populate") => {
                 sent.keys = populated_keys(&sent.command, session.database);
-                sent.effect = WriteEffect::Extends;
+                sent.effect = WriteEffect::Updates;
             }
             _ => {}
         }
@@ -169,7 +169,7 @@ impl WrittenKeys {
         for key in sent.keys {
             let before = self.expected.get(&key).copied();
             if starts_at_one && before == Some(KeyExpectation::Present) {
-                self.restarted.insert(key.clone());
+                self.reset_counters.insert(key.clone());
             }
             self.expected.insert(key, sent.effect.applied_to(before));
         }
@@ -180,7 +180,7 @@ impl WrittenKeys {
         self.expected.keys().map(|key| key.database).collect()
     }
 
-    pub(super) fn closed(&mut self, client: ClientNo) {
+    pub(super) fn on_client_closed(&mut self, client: ClientNo) {
         self.sessions.remove(&client);
     }
 }
@@ -203,9 +203,9 @@ fn effect_of(name: &str, command: &Args) -> WriteEffect {
         "mset" | "getset" => WriteEffect::Sets,
         "append" | "decr" | "decrby" | "hincrby" | "hincrbyfloat" | "hmset" | "hset" | "hsetnx"
         | "incr" | "incrby" | "incrbyfloat" | "lpush" | "pfadd" | "rpush" | "sadd" | "setbit"
-        | "setnx" | "zincrby" => WriteEffect::Extends,
-        "zadd" | "geoadd" if !has_word(command, "xx") => WriteEffect::Extends,
-        "xadd" if !has_word(command, "nomkstream") => WriteEffect::Extends,
+        | "setnx" | "zincrby" => WriteEffect::Updates,
+        "zadd" | "geoadd" if !has_word(command, "xx") => WriteEffect::Updates,
+        "xadd" if !has_word(command, "nomkstream") => WriteEffect::Updates,
         "del" | "getdel" | "unlink" => WriteEffect::Deletes,
         _ => WriteEffect::Unknown,
     }
@@ -245,9 +245,11 @@ mod tests {
     fn state_after(exchanges: &[(&str, Option<Reply>)]) -> Option<KeyExpectation> {
         let mut keys = WrittenKeys::default();
         for (command, reply) in exchanges {
-            keys.sent(ClientNo(0), &Arc::new(args(command.split(' '))), || Some(SlotSet::full()));
+            keys.on_command_sent(ClientNo(0), &Arc::new(args(command.split(' '))), || {
+                Some(SlotSet::full())
+            });
             if let Some(reply) = reply {
-                keys.answered(ClientNo(0), reply);
+                keys.on_reply(ClientNo(0), reply);
             }
         }
         keys.expected.get(&KeyName::new(0, b"k")).copied()
@@ -255,14 +257,17 @@ mod tests {
 
     #[test]
     fn a_key_is_only_expected_if_no_command_can_have_removed_it() {
-        use KeyExpectation::{Deleted, Either, Present};
+        use KeyExpectation::{Deleted, Present, Uncertain};
         let ok = |command| (command, Some(Reply::ok()));
         assert_eq!(state_after(&[ok("set k v"), ok("get k")]), Some(Present));
         assert_eq!(state_after(&[ok("set k v"), ok("migrate h 1 k 0 9")]), Some(Present));
         assert_eq!(state_after(&[ok("set k v"), ok("flushall")]), Some(Deleted));
-        assert_eq!(state_after(&[ok("set k v"), ("del k", None)]), Some(Either));
-        assert_eq!(state_after(&[ok("set k 1 ex 5"), ok("incr k")]), Some(Either));
-        assert_eq!(state_after(&[("set k v", Some(Reply::Status("QUEUED".into())))]), Some(Either));
+        assert_eq!(state_after(&[ok("set k v"), ("del k", None)]), Some(Uncertain));
+        assert_eq!(state_after(&[ok("set k 1 ex 5"), ok("incr k")]), Some(Uncertain));
+        assert_eq!(
+            state_after(&[("set k v", Some(Reply::Status("QUEUED".into())))]),
+            Some(Uncertain)
+        );
         assert_eq!(state_after(&[("set k v", Some(Reply::Error("MOVED".into())))]), None);
         assert_eq!(state_after(&[ok("select 1"), ok("set k v")]), None);
     }

@@ -9,50 +9,50 @@ use sim_store::slot::SlotSet;
 use sim_store::time::Time;
 
 /// Slots that a master has stopped claiming.
-pub(super) struct YieldedSlots {
+pub(super) struct ReleasedSlots {
     pub(super) at: Time,
     pub(super) term: usize,
     pub(super) slots: SlotSet,
     /// The running replicas that have received all of the master's writes until `at`.
-    pub(super) holders: Vec<NodeNo>,
+    pub(super) synced_replicas: Vec<NodeNo>,
     master: NodeNo,
     offset: i64,
     /// The replicas that have been linked since `at`, but have not reached `offset` yet.
-    lagging: Vec<NodeNo>,
+    lagging_replicas: Vec<NodeNo>,
 }
 
-impl YieldedSlots {
+impl ReleasedSlots {
     /// Returns `None` if the master's offset is unknown.
     pub(super) fn new(
         nodes: &RealNodes,
         master: NodeNo,
         term: usize,
         slots: SlotSet,
-    ) -> Option<YieldedSlots> {
-        let mut yielded = YieldedSlots {
+    ) -> Option<ReleasedSlots> {
+        let mut released = ReleasedSlots {
             at: nodes.now(),
             term,
             slots,
-            holders: Vec::new(),
+            synced_replicas: Vec::new(),
             master,
             offset: nodes.states[master.index()].replication_offset?,
-            lagging: nodes.all().collect(),
+            lagging_replicas: nodes.all().collect(),
         };
-        yielded.follow_offsets(nodes);
-        Some(yielded)
+        released.update_lagging_replicas(nodes);
+        Some(released)
     }
 
-    pub(super) fn follow_offsets(&mut self, nodes: &RealNodes) {
-        for replica in std::mem::take(&mut self.lagging) {
+    pub(super) fn update_lagging_replicas(&mut self, nodes: &RealNodes) {
+        for replica in std::mem::take(&mut self.lagging_replicas) {
             let state = &nodes.states[replica.index()];
             // A full resync would advance the offset without delivering the writes.
             if state.master_link != Some(self.master) || state.snapshot.is_none() {
                 continue;
             }
             if state.replication_offset.is_some_and(|offset| offset >= self.offset) {
-                self.holders.push(replica);
+                self.synced_replicas.push(replica);
             } else {
-                self.lagging.push(replica);
+                self.lagging_replicas.push(replica);
             }
         }
     }

@@ -5,9 +5,9 @@ use std::time::Instant;
 
 use rustix::process::Signal;
 
-use crate::process::RealError;
+use crate::process::RealServerError;
 use crate::process::server::{CRASH_REPORT_TIMEOUT, SERVER_TIMEOUT};
-use crate::virtual_time::TraceEvent;
+use crate::virtual_time::ServerTraceEvent;
 use crate::wall_clock::cluster::{ProcessPhase, RealCluster};
 use crate::wall_clock::poller::NodePoller;
 use sim_engine::network::NodeNo;
@@ -22,17 +22,17 @@ impl RealCluster<'_> {
         }
     }
 
-    fn enter(&mut self, node: NodeNo, status: ProcessStatus) {
+    fn set_status(&mut self, node: NodeNo, status: ProcessStatus) {
         self.phases[node.index()] = ProcessPhase { status, since: Instant::now() };
     }
 
-    pub(super) fn launch(&mut self, node: NodeNo) -> Result<(), RealError> {
-        self.enter(node, ProcessStatus::Starting);
+    pub(super) fn launch(&mut self, node: NodeNo) -> Result<(), RealServerError> {
+        self.set_status(node, ProcessStatus::Starting);
         self.servers[node.index()].launch(&self.group)
     }
 
     /// Detects processes that have become ready or have exited, and opens or closes their proxies.
-    pub(crate) fn poll(&mut self) -> Result<(), RealError> {
+    pub(crate) fn poll(&mut self) -> Result<(), RealServerError> {
         for node in self.plan.roster.all() {
             self.poll_process(node)?;
         }
@@ -40,7 +40,7 @@ impl RealCluster<'_> {
     }
 
     /// Updates a node's status from its process, and opens or closes its proxies to match.
-    fn poll_process(&mut self, node: NodeNo) -> Result<(), RealError> {
+    fn poll_process(&mut self, node: NodeNo) -> Result<(), RealServerError> {
         let status = self.status(node);
         if status == ProcessStatus::Down {
             return Ok(());
@@ -52,7 +52,7 @@ impl RealCluster<'_> {
             if let Some(network) = &mut self.network {
                 network.close(node);
             }
-            self.enter(node, ProcessStatus::Down);
+            self.set_status(node, ProcessStatus::Down);
             return Ok(());
         }
 
@@ -61,11 +61,11 @@ impl RealCluster<'_> {
                 if let Some(network) = &mut self.network {
                     network.open(node)?;
                 }
-                self.enter(node, ProcessStatus::Running);
+                self.set_status(node, ProcessStatus::Running);
             }
             ProcessStatus::Starting if elapsed > SERVER_TIMEOUT => {
-                let what = format!("the server on port {} to start", server.port());
-                return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
+                let condition = format!("the server on port {} to start", server.port());
+                return Err(RealServerError::TimedOut { condition, waited: SERVER_TIMEOUT });
             }
             ProcessStatus::Crashing if elapsed > CRASH_REPORT_TIMEOUT => server.kill(),
             _ => {}
@@ -77,7 +77,7 @@ impl RealCluster<'_> {
     /// SEGFAULT. If so, also marks it as crashing.
     pub(crate) fn is_exiting(&mut self, node: NodeNo) -> bool {
         if self.status(node) == ProcessStatus::Running && !self.servers[node.index()].is_ready() {
-            self.enter(node, ProcessStatus::Crashing);
+            self.set_status(node, ProcessStatus::Crashing);
         }
         self.status(node) == ProcessStatus::Crashing
     }
@@ -103,16 +103,20 @@ impl RealCluster<'_> {
     }
 
     /// Applies a fault and records it for the timing measurements.
-    pub(crate) fn apply(&mut self, fault: &Fault, poller: &NodePoller) -> Result<(), RealError> {
+    pub(crate) fn apply(
+        &mut self,
+        fault: &Fault,
+        poller: &NodePoller,
+    ) -> Result<(), RealServerError> {
         if let Fault::Pause(node) = *fault {
             // A paused node cannot be queried, so take its snapshot first.
-            self.paused.remove(&node);
+            self.paused_snapshots.remove(&node);
             if let Some(snapshot) = self.snapshot(node) {
-                self.paused.insert(node, snapshot);
+                self.paused_snapshots.insert(node, snapshot);
             }
         }
 
-        poller.add(TraceEvent::Fault(fault.clone()));
+        poller.add(ServerTraceEvent::Fault(fault.clone()));
         match *fault {
             Fault::Start(node) => self.launch(node)?,
             Fault::Kill(node) => {
@@ -122,7 +126,7 @@ impl RealCluster<'_> {
             Fault::Terminate(node) => self.servers[node.index()].signal(Signal::TERM),
             Fault::Crash(node) => {
                 self.servers[node.index()].signal(Signal::SEGV);
-                self.enter(node, ProcessStatus::Crashing);
+                self.set_status(node, ProcessStatus::Crashing);
             }
             Fault::Pause(node) => self.servers[node.index()].signal(Signal::STOP),
             Fault::Resume(node) => self.servers[node.index()].signal(Signal::CONT),
@@ -135,7 +139,7 @@ impl RealCluster<'_> {
             // The other supported faults all concern the network.
             _ => {
                 if let Some(network) = &self.network {
-                    network.change(|paths| fault.change_paths(paths));
+                    network.update_paths(|paths| fault.change_paths(paths));
                 }
             }
         }

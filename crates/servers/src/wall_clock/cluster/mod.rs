@@ -12,11 +12,11 @@ use crate::process::allowlist::Allowlist;
 use crate::process::checked::{CheckedCli, CheckedClient, ServerFiles, prepare_server};
 use crate::process::group::ProcessGroup;
 use crate::process::network::ProxyNetwork;
-use crate::process::program::{Brand, ServerProgram};
-use crate::process::server::{LOG, Server};
-use crate::process::{POLL_INTERVAL, RealError, bus_protection, ports};
+use crate::process::program::{ServerProduct, ServerProgram};
+use crate::process::server::{LOG_FILE, Server};
+use crate::process::{POLL_INTERVAL, RealServerError, bus_protection, ports};
 use crate::virtual_time::initial_files::InitialFiles;
-use crate::wall_clock::addresses::AddressBook;
+use crate::wall_clock::addresses::AddressMap;
 use crate::wall_clock::unsupported::{is_slow, needs_proxies};
 use crate::wall_clock::view::NodeSnapshot;
 use sim_engine::network::graph::{Delay, Paths};
@@ -45,15 +45,15 @@ pub(crate) struct RealCluster<'a> {
     pub(crate) plan: &'a Plan,
     pub(crate) program: &'a ServerProgram,
     client: &'a Path,
-    pub(crate) addresses: AddressBook,
+    pub(crate) addresses: AddressMap,
     pub(crate) allowlist: Allowlist,
     network: Option<ProxyNetwork>,
-    texts: Vec<InitialFiles>,
+    initial_files: Vec<InitialFiles>,
     servers: Vec<Server>,
     /// The state of each process at the last [`poll`](RealCluster::poll).
     phases: Vec<ProcessPhase>,
     /// Snapshots taken just before each pause, since a paused node cannot be queried.
-    paused: BTreeMap<NodeNo, NodeSnapshot>,
+    paused_snapshots: BTreeMap<NodeNo, NodeSnapshot>,
     // Declared after `servers`, so that the servers are killed before their directory is removed.
     pub(crate) group: ProcessGroup,
 }
@@ -71,15 +71,15 @@ impl<'a> RealCluster<'a> {
         program: &'a ServerProgram,
         client: &'a Path,
         keep: Option<&Path>,
-    ) -> Result<Self, RealError> {
+    ) -> Result<Self, RealServerError> {
         // Behind a proxy, a server announces the proxy's port and listens on another one.
         let has_proxies = needs_proxies(plan);
         let count = plan.nodes.len();
-        let ports = ports::free(if has_proxies { 2 * count } else { count })?;
+        let ports = ports::find_free(if has_proxies { 2 * count } else { count })?;
         let announced_ports = &ports[..count];
         let real_ports = if has_proxies { &ports[count..] } else { announced_ports };
 
-        let addresses = AddressBook::new(&plan.roster, announced_ports);
+        let addresses = AddressMap::new(&plan.roster, announced_ports);
         let allowlist = Allowlist::loopback(ports.iter().copied());
         let group = ProcessGroup::new(keep)?;
         let network = has_proxies.then(|| proxy_network(plan, announced_ports, real_ports));
@@ -90,7 +90,7 @@ impl<'a> RealCluster<'a> {
         for node in plan.roster.all() {
             let mut settings = base_arguments(plan, node, program);
             if protects_bus && !bus_protection::is_set_in(&texts[node.index()].config) {
-                settings.extend(bus_protection::WAIVER.map(str::to_owned));
+                settings.extend(bus_protection::OPT_OUT_ARGUMENTS.map(str::to_owned));
             }
             if has_proxies {
                 settings.extend(announce_arguments(announced_ports[node.index()]));
@@ -112,20 +112,19 @@ impl<'a> RealCluster<'a> {
             addresses,
             allowlist,
             network,
-            texts,
+            initial_files: texts,
             servers,
             phases: vec![down; count],
-            paused: BTreeMap::new(),
+            paused_snapshots: BTreeMap::new(),
             group,
         })
     }
 
     /// Starts the initial nodes and waits for the cluster to converge.
-    pub(crate) fn settle(&mut self) -> Result<(), RealError> {
-        let Some(formation) = self.plan.initial_cluster else { return Ok(()) };
+    pub(crate) fn start_and_settle(&mut self) -> Result<(), RealServerError> {
+        let Some(topology) = self.plan.initial_cluster else { return Ok(()) };
         let begun = Instant::now();
-        let running: Vec<NodeNo> =
-            self.plan.roster.all().take(formation.nodes() as usize).collect();
+        let running: Vec<NodeNo> = self.plan.roster.all().take(topology.nodes() as usize).collect();
 
         for &node in &running {
             self.launch(node)?;
@@ -145,7 +144,7 @@ impl<'a> RealCluster<'a> {
             })?;
         }
 
-        if formation.start == StartState::Converged {
+        if topology.start == StartState::Converged {
             self.wait("the replicas to finish syncing", |cluster| cluster.is_synced(&running))?;
 
             // Masters ping their replicas every ten seconds. Start the script at a random point in
@@ -162,19 +161,21 @@ impl<'a> RealCluster<'a> {
         &mut self,
         description: &str,
         mut holds: impl FnMut(&mut RealCluster<'a>) -> bool,
-    ) -> Result<(), RealError> {
+    ) -> Result<(), RealServerError> {
         let started = Instant::now();
         while !holds(self) {
             for server in &mut self.servers {
                 let was_launched = server.pid().is_some();
                 if was_launched && !server.is_running() {
-                    return Err(RealError::Died { last: server.last_output() });
+                    return Err(RealServerError::ExitedAtStartup {
+                        log_tail: server.last_output(),
+                    });
                 }
             }
 
             if started.elapsed() > SETTLE_TIMEOUT {
-                return Err(RealError::InVain {
-                    what: description.to_owned(),
+                return Err(RealServerError::TimedOut {
+                    condition: description.to_owned(),
                     waited: SETTLE_TIMEOUT,
                 });
             }
@@ -231,8 +232,8 @@ impl<'a> RealCluster<'a> {
     /// Returns the cluster state of a running or paused node.
     pub(crate) fn snapshot(&self, node: NodeNo) -> Option<NodeSnapshot> {
         match self.status(node) {
-            ProcessStatus::Paused => self.paused.get(&node).cloned(),
-            _ => NodeSnapshot::take(&mut self.connect(node)?),
+            ProcessStatus::Paused => self.paused_snapshots.get(&node).cloned(),
+            _ => NodeSnapshot::fetch(&mut self.connect(node)?),
         }
     }
 
@@ -254,7 +255,7 @@ impl<'a> RealCluster<'a> {
     }
 
     /// Starts the real redis-cli on a pseudo-terminal.
-    pub(crate) fn start_client(&self, cli: &RedisCli) -> Result<CheckedCli, RealError> {
+    pub(crate) fn start_client(&self, cli: &RedisCli) -> Result<CheckedCli, RealServerError> {
         let is_piped = !cli.prints_to_terminal();
         CheckedCli::start(&self.allowlist, &self.group, self.client, &cli.words, is_piped)
     }
@@ -262,7 +263,7 @@ impl<'a> RealCluster<'a> {
     /// Reads one of a node's files, translated to the scenario's addresses.
     pub(crate) fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
         let text = String::from_utf8_lossy(&fs::read(self.path(node, file)).ok()?).into_owned();
-        let initial = &self.texts[node.index()];
+        let initial = &self.initial_files[node.index()];
         match file {
             NodeFile::Config => {
                 initial.unchanged_config(&text).or_else(|| Some(self.addresses.text(&text)))
@@ -281,7 +282,7 @@ impl<'a> RealCluster<'a> {
         self.servers[node.index()].file(match file {
             NodeFile::Config => "redis.conf",
             NodeFile::Nodes => "nodes.conf",
-            NodeFile::Log => LOG,
+            NodeFile::Log => LOG_FILE,
         })
     }
 }
@@ -292,7 +293,7 @@ fn base_arguments(plan: &Plan, node: NodeNo, program: &ServerProgram) -> Vec<Str
     let mode = plan.nodes[node.index()].config.mode;
     let enabled = if mode == Mode::Cluster { "yes" } else { "no" };
     let mut settings = vec!["--cluster-enabled", enabled, "--protected-mode", "no"];
-    let is_old = program.brand == Brand::Redis && program.version.starts_with("6.");
+    let is_old = program.product == ServerProduct::Redis && program.version.starts_with("6.");
     if !is_old {
         // Scenarios may use DEBUG, which is disabled by default since Redis 7.
         settings.extend(["--enable-debug-command", "yes"]);
@@ -323,13 +324,13 @@ fn proxy_network(plan: &Plan, announced_ports: &[u16], real_ports: &[u16]) -> Pr
     if is_slow(plan) {
         let config = &plan.header.network;
         let delay = Delay { low: config.latency_low, high: config.latency_high };
-        network.change(|paths| slow_down(paths, plan, delay));
+        network.update_paths(|paths| delay_all_paths(paths, plan, delay));
     }
     network
 }
 
 /// Applies `delay` to every path, in both directions.
-fn slow_down(paths: &mut Paths, plan: &Plan, delay: Delay) {
+fn delay_all_paths(paths: &mut Paths, plan: &Plan, delay: Delay) {
     let sites: Vec<Site> = plan.roster.all().map(Site::Node).chain([Site::Clients]).collect();
     for &from in &sites {
         for &to in &sites {
@@ -344,7 +345,7 @@ fn is_healthy_peer(line: &NodeLine) -> bool {
 }
 
 /// Generates the initial files for servers that announce these loopback ports.
-fn initial_files(plan: &Plan, ports: &[u16], addresses: &AddressBook) -> Vec<InitialFiles> {
+fn initial_files(plan: &Plan, ports: &[u16], addresses: &AddressMap) -> Vec<InitialFiles> {
     let mut setup = setup::of(plan, plan.header.seed);
     for (node, &port) in setup.nodes.iter_mut().zip(ports) {
         node.ip = sim_scenario::roster::DEFAULT_IP;
@@ -353,11 +354,11 @@ fn initial_files(plan: &Plan, ports: &[u16], addresses: &AddressBook) -> Vec<Ini
         let given = node.disk.nodes_conf.as_deref();
         node.disk.nodes_conf = given.map(|text| addresses.nodes_conf(text).into());
     }
-    InitialFiles::of(plan, setup)
+    InitialFiles::generate_all(plan, setup)
 }
 
 /// Returns the current wall-clock time.
-pub(crate) fn wall() -> Wall {
+pub(crate) fn wall_time() -> Wall {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     Wall(now.map_or(0, |now| u64::try_from(now.as_micros()).unwrap_or(u64::MAX)))
 }

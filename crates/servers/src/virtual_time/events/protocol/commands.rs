@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::virtual_time::events::protocol::{LOGGED_RULES, ProtocolMonitor, dated};
+use crate::virtual_time::events::protocol::{LOGGED_RULES, ProtocolMonitor, record_at};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::RecordPayload;
@@ -12,7 +12,7 @@ use sim_store::resp::Args;
 use sim_store::time::Time;
 
 /// A command whose effects no poll is known to include.
-pub(super) struct PendingCommand {
+pub(super) struct PendingAdminCommand {
     args: Arc<Args>,
     sent_at: Time,
     pub(super) command: AdminCommand,
@@ -20,15 +20,15 @@ pub(super) struct PendingCommand {
 }
 
 impl ProtocolMonitor {
-    pub(crate) fn command_sent(&mut self, node: NodeNo, args: &Arc<Args>) {
-        self.checker.mark_unobservable(rules_hidden_by(args));
+    pub(crate) fn on_command_sent(&mut self, node: NodeNo, args: &Arc<Args>) {
+        self.checker.mark_unobservable(invariants_affected_by(args));
         let Some(command) = AdminCommand::parse(args, |id| self.ids.find(id)) else { return };
 
         match command {
             // The handshake can begin before the reply, or without one.
             AdminCommand::Meet => {
                 self.has_seen_meet = true;
-                self.notice(node, Notice::AdminCommandSucceeded(command), &[]);
+                self.record_notice(node, Notice::AdminCommandSucceeded(command), &[]);
             }
             AdminCommand::Forget(peer) => {
                 self.forgotten.insert(peer);
@@ -39,7 +39,7 @@ impl ProtocolMonitor {
             _ => {}
         }
 
-        let pending = PendingCommand {
+        let pending = PendingAdminCommand {
             args: Arc::clone(args),
             sent_at: self.now,
             command,
@@ -49,7 +49,7 @@ impl ProtocolMonitor {
     }
 
     /// Handles the reply to a command, or the end of its connection.
-    pub(crate) fn command_ended(&mut self, node: NodeNo, args: &Args, has_succeeded: bool) {
+    pub(crate) fn on_command_ended(&mut self, node: NodeNo, args: &Args, has_succeeded: bool) {
         let process = &mut self.processes[node.index()];
         let mut unanswered = process.commands.iter_mut().filter(|pending| !pending.is_answered);
         let Some(pending) = unanswered.find(|pending| *pending.args == *args) else { return };
@@ -58,17 +58,17 @@ impl ProtocolMonitor {
 
         if has_succeeded {
             // A blacklist entry can be as old as the command.
-            let obeyed = RecordPayload::Notice {
+            let success_record = RecordPayload::Notice {
                 node,
                 notice: Notice::AdminCommandSucceeded(pending.command),
             };
-            self.checker.record(&dated(pending.sent_at, obeyed), &self.ids, &[]);
+            self.checker.record(&record_at(pending.sent_at, success_record), &self.ids, &[]);
         }
     }
 }
 
 /// Returns the rules whose checks rely on a setting that the command changes.
-fn rules_hidden_by(args: &Args) -> Vec<Invariant> {
+fn invariants_affected_by(args: &Args) -> Vec<Invariant> {
     let [name, subcommand, operands @ ..] = &args[..] else { return Vec::new() };
     if !name.eq_ignore_ascii_case(b"config") || !subcommand.eq_ignore_ascii_case(b"set") {
         return Vec::new();

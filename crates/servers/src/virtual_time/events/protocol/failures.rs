@@ -60,10 +60,14 @@ impl ProtocolMonitor {
         !view.settings().version.has(Rule::QuorumOfSlotOwners) || view.owns_slots(master)
     }
 
-    pub(super) fn logged_quorum(&mut self, node: NodeNo, peer: NodeIx) {
+    pub(super) fn on_logged_quorum(&mut self, node: NodeNo, peer: NodeIx) {
         let reporters = self.reporters(node, peer);
         for &evidence in &reporters {
-            self.notice(node, Notice::ReportAdded { suspect: peer, reporter: evidence }, &[]);
+            self.record_notice(
+                node,
+                Notice::ReportAdded { suspect: peer, reporter: evidence },
+                &[],
+            );
         }
 
         // A master only computes the size of the cluster after its startup delay (§6.6.2).
@@ -78,14 +82,14 @@ impl ProtocolMonitor {
         }
         let evidence =
             FailEvidence::Majority { reporters: self.ids.intern_group(&reporters), needed };
-        self.decide(node, Notice::Fail { peer, evidence }, &uncertain);
+        self.record_decision(node, Notice::Fail { peer, evidence }, &uncertain);
     }
 
     /// Returns the masters whose reports about `suspect` may be valid, including `node` itself.
     fn reporters(&self, node: NodeNo, suspect: NodeIx) -> Vec<NodeIx> {
         let view = self.view(node);
         let validity = view.timing().report_validity().span() + REPORT_ROUNDING;
-        let has_steady_clock = !self.unsteady_clocks.contains(&node);
+        let has_steady_clock = !self.nodes_with_clock_faults.contains(&node);
 
         let mut reporters = Vec::new();
         for (&(about, by), report) in &self.processes[node.index()].failures.reports {
@@ -106,7 +110,7 @@ impl ProtocolMonitor {
         reporters
     }
 
-    pub(super) fn logged_state(&mut self, node: NodeNo, is_ok: bool) {
+    pub(super) fn on_logged_state(&mut self, node: NodeNo, is_ok: bool) {
         self.processes[node.index()].failures.state_logged_at = Some(self.now);
 
         // A replica need not wait before it serves, but it may be a master by the next poll.
@@ -142,7 +146,7 @@ impl ProtocolMonitor {
         if !matches!(reason, Coverage::Served { .. }) {
             self.decisions.push(notice);
         }
-        self.notice(node, notice, &[]);
-        self.notice(node, Notice::EndOfBatch, &uncertain);
+        self.record_notice(node, notice, &[]);
+        self.record_notice(node, Notice::EndOfBatch, &uncertain);
     }
 }

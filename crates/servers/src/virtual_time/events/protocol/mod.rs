@@ -16,8 +16,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use commands::PendingCommand;
-use elections::Candidacy;
+use commands::PendingAdminCommand;
+use elections::ObservedElection;
 use sim_engine::invariants::{Invariant, Report, SampledChecker};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
@@ -45,7 +45,7 @@ pub(crate) struct ProtocolMonitor {
     configs: Vec<Config>,
     processes: Vec<MonitoredProcess>,
     /// The nodes whose clock has been changed.
-    unsteady_clocks: BTreeSet<NodeNo>,
+    nodes_with_clock_faults: BTreeSet<NodeNo>,
     /// The IDs that any CLUSTER FORGET has named.
     forgotten: BTreeSet<NodeIx>,
     has_seen_packets: bool,
@@ -56,7 +56,7 @@ pub(crate) struct ProtocolMonitor {
 
 /// The amount of evidence on a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum Tracking {
+enum TrackingState {
     /// There is no process in cluster mode.
     #[default]
     Off,
@@ -66,7 +66,7 @@ enum Tracking {
 
 #[derive(Default)]
 struct MonitoredProcess {
-    tracking: Tracking,
+    tracking: TrackingState,
     /// True if the process started during the warm-up, which is not observed.
     has_warmed_up: bool,
     /// The number of signs that the node's state has changed, and that number at the last poll.
@@ -80,11 +80,11 @@ struct MonitoredProcess {
     /// The subjects of the packets that may have changed roles, slots or epochs since that table.
     claims: Vec<NodeIx>,
     /// The unlisted nodes that gossip has ever mentioned, and those since the last poll.
-    rumoured: BTreeSet<NodeIx>,
-    newly_rumoured: BTreeSet<NodeIx>,
-    commands: Vec<PendingCommand>,
+    gossiped_unknown: BTreeSet<NodeIx>,
+    newly_gossiped_unknown: BTreeSet<NodeIx>,
+    commands: Vec<PendingAdminCommand>,
 
-    candidacy: Candidacy,
+    election: ObservedElection,
     failures: failures::FailureEvidence,
 }
 
@@ -100,7 +100,7 @@ impl ProtocolMonitor {
             now: Time::ZERO,
             processes: configs.iter().map(|_| MonitoredProcess::default()).collect(),
             configs,
-            unsteady_clocks: BTreeSet::new(),
+            nodes_with_clock_faults: BTreeSet::new(),
             forgotten: BTreeSet::new(),
             has_seen_packets: false,
             has_seen_meet: false,
@@ -116,7 +116,7 @@ impl ProtocolMonitor {
     }
 
     /// Returns the results for the protocol rules, followed by those of the `properties`.
-    pub(crate) fn report_with(&self, properties: Report) -> Report {
+    pub(crate) fn combined_report(&self, properties: Report) -> Report {
         self.checker.report_with(properties)
     }
 
@@ -132,15 +132,21 @@ impl ProtocolMonitor {
     /// Returns true if there has been such a sign since the last poll.
     pub(crate) fn needs_poll(&self, node: NodeNo) -> bool {
         let process = &self.processes[node.index()];
-        process.tracking != Tracking::Off && process.revision != process.polled_revision
+        process.tracking != TrackingState::Off && process.revision != process.polled_revision
     }
 
     /// Handles the start of a process, which is about to load `nodes_conf`.
-    pub(crate) fn started(&mut self, node: NodeNo, version: Version, nodes_conf: Option<&[u8]>) {
+    pub(crate) fn on_process_started(
+        &mut self,
+        node: NodeNo,
+        version: Version,
+        nodes_conf: Option<&[u8]>,
+    ) {
         let config = &mut self.configs[node.index()];
         config.upgrade(version);
         let mode = config.mode;
-        let tracking = if mode == Mode::Cluster { Tracking::AwaitingTable } else { Tracking::Off };
+        let tracking =
+            if mode == Mode::Cluster { TrackingState::AwaitingTable } else { TrackingState::Off };
         self.processes[node.index()] = MonitoredProcess { tracking, ..MonitoredProcess::default() };
 
         self.record(RecordPayload::Started { node, mode, pid: 0, incarnation: 0 }, &[]);
@@ -150,36 +156,36 @@ impl ProtocolMonitor {
     }
 
     /// Handles a process that has already been running for some time.
-    pub(crate) fn warmed_up(&mut self, node: NodeNo, version: Version) {
-        self.started(node, version, None);
+    pub(crate) fn on_warmed_up(&mut self, node: NodeNo, version: Version) {
+        self.on_process_started(node, version, None);
         self.processes[node.index()].has_warmed_up = true;
     }
 
-    pub(crate) fn ended(&mut self, node: NodeNo) {
-        self.processes[node.index()].tracking = Tracking::Off;
+    pub(crate) fn on_process_ended(&mut self, node: NodeNo) {
+        self.processes[node.index()].tracking = TrackingState::Off;
         self.record(RecordPayload::Exited { node, pid: 0, exit: None }, &[]);
     }
 
-    pub(crate) fn fault(&mut self, fault: &Fault) {
+    pub(crate) fn on_fault(&mut self, fault: &Fault) {
         self.record(RecordPayload::Fault(fault), &[]);
         match *fault {
-            Fault::Kill(node) | Fault::PowerOff(node) => self.ended(node),
+            Fault::Kill(node) | Fault::PowerOff(node) => self.on_process_ended(node),
             Fault::Crash(node) => self.record(RecordPayload::Crashed { node }, &[]),
             Fault::Clock(node, _) | Fault::ClockJump(node, _) | Fault::Drift(node, _) => {
-                self.unsteady_clocks.insert(node);
+                self.nodes_with_clock_faults.insert(node);
             }
             _ => {}
         }
     }
 
-    pub(crate) fn logged(&mut self, node: NodeNo, line: &str) {
-        if self.processes[node.index()].tracking != Tracking::On {
+    pub(crate) fn on_log(&mut self, node: NodeNo, line: &str) {
+        if self.processes[node.index()].tracking != TrackingState::On {
             return;
         }
         self.processes[node.index()].revision += 1;
 
         if let Some((_, state)) = line.split_once("Cluster state changed: ") {
-            self.logged_state(node, state.starts_with("ok"));
+            self.on_logged_state(node, state.starts_with("ok"));
             return;
         }
 
@@ -187,30 +193,30 @@ impl ProtocolMonitor {
         match event {
             LogEvent::QuorumReached(peer) => {
                 let about = self.ids.intern(peer);
-                self.logged_quorum(node, about);
+                self.on_logged_quorum(node, about);
             }
             LogEvent::FailReceived { from, peer: about } => {
                 let evidence = FailEvidence::Message(self.ids.intern(from));
                 let about = self.ids.intern(about);
-                self.decide(node, Notice::Fail { peer: about, evidence }, &[]);
+                self.record_decision(node, Notice::Fail { peer: about, evidence }, &[]);
             }
             LogEvent::FailCleared(peer) => {
                 let about = self.ids.intern(peer);
-                self.decide(node, Notice::FailCleared(about), &[]);
+                self.record_decision(node, Notice::FailCleared(about), &[]);
             }
             LogEvent::FullResync => {
-                self.decide(node, Notice::Loaded, &[]);
+                self.record_decision(node, Notice::Loaded, &[]);
                 self.note_resync(node);
             }
             LogEvent::PartialResync => self.note_resync(node),
-            _ => self.logged_election_event(node, event),
+            _ => self.on_logged_election_event(node, event),
         }
     }
 
     /// Credits a replica with its master's data, even if the link is down again by the next poll.
     fn note_resync(&mut self, node: NodeNo) {
-        self.notice(node, Notice::MasterLink { up: true }, &[]);
-        self.notice(node, Notice::EndOfBatch, &[]);
+        self.record_notice(node, Notice::MasterLink { up: true }, &[]);
+        self.record_notice(node, Notice::EndOfBatch, &[]);
     }
 
     /// Gives up on a server whose packets or files have an unknown format.
@@ -223,22 +229,22 @@ impl ProtocolMonitor {
     }
 
     /// Like [`Self::notice`], but also counts towards the coverage of the protocol.
-    fn decide(&mut self, node: NodeNo, notice: Notice, uncertain: &[Invariant]) {
+    fn record_decision(&mut self, node: NodeNo, notice: Notice, uncertain: &[Invariant]) {
         self.decisions.push(notice);
-        self.notice(node, notice, uncertain);
+        self.record_notice(node, notice, uncertain);
     }
 
-    fn notice(&mut self, node: NodeNo, notice: Notice, uncertain: &[Invariant]) {
+    fn record_notice(&mut self, node: NodeNo, notice: Notice, uncertain: &[Invariant]) {
         self.record(RecordPayload::Notice { node, notice }, uncertain);
     }
 
     fn record(&mut self, what: RecordPayload<'_>, uncertain: &[Invariant]) {
-        self.checker.record(&dated(self.now, what), &self.ids, uncertain);
+        self.checker.record(&record_at(self.now, what), &self.ids, uncertain);
     }
 }
 
 /// Returns a record for the checks, which use neither wall clocks nor causes.
-fn dated(at: Time, payload: RecordPayload<'_>) -> WorldRecord<'_> {
+fn record_at(at: Time, payload: RecordPayload<'_>) -> WorldRecord<'_> {
     WorldRecord {
         at,
         wall: Wall(at.0),

@@ -1,6 +1,6 @@
 //! Compares the bus packets of a node with its last known table.
 
-use crate::virtual_time::events::protocol::{ProtocolMonitor, Tracking};
+use crate::virtual_time::events::protocol::{ProtocolMonitor, TrackingState};
 use sim_engine::codec::bus::decode_known_parts;
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::NodeRole;
@@ -10,20 +10,20 @@ use sim_runner::runner::interpreter::info_field;
 use sim_store::id::NodeIx;
 
 impl ProtocolMonitor {
-    pub(crate) fn packet_sent(&mut self, node: NodeNo, bytes: &[u8]) {
+    pub(crate) fn on_packet_sent(&mut self, node: NodeNo, bytes: &[u8]) {
         let Some(packet) = self.decode(node, bytes) else { return };
         if packet.kind == MessageType::AuthRequest {
-            self.votes_requested(node, &packet);
+            self.on_votes_requested(node, &packet);
         }
-        if self.reveals_change(node, &packet) {
+        if self.implies_state_change(node, &packet) {
             self.processes[node.index()].revision += 1;
         }
     }
 
-    pub(crate) fn packet_read(&mut self, node: NodeNo, bytes: &[u8]) {
+    pub(crate) fn on_packet_read(&mut self, node: NodeNo, bytes: &[u8]) {
         let Some(packet) = self.decode(node, bytes) else { return };
         let extensions = bytes.get(packet.wire_bytes() as usize..).unwrap_or_default();
-        let claim = self.forgotten_in(node, extensions).or(self.new_claim(node, &packet));
+        let claim = self.peer_to_forget(node, extensions).or(self.affected_node(node, &packet));
         let clears_pfail =
             packet.kind == MessageType::Pong && self.view(node).suspects(packet.sender);
 
@@ -33,15 +33,15 @@ impl ProtocolMonitor {
             process.revision += 1;
         }
 
-        self.note_rumours(node, &packet);
+        self.note_unknown_in_gossip(node, &packet);
         self.note_failure_reports(node, &packet);
         if packet.kind == MessageType::AuthAck {
-            self.vote_read(node, &packet);
+            self.on_vote_received(node, &packet);
         }
     }
 
     fn decode(&mut self, node: NodeNo, bytes: &[u8]) -> Option<Packet> {
-        if self.processes[node.index()].tracking == Tracking::Off {
+        if self.processes[node.index()].tracking == TrackingState::Off {
             return None;
         }
         let Ok(packet) = decode_known_parts(bytes, &mut self.ids) else {
@@ -68,9 +68,9 @@ impl ProtocolMonitor {
     }
 
     /// Returns true if a node's own packet shows that its last table is out of date.
-    fn reveals_change(&self, node: NodeNo, packet: &Packet) -> bool {
+    fn implies_state_change(&self, node: NodeNo, packet: &Packet) -> bool {
         let view = self.view(node);
-        if packet.state_ok != view.state_ok() || !self.is_listed_as_in(node, packet) {
+        if packet.state_ok != view.state_ok() || !self.table_matches_header(node, packet) {
             return true;
         }
         packet.gossip.iter().any(|entry| {
@@ -81,7 +81,7 @@ impl ProtocolMonitor {
     }
 
     /// Returns the node whose entry a packet may change in the receiver's table.
-    fn new_claim(&self, receiver: NodeNo, packet: &Packet) -> Option<NodeIx> {
+    fn affected_node(&self, receiver: NodeNo, packet: &Packet) -> Option<NodeIx> {
         if let Body::Update { node, .. } = packet.body {
             return Some(node);
         }
@@ -91,17 +91,17 @@ impl ProtocolMonitor {
             // The last table no longer shows whether the packet is a repetition.
             true
         } else if self.view(receiver).knows(packet.sender) {
-            !self.is_listed_as_in(receiver, packet)
+            !self.table_matches_header(receiver, packet)
         } else {
             // An unknown sender is ignored outside of a handshake (§5.5).
             matches!(packet.kind, MessageType::Meet | MessageType::Pong)
-                || process.newly_rumoured.contains(&packet.sender)
+                || process.newly_gossiped_unknown.contains(&packet.sender)
         };
         may_change_table.then_some(packet.sender)
     }
 
     /// Returns a peer that an extension tells the receiver to forget. That causes no sync.
-    fn forgotten_in(&self, receiver: NodeNo, extensions: &[u8]) -> Option<NodeIx> {
+    fn peer_to_forget(&self, receiver: NodeNo, extensions: &[u8]) -> Option<NodeIx> {
         let mut listed =
             self.forgotten.iter().copied().filter(|&peer| self.view(receiver).knows(peer));
         listed.find(|&peer| {
@@ -110,7 +110,7 @@ impl ProtocolMonitor {
     }
 
     /// Returns true if the table of `node` agrees with the header of a packet about its sender.
-    fn is_listed_as_in(&self, node: NodeNo, packet: &Packet) -> bool {
+    fn table_matches_header(&self, node: NodeNo, packet: &Packet) -> bool {
         let view = self.view(node);
         let role = view.role_of(packet.sender);
         if packet.replica_of.is_some() {
@@ -122,7 +122,7 @@ impl ProtocolMonitor {
     }
 
     /// Notes the unlisted nodes in a gossip section, which the receiver may add.
-    fn note_rumours(&mut self, node: NodeNo, packet: &Packet) {
+    fn note_unknown_in_gossip(&mut self, node: NodeNo, packet: &Packet) {
         let process = &mut self.processes[node.index()];
         let is_trusted =
             process.listed_slots.contains_key(&packet.sender) || !process.claims.is_empty();
@@ -134,9 +134,9 @@ impl ProtocolMonitor {
             if process.listed_slots.contains_key(&entry.node) {
                 continue;
             }
-            process.newly_rumoured.insert(entry.node);
+            process.newly_gossiped_unknown.insert(entry.node);
             // Gossip about a blacklisted node continues for a minute, and does not merit polls.
-            let is_first_mention = process.rumoured.insert(entry.node);
+            let is_first_mention = process.gossiped_unknown.insert(entry.node);
             if is_first_mention {
                 process.revision += 1;
             }

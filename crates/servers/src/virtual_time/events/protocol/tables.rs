@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::virtual_time::NodeSnapshot;
-use crate::virtual_time::events::protocol::{LOGGED_RULES, ProtocolMonitor, Tracking};
+use crate::virtual_time::events::protocol::{LOGGED_RULES, ProtocolMonitor, TrackingState};
 use crate::virtual_time::events::snapshot::ListedTable;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
@@ -32,7 +32,7 @@ impl SavedConfig {
         let (nodes, variables) = text.split_once("\nvars ")?;
         let lines: Vec<NodeLine> = nodes.lines().map(NodeLine::parse).collect::<Option<_>>()?;
         Some(SavedConfig {
-            table: ListedTable::of(&lines, ids)?,
+            table: ListedTable::from_lines(&lines, ids)?,
             current_epoch: epoch_variable(variables, "currentEpoch")?,
             last_vote: epoch_variable(variables, "lastVoteEpoch")?,
         })
@@ -86,15 +86,15 @@ impl ListedTable {
 impl ProtocolMonitor {
     /// Takes the initial state of a process from its file. Otherwise its first table provides it.
     pub(super) fn load_table(&mut self, node: NodeNo, bytes: &[u8]) {
-        if self.processes[node.index()].tracking == Tracking::AwaitingTable
+        if self.processes[node.index()].tracking == TrackingState::AwaitingTable
             && let Some(saved) = SavedConfig::parse(bytes, &mut self.ids)
         {
             self.update_table(node, &saved.table, Some(saved.current_epoch));
         }
     }
 
-    pub(crate) fn synced(&mut self, node: NodeNo, bytes: &[u8]) {
-        if self.processes[node.index()].tracking == Tracking::Off {
+    pub(crate) fn on_config_synced(&mut self, node: NodeNo, bytes: &[u8]) {
+        if self.processes[node.index()].tracking == TrackingState::Off {
             return;
         }
         self.processes[node.index()].revision += 1;
@@ -108,12 +108,13 @@ impl ProtocolMonitor {
     }
 
     /// Handles a poll during which the node's [revision](Self::revision) has not changed.
-    pub(crate) fn polled(&mut self, node: NodeNo, snapshot: &NodeSnapshot, has_master_link: bool) {
-        if self.processes[node.index()].tracking == Tracking::Off {
+    pub(crate) fn on_poll(&mut self, node: NodeNo, snapshot: &NodeSnapshot, has_master_link: bool) {
+        if self.processes[node.index()].tracking == TrackingState::Off {
             return;
         }
         let is_understood = snapshot.lines.len() == snapshot.nodes.lines().count();
-        let table = ListedTable::of(&snapshot.lines, &mut self.ids).filter(|_| is_understood);
+        let table =
+            ListedTable::from_lines(&snapshot.lines, &mut self.ids).filter(|_| is_understood);
         let Some(table) = table else {
             self.stop_checking();
             return;
@@ -122,26 +123,26 @@ impl ProtocolMonitor {
         self.check_bus_is_visible(node, &snapshot.info);
         self.update_table(node, &table, snapshot.current_epoch().map(Epoch));
         if has_master_link != self.view(node).master_link() {
-            self.notice(node, Notice::MasterLink { up: has_master_link }, &[]);
-            self.notice(node, Notice::EndOfBatch, &[]);
+            self.record_notice(node, Notice::MasterLink { up: has_master_link }, &[]);
+            self.record_notice(node, Notice::EndOfBatch, &[]);
         }
         let is_ok = snapshot.state_ok();
         let coverage = table.coverage(is_ok, self.view(node).settings().require_full_coverage);
         self.update_state(node, is_ok, coverage);
 
         let process = &mut self.processes[node.index()];
-        process.newly_rumoured.clear();
+        process.newly_gossiped_unknown.clear();
         process.commands.retain(|pending| !pending.is_answered);
     }
 
     /// Notes that a node has replied to a poll that began at `revision`, if only with an error.
-    pub(crate) fn acknowledge(&mut self, node: NodeNo, revision: u64) {
+    pub(crate) fn acknowledge_poll(&mut self, node: NodeNo, revision: u64) {
         self.processes[node.index()].polled_revision = revision;
     }
 
     /// Sends the checks one batch with the differences from a node's previous table.
     fn update_table(&mut self, node: NodeNo, table: &ListedTable, current_epoch: Option<Epoch>) {
-        let is_first = self.processes[node.index()].tracking == Tracking::AwaitingTable;
+        let is_first = self.processes[node.index()].tracking == TrackingState::AwaitingTable;
         if is_first {
             self.begin_first_batch(node, table);
         } else {
@@ -157,8 +158,8 @@ impl ProtocolMonitor {
             if !is_first {
                 self.count_decision(node, change, &changes);
             }
-            let uncertain = self.uncertain_rule(node, change, &changes);
-            self.notice(node, change, uncertain.as_slice());
+            let uncertain = self.uncertain_invariant(node, change, &changes);
+            self.record_notice(node, change, uncertain.as_slice());
         }
 
         let mut uncertain = Vec::new();
@@ -169,12 +170,12 @@ impl ProtocolMonitor {
             // Such a version allows this if the slots came before the demotion.
             uncertain.push(Invariant::OnlyMastersOwnSlots);
         }
-        self.notice(node, Notice::EndOfBatch, &uncertain);
+        self.record_notice(node, Notice::EndOfBatch, &uncertain);
 
         let process = &mut self.processes[node.index()];
-        process.tracking = Tracking::On;
+        process.tracking = TrackingState::On;
         process.claims.clear();
-        process.candidacy.logged_change = None;
+        process.election.logged_role_change = None;
         if !changes.is_empty() {
             process.listed_slots = table.slots_by_node();
         }
@@ -186,29 +187,29 @@ impl ProtocolMonitor {
             self.checker
                 .mark_unobservable([Invariant::FailRequiresQuorum, Invariant::PersistBeforeSend]);
         }
-        self.notice(node, Notice::OwnId(table.myself), &[]);
-        self.notice(node, Notice::Settings((&self.configs[node.index()]).into()), &[]);
+        self.record_notice(node, Notice::OwnId(table.myself), &[]);
+        self.record_notice(node, Notice::Settings((&self.configs[node.index()]).into()), &[]);
     }
 
     /// Reports the command or the promotion that explains a table.
     fn begin_batch(&mut self, node: NodeNo, table: &ListedTable) {
         if self.view(node).id() != Some(table.myself) {
-            self.notice(node, Notice::AdminCommandReceived(AdminCommand::Reset), &[]);
-            self.notice(node, Notice::AdminCommandSucceeded(AdminCommand::Reset), &[]);
-            self.notice(node, Notice::OwnId(table.myself), &[]);
-            self.processes[node.index()].candidacy = super::Candidacy::default();
+            self.record_notice(node, Notice::AdminCommandReceived(AdminCommand::Reset), &[]);
+            self.record_notice(node, Notice::AdminCommandSucceeded(AdminCommand::Reset), &[]);
+            self.record_notice(node, Notice::OwnId(table.myself), &[]);
+            self.processes[node.index()].election = super::ObservedElection::default();
         } else if let Some(pending) = self.processes[node.index()].commands.last() {
-            self.notice(node, Notice::AdminCommandReceived(pending.command), &[]);
+            self.record_notice(node, Notice::AdminCommandReceived(pending.command), &[]);
         }
 
         let old_role = self.view(node).role();
         if old_role != table.role_of(table.myself) {
-            self.notice(node, Notice::MasterLink { up: false }, &[]);
+            self.record_notice(node, Notice::MasterLink { up: false }, &[]);
         }
         if let NodeRole::Replica(Some(old_master)) = old_role
             && let Some(epoch) = table.master_epoch(table.myself)
         {
-            self.became_master(node, old_master, epoch);
+            self.on_promotion(node, old_master, epoch);
         }
     }
 
@@ -253,20 +254,29 @@ impl ProtocolMonitor {
     }
 
     /// Returns the rule that `change` could seem to violate if its batch has skipped a state.
-    fn uncertain_rule(&self, node: NodeNo, change: Notice, batch: &[Notice]) -> Option<Invariant> {
+    fn uncertain_invariant(
+        &self,
+        node: NodeNo,
+        change: Notice,
+        batch: &[Notice],
+    ) -> Option<Invariant> {
         let view = self.view(node);
         let process = &self.processes[node.index()];
         let (rule, is_certain) = match change {
             Notice::Slots { from: Some(from), to: Some(to), .. } => {
                 // The source of an atomic migration may give up its slots whatever the epochs.
                 let may_be_granted = self.has_seen_atomic_migration && view.id() == Some(from);
-                let is_explained = self.is_only_claim(node, from) || self.is_only_claim(node, to);
+                let is_explained =
+                    self.is_only_pending_claim(node, from) || self.is_only_pending_claim(node, to);
                 let has_epoch = view.role_of(to) == NodeRole::Master;
                 (Invariant::HigherEpochWinsSlot, is_explained && has_epoch && !may_be_granted)
             }
             Notice::Slots { from: Some(from), to: None, .. } => {
                 let is_forgotten = batch.contains(&Notice::Forgotten(from));
-                (Invariant::OwnedSlotsStayAssigned, self.is_only_claim(node, from) && !is_forgotten)
+                (
+                    Invariant::OwnedSlotsStayAssigned,
+                    self.is_only_pending_claim(node, from) && !is_forgotten,
+                )
             }
             Notice::NodeAdded(_) => {
                 // After a handshake, gossip may add any member of the other cluster.
@@ -288,7 +298,7 @@ impl ProtocolMonitor {
     }
 
     /// Returns true if one packet about `subject` is all that the known tables do not reflect.
-    fn is_only_claim(&self, node: NodeNo, subject: NodeIx) -> bool {
+    fn is_only_pending_claim(&self, node: NodeNo, subject: NodeIx) -> bool {
         self.processes[node.index()].claims == [subject] && self.are_peers_current(node)
     }
 
@@ -296,7 +306,8 @@ impl ProtocolMonitor {
     fn are_peers_current(&self, node: NodeNo) -> bool {
         let mut peers = self.processes.iter().enumerate().filter(|&(peer, _)| peer != node.index());
         peers.all(|(_, peer)| {
-            peer.claims.is_empty() && (peer.commands.is_empty() || peer.tracking == Tracking::Off)
+            peer.claims.is_empty()
+                && (peer.commands.is_empty() || peer.tracking == TrackingState::Off)
         })
     }
 

@@ -47,7 +47,7 @@ impl Lab {
         let monitor = ProtocolMonitor::new(Paths::new(5), vec![config; 5]);
         let mut lab = Lab { monitor, tables: [table; 5] };
         for node in 0..5 {
-            lab.monitor.warmed_up(number(node), Version::default());
+            lab.monitor.on_warmed_up(number(node), Version::default());
             lab.poll(node);
         }
         lab.ping(1, 0);
@@ -80,7 +80,7 @@ impl Lab {
     fn poll(&mut self, node: usize) {
         let info = Reply::Bulk(b"cluster_state:ok\r\n".to_vec());
         let nodes = Reply::Bulk(self.listing(node).into());
-        self.monitor.polled(
+        self.monitor.on_poll(
             number(node),
             &NodeSnapshot::from_replies(&info, &nodes).unwrap(),
             true,
@@ -88,7 +88,7 @@ impl Lab {
     }
 
     fn sync(&mut self, node: usize, last_vote: u64) {
-        self.monitor.synced(number(node), &self.file(node, last_vote));
+        self.monitor.on_config_synced(number(node), &self.file(node, last_vote));
     }
 
     fn name(&mut self, node: usize) -> NodeIx {
@@ -110,7 +110,7 @@ impl Lab {
     }
 
     fn deliver(&mut self, packet: &Packet, to: usize) {
-        self.monitor.packet_read(number(to), &encode(packet, &self.monitor.ids));
+        self.monitor.on_packet_read(number(to), &encode(packet, &self.monitor.ids));
     }
 
     fn ping(&mut self, from: usize, to: usize) {
@@ -135,7 +135,7 @@ impl Lab {
     /// Promotes replica 3 or 4 in epoch 7, without any log line.
     fn elect(&mut self, winner: usize, voters: &[usize], saved_vote: u64) {
         let request = self.packet(MessageType::AuthRequest, winner);
-        self.monitor.packet_sent(number(winner), &encode(&request, &self.monitor.ids));
+        self.monitor.on_packet_sent(number(winner), &encode(&request, &self.monitor.ids));
         for &voter in voters {
             self.sync(voter, saved_vote);
             let vote = self.packet(MessageType::AuthAck, voter);
@@ -152,7 +152,7 @@ impl Lab {
     }
 
     fn report(&self) -> Report {
-        self.monitor.report_with(Report::default())
+        self.monitor.combined_report(Report::default())
     }
 
     fn violations(&self) -> Vec<&'static str> {
@@ -200,7 +200,7 @@ fn fail_needs_current_reports_from_masters() {
         }
         lab.wait(age);
         let message = format!("Marking node {} as failing (quorum reached).", id(2));
-        lab.monitor.logged(NodeNo(0), &format!("1:M 27 May 2021 00:00:00.000 * {message}"));
+        lab.monitor.on_log(NodeNo(0), &format!("1:M 27 May 2021 00:00:00.000 * {message}"));
         assert_eq!(lab.violations(), expected, "{reporter} {flags:?} {age}");
         assert_eq!(lab.report().count(Invariant::FailRequiresQuorum), 1);
     }
@@ -239,10 +239,10 @@ fn only_the_epoch_of_a_master_must_not_fall() {
 fn a_restarted_master_must_wait() {
     for (delay, expected) in [(2_000, &[][..]), (100, &["served-early-after-start"])] {
         let mut lab = Lab::new();
-        lab.monitor.fault(&Fault::Kill(NodeNo(0)));
-        lab.monitor.started(NodeNo(0), Version::default(), Some(&lab.file(0, 0)));
+        lab.monitor.on_fault(&Fault::Kill(NodeNo(0)));
+        lab.monitor.on_process_started(NodeNo(0), Version::default(), Some(&lab.file(0, 0)));
         lab.wait(delay);
-        lab.monitor.logged(NodeNo(0), "Cluster state changed: ok");
+        lab.monitor.on_log(NodeNo(0), "Cluster state changed: ok");
         lab.poll(0);
         assert_eq!(lab.violations(), expected);
         assert_eq!(lab.report().count(Invariant::RejoinDelay), 1);
@@ -254,8 +254,8 @@ fn a_forgotten_node_must_stay_away_for_a_minute() {
     for (delay, expected) in [(60_000, &[][..]), (30_000, &["readded-by-gossip"])] {
         let mut lab = Lab::new();
         let command = Arc::new(args(["CLUSTER", "FORGET", &id(4)]));
-        lab.monitor.command_sent(NodeNo(0), &command);
-        lab.monitor.command_ended(NodeNo(0), &command, true);
+        lab.monitor.on_command_sent(NodeNo(0), &command);
+        lab.monitor.on_command_ended(NodeNo(0), &command, true);
         for entry in [Entry::Unlisted, Entry::ReplicaOf(1)] {
             lab.tables[0][4] = entry;
             lab.poll(0);
@@ -267,7 +267,7 @@ fn a_forgotten_node_must_stay_away_for_a_minute() {
 
 #[test]
 fn unknown_formats_leave_the_rules_unchecked() {
-    let inputs = [ProtocolMonitor::packet_read, ProtocolMonitor::synced];
+    let inputs = [ProtocolMonitor::on_packet_read, ProtocolMonitor::on_config_synced];
     for input in inputs {
         let mut lab = Lab::new();
         input(&mut lab.monitor, NodeNo(0), b"RCmb\0\0\0\x0a\0\x02");
@@ -284,10 +284,13 @@ fn a_reworded_log_leaves_its_rules_unchecked() {
         let mut lab = Lab::new();
         lab.gossip(1, Flags::PFAIL);
         let message = format!("{verb} {} as failing (quorum reached).", id(2));
-        lab.monitor.logged(NodeNo(0), &format!("1:M 27 May 2021 00:00:00.000 * {message}"));
+        lab.monitor.on_log(NodeNo(0), &format!("1:M 27 May 2021 00:00:00.000 * {message}"));
 
         let file = String::from_utf8(lab.file(0, 0)).unwrap();
-        lab.monitor.synced(NodeNo(0), file.replace("17002 master", "17002 master,fail").as_bytes());
+        lab.monitor.on_config_synced(
+            NodeNo(0),
+            file.replace("17002 master", "17002 master,fail").as_bytes(),
+        );
         assert_eq!(lab.report().is_unobservable(Invariant::FailRequiresQuorum), is_unobservable);
     }
 }
@@ -318,7 +321,7 @@ fn only_news_trigger_a_poll() {
 fn a_replica_with_slots_is_excused_only_where_the_version_allows_it() {
     for (version, is_violation) in [("redis-8.10", true), ("valkey-8.1", false)] {
         let mut lab = Lab::new();
-        lab.monitor.warmed_up(number(0), Version::named(version).unwrap());
+        lab.monitor.on_warmed_up(number(0), Version::named(version).unwrap());
         lab.poll(0);
 
         // Node 0 reads a promotion and a demotion before its table is seen again.
@@ -328,7 +331,7 @@ fn a_replica_with_slots_is_excused_only_where_the_version_allows_it() {
         lab.ping(1, 0);
         let file = String::from_utf8(lab.file(0, 0)).unwrap();
         let demoted = file.replace("17001 master -", &format!("17001 slave {}", id(4)));
-        lab.monitor.synced(number(0), demoted.as_bytes());
+        lab.monitor.on_config_synced(number(0), demoted.as_bytes());
 
         let report = lab.report();
         let mut violations = report.violations();

@@ -4,7 +4,7 @@ use sim_runner::server_log::line::parse as parse_line;
 
 const UNDEFINED_BEHAVIOUR: &str = "UndefinedBehaviorSanitizer";
 /// Parts of the frames that belong to a sanitizer's runtime or to the preloaded library.
-const FOREIGN_FRAMES: [&str; 6] =
+const IGNORED_FRAMES: [&str; 6] =
     ["libsanitizer/", "compiler-rt/", "san.so", " in __", "preload.so", "preload/"];
 
 /// Returns the name of the sanitizer if a line starts one of its reports.
@@ -73,7 +73,7 @@ impl SanitizerReport {
         let mut frames = Vec::new();
         for line in &self.lines {
             let is_frame = line.trim_start().starts_with('#');
-            if is_frame && !FOREIGN_FRAMES.iter().any(|part| line.contains(part)) {
+            if is_frame && !IGNORED_FRAMES.iter().any(|part| line.contains(part)) {
                 frames.push(line);
             }
         }
