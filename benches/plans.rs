@@ -87,8 +87,8 @@ fn five_faults(bencher: divan::Bencher, to_the_end: bool) {
 #[divan::bench(sample_count = 20, sample_size = 20)]
 fn searched(bencher: divan::Bencher) {
     let mut profile = Profile::default();
-    (profile.masters, profile.replicas, profile.steps) = ((3, 3), (1, 1), (5, 5));
-    let campaign = Campaign { profile, ground: None };
+    (profile.masters, profile.replicas, profile.faults_per_case) = ((3, 3), (1, 1), (5, 5));
+    let campaign = Campaign { profile, base: None };
     let mut seed = 0;
     bencher.counter(ItemsCount::new(1_u64)).bench_local(|| {
         seed += 1;
@@ -98,9 +98,10 @@ fn searched(bencher: divan::Bencher) {
 
 #[divan::bench(args = [1, 2], sample_count = 20, sample_size = 20)]
 fn exhaustive(bencher: divan::Bencher, partitions: u8) {
-    let campaign = Campaign { profile: Profile::default(), ground: None };
-    let campaign =
-        campaign.exhaustive(SearchBounds::up_to(partitions)).expect("the bounds are valid");
+    let campaign = Campaign { profile: Profile::default(), base: None };
+    let campaign = campaign
+        .with_exhaustive_search(SearchBounds::up_to(partitions))
+        .expect("the bounds are valid");
     let mut number = 0;
     bencher.counter(ItemsCount::new(1_u64)).bench_local(|| {
         // A large prime stride spreads the sample over all schedules.

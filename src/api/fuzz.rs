@@ -8,9 +8,11 @@ use std::time::Duration;
 use crate::api::error::{Error, ErrorKind, Result};
 use sim_fuzz::campaign::search;
 use sim_fuzz::campaign::{Campaign, Finding};
-use sim_fuzz::causes::known::Weakness;
+use sim_fuzz::causes::known::KnownIssue;
 use sim_fuzz::driver::directory::CampaignDir;
-use sim_fuzz::driver::{CampaignError, CampaignRun, CampaignState, Limits, SeedShard, Unobserved};
+use sim_fuzz::driver::{
+    CampaignError, CampaignRun, CampaignState, Limits, NullObserver, SeedShard,
+};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::{BaseScenario, InvalidBaseScenario};
 use sim_scenario::located::Located;
@@ -76,7 +78,7 @@ impl Fuzzer {
             let message = "the seeds overflow: start with a lower seed, or run fewer test cases";
             return Err(Error::new(ErrorKind::InvalidInput, message));
         };
-        self.run.extend_to(end - 1, &mut Unobserved).map_err(campaign_error)
+        self.run.extend_to(end - 1, &mut NullObserver).map_err(campaign_error)
     }
 
     /// Runs more test cases and shrinks the failures for about `limit` of wall-clock time, like
@@ -88,8 +90,8 @@ impl Fuzzer {
     /// stored.
     pub fn run_for(&mut self, limit: Duration) -> Result<Vec<FuzzFinding>> {
         self.run.state.set_last_seed(None);
-        let limits = Limits { time: Some(limit), last: u64::MAX };
-        let (outcome, _) = self.run.search(&limits, &mut Unobserved).map_err(campaign_error)?;
+        let limits = Limits { time: Some(limit), last_seed: u64::MAX };
+        let (outcome, _) = self.run.search(&limits, &mut NullObserver).map_err(campaign_error)?;
         Ok(outcome.findings.into_iter().map(FuzzFinding).collect())
     }
 
@@ -106,21 +108,21 @@ impl Fuzzer {
     /// Returns the number of test cases that have run.
     #[must_use]
     pub fn cases(&self) -> u64 {
-        self.run.state.tally.plans
+        self.run.state.stats.case_count
     }
 
     /// Returns the invariants that no test case has exercised. The campaign is no evidence that they
     /// hold.
     pub fn untested(&self) -> impl Iterator<Item = &'static str> {
-        self.run.state.tally.untested().map(|invariant| invariant.name())
+        self.run.state.stats.untested_invariants().map(|invariant| invariant.name())
     }
 
     /// Shrinks the failures so far, and merges those with the same violation and kinds of faults. If
     /// the scenario's own script fails, that comes first.
     pub fn findings(&mut self) -> Vec<FuzzFinding> {
-        let CampaignState { tally, shrink_cache, .. } = &mut self.run.state;
+        let CampaignState { stats, shrink_cache, .. } = &mut self.run.state;
         shrink_cache.reset_findings();
-        let findings = self.run.campaign.named_findings(tally, shrink_cache, |_| true);
+        let findings = self.run.campaign.classified_findings(stats, shrink_cache, |_| true);
         self.run.state.script_finding().into_iter().chain(findings).map(FuzzFinding).collect()
     }
 
@@ -131,8 +133,8 @@ impl Fuzzer {
             return Some(FuzzFinding(script));
         }
 
-        let CampaignState { tally, shrink_cache, .. } = &mut self.run.state;
-        search::first_finding(&self.run.campaign, tally, shrink_cache, &mut is_wanted)
+        let CampaignState { stats, shrink_cache, .. } = &mut self.run.state;
+        search::first_finding(&self.run.campaign, stats, shrink_cache, &mut is_wanted)
             .map(FuzzFinding)
     }
 }
@@ -198,10 +200,9 @@ impl FuzzerBuilder {
         }
         profile.defects.extend(profile_with("defects", self.defects.into())?.defects);
 
-        let ground =
-            self.scenario.as_ref().map(|text| base_scenario(text, &profile)).transpose()?;
-        let campaign = Campaign { profile, ground };
-        let state = CampaignState::new(&campaign, SeedShard::WHOLE, self.first.0, None);
+        let base = self.scenario.as_ref().map(|text| base_scenario(text, &profile)).transpose()?;
+        let campaign = Campaign { profile, base };
+        let state = CampaignState::new(&campaign, SeedShard::UNSHARDED, self.first.0, None);
 
         // A time limit cancels all runs on the pool, so the campaign needs its own.
         let jobs = rayon::ThreadPoolBuilder::new()
@@ -209,7 +210,7 @@ impl FuzzerBuilder {
             .build()
             .map_err(|error| Error::new(ErrorKind::Impossible, error))?;
         let mut run = CampaignRun::new(campaign, state, jobs);
-        run.answers_promises = false;
+        run.reports_promises = false;
         run.is_detailed = self.directory.is_some();
 
         if let Some(path) = &self.directory {
@@ -288,7 +289,7 @@ impl FuzzFinding {
     /// finding is new.
     #[must_use]
     pub fn known_weakness(&self) -> Option<&'static str> {
-        Weakness::of(&self.0).map(|weakness| weakness.id.as_str())
+        KnownIssue::of(&self.0).map(|issue| issue.id.as_str())
     }
 
     /// Returns the seed of the test case that was shrunk, or `u64::MAX` for the scenario's own script.
@@ -313,7 +314,7 @@ impl FuzzFinding {
     /// cluster's defects or rule overrides.
     #[must_use]
     pub fn needs_defect(&self) -> bool {
-        search::needs_planted_bug(&self.0)
+        search::needs_defect(&self.0)
     }
 }
 

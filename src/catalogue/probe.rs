@@ -51,7 +51,7 @@ impl Probe {
         // A probe runs the steps that trigger the bug, and then checks for its symptom.
         let script = document["script"]["steps"].as_array().expect("a scenario has steps");
         let mut steps = trigger_steps(finding, script, &version);
-        steps.extend(finding.details.symptom.iter().map(String::as_str));
+        steps.extend(finding.details.symptom_steps.iter().map(String::as_str));
 
         // Write one step per line.
         let mut array: Array =
@@ -157,9 +157,9 @@ fn trigger_steps<'a>(finding: &Finding, script: &'a Array, version: &str) -> Vec
         .filter(|step| !is_expectation(step))
         .collect();
 
-    let mut replacements = Vec::from_iter(&finding.details.replace);
+    let mut replacements = Vec::from_iter(&finding.details.replacements);
     if !version.starts_with("valkey") {
-        replacements.extend(&finding.details.on_redis);
+        replacements.extend(&finding.details.redis_replacements);
     }
 
     // A step can be replaced by any number of steps.

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
-use sim_fuzz::driver::atomic_file::{fill, replace, temporary};
+use sim_fuzz::driver::atomic_file::{create_temp_file, replace, write_buffered};
 use sim_scenario::draft;
 
 /// The number of bytes read from each end of an existing file to recognise its kind.
@@ -62,7 +62,7 @@ impl OutputFile {
         }
 
         // Creating a temporary file shows that the directory is writable.
-        temporary(&output.path).map_err(|error| output.error(error))?;
+        create_temp_file(&output.path).map_err(|error| output.error(error))?;
         Ok(output)
     }
 
@@ -106,7 +106,7 @@ impl OutputFile {
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> CliResult<()> {
         let written = if self.is_stream {
-            File::create(&self.path).and_then(|file| fill(&file, write))
+            File::create(&self.path).and_then(|file| write_buffered(&file, write))
         } else {
             replace(&self.path, write)
         };
@@ -147,8 +147,8 @@ pub(super) fn create_log(path: &Path) -> io::Result<File> {
 /// Creates a file atomically, and any missing directories. Fails if the path exists.
 pub(super) fn create(path: &Path, text: &str) -> CliResult<()> {
     let directory = path.parent().map_or(Ok(()), fs::create_dir_all);
-    let created = directory.and_then(|()| temporary(path)).and_then(|new| {
-        fill(new.as_file(), |file| file.write_all(text.as_bytes()))?;
+    let created = directory.and_then(|()| create_temp_file(path)).and_then(|new| {
+        write_buffered(new.as_file(), |file| file.write_all(text.as_bytes()))?;
         new.persist_noclobber(path).map(drop).map_err(|failure| failure.error)
     });
     created.map_err(|error| CliError::Create { name: path.display().to_string(), error })

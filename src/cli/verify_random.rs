@@ -9,15 +9,17 @@ use crate::cli::error::{CliError, CliResult, ExitStatus, cannot_write};
 use crate::cli::progress::{Progress, note_slow_build};
 use crate::cli::servers::program_error;
 use crate::cli::{jobs, output};
-use sim_fuzz::model_check::{Breadth, Campaign, CampaignError, CaseResult, Reference};
+use sim_fuzz::model_check::{
+    Breadth, CaseResult, DifferentialCampaign, DifferentialError, Reference,
+};
 use sim_fuzz::report::differential::{DifferentialReport, file_path};
 use sim_servers::virtual_time::Servers;
 
-impl From<CampaignError> for CliError {
-    fn from(error: CampaignError) -> CliError {
+impl From<DifferentialError> for CliError {
+    fn from(error: DifferentialError) -> CliError {
         match error {
-            CampaignError::Scenario(rejected) => CliError::Rejected(rejected),
-            CampaignError::Server(error) => CliError::usage(error.to_string(), ""),
+            DifferentialError::Scenario(rejected) => CliError::Rejected(rejected),
+            DifferentialError::Server(error) => CliError::usage(error.to_string(), ""),
         }
     }
 }
@@ -40,8 +42,12 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
 
     let servers = Servers::single(&args.server).map_err(program_error)?;
     let reference = Reference::Binary(&servers);
-    let campaign = Campaign { reference, overrides: &overrides, shrinks: !args.random.no_shrink };
-    let (server, model) = campaign.titles().map_err(CliError::Rejected)?;
+    let campaign = DifferentialCampaign {
+        reference,
+        overrides: &overrides,
+        should_shrink: !args.random.no_shrink,
+    };
+    let (server, model) = campaign.version_labels().map_err(CliError::Rejected)?;
     if let Some(directory) = directory {
         fs::create_dir_all(directory).map_err(cannot_write(directory))?;
     }

@@ -259,7 +259,7 @@ pub(in crate::cli) enum SurvivalKind {
 impl SurvivalKind {
     pub(in crate::cli) fn word(self) -> &'static str {
         match self {
-            SurvivalKind::Domain(unit) => unit.singular(),
+            SurvivalKind::Domain(unit) => unit.singular_name(),
             SurvivalKind::Script => "script",
         }
     }

@@ -2,8 +2,8 @@
 
 use crate::cli::error::CliError;
 use sim_fuzz::baseline::ComparisonError;
-use sim_fuzz::driver::directory::PROFILE;
-use sim_fuzz::driver::{CampaignError, CampaignSetting, MergeObstacle};
+use sim_fuzz::driver::directory::PROFILE_FILE;
+use sim_fuzz::driver::{CampaignError, CampaignSetting, MergeConflict};
 use sim_runner::report::shell;
 
 impl From<CampaignError> for CliError {
@@ -21,7 +21,7 @@ impl From<CampaignError> for CliError {
             CampaignError::Mismatch { path, setting: CampaignSetting::Profile } => {
                 let hint = format!(
                     "resume it with `--profile {}` and without `--as`, or use a new `--out` directory",
-                    shell::quote(&path.join(PROFILE).to_string_lossy())
+                    shell::quote(&path.join(PROFILE_FILE).to_string_lossy())
                 );
                 return CliError::Usage { message, hint };
             }
@@ -29,23 +29,23 @@ impl From<CampaignError> for CliError {
             CampaignError::Host(_) => "",
             CampaignError::NotEmpty(_) => "use a new or empty directory",
             CampaignError::ArchiveInUse(_) => "move it elsewhere, then resume again",
-            CampaignError::OtherServer { .. } => {
+            CampaignError::ServerMismatch { .. } => {
                 "pass the same build to `--on-server` for the whole campaign"
             }
             CampaignError::NothingToMerge => "pass one or more campaign directories",
-            CampaignError::Unmergeable { obstacle, .. } => merge_hint(obstacle),
+            CampaignError::Unmergeable { conflict, .. } => merge_hint(conflict),
         };
         CliError::usage(message, hint)
     }
 }
 
-fn merge_hint(obstacle: MergeObstacle) -> &'static str {
-    match obstacle {
-        MergeObstacle::EarlierResults => "rerun the command of that shard, then merge again",
-        MergeObstacle::OtherBounds | MergeObstacle::OtherSettings => {
+fn merge_hint(conflict: MergeConflict) -> &'static str {
+    match conflict {
+        MergeConflict::OutdatedResults => "rerun the command of that shard, then merge again",
+        MergeConflict::DifferentBounds | MergeConflict::DifferentSettings => {
             "only shards of the same campaign can be merged"
         }
-        MergeObstacle::Overlap => "pass each shard only once",
+        MergeConflict::OverlappingSeeds => "pass each shard only once",
     }
 }
 

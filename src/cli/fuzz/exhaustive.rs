@@ -29,13 +29,13 @@ pub(super) fn apply(search: &SearchArgs, campaign: Campaign) -> CliResult<Campai
     let mut bounds = SearchBounds::up_to(partitions);
     for grid in &mut bounds.grids {
         override_if_given(&mut grid.durations, &args.durations);
-        grid.runs = args.runs.unwrap_or(grid.runs);
+        grid.runs_per_schedule = args.runs.unwrap_or(grid.runs_per_schedule);
     }
     override_if_given(&mut bounds.shapes, &args.shapes);
     override_if_given(&mut bounds.gaps, &args.gaps);
     bounds.unit = args.between.unwrap_or(bounds.unit);
 
-    campaign.exhaustive(bounds).map_err(search_error)
+    campaign.with_exhaustive_search(bounds).map_err(search_error)
 }
 
 fn surviving(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
@@ -56,7 +56,8 @@ fn surviving(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
     let shown = Arc::clone(&runs);
     let progress =
         Progress::start_logged(move |_| status::phase("running the script", &shown, "seed"));
-    let campaign = campaign.surviving_with_progress(&options, &runs).map_err(search_error)?;
+    let campaign =
+        campaign.with_survival_search_and_progress(&options, &runs).map_err(search_error)?;
     drop(progress);
 
     if options.fails_on_exposure && !campaign.searches_script() {
@@ -75,22 +76,22 @@ fn override_if_given<T: Copy + Ord>(default: &mut BTreeSet<T>, given: &[T]) {
 fn search_error(error: InvalidSearch) -> CliError {
     let hint = match error {
         InvalidSearch::Rejected(rejected) => return CliError::Rejected(rejected),
-        InvalidSearch::Length | InvalidSearch::TooManyPartitions { .. } => {
+        InvalidSearch::InvalidLength | InvalidSearch::TooManyPartitions { .. } => {
             "lower `--exhaustive`, pass `--shapes two-way`, or keep nodes together with \
              `--between hosts` or `--between zones`"
         }
         InvalidSearch::TooManyCases => "pass fewer `--durations`, `--gaps` or `--runs`",
-        InvalidSearch::NoTiming(_) => {
+        InvalidSearch::NoValidTiming(_) => {
             "only the last partition can be permanent, so add a finite value to `--durations`"
         }
         InvalidSearch::NoPartition(_) => "a partition needs two sides, and a bridge is a third",
-        InvalidSearch::Unassigned(_) => {
+        InvalidSearch::UnassignedNodes(_) => {
             "set `host` or `zone` for every node in the scenario, or pass `--survive=node,host` or `--between nodes`"
         }
         InvalidSearch::NoDomain(_) => {
             "set `host` or `zone` for the nodes in the scenario, or pass `--survive=node`"
         }
-        InvalidSearch::Base(_) => "choose a different cluster size in the profile",
+        InvalidSearch::InvalidBase(_) => "choose a different cluster size in the profile",
     };
     CliError::usage(error.to_string(), hint)
 }
@@ -102,10 +103,10 @@ pub(super) fn announce(run: &CampaignRun, err: &mut dyn io::Write) -> CliResult<
     if run.campaign.has_failing_procedure() {
         return Ok(());
     }
-    let cases = space.cases();
-    let remaining = run.state.remaining(*space.numbers().end());
+    let cases = space.case_count();
+    let remaining = run.state.remaining(*space.case_numbers().end());
 
-    let schedules = plural(space.schedules() as usize, "schedule");
+    let schedules = plural(space.schedule_count() as usize, "schedule");
     let mut size = format!("{schedules} in {}", plural(cases as usize, "test case"));
     if remaining < cases {
         size += &format!(", {remaining} to run here");
@@ -118,7 +119,7 @@ pub(super) fn announce(run: &CampaignRun, err: &mut dyn io::Write) -> CliResult<
     }
     if let Some(estimate) = run.estimate_time(cases, remaining)? {
         let time = approx_duration(estimate.max(Span::secs(1)));
-        let jobs = plural(run.jobs.current_num_threads(), "job");
+        let jobs = plural(run.thread_pool.current_num_threads(), "job");
         let _ = writeln!(err, "estimated time: {time} with {jobs}, plus the analysis of failures");
     }
     Ok(())
@@ -141,5 +142,5 @@ pub(super) fn options(args: &ExhaustiveArgs) -> [(&'static str, Option<String>);
 
 /// Returns the numbers of the test cases, or `None` if the campaign is not exhaustive.
 pub(super) fn numbers(campaign: &Campaign) -> Option<RangeInclusive<u64>> {
-    campaign.profile.exhaustive.as_ref().map(|space| space.numbers())
+    campaign.profile.exhaustive.as_ref().map(|space| space.case_numbers())
 }

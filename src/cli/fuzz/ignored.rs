@@ -77,7 +77,10 @@ pub(super) fn warn_of_settings(args: &SearchArgs, campaign: &Campaign) {
         let selects_faults =
             FaultKind::all().any(|kind| profile.weight(kind) != default.weight(kind));
         let reason = "on the faults, which `--survive` and `--exhaustive` choose";
-        warn(&[("--profile", selects_faults || profile.steps != default.steps)], reason);
+        warn(
+            &[("--profile", selects_faults || profile.faults_per_case != default.faults_per_case)],
+            reason,
+        );
     }
 
     for pair in &args.set {

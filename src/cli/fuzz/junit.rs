@@ -50,25 +50,27 @@ fn case(name: &str, outcome: JunitOutcome) -> JunitCase {
 
 fn campaign_outcome(report: &CampaignReport<'_>) -> CliResult<JunitOutcome> {
     let mut screen = Vec::new();
-    report.write_screen(&mut screen)?;
+    report.write_brief(&mut screen)?;
     let details = String::from_utf8_lossy(&screen).into_owned();
     let summary = report.headline();
 
     Ok(match report.status() {
         CampaignStatus::BrokenPromise
-        | CampaignStatus::Exposed
+        | CampaignStatus::FatalFaultDuringScript
         | CampaignStatus::NewFinding(_)
         | CampaignStatus::Violation(_) => JunitOutcome::Failure { summary, details },
         CampaignStatus::UntestedPromise
         | CampaignStatus::UntestedScript
         | CampaignStatus::UntestedFault(_) => JunitOutcome::Error { summary, details },
-        CampaignStatus::Incomplete | CampaignStatus::Unexamined => JunitOutcome::Skipped(summary),
+        CampaignStatus::Incomplete | CampaignStatus::UnshrunkViolation => {
+            JunitOutcome::Skipped(summary)
+        }
         CampaignStatus::Passed => JunitOutcome::Passed(Some(details)),
     })
 }
 
 fn exposure_outcome(report: &CampaignReport<'_>) -> Option<JunitOutcome> {
-    let exposure = report.tally.exposure.as_ref()?;
+    let exposure = report.stats.exposure.as_ref()?;
     let (summary, details) = report.exposure_summary()?;
     if exposure.is_exposed() && report.verdict.fails_on_exposure {
         return Some(JunitOutcome::Failure { summary, details });
@@ -84,10 +86,10 @@ fn promise_outcome(report: &CampaignReport<'_>, result: &PromiseResult) -> Junit
     if result.is_broken() {
         return JunitOutcome::Failure { summary, details: report.counterexamples(result) };
     }
-    if report.verdict.lacks_cases {
+    if report.verdict.has_missing_cases {
         return JunitOutcome::Skipped(format!("the search is incomplete: {summary}"));
     }
-    if result.count.held == 0 {
+    if result.count.passed == 0 {
         return JunitOutcome::Skipped(summary);
     }
     JunitOutcome::Passed(Some(summary))

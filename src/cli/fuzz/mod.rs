@@ -35,12 +35,12 @@ use sim_fuzz::campaign::verdict::FailOn;
 use sim_fuzz::causes::RuleChange;
 use sim_fuzz::driver::directory::{self, CampaignDir, OpenedCampaign};
 use sim_fuzz::driver::{
-    CampaignOutcome, CampaignRun, CampaignState, GAPS_MAX, Gap, Limits, SeedShard, ServerRecord,
-    check_same_server,
+    CampaignOutcome, CampaignRun, CampaignState, GAPS_MAX, Limits, SeedGap, SeedShard,
+    ServerRecord, check_same_server,
 };
 use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
-use sim_fuzz::profile::{GENERATOR, Profile, VariedSetting};
+use sim_fuzz::profile::{GENERATOR_REVISION, Profile, RandomisedSetting};
 use sim_fuzz::report::{effects, replay};
 use sim_fuzz::shrink::Effort;
 use sim_fuzz::{BaseScenario, embed_files, shrink, trial};
@@ -123,7 +123,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         is_full: args.full,
         replay,
         base_args: show::base_args(args, &run.campaign),
-        reports_early: run.reports_first,
+        reports_early: run.reports_first_failure,
         clock: Stopwatch::start(),
     };
     let (CampaignOutcome { findings, unfinished }, throughput) =
@@ -156,8 +156,8 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     }
     let status = results::exit_status(status, &run)?;
     if status == ExitStatus::Success {
-        on_server::check_completed(&run.state.tally)?;
-        let remaining = run.state.remaining(limits.last);
+        on_server::check_completed(&run.state.stats)?;
+        let remaining = run.state.remaining(limits.last_seed);
         if run.campaign.profile.exhaustive.is_some() && remaining > 0 {
             return Err(status::out_of_time(remaining, storage));
         }
@@ -180,7 +180,7 @@ fn choose_early_output(run: &mut CampaignRun, args: &SearchArgs, limits: &Limits
     }
     run.reports_early = run.is_long(limits);
     // A short search of failure domains has nothing to shrink, and its table comes first.
-    run.reports_first = run.reports_early || !run.campaign.profile.is_survival();
+    run.reports_first_failure = run.reports_early || !run.campaign.profile.is_survival();
 
     let has_stated_size = args.seeds.is_some()
         || args.time.is_some()
@@ -191,8 +191,7 @@ fn choose_early_output(run: &mut CampaignRun, args: &SearchArgs, limits: &Limits
 
 /// Refuses a gate that no generated test case could fail.
 fn check_has_promises(campaign: &Campaign, fail_on: FailOn) -> CliResult<()> {
-    if fail_on != FailOn::Promises
-        || campaign.ground.as_ref().is_some_and(BaseScenario::has_promises)
+    if fail_on != FailOn::Promises || campaign.base.as_ref().is_some_and(BaseScenario::has_promises)
     {
         return Ok(());
     }
@@ -204,7 +203,7 @@ fn check_has_promises(campaign: &Campaign, fail_on: FailOn) -> CliResult<()> {
 /// Determines where the search ends from `--for`, `--exhaustive` and `--seeds`.
 fn limits(args: &SearchArgs, campaign: &Campaign) -> CliResult<Limits> {
     let time = args.time.as_deref().map(parse_time_limit).transpose()?;
-    let last = if let Some(numbers) = exhaustive::numbers(campaign) {
+    let last_seed = if let Some(numbers) = exhaustive::numbers(campaign) {
         *numbers.end()
     } else if let Some(seeds) = args.seeds {
         seeds.last().0
@@ -213,7 +212,7 @@ fn limits(args: &SearchArgs, campaign: &Campaign) -> CliResult<Limits> {
     } else {
         DEFAULT_CASES - 1
     };
-    Ok(Limits { time, last })
+    Ok(Limits { time, last_seed })
 }
 
 fn parse_time_limit(text: &str) -> CliResult<Duration> {
@@ -238,7 +237,7 @@ fn open_campaign(
         Some(numbers) => *numbers.start(),
         None => args.seeds.map_or(0, |seeds| seeds.first().0),
     };
-    let last_seed = if is_bounded { Some(limits.last) } else { None };
+    let last_seed = if is_bounded { Some(limits.last_seed) } else { None };
     let mut new_state = CampaignState::new(&campaign, shard, first_seed, last_seed);
     new_state.server = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
 
@@ -255,7 +254,7 @@ fn open_campaign(
                     archive.display()
                 );
             }
-            if let Some(source) = campaign.ground.as_ref().and_then(BaseScenario::source) {
+            if let Some(source) = campaign.base.as_ref().and_then(BaseScenario::source) {
                 dir.write_input(&source.file().text)?;
             }
             results::warn_of_kept_files(&dir);
@@ -286,7 +285,9 @@ fn with_each(
         None => (0..WITH_EACH).map(Seed).collect(),
     };
     let effects = run_to_end(signals, "the rules have not all been compared", || {
-        jobs::pool(&args.jobs)?.install(|| campaign.effects(&seeds)).map_err(CliError::Rejected)
+        jobs::pool(&args.jobs)?
+            .install(|| campaign.rule_effects(&seeds))
+            .map_err(CliError::Rejected)
     })?;
     effects::write(&effects, out)?;
     Ok(ExitStatus::Success)
@@ -314,7 +315,7 @@ fn variable(name: &str) -> Option<String> {
 /// Builds the campaign's profile and base scenario from the command-line arguments.
 fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campaign> {
     let mut campaign = declared_campaign(args, server)?;
-    campaign.profile.generator = GENERATOR;
+    campaign.profile.generator_revision = GENERATOR_REVISION;
     Ok(campaign)
 }
 
@@ -328,10 +329,10 @@ fn declared_campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliRes
     for change in profile.rules.iter().filter(|change| change.rule.is_retired()) {
         input::warn(&change.rule.retirement_warning());
     }
-    if profile.generator != GENERATOR {
+    if profile.generator_revision != GENERATOR_REVISION {
         input::warn(&format!(
-            "the profile is for generator {}, which is retired; searches use generator {GENERATOR}",
-            profile.generator
+            "the profile is for generator {}, which is retired; searches use generator {GENERATOR_REVISION}",
+            profile.generator_revision
         ));
     }
 
@@ -343,7 +344,7 @@ fn declared_campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliRes
         Some(path) => Some(base::load(path, args, &profile)?),
         None => None,
     };
-    let mut campaign = Campaign { profile, ground: base };
+    let mut campaign = Campaign { profile, base };
     if let Some(server) = server {
         on_server::check(server, &campaign)?;
     }
@@ -352,7 +353,7 @@ fn declared_campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliRes
         enable_known_fixes(&mut campaign)?;
     }
     let campaign = exhaustive::apply(args, campaign)?;
-    if let Some(base) = &campaign.ground
+    if let Some(base) = &campaign.base
         && campaign.profile.is_survival()
         && base.is_procedure()
     {
@@ -369,7 +370,8 @@ fn load_profile(args: &SearchArgs) -> CliResult<Profile> {
     }
 
     let Ok(bytes) = input::read(Path::new(&args.profile)) else {
-        let names = Profile::NAMED.map(|(name, description)| format!("`{name}` ({description})"));
+        let names =
+            Profile::BUILT_IN.map(|(name, description)| format!("`{name}` ({description})"));
         let message =
             format!("`{}` is neither a built-in profile nor a readable file", args.profile);
         let hint = format!("use {}, or the path of a profile file", names.join(", "));
@@ -385,7 +387,7 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
 
     // The effective rules depend on the version, the profile and the scenario, so read them from a
     // generated test case.
-    let plan = trial::load(&campaign.plan(Seed(0))).map_err(CliError::Rejected)?;
+    let plan = trial::load(&campaign.generate_case(Seed(0))).map_err(CliError::Rejected)?;
     let version = plan.nodes.first().map_or_else(Version::default, |node| node.config.version);
     for fix in RuleChange::fixes(version) {
         let is_overridden = version.overrides().any(|(rule, _)| rule == fix.rule);
@@ -398,7 +400,7 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
     // protocol fix can prevent that data loss.
     for (name, value) in [("appendonly", "yes"), ("appendfsync", "always")] {
         campaign.profile.settings.retain(|setting| setting.name != name);
-        campaign.profile.settings.push(VariedSetting::new(name, [value]));
+        campaign.profile.settings.push(RandomisedSetting::new(name, [value]));
     }
     Ok(())
 }
@@ -416,7 +418,8 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
         }
         run.dir = Some(dir);
     }
-    run.reports_first = args.format == FuzzFormat::Text && !run.campaign.profile.is_survival();
+    run.reports_first_failure =
+        args.format == FuzzFormat::Text && !run.campaign.profile.is_survival();
     run.token = signals.token();
 
     // Any shard can rebuild a finding, because they all have the same settings.
@@ -431,7 +434,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
         is_full: args.full,
         replay,
         base_args: show::base_args_for_dir(dir, &run.campaign),
-        reports_early: run.reports_first,
+        reports_early: run.reports_first_failure,
         clock: Stopwatch::start(),
     };
 
@@ -452,14 +455,14 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     }
     let status = results::exit_status(status, &run)?;
     if status == ExitStatus::Success {
-        on_server::check_completed(&run.state.tally)?;
+        on_server::check_completed(&run.state.stats)?;
     }
     Ok(status)
 }
 
 /// Loads the shards as one campaign.
 fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
-    let (campaign, mut state) = directory::merged(&args.from)?;
+    let (campaign, mut state) = directory::merge_shards(&args.from)?;
     check_has_promises(&campaign, fail_on(args.fail_on, &campaign))?;
 
     let server = on_server::probe(args.on_server.as_ref())?;
@@ -473,8 +476,8 @@ fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
 }
 
 /// Returns the error for a merge in which some shards are missing or unfinished.
-fn incomplete(gaps: &[Gap]) -> CliError {
-    let mut named: Vec<String> = gaps.iter().map(Gap::to_string).collect();
+fn incomplete(gaps: &[SeedGap]) -> CliError {
+    let mut named: Vec<String> = gaps.iter().map(SeedGap::to_string).collect();
     if gaps.len() == GAPS_MAX {
         named.push("more".to_owned());
     }
@@ -511,9 +514,9 @@ fn shrunk_text(args: &ShrinkArgs) -> CliResult<String> {
 
     note_slow_build();
     let scenario = jobs::pool(&args.jobs)?.install(|| {
-        match shrink::named(&file, &failure, Effort::Thorough) {
-            Some(shrunk) => replay::diagnosed(&shrunk, &failure),
-            None => replay::annotated(&file, &failure),
+        match shrink::shrink_and_classify(&file, &failure, Effort::Thorough) {
+            Some(shrunk) => replay::diagnosed_scenario(&shrunk, &failure),
+            None => replay::annotated_scenario(&file, &failure),
         }
     });
     Ok(scenario)

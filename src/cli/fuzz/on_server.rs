@@ -6,7 +6,7 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::servers::{program_error, run_error};
 use sim_fuzz::campaign::Campaign;
-use sim_fuzz::campaign::tally::Tally;
+use sim_fuzz::campaign::tally::CampaignStats;
 use sim_fuzz::driver::ABORTED_SEEDS_MAX;
 use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
@@ -34,7 +34,7 @@ pub(super) fn check_host(problem: Option<&str>) -> CliResult<()> {
 
 /// Adapts a profile to the server.
 pub(super) fn restrict(server: &FuzzedServer, profile: &mut Profile) -> CliResult<()> {
-    server.restrict(profile);
+    server.restrict_profile(profile);
     if FaultKind::all().all(|kind| profile.weight(kind) == 0) {
         let message = "real servers support none of the profile's faults";
         return Err(CliError::usage(message, "give another kind of fault a weight"));
@@ -44,19 +44,19 @@ pub(super) fn restrict(server: &FuzzedServer, profile: &mut Profile) -> CliResul
 
 /// Fails if the campaign has settings or steps that the server cannot run.
 pub(super) fn check(server: &FuzzedServer, campaign: &Campaign) -> CliResult<()> {
-    let plan = trial::load(&campaign.plan(Seed(0))).map_err(CliError::Rejected)?;
+    let plan = trial::load(&campaign.generate_case(Seed(0))).map_err(CliError::Rejected)?;
     preflight(&plan, server.servers()).map_err(|all| run_error(&plan, RunError::Unsupported(all)))
 }
 
 /// Fails if any run had no result, because such a search must not count as a pass.
-pub(super) fn check_completed(tally: &Tally) -> CliResult<()> {
-    if tally.incomplete.is_empty() {
+pub(super) fn check_completed(stats: &CampaignStats) -> CliResult<()> {
+    if stats.incomplete_cases.is_empty() {
         return Ok(());
     }
 
     let seeds: Vec<String> =
-        tally.incomplete.keys().take(ABORTED_SEEDS_MAX).map(u64::to_string).collect();
-    let count = plural(tally.incomplete.len(), "test case");
+        stats.incomplete_cases.keys().take(ABORTED_SEEDS_MAX).map(u64::to_string).collect();
+    let count = plural(stats.incomplete_cases.len(), "test case");
     let hint = format!("replay them with `--show SEED`; the first seeds are {}", seeds.join(", "));
     Err(CliError::Partial {
         message: format!("{count} could not be completed"),

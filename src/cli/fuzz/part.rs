@@ -14,7 +14,7 @@ pub(super) fn parse(
 ) -> CliResult<SeedShard> {
     const EXAMPLE: &str = "to split a campaign four ways, use `0/4`, `1/4`, `2/4` and `3/4`";
 
-    let Some(text) = shard else { return Ok(SeedShard::WHOLE) };
+    let Some(text) = shard else { return Ok(SeedShard::UNSHARDED) };
     let Some((index, count)) = text.split_once('/') else {
         return Err(invalid(text, "expected INDEX/COUNT", EXAMPLE));
     };
@@ -35,7 +35,7 @@ pub(super) fn parse(
     if number >= count {
         return Err(invalid(text, &format!("index {index} is out of range"), EXAMPLE));
     }
-    Ok(SeedShard { number, of: count })
+    Ok(SeedShard { index: number, total: count })
 }
 
 fn invalid(text: &str, problem: &str, hint: &str) -> CliError {
@@ -51,7 +51,7 @@ mod tests {
             let found = variables.iter().find(|(known, _)| *known == name);
             found.map(|(_, value)| (*value).to_owned())
         };
-        parse(Some(text), variable).ok().map(|part| (part.number, part.of))
+        parse(Some(text), variable).ok().map(|part| (part.index, part.total))
     }
 
     #[test]

@@ -26,13 +26,13 @@ pub(super) struct ResultPrinter<'a> {
 }
 
 impl CampaignObserver for ResultPrinter<'_> {
-    fn begin(&mut self, activity: CampaignActivity) -> Option<ActivityGuard> {
+    fn begin_activity(&mut self, activity: CampaignActivity) -> Option<ActivityGuard> {
         Some(Box::new(Progress::continue_logged(self.clock, move |_| status::activity(&activity))))
     }
 
-    fn counterexample(&mut self, first: &Finding, replays: &ReplayCache) -> io::Result<()> {
+    fn on_counterexample(&mut self, first: &Finding, replays: &ReplayCache) -> io::Result<()> {
         match self.format {
-            FuzzFormat::Text if self.reports_early => self.finding(first, true, replays)?,
+            FuzzFormat::Text if self.reports_early => self.on_finding(first, true, replays)?,
             FuzzFormat::Text => {}
             FuzzFormat::Json => {
                 writeln!(self.out, "{}", json::counterexample(first, &self.replay, replays))?
@@ -41,12 +41,12 @@ impl CampaignObserver for ResultPrinter<'_> {
         self.out.flush()
     }
 
-    fn candidate_remedy(&mut self, candidate: &PartialRemedy) -> io::Result<()> {
+    fn on_candidate_remedy(&mut self, candidate: &PartialRemedy) -> io::Result<()> {
         write!(self.out, "{}", remedy::candidate(candidate))?;
         self.out.flush()
     }
 
-    fn finding(
+    fn on_finding(
         &mut self,
         finding: &Finding,
         breaks_promise: bool,
@@ -56,7 +56,7 @@ impl CampaignObserver for ResultPrinter<'_> {
         self.out.flush()
     }
 
-    fn remedy(&mut self, report: &RemedyReport) -> io::Result<()> {
+    fn on_remedy(&mut self, report: &RemedyReport) -> io::Result<()> {
         if self.format == FuzzFormat::Json {
             writeln!(self.out, "{}", json::remedy(report))?;
         }
@@ -73,7 +73,7 @@ impl ResultPrinter<'_> {
     ) -> io::Result<()> {
         match self.format {
             FuzzFormat::Text if self.is_full => report.write_full(folder, self.out),
-            FuzzFormat::Text => report.write_screen(self.out),
+            FuzzFormat::Text => report.write_brief(self.out),
             FuzzFormat::Json => {
                 let records = json::results(report);
                 records.iter().try_for_each(|record| writeln!(self.out, "{record}"))

@@ -109,7 +109,7 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     #[cfg_attr(not(target_os = "linux"), allow(unused, reason = "only Linux has virtual time"))]
     if let RunBackend::VirtualTime(servers) = backend {
         let reproductions =
-            FuzzedServer::new(servers.clone()).checked_reproductions(&plan, violation, runs);
+            FuzzedServer::new(servers.clone()).try_count_reproductions(&plan, violation, runs);
         return Ok(match reproductions {
             Ok(Some(seen)) => describe_count(seen, runs, &label),
             Ok(None) => format!("not seen on {label} in {runs} runs, but not fully checked"),

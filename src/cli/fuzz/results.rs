@@ -16,7 +16,7 @@ use sim_fuzz::campaign::verdict::{CampaignStatus, FailOn};
 use sim_fuzz::campaign::{Campaign, Finding};
 use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
 use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, migrate};
-use sim_fuzz::report::verdict::random_bounds;
+use sim_fuzz::report::verdict::describe_random_search;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
 use sim_scenario::units::human_readable;
 use sim_store::time::Span;
@@ -36,7 +36,7 @@ pub(super) fn publish(
     printer: &mut ResultPrinter<'_>,
     junit: Option<JunitReport>,
 ) -> CliResult<CampaignStatus> {
-    let CampaignRun { campaign, state, answer, replays, .. } = run;
+    let CampaignRun { campaign, state, promise_report, replays, .. } = run;
     let mut verdict = state.verdict(campaign, run.fail_on);
     verdict.has_stopped_early = run.has_stopped_early();
     let mut context = ReportContext {
@@ -50,21 +50,21 @@ pub(super) fn publish(
             .push("Stopped at the first counterexample. `--for 1m` looks for more.".to_owned());
     }
     // A short campaign has printed this finding just above.
-    let first_planted = run.reported.first().filter(|_| !run.reports_early);
+    let first_planted = run.reported_findings.first().filter(|_| !run.reports_early);
     let base_args = printer.base_args.clone();
     let report = CampaignReport {
-        tally: &state.tally,
+        stats: &state.stats,
         findings,
         verdict,
         context: &context,
         replays,
         campaign: replayable(campaign, state),
-        counterexample: answer
+        counterexample: promise_report
             .counterexample
             .as_ref()
-            .filter(|_| run.reports_first)
+            .filter(|_| run.reports_first_failure)
             .or(first_planted),
-        remedy: answer.remedy.as_ref(),
+        remedy: promise_report.remedy.as_ref(),
         base_args: &base_args,
     };
 
@@ -72,14 +72,14 @@ pub(super) fn publish(
     if let Some(dir) = &run.dir {
         dir.write_report(HTML_REPORT, &page::render(&report))?;
         let mut text = Vec::new();
-        report.write_full(Some(&dir.findings()), &mut text)?;
+        report.write_full(Some(&dir.findings_path()), &mut text)?;
         details = Some(dir.write_report(TEXT_REPORT, &String::from_utf8_lossy(&text))?);
         warn_of_kept_files(dir);
     }
 
     let context = ReportContext { details, ..context.clone() };
     let report = CampaignReport { context: &context, ..report };
-    printer.results(&report, run.dir.as_ref().map(CampaignDir::findings).as_deref())?;
+    printer.results(&report, run.dir.as_ref().map(CampaignDir::findings_path).as_deref())?;
     if let Some(junit) = junit {
         junit.write(&report)?;
     }
@@ -105,7 +105,7 @@ pub(super) fn warn_of_kept_files(dir: &CampaignDir) {
 
 /// Returns the exit status. The caller decides about missing test cases, which a shard always has.
 pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResult {
-    if status == CampaignStatus::UntestedPromise && run.state.is_of_earlier_checker() {
+    if status == CampaignStatus::UntestedPromise && run.state.has_outdated_results() {
         let origin = if run.state.has_older_format() {
             "is in an older format"
         } else {
@@ -119,7 +119,7 @@ pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResul
     }
 
     match status {
-        CampaignStatus::BrokenPromise | CampaignStatus::Exposed => Ok(ExitStatus::Failure),
+        CampaignStatus::BrokenPromise | CampaignStatus::FatalFaultDuringScript => Ok(ExitStatus::Failure),
         CampaignStatus::UntestedScript => Err(CliError::Partial {
             message: "not all faults during the script were judged".to_owned(),
             hint: "the script must run to its end, and `--for` must leave enough time".to_owned(),
@@ -137,13 +137,13 @@ pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResul
             hint: "run more seeds, or check that this fault applies to the cluster and its version".to_owned(),
             exit_code: INCOMPLETE,
         }),
-        CampaignStatus::Incomplete | CampaignStatus::Unexamined | CampaignStatus::Passed => Ok(ExitStatus::Success),
+        CampaignStatus::Incomplete | CampaignStatus::UnshrunkViolation | CampaignStatus::Passed => Ok(ExitStatus::Success),
     }
 }
 
 /// Returns the campaign if its results come from the current model.
 fn replayable<'a>(campaign: &'a Campaign, state: &CampaignState) -> Option<&'a Campaign> {
-    if state.server.is_some() || state.is_of_earlier_checker() {
+    if state.server.is_some() || state.has_outdated_results() {
         return None;
     }
     Some(campaign)
@@ -152,19 +152,19 @@ fn replayable<'a>(campaign: &'a Campaign, state: &CampaignState) -> Option<&'a C
 /// Returns the context that all forms of the report share.
 fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
     let mut notes = Vec::new();
-    if state.is_of_earlier_checker() {
-        notes.extend(migrate::NOTE.map(str::to_owned));
+    if state.has_outdated_results() {
+        notes.extend(migrate::STORED_RESULTS_NOTE.map(str::to_owned));
     } else if let Some(space) = &campaign.profile.exhaustive {
-        notes.extend(exhaustive::verdict(space, &state.tally));
+        notes.extend(exhaustive::verdict(space, &state.stats));
     } else if let Some(seeds) = state.seed_range() {
-        notes.push(random_bounds(campaign, seeds));
-        if state.tally.longest_fault_us > 0 {
-            let longest = human_readable(Span::micros(state.tally.longest_fault_us));
+        notes.push(describe_random_search(campaign, seeds));
+        if state.stats.longest_fault_us > 0 {
+            let longest = human_readable(Span::micros(state.stats.longest_fault_us));
             notes.push(format!("The longest temporary fault lasted {longest}."));
         }
     }
     if let Some(server) = &state.server {
-        notes.extend(server.notes(&state.tally));
+        notes.extend(server.notes(&state.stats));
     }
     ReportContext { notes, ..ReportContext::default() }
 }
@@ -174,7 +174,7 @@ pub(super) fn write_page(args: &ReportArgs, out: &mut dyn io::Write) -> CliResul
     let mut path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
     let unfinished = "the page has not been written";
     let (output, html, gap) = super::run_to_end(&Signals::watch(), unfinished, || {
-        let (campaign, state) = directory::merged(std::slice::from_ref(&args.from))?;
+        let (campaign, state) = directory::merge_shards(std::slice::from_ref(&args.from))?;
         let output = OutputFile::at(&path, REPORTS)?;
         let (html, gap) = stored_page(&campaign, state, &args.from);
         Ok((output, html, gap))
@@ -208,7 +208,7 @@ fn stored_page(
     let (findings, has_shrunk_all) = state.stored_findings(&replays);
     let replay = show::command_for_dir(dir);
     let html = page::render(&CampaignReport {
-        tally: &state.tally,
+        stats: &state.stats,
         findings: &findings,
         verdict: state.verdict(campaign, super::fail_on(None::<FailOn>, campaign)),
         context: &ReportContext { replay, ..context(campaign, &state) },

@@ -12,9 +12,9 @@ use sim_fuzz::campaign::exposure::ScriptCaseId;
 use sim_fuzz::campaign::script::{SCRIPT_SEED, script_failure};
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
 use sim_fuzz::driver::directory;
-use sim_fuzz::driver::migrate::{LAST_WITH_ALL_GENERATORS, RetiredCases};
+use sim_fuzz::driver::migrate::{LAST_RELEASE_WITH_ALL_GENERATORS, RetiredCases};
 use sim_fuzz::on_server::FuzzedServer;
-use sim_fuzz::profile::{GENERATOR, Profile};
+use sim_fuzz::profile::{GENERATOR_REVISION, Profile};
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
 use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
@@ -75,7 +75,7 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
     if !is_finding {
         return match retired_error.or(range_error) {
             Some(error) => Err(error),
-            None => Ok(replay::text(&campaign.plan(seed))),
+            None => Ok(replay::text(&campaign.generate_case(seed))),
         };
     }
 
@@ -109,7 +109,7 @@ fn retired_case(id: &str, retired: RetiredCases, args: &SearchArgs) -> CliError 
     let mut hint = format!("run this command with {}", retired.last_release());
     if args.out.is_none() {
         hint += &format!(
-            ", or set `generator = {GENERATOR}` in the profile if this version has reported the test case"
+            ", or set `generator = {GENERATOR_REVISION}` in the profile if this version has reported the test case"
         );
     }
     CliError::usage(format!("cannot reproduce test case `{id}`: {retired}"), &hint)
@@ -118,7 +118,7 @@ fn retired_case(id: &str, retired: RetiredCases, args: &SearchArgs) -> CliError 
 /// Returns the error for an ID that the current generator never prints.
 fn retired_id(id: &str, cause: &str) -> CliError {
     let hint = format!(
-        "if an earlier release has reported it, run this command with {LAST_WITH_ALL_GENERATORS}"
+        "if an earlier release has reported it, run this command with {LAST_RELEASE_WITH_ALL_GENERATORS}"
     );
     CliError::usage(format!("cannot reproduce test case `{id}`: {cause}"), &hint)
 }
@@ -128,7 +128,8 @@ fn unknown_id(id: &str, args: &SearchArgs) -> CliError {
         "pass the scenario and the options of the search that reported it, or its `--out`"
             .to_owned();
     if args.out.is_none() {
-        hint += &format!("; for the ID of a retired generator, use {LAST_WITH_ALL_GENERATORS}");
+        hint +=
+            &format!("; for the ID of a retired generator, use {LAST_RELEASE_WITH_ALL_GENERATORS}");
     }
     CliError::usage(format!("this campaign has no finding `{id}`"), &hint)
 }
@@ -167,7 +168,7 @@ impl ShownCampaign {
                 retired,
             });
         };
-        let (campaign, state) = directory::merged(std::slice::from_ref(dir))?;
+        let (campaign, state) = directory::merge_shards(std::slice::from_ref(dir))?;
         let retired = state.retired_cases();
         let can_rebuild = state.server.is_none() && retired.is_none();
         Ok(ShownCampaign { campaign, cache: state.shrink_cache, can_rebuild, retired })
@@ -178,7 +179,7 @@ fn saved(cache: &ShrinkCache, id: &str) -> Option<String> {
     let mut all = cache.shrunk.iter();
     let ((signature, _), shrunk) =
         all.find(|((signature, seed), _)| finding_id(Seed(*seed), signature) == id)?;
-    Some(replay::diagnosed(shrunk.as_ref()?, signature))
+    Some(replay::diagnosed_scenario(shrunk.as_ref()?, signature))
 }
 
 /// Recreates the scenario of an unsaved finding by running and shrinking `seed` again, which is
@@ -197,7 +198,9 @@ fn rebuilt(
             None => script_failure(&script),
         };
         let failure = failure.filter(|finding| finding_id(seed, &finding.signature) == id);
-        return Ok(failure.map(|finding| replay::diagnosed(&finding.shrunk, &finding.signature)));
+        return Ok(
+            failure.map(|finding| replay::diagnosed_scenario(&finding.shrunk, &finding.signature))
+        );
     }
 
     let tally = match server {
@@ -205,14 +208,14 @@ fn rebuilt(
         None => campaign.run_one(seed),
     };
     let tally = tally.map_err(CliError::Rejected)?;
-    let signature = tally.broken.keys().find(|signature| finding_id(seed, signature) == id);
+    let signature = tally.violations.keys().find(|signature| finding_id(seed, signature) == id);
     let Some(signature) = signature else { return Ok(None) };
 
     let shrunk = match server {
-        Some(server) => server.shrink_case(&campaign.plan(seed), signature),
-        None => campaign.shrink_and_name(seed, signature),
+        Some(server) => server.shrink_case(&campaign.generate_case(seed), signature),
+        None => campaign.shrink_and_classify(seed, signature),
     };
-    Ok(shrunk.map(|shrunk| replay::diagnosed(&shrunk, signature)))
+    Ok(shrunk.map(|shrunk| replay::diagnosed_scenario(&shrunk, signature)))
 }
 
 /// Returns the replay command for a campaign that is saved in `dir`.
@@ -274,7 +277,7 @@ pub(super) fn base_args(args: &SearchArgs, campaign: &Campaign) -> Vec<String> {
 
 /// Like [`base_args`], but for a campaign that is saved in `dir`.
 pub(super) fn base_args_for_dir(dir: &Path, campaign: &Campaign) -> Vec<String> {
-    let mut words = vec![text(&dir.join(directory::BASE_SCENARIO))];
+    let mut words = vec![text(&dir.join(directory::BASE_SCENARIO_FILE))];
     words.extend(given([("--as", campaign.profile.version.map(str::to_owned))]));
     words
 }

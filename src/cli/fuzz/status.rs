@@ -27,11 +27,13 @@ pub(super) enum CampaignStorage {
 
 /// States what a random search is about to run.
 pub(super) fn announcement(run: &CampaignRun, limits: &Limits) -> String {
-    let cases = plural(run.state.remaining(limits.last) as usize, "random test case");
+    let cases = plural(run.state.remaining(limits.last_seed) as usize, "random test case");
     let length = |time: Duration| human_readable(Span(time.as_micros() as u64));
     let work = match limits.time {
         None => cases,
-        Some(time) if limits.last == u64::MAX => format!("random test cases for {}", length(time)),
+        Some(time) if limits.last_seed == u64::MAX => {
+            format!("random test cases for {}", length(time))
+        }
         Some(time) => format!("{cases}, for at most {}", length(time)),
     };
     let servers = if run.server.is_some() {
@@ -39,7 +41,7 @@ pub(super) fn announcement(run: &CampaignRun, limits: &Limits) -> String {
     } else {
         format!("the model of {}", run.campaign.version())
     };
-    let has_promises = run.campaign.ground.as_ref().is_some_and(BaseScenario::has_promises);
+    let has_promises = run.campaign.base.as_ref().is_some_and(BaseScenario::has_promises);
     let end = if run.stops_at_counterexample && has_promises {
         ", until a promise is broken"
     } else {
@@ -52,9 +54,9 @@ pub(super) fn activity(activity: &CampaignActivity) -> String {
     match activity {
         CampaignActivity::Searching(progress) => search_progress(progress),
         CampaignActivity::Shrinking(phase) => {
-            let ShrinkProgress { number, of } = phase.progress();
-            let left = time_left(number.saturating_sub(1), of, phase.watch.elapsed());
-            format!("shrinking {number} of {}{left}", plural(of, "failure"))
+            let ShrinkProgress { position, total } = phase.progress();
+            let left = time_left(position.saturating_sub(1), total, phase.stopwatch.elapsed());
+            format!("shrinking {position} of {}{left}", plural(total, "failure"))
         }
         CampaignActivity::ShrinkingCounterexample => {
             "shrinking the first counterexample".to_owned()
@@ -96,7 +98,7 @@ fn time_left(done: usize, total: usize, elapsed: Duration) -> String {
 
 fn search_progress(progress: &SearchProgress) -> String {
     let done = progress.finished_cases.load(Ordering::Relaxed);
-    let elapsed = progress.watch.elapsed();
+    let elapsed = progress.stopwatch.elapsed();
     let position = match progress.time_limit {
         Some(limit) => {
             let left = limit.saturating_sub(elapsed).as_secs();
@@ -109,14 +111,14 @@ fn search_progress(progress: &SearchProgress) -> String {
         }
     };
 
-    let speed = speed(done, elapsed.as_secs_f64(), progress.is_on_server);
+    let speed = speed(done, elapsed.as_secs_f64(), progress.uses_real_server);
     let violations = progress.violations.load(Ordering::Relaxed) as usize;
     format!("{position}, {speed}, {}", plural(violations, "distinct violation"))
 }
 
 pub(super) fn throughput(throughput: Throughput, is_on_server: bool) -> String {
-    let searching = throughput.searching.as_secs_f64();
-    let analysing = throughput.analysing.as_secs_f64();
+    let searching = throughput.search_time.as_secs_f64();
+    let analysing = throughput.analysis_time.as_secs_f64();
     let speed = speed(throughput.cases, searching, is_on_server);
     let cases = plural(throughput.cases as usize, "test case");
     let mut line = format!("{cases} in {searching:.1} s, {speed}; {analysing:.1} s analysing");
@@ -176,7 +178,7 @@ fn unfinished_work(work: UnfinishedWork) -> String {
             let left = plural(count as usize, "test case");
             format!("{left} remaining, starting at seed {}", next_seed.0)
         }
-        UnfinishedWork::ScriptAsWritten => "the script has not run to its end".to_owned(),
+        UnfinishedWork::FaultFreeRuns => "the script has not run to its end".to_owned(),
         UnfinishedWork::Experiments(count) => {
             format!("the experiments on {} are unfinished", plural(count, "finding"))
         }

@@ -1,7 +1,7 @@
 //! Tests that a finding is named after a weakness only if that weakness occurs in its run.
 
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
-use sim_fuzz::causes::{Evidence, EvidenceDepth, RuleChange, ViolationCause};
+use sim_fuzz::causes::{EvidenceDepth, ExperimentResults, RuleChange, ViolationCause};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::trial;
 use sim_scenario::file::ScenarioFile;
@@ -20,13 +20,13 @@ pub(super) fn parse(path: &str, overrides: &[&str]) -> ScenarioFile {
 fn cause(path: &str, overrides: &[&str]) -> Option<ViolationCause> {
     let file = parse(path, overrides);
     let target = trial::first_failure(&trial::load(&file).unwrap())?;
-    Some(Evidence::gather(&file, &target, EvidenceDepth::Cause)?.cause)
+    Some(ExperimentResults::gather(&file, &target, EvidenceDepth::Cause)?.cause)
 }
 
 /// Returns the ID of a known weakness, or else a description of the cause.
 fn name(path: &str, overrides: &[&str]) -> String {
     match cause(path, overrides) {
-        Some(ViolationCause::Known(weakness)) => weakness.id.clone(),
+        Some(ViolationCause::KnownIssue(weakness)) => weakness.id.clone(),
         Some(other) => format!("new: {other}"),
         None => "no violation".to_owned(),
     }
@@ -46,7 +46,7 @@ fn scenarios(folder: &str) -> Vec<String> {
 fn every_collected_weakness_has_a_known_cause() {
     for file in scenarios("scenarios/found") {
         let cause = cause(&format!("scenarios/found/{file}"), &[]);
-        assert!(matches!(cause, Some(ViolationCause::Known(_))), "{file}: {cause:?}");
+        assert!(matches!(cause, Some(ViolationCause::KnownIssue(_))), "{file}: {cause:?}");
     }
 }
 
@@ -155,17 +155,17 @@ fn unrelated_defect_does_not_change_a_name() {
 fn enabling_all_fixes_leaves_only_limitations_known() {
     let mut profile = Profile::default();
     let violations = |profile: &Profile| {
-        let campaign = Campaign { profile: profile.clone(), ground: None };
+        let campaign = Campaign { profile: profile.clone(), base: None };
         let tally = campaign.run((0..40).map(Seed).collect::<Vec<_>>()).unwrap();
-        (tally.broken.values().map(|hits| hits.count).sum::<u64>(), campaign, tally)
+        (tally.violations.values().map(|cases| cases.count).sum::<u64>(), campaign, tally)
     };
     let (before, ..) = violations(&profile);
     profile.rules = RuleChange::fixes(Default::default());
     let (after, campaign, tally) = violations(&profile);
     assert!(after * 3 < before, "{before}, {after}");
-    for finding in campaign.named_findings(&tally, &mut ShrinkCache::new(), |_| true) {
+    for finding in campaign.classified_findings(&tally, &mut ShrinkCache::new(), |_| true) {
         assert!(
-            !matches!(finding.cause, ViolationCause::Known(it) if it.ends.is_some()),
+            !matches!(finding.cause, ViolationCause::KnownIssue(it) if it.fix.is_some()),
             "{finding:?}"
         );
     }

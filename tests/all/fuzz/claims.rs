@@ -182,9 +182,9 @@ impl Claims {
             sim_scenario::load("a.toml", table.to_string().as_bytes(), &[]).unwrap()
         };
         let plan = load(&self.scenario);
-        let broken = trial::judge_to_the_end(&plan).broken;
+        let broken = trial::run_case_to_end(&plan).violations;
         let target = broken.iter().find(|signature| signature.to_string() == self.title()).unwrap();
-        Experiment::new(plan, target).compare(&load(&slower)).helps()
+        Experiment::new(plan, target).compare(&load(&slower)).is_improvement()
     }
 }
 

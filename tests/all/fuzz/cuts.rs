@@ -21,8 +21,8 @@ fn plans([long, bridged, permanent]: [u32; 3]) -> Vec<Plan> {
          bridged-cuts = {bridged}\npermanent-cuts = {permanent}"
     );
     let profile = Profile::read("profile.toml", text.as_bytes()).unwrap();
-    let campaign = Campaign { profile, ground: None };
-    (0..25).map(|seed| trial::load(&campaign.plan(Seed(seed))).unwrap()).collect()
+    let campaign = Campaign { profile, base: None };
+    (0..25).map(|seed| trial::load(&campaign.generate_case(Seed(seed))).unwrap()).collect()
 }
 
 fn faults(plan: &Plan) -> impl Iterator<Item = &PlannedStep> {

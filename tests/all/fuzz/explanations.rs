@@ -9,9 +9,9 @@ use super::causes::parse;
 /// Returns the explanation of the violation `id` in a scenario, on one line.
 fn header(name: &str, id: &str) -> String {
     let file = parse(&format!("tests/data/{name}"), &[]);
-    let broken = trial::judge(&trial::load(&file).unwrap()).broken;
+    let broken = trial::run_case(&trial::load(&file).unwrap()).violations;
     let target = broken.iter().find(|it| it.id() == id).unwrap_or_else(|| panic!("{broken:?}"));
-    let text = replay::annotated(&file, target).replace('#', "");
+    let text = replay::annotated_scenario(&file, target).replace('#', "");
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -57,7 +57,7 @@ fn peer_from_nodes_conf_is_not_blamed_on_the_blacklist() {
 #[test]
 fn undetected_loss_of_an_id_has_the_outage_of_its_slots() {
     let file = parse("tests/data/explained_findings/lost_id", &[]);
-    let report = trial::judge(&trial::load(&file).unwrap()).report;
+    let report = trial::run_case(&trial::load(&file).unwrap()).report;
     let violation = report.violations().find(|it| Signature::of(it).id() == "never-pfail").unwrap();
     assert!(report.harm_of(violation).is_down);
 }
@@ -67,8 +67,8 @@ fn undetected_loss_of_an_id_has_the_outage_of_its_slots() {
 fn a_combination_of_weaknesses_shrinks_to_one() {
     let file = parse("tests/data/explained_findings/two_weaknesses", &[]);
     let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
-    let shrunk = shrink::named(&file, &target, Effort::Thorough).unwrap();
-    assert_eq!(shrunk.cause.weaknesses()[0].cause().id, "master-fails-before-sync");
+    let shrunk = shrink::shrink_and_classify(&file, &target, Effort::Thorough).unwrap();
+    assert_eq!(shrunk.cause.known_issues()[0].cause().id, "master-fails-before-sync");
 }
 
 #[test]
@@ -103,8 +103,10 @@ fn harm_and_name_describe_the_replay() {
     ] {
         let file = parse(&format!("tests/data/explained_findings/{name}"), &[]);
         let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
-        let text =
-            replay::diagnosed(&shrink::named(&file, &target, Effort::Campaign).unwrap(), &target);
+        let text = replay::diagnosed_scenario(
+            &shrink::shrink_and_classify(&file, &target, Effort::Campaign).unwrap(),
+            &target,
+        );
         assert!(text.contains(expected), "{name}: {text}");
     }
 }
@@ -112,7 +114,7 @@ fn harm_and_name_describe_the_replay() {
 #[test]
 fn offset_from_before_a_resync_does_not_count() {
     let file = parse("tests/data/explained_findings/resync_during_an_election", &[]);
-    let broken = trial::judge(&trial::load(&file).unwrap()).broken;
+    let broken = trial::run_case(&trial::load(&file).unwrap()).violations;
     assert!(broken.iter().all(|signature| signature.id() != "better-replica-waiting"));
 }
 

@@ -1,9 +1,9 @@
 //! Runs a campaign until it reports a planted bug as new.
 
-use sim_fuzz::campaign::search::{first_finding, needs_planted_bug};
-use sim_fuzz::campaign::tally::Tally;
+use sim_fuzz::campaign::search::{first_finding, needs_defect};
+use sim_fuzz::campaign::tally::CampaignStats;
 use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
-use sim_fuzz::causes::known::Weakness;
+use sim_fuzz::causes::known::KnownIssue;
 use sim_fuzz::profile::Profile;
 use sim_store::rng::Seed;
 
@@ -13,14 +13,14 @@ const SIZES: [u64; 4] = [10, 50, 400, 2_000];
 /// Returns the first new finding that the profile's defects or rule overrides cause, and the number
 /// of test cases that were run, starting with the seed `first`.
 pub(crate) fn first_new(profile: Profile, first: u64) -> Option<(Finding, u64)> {
-    let campaign = Campaign { profile, ground: None };
-    let (mut tally, mut cache) = (Tally::default(), ShrinkCache::new());
+    let campaign = Campaign { profile, base: None };
+    let (mut stats, mut cache) = (CampaignStats::default(), ShrinkCache::new());
     for size in SIZES {
-        let seeds: Vec<Seed> = (tally.plans..size).map(|index| Seed(first + index)).collect();
-        tally.merge(&campaign.run(seeds).expect("generated test cases are valid"));
+        let seeds: Vec<Seed> = (stats.case_count..size).map(|index| Seed(first + index)).collect();
+        stats.merge(&campaign.run(seeds).expect("generated test cases are valid"));
         let mut is_wanted =
-            |finding: &Finding| Weakness::of(finding).is_none() && needs_planted_bug(finding);
-        if let Some(finding) = first_finding(&campaign, &tally, &mut cache, &mut is_wanted) {
+            |finding: &Finding| KnownIssue::of(finding).is_none() && needs_defect(finding);
+        if let Some(finding) = first_finding(&campaign, &stats, &mut cache, &mut is_wanted) {
             return Some((finding, size));
         }
     }

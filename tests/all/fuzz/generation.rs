@@ -3,7 +3,7 @@
 
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::profile::{GENERATOR, Profile};
+use sim_fuzz::profile::{GENERATOR_REVISION, Profile};
 use sim_fuzz::report::replay;
 use sim_fuzz::trial;
 use sim_store::rng::Seed;
@@ -17,14 +17,14 @@ const PLANS: &str = include_str!("../../data/campaign/plans.txt");
 
 fn campaign(profile: &str) -> Campaign {
     let profile = Profile::read("profile.toml", profile.as_bytes()).unwrap();
-    Campaign { profile, ground: None }
+    Campaign { profile, base: None }
 }
 
 #[test]
 fn seeds_keep_their_test_cases_until_the_generator_is_raised() {
-    assert_eq!(GENERATOR, 7, "store the new generator's test cases in plans.txt");
+    assert_eq!(GENERATOR_REVISION, 7, "store the new generator's test cases in plans.txt");
     let campaign = campaign("");
-    let plan = |seed| replay::text(&campaign.plan(Seed(seed)));
+    let plan = |seed| replay::text(&campaign.generate_case(Seed(seed)));
     let plans: String = (0..=50).map(plan).collect();
     for (now, before) in plans.lines().zip(PLANS.lines()) {
         assert_eq!(now, before, "a change to the test cases must raise `GENERATOR`");
@@ -59,7 +59,7 @@ fn omitted_weights_keep_their_defaults() {
 fn every_generated_test_case_loads() {
     let campaign = campaign("");
     for seed in sample(15, (0..300).map(Seed)) {
-        if let Err(rejected) = trial::load(&campaign.plan(seed)) {
+        if let Err(rejected) = trial::load(&campaign.generate_case(seed)) {
             panic!("{seed:?}: {}", rejected.render());
         }
     }
@@ -74,7 +74,7 @@ fn permanent_kills_leave_each_shard_a_node() {
     campaign.profile.set_weight(FaultKind::KillForGood, 1);
     let mut most = 0;
     for seed in sample(20, (0..200).map(Seed)) {
-        let text = replay::text(&campaign.plan(seed));
+        let text = replay::text(&campaign.generate_case(seed));
         let names = text.lines().filter_map(|line| line.split_once(" kill ")?.1.split('"').next());
         let dead: Vec<u32> = names.map(|name| name.parse::<u32>().unwrap() - 7000).collect();
         for shard in 0..3 {
@@ -91,7 +91,7 @@ fn generated_settings_differ_from_the_defaults() {
     let drawn = |version: &str| {
         let lines = "[settings]\nrepl-diskless-sync = [\"no\", \"yes\"]\nappendonly = [\"no\"]";
         let campaign = campaign(&format!("version = \"{version}\"\n{lines}"));
-        let plans = (0..50).map(|seed| replay::text(&campaign.plan(Seed(seed))));
+        let plans = (0..50).map(|seed| replay::text(&campaign.generate_case(Seed(seed))));
         plans.collect::<String>()
     };
     for (version, usual, other) in [("6.2.3", "false", "true"), ("valkey-9.1", "true", "false")] {
@@ -117,6 +117,6 @@ fn manual_shows_the_default_profile() {
     let profiles: Vec<Profile> =
         blocks.filter(is_profile).map(|block| campaign(block).profile).collect();
     assert_eq!(profiles.len(), 2);
-    assert_eq!(profiles[0].dead_for_good, 2);
+    assert_eq!(profiles[0].max_permanent_kills, 2);
     assert_eq!(profiles[1], Profile::default());
 }

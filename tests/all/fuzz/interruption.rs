@@ -25,7 +25,7 @@ struct Interrupter {
 }
 
 impl CampaignObserver for Interrupter {
-    fn begin(&mut self, activity: CampaignActivity) -> Option<ActivityGuard> {
+    fn begin_activity(&mut self, activity: CampaignActivity) -> Option<ActivityGuard> {
         if (self.phase)(&activity) {
             self.token.cancel();
         }
@@ -36,20 +36,20 @@ impl CampaignObserver for Interrupter {
 fn campaign_of(script: &str) -> Campaign {
     let text = format!("{CLUSTER}{script}");
     let file = sim_scenario::parse("a.toml", text.as_bytes(), &[]).unwrap();
-    Campaign { profile: Profile::default(), ground: Some(BaseScenario::of(file).unwrap()) }
+    Campaign { profile: Profile::default(), base: Some(BaseScenario::of(file).unwrap()) }
 }
 
 /// Opens a campaign of the seeds `first..=last` in the directory `hunt`.
 fn open(project: &Project, campaign: Campaign, first: u64, last: u64) -> CampaignRun {
-    let state = CampaignState::new(&campaign, SeedShard::WHOLE, first, Some(last));
+    let state = CampaignState::new(&campaign, SeedShard::UNSHARDED, first, Some(last));
     let opened = CampaignDir::open(&project.path("hunt"), &campaign, state).unwrap();
     let jobs = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
     CampaignRun { dir: Some(opened.dir), ..CampaignRun::new(campaign, opened.state, jobs) }
 }
 
-fn interrupt(mut run: CampaignRun, last: u64, phase: Phase) -> Vec<UnfinishedWork> {
+fn interrupt(mut run: CampaignRun, last_seed: u64, phase: Phase) -> Vec<UnfinishedWork> {
     let mut observer = Interrupter { token: run.token.clone(), phase };
-    run.search(&Limits { time: None, last }, &mut observer).unwrap().0.unfinished
+    run.search(&Limits { time: None, last_seed }, &mut observer).unwrap().0.unfinished
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_cancelled_run_of_the_script_is_left_unfinished() {
     let project = Project::with(&[]);
     let run = open(&project, campaign_of("script.steps = ['kill 7003', 'wait 1s']"), 0, 0);
     run.token.cancel();
-    assert!(interrupt(run, 0, |_| false).contains(&UnfinishedWork::ScriptAsWritten));
+    assert!(interrupt(run, 0, |_| false).contains(&UnfinishedWork::FaultFreeRuns));
 }
 
 #[test]
@@ -106,8 +106,8 @@ fn interrupted_faults_during_the_script_are_not_blamed_on_the_time() {
     options.units.extend([PartitionUnit::Node]);
     options.runs = Some(1);
     let script = "script.auto-wait = true\nscript.steps = ['restart 7003']";
-    let campaign = campaign_of(script).surviving(&options).unwrap();
-    let (first, last) = campaign.profile.exhaustive.as_ref().unwrap().numbers().into_inner();
+    let campaign = campaign_of(script).with_survival_search(&options).unwrap();
+    let (first, last) = campaign.profile.exhaustive.as_ref().unwrap().case_numbers().into_inner();
 
     let phase: Phase = |activity| matches!(activity, CampaignActivity::SearchingScript(_));
     let unfinished = interrupt(open(&project, campaign, first, last), last, phase);

@@ -32,7 +32,7 @@ mod user_files;
 
 use std::collections::BTreeSet;
 
-use sim_fuzz::campaign::tally::Tally;
+use sim_fuzz::campaign::tally::CampaignStats;
 use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::report::replay;
@@ -46,10 +46,10 @@ use crate::common;
 use crate::support::size::extended;
 
 fn campaign() -> Campaign {
-    Campaign { profile: Profile::default(), ground: None }
+    Campaign { profile: Profile::default(), base: None }
 }
 
-fn tally(seeds: impl Iterator<Item = u64>) -> Tally {
+fn tally(seeds: impl Iterator<Item = u64>) -> CampaignStats {
     campaign().run(seeds.map(Seed).collect::<Vec<_>>()).unwrap()
 }
 
@@ -62,7 +62,7 @@ fn single_threaded<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 #[ignore = "slow"]
 fn results_do_not_depend_on_how_seeds_are_split() {
     let all = tally(0..16);
-    assert_eq!(all.plans, 16);
+    assert_eq!(all.case_count, 16);
     assert_eq!(single_threaded(|| tally(0..16)), all);
     let mut parts = tally((0..16).skip(1).step_by(2));
     parts.merge(&tally((0..16).step_by(2)));
@@ -72,12 +72,13 @@ fn results_do_not_depend_on_how_seeds_are_split() {
 #[test]
 #[ignore = "slow"]
 fn every_finding_reproduces_its_violation() {
-    let tally = tally(0..40);
+    let stats = tally(0..40);
     let findings: Vec<Finding> =
-        campaign().named_findings(&tally, &mut ShrinkCache::new(), |_| true);
+        campaign().classified_findings(&stats, &mut ShrinkCache::new(), |_| true);
     assert!(findings.len() > 2, "{findings:?}");
-    let again =
-        single_threaded(|| campaign().named_findings(&tally, &mut ShrinkCache::new(), |_| true));
+    let again = single_threaded(|| {
+        campaign().classified_findings(&stats, &mut ShrinkCache::new(), |_| true)
+    });
     assert_eq!(again, findings);
     for finding in &findings {
         let plan = trial::load(&finding.shrunk.file).unwrap();
@@ -88,7 +89,7 @@ fn every_finding_reproduces_its_violation() {
         );
     }
     let different: BTreeSet<_> =
-        findings.iter().map(|finding| (&finding.signature, finding.kinds)).collect();
+        findings.iter().map(|finding| (&finding.signature, finding.fault_kinds)).collect();
     assert_eq!(different.len(), findings.len(), "findings should be unique");
 }
 
@@ -96,9 +97,9 @@ fn every_finding_reproduces_its_violation() {
 #[ignore = "slow"]
 fn findings_are_stable_when_more_seeds_are_run() {
     let mut cut = ShrinkCache::new();
-    let before = campaign().named_findings(&tally(0..30), &mut cut, |_| true);
+    let before = campaign().classified_findings(&tally(0..30), &mut cut, |_| true);
     assert!(before.len() > 2, "{before:?}");
-    let without_time = campaign().named_findings(&tally(0..60), &mut cut, |_| false);
+    let without_time = campaign().classified_findings(&tally(0..60), &mut cut, |_| false);
     let plans = |findings: &[Finding]| -> Vec<_> {
         findings.iter().map(|finding| (finding.signature.clone(), finding.seed)).collect()
     };
@@ -110,8 +111,8 @@ fn finding_includes_its_causal_timeline() {
     let bytes =
         std::fs::read(common::path("scenarios/found/replica_follows_replica.toml")).unwrap();
     let file = sim_scenario::parse("found.toml", &bytes, &[]).unwrap();
-    let broken = trial::judge(&trial::load(&file).unwrap()).broken;
-    let annotated = replay::annotated(&file, broken.first().unwrap());
+    let broken = trial::run_case(&trial::load(&file).unwrap()).violations;
+    let annotated = replay::annotated_scenario(&file, broken.first().unwrap());
     let before = annotated.lines().map_while(|line| line.strip_prefix('#'));
     let words: Vec<&str> = before.flat_map(str::split_whitespace).collect();
     let before = words.join(" ");
@@ -126,8 +127,12 @@ fn finding_includes_its_causal_timeline() {
 #[ignore = "slow"]
 fn stopping_at_convergence_finds_the_same_violations() {
     for seed in (0..30).map(Seed) {
-        let plan = trial::load(&campaign().plan(seed)).unwrap();
-        assert_eq!(trial::judge(&plan).broken, trial::judge_to_the_end(&plan).broken, "{seed:?}");
+        let plan = trial::load(&campaign().generate_case(seed)).unwrap();
+        assert_eq!(
+            trial::run_case(&plan).violations,
+            trial::run_case_to_end(&plan).violations,
+            "{seed:?}"
+        );
     }
 }
 
@@ -141,10 +146,10 @@ fn stopping_at_convergence_breaks_the_same_promises() {
     let mut failures = 0;
     for text in [text, &text.replace("workload w unknown = 0", "cluster is healthy")] {
         let base = BaseScenario::of(sim_scenario::parse("a.toml", text.as_bytes(), &[]).unwrap());
-        let campaign = Campaign { profile: Profile::default(), ground: base.ok() };
+        let campaign = Campaign { profile: Profile::default(), base: base.ok() };
         for seed in (0..extended(30, 100)).map(Seed) {
-            let plan = trial::load(&campaign.plan(seed)).unwrap();
-            let mut early = trial::judge_with_promises(&plan).broken;
+            let plan = trial::load(&campaign.generate_case(seed)).unwrap();
+            let mut early = trial::run_case_with_promises(&plan).violations;
             early.retain(|signature| signature.promise().is_some());
             let whole = trial::broken_promises(&plan, |plan| {
                 runner::run(plan, &Options::default(), &mut Silence).summary
@@ -160,15 +165,15 @@ fn stopping_at_convergence_breaks_the_same_promises() {
 #[ignore = "slow"]
 fn cancelled_shrinking_caches_nothing() {
     // This seed generates a short case that has a violation.
-    let campaign = Campaign { profile: Profile::default(), ground: None };
-    let tally = campaign.run_one(Seed(19)).unwrap();
-    assert!(!tally.broken.is_empty());
+    let campaign = Campaign { profile: Profile::default(), base: None };
+    let stats = campaign.run_one(Seed(19)).unwrap();
+    assert!(!stats.violations.is_empty());
 
     let pool = rayon::ThreadPoolBuilder::new().num_threads(2).build().unwrap();
     let token = CancellationToken::default();
     token.cancel();
     let mut cache = ShrinkCache::new();
-    let findings = token.apply_in(&pool, || campaign.findings(&tally, &mut cache, || true));
+    let findings = token.apply_in(&pool, || campaign.findings(&stats, &mut cache, || true));
     assert!(findings.is_empty());
     assert_eq!(cache, ShrinkCache::new());
 }

@@ -42,7 +42,7 @@ fn parse(text: &str) -> ScenarioFile {
 
 fn campaign(text: &str, profile: &str) -> Campaign {
     let profile = Profile::read("profile.toml", profile.as_bytes()).unwrap();
-    Campaign { profile, ground: Some(BaseScenario::of(parse(text)).unwrap()) }
+    Campaign { profile, base: Some(BaseScenario::of(parse(text)).unwrap()) }
 }
 
 fn listed() -> String {
@@ -62,12 +62,12 @@ fn shards(base: &BaseScenario) -> Vec<Vec<u32>> {
 #[test]
 fn every_fault_kind_applies_to_a_listing() {
     let mut campaign = campaign(&listed(), "steps = 12\npermanent-cuts = 50");
-    assert_eq!(shards(campaign.ground.as_ref().unwrap()), [&[0, 3][..], &[1, 4, 5], &[2], &[6]]);
+    assert_eq!(shards(campaign.base.as_ref().unwrap()), [&[0, 3][..], &[1, 4, 5], &[2], &[6]]);
     for (kind, seed) in sample(4, FaultKind::all().zip(0..)) {
         for other in FaultKind::all() {
             campaign.profile.set_weight(other, u32::from(other == kind));
         }
-        let lines = lines(&campaign.plan(Seed(seed)));
+        let lines = lines(&campaign.generate_case(Seed(seed)));
         assert!(lines.contains(&"stop workload writers".to_owned()), "{lines:?}");
     }
 }
@@ -87,7 +87,7 @@ fn hosts_and_zones_fail_together() {
             }
             let step = format!("{verb} {nodes} ");
             assert!(
-                (0..30).any(|it| replay::text(&campaign.plan(Seed(it))).contains(&step)),
+                (0..30).any(|it| replay::text(&campaign.generate_case(Seed(it))).contains(&step)),
                 "{step}"
             );
         }
@@ -102,7 +102,7 @@ fn node_timeout_comes_from_the_resolved_settings() {
     let node = format!(
         "{cluster}\n[[node]]\nport = 7001\nmember = true\nconfig.cluster-node-timeout = 60000"
     );
-    let steps = |text| lines(&campaign(&scenario(text, &["wait 1s"]), "").plan(Seed(3)));
+    let steps = |text| lines(&campaign(&scenario(text, &["wait 1s"]), "").generate_case(Seed(3)));
     assert_eq!(steps(&conf), steps(&config));
     assert_eq!(steps(&node), steps(&config));
 }
@@ -113,8 +113,8 @@ fn cluster_may_be_created_by_the_script() {
     let create = "redis-cli --cluster create 127.0.0.1:7000 127.0.0.1:7001 127.0.0.1:7002";
     let setup = ["start all", create, "> yes", "wait until cluster ok within 10s"];
     let campaign = campaign(&scenario(&nodes, &setup), "defects = ['no-ranks']");
-    assert_eq!(shards(campaign.ground.as_ref().unwrap()), [[0], [1], [2]]);
-    let lines = lines(&campaign.plan(Seed(0)));
+    assert_eq!(shards(campaign.base.as_ref().unwrap()), [[0], [1], [2]]);
+    let lines = lines(&campaign.generate_case(Seed(0)));
     assert_eq!(lines[..4], setup);
     assert_eq!(lines[4], "start workload writers");
 }
@@ -128,7 +128,7 @@ fn setup_runs_before_the_faults_and_promises_after_them() {
         "expect output contains 1",
         "at +5s expect cluster ok",
     ];
-    let lines = lines(&campaign(&scenario(FORMED, &steps), "").plan(Seed(0)));
+    let lines = lines(&campaign(&scenario(FORMED, &steps), "").generate_case(Seed(0)));
     assert_eq!(lines[..2], steps[..2]);
     assert!(lines[2].starts_with("after "), "{lines:?}");
     let end = ["wait 90s", steps[2], steps[3], "expect cluster ok", "expect invariants hold"];
@@ -142,14 +142,14 @@ fn every_promise_is_evaluated() {
     let steps = [&steps[..], &["wait 1ms", "expect on 7002 dbsize = 2"]].concat();
     let plan = trial::load(&parse(&scenario(FORMED, &steps))).unwrap();
     let broken = [steps[1], steps[3], steps[5]].map(Signature::of_promise);
-    assert_eq!(trial::judge_with_promises(&plan).broken, broken.into());
+    assert_eq!(trial::run_case_with_promises(&plan).violations, broken.into());
 }
 
 #[test]
 #[ignore = "slow"]
 fn outcome_of_a_scripted_fault_is_not_a_promise() {
     let text = draft::from_listing("nodes.txt", LISTING.as_bytes()).unwrap();
-    let Campaign { profile, ground } = campaign(&text, "");
+    let Campaign { profile, base: ground } = campaign(&text, "");
     let (base, source) = (ground.unwrap(), Source::new("a.toml", text.as_str()));
     assert_eq!(base.timeout(), Span::secs(15));
     base.check(&profile, &source).unwrap();
@@ -194,11 +194,11 @@ fn findings_involve_the_requested_version() {
     for kind in [FaultKind::Upgrade, FaultKind::Failover, FaultKind::SetSlot] {
         profile.set_weight(kind, 1);
     }
-    let campaign = Campaign { profile, ground: None };
+    let campaign = Campaign { profile, base: None };
     let with_upgrade = (0..60).map(Seed).filter_map(|seed| {
-        let file = campaign.plan(seed);
+        let file = campaign.generate_case(seed);
         let plan = trial::load(&file).ok().filter(|_| lines(&file)[0].starts_with("upgrade"))?;
-        Some((seed, trial::judge(&plan).broken.pop_first()?))
+        Some((seed, trial::run_case(&plan).violations.pop_first()?))
     });
     let hits: Vec<_> = with_upgrade.take(3).collect();
     assert!(!hits.is_empty());
@@ -266,7 +266,7 @@ fn broken_promise_is_a_finding_with_exit_code_1() {
 fn promise_about_the_nodes_is_left_out_where_a_node_is_removed() {
     let campaign =
         campaign(&scenario(FORMED, &["expect cluster ok"]), "[weights]\nremove-node = 50");
-    let cases = (0..20).map(|seed| replay::text(&campaign.plan(Seed(seed))));
+    let cases = (0..20).map(|seed| replay::text(&campaign.generate_case(Seed(seed))));
     let (removing, others): (Vec<_>, Vec<_>) = cases.partition(|text| text.contains("del-node"));
     let has_promise = |text: &String| text.contains("expect cluster ok");
     assert!(!removing.is_empty() && !removing.iter().any(has_promise));

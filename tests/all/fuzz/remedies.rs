@@ -121,18 +121,18 @@ fn a_longer_timeout_cannot_pass_by_outlasting_the_partitions() {
 fn a_cancelled_search_confirms_no_remedy() {
     let file = sim_scenario::parse("a.toml", scenario(NO_LOSS).as_bytes(), &[]).unwrap();
     let profile = Profile::named("partitions").unwrap();
-    let campaign = Campaign { profile, ground: Some(BaseScenario::of(file).unwrap()) };
+    let campaign = Campaign { profile, base: Some(BaseScenario::of(file).unwrap()) };
     let tally = campaign.run((0..12).map(Seed).collect::<Vec<_>>()).unwrap();
-    let (target, hits) = tally.broken.iter().find(|(it, _)| it.promise().is_some()).unwrap();
-    let seed = Seed(hits.first.unwrap());
-    let first = Finding::new(target, seed, &campaign.shrink_and_name(seed, target).unwrap());
+    let (target, cases) = tally.violations.iter().find(|(it, _)| it.promise().is_some()).unwrap();
+    let seed = Seed(cases.first_seed.unwrap());
+    let first = Finding::new(target, seed, &campaign.shrink_and_classify(seed, target).unwrap());
 
     for allowed in [Duration::ZERO, Duration::from_millis(12)] {
         let token = CancellationToken::default().with_timeout(Some(allowed));
         let findings = std::slice::from_ref(&first);
         let progress = PhaseProgress::default();
         let report = campaign.search_remedy(&tally, findings, Seed(12), &token, &progress);
-        assert!(matches!(report.verdict, RemedyVerdict::CutShort(_)), "{report:?}");
+        assert!(matches!(report.verdict, RemedyVerdict::Cancelled(_)), "{report:?}");
         assert!(remedy::text(&report).contains("cut short"));
     }
 }

@@ -2,14 +2,14 @@
 
 use sim_engine::invariants::{Exemption, Harm, Invariant};
 use sim_fuzz::campaign::Finding;
-use sim_fuzz::campaign::tally::{Hits, Tally};
+use sim_fuzz::campaign::tally::{CampaignStats, FailingCases};
 use sim_fuzz::causes::ViolationCause;
-use sim_fuzz::causes::known::Weakness;
-use sim_fuzz::faults::kind::Kinds;
+use sim_fuzz::causes::known::KnownIssue;
+use sim_fuzz::faults::kind::FaultKindSet;
 use sim_fuzz::report::{
     FuzzReport, ReplayCommand, ReportContext, directory_name_in, folder_name, replay,
 };
-use sim_fuzz::shrink::Shrunk;
+use sim_fuzz::shrink::ShrunkCase;
 use sim_fuzz::trial::harm::{CaseHarm, HarmCount, HarmKind};
 use sim_fuzz::{Signature, SignatureKind, trial};
 use sim_scenario::file::ScenarioFile;
@@ -30,28 +30,32 @@ fn found(name: &str) -> ScenarioFile {
 
 /// Results that are made up, so that the layout can be tested without searching.
 struct Results {
-    tally: Tally,
+    tally: CampaignStats,
     findings: Vec<Finding>,
     file: ScenarioFile,
 }
 
 impl Results {
     fn new() -> Results {
-        let count = HarmCount { cases: 1_000_000, max: 123_456_789, seed: 987_654_321 };
-        let kinds = [HarmKind::AllowedLoss, HarmKind::TwoMasters, HarmKind::EndedDown];
-        let tally = Tally {
-            plans: 1_000_000,
-            tested: Invariant::PROPERTIES.into_iter().map(|it| (it, 1_000_000)).collect(),
+        let count = HarmCount { cases: 1_000_000, max: 123_456_789, worst_seed: 987_654_321 };
+        let kinds = [HarmKind::AllowedLoss, HarmKind::DualMasters, HarmKind::OngoingOutage];
+        let stats = CampaignStats {
+            case_count: 1_000_000,
+            property_cases: Invariant::PROPERTIES.into_iter().map(|it| (it, 1_000_000)).collect(),
             exemptions: Exemption::ALL.into_iter().map(|it| (it, 1_000)).collect(),
             harm: kinds.into_iter().map(|kind| (kind, count)).collect(),
-            ..Tally::default()
+            ..CampaignStats::default()
         };
-        Results { tally, findings: Vec::new(), file: found("restarted_master_is_empty") }
+        Results { tally: stats, findings: Vec::new(), file: found("restarted_master_is_empty") }
     }
 
     fn add_unshrunk(&mut self, signature: Signature, seed: u64, harm: Harm) {
-        let hits = Hits { count: 1, worst: Some(CaseHarm { seed, harm }), ..Hits::default() };
-        self.tally.broken.insert(signature, hits);
+        let cases = FailingCases {
+            count: 1,
+            worst: Some(CaseHarm { seed, harm }),
+            ..FailingCases::default()
+        };
+        self.tally.violations.insert(signature, cases);
     }
 
     fn add(&mut self, seed: u64, cause: ViolationCause, lost_writes: u64, downtime: u64) {
@@ -61,25 +65,38 @@ impl Results {
         let harm = Harm { lost_writes, downtime: Span::secs(downtime), ..Harm::default() };
         self.add_unshrunk(signature.clone(), seed, harm);
         let (file, versions) = (self.file.clone(), Vec::new());
-        let shrunk =
-            Shrunk { file, proposals: 0, cause: cause.clone(), versions, harm, on_server: None };
-        let (kinds, seed) = (Kinds::of(&shrunk.file), Seed(seed));
-        self.findings.push(Finding { signature, also: Vec::new(), kinds, seed, shrunk, cause });
+        let shrunk = ShrunkCase {
+            file,
+            candidates_tried: 0,
+            cause: cause.clone(),
+            versions,
+            harm,
+            server_evidence: None,
+        };
+        let (fault_kinds, seed) = (FaultKindSet::of(&shrunk.file), Seed(seed));
+        self.findings.push(Finding {
+            signature,
+            merged_signatures: Vec::new(),
+            fault_kinds,
+            seed,
+            shrunk,
+            cause,
+        });
     }
 
     fn report(&self) -> FuzzReport<'_> {
-        FuzzReport { tally: &self.tally, findings: &self.findings }
+        FuzzReport { stats: &self.tally, findings: &self.findings }
     }
 
     fn screen(&self, context: &ReportContext) -> String {
         let mut text = Vec::new();
-        self.report().write_screen(context, &mut text).unwrap();
+        self.report().write_brief(context, &mut text).unwrap();
         String::from_utf8(text).unwrap()
     }
 }
 
 fn known() -> ViolationCause {
-    ViolationCause::Known(Weakness::all().iter().max_by_key(|it| it.name.len()).unwrap())
+    ViolationCause::KnownIssue(KnownIssue::all().iter().max_by_key(|it| it.name.len()).unwrap())
 }
 
 /// Returns the seeds of the replay commands, in order.
@@ -160,7 +177,7 @@ fn failures_that_were_not_shrunk_are_listed() {
     let entry = "Not shrunk: durability: a write is lost\n  \
                  sim fuzz --show 17 | sim run -\n";
     assert!(screen.contains(entry), "{screen}");
-    assert_eq!(results.report().worst_new(), None);
+    assert_eq!(results.report().worst_new_kind(), None);
     assert!(screen.contains("0 new, 0 known; 1 violation not shrunk."), "{screen}");
     assert!(screen.starts_with("UNDECIDED"), "{screen}");
 }
@@ -192,23 +209,26 @@ fn each_promise_has_its_own_short_directory_name() {
 
 #[test]
 fn the_worst_test_case_does_not_depend_on_the_order_of_merging() {
-    let tally = |(seed, size): (u64, u64)| {
+    let stats = |(worst_seed, size): (u64, u64)| {
         let mut results = Results::new();
-        let count = HarmCount { cases: 1, max: size, seed };
+        let count = HarmCount { cases: 1, max: size, worst_seed };
         results.tally.harm = [(HarmKind::AllowedLoss, count)].into();
         let harm = Harm { lost_keys: size, ..Harm::default() };
-        results.add_unshrunk(Signature::of_promise("expect cluster ok"), seed, harm);
+        results.add_unshrunk(Signature::of_promise("expect cluster ok"), worst_seed, harm);
         results.tally
     };
-    let mut parts = [(1, 2), (9, 5), (4, 5)].map(tally);
+    let mut parts = [(1, 2), (9, 5), (4, 5)].map(stats);
     for _ in 0..parts.len() {
         parts.rotate_left(1);
-        let mut total = Tally::default();
+        let mut total = CampaignStats::default();
         for part in &parts {
             total.merge(part);
         }
-        assert_eq!(total.harm[&HarmKind::AllowedLoss], HarmCount { cases: 3, max: 5, seed: 4 });
-        assert_eq!(total.broken.values().next().unwrap().worst.unwrap().seed, 4);
+        assert_eq!(
+            total.harm[&HarmKind::AllowedLoss],
+            HarmCount { cases: 3, max: 5, worst_seed: 4 }
+        );
+        assert_eq!(total.violations.values().next().unwrap().worst.unwrap().seed, 4);
     }
 }
 
@@ -216,8 +236,8 @@ fn the_worst_test_case_does_not_depend_on_the_order_of_merging() {
 #[ignore = "slow"]
 fn the_explanation_includes_steps_that_only_prepare_the_violation() {
     let file = found("forgotten_master_is_not_replaced");
-    let broken = trial::judge(&trial::load(&file).unwrap()).broken;
-    let text = replay::annotated(&file, broken.first().unwrap());
+    let broken = trial::run_case(&trial::load(&file).unwrap()).violations;
+    let text = replay::annotated_scenario(&file, broken.first().unwrap());
     let header: String = text.lines().take_while(|line| line.starts_with('#')).collect();
     for step in ["is killed", "cluster forget"] {
         assert!(header.to_lowercase().contains(step), "{text}");
@@ -231,7 +251,8 @@ fn a_failed_promise_is_explained_by_its_lost_write() {
                 workload = [{ name = 'shop', rate = 20, started = true }]\n\
                 script.steps = ['wait 1s', 'kill 7000 for 100ms', 'wait 4s', 'expect workload shop lost = 0']";
     let file = sim_scenario::parse("shop.toml", text.as_bytes(), &[]).unwrap();
-    let text = replay::annotated(&file, &Signature::of_promise("expect workload shop lost = 0"));
+    let text =
+        replay::annotated_scenario(&file, &Signature::of_promise("expect workload shop lost = 0"));
     assert!(text.contains("acknowledges the write") && text.contains("7000 is killed"), "{text}");
 }
 
@@ -328,7 +349,7 @@ fn only_untested_properties_stay_on_the_screen() {
     let screen = results.screen(&ReportContext::default());
     assert!(!screen.contains("tested") && !screen.contains("exemption"), "{screen}");
 
-    results.tally.tested.insert(Invariant::Durability, 0);
+    results.tally.property_cases.insert(Invariant::Durability, 0);
     assert!(results.screen(&ReportContext::default()).contains("\nnever tested: durability\n"));
 
     let mut full = Vec::new();
@@ -345,8 +366,15 @@ fn diagnosed(steps: &[&str], invariant: Invariant, harm: Harm) -> String {
     );
     let file = sim_scenario::parse("a.toml", text.as_bytes(), &[]).unwrap();
     let cause = ViolationCause::Unknown;
-    let shrunk = Shrunk { file, proposals: 0, cause, versions: Vec::new(), harm, on_server: None };
-    replay::diagnosed(
+    let shrunk = ShrunkCase {
+        file,
+        candidates_tried: 0,
+        cause,
+        versions: Vec::new(),
+        harm,
+        server_evidence: None,
+    };
+    replay::diagnosed_scenario(
         &shrunk,
         &Signature { invariant, kind: SignatureKind::Text("a violation".into()) },
     )
@@ -378,7 +406,8 @@ fn a_write_that_is_lost_after_its_workload_has_stopped_is_explained() {
                 script.steps = ['partition 7000 | rest', 'wait 800ms', 'stop workload shop', \
                 'wait 4s', 'expect workload shop lost = 0']";
     let file = sim_scenario::parse("shop.toml", text.as_bytes(), &[]).unwrap();
-    let text = replay::annotated(&file, &Signature::of_promise("expect workload shop lost = 0"));
+    let text =
+        replay::annotated_scenario(&file, &Signature::of_promise("expect workload shop lost = 0"));
     assert!(text.contains("acknowledges the write") && text.contains("7003 is promoted"), "{text}");
 }
 

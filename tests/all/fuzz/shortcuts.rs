@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use sim_fuzz::BaseScenario;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::campaign::verdict::FailOn;
-use sim_fuzz::driver::{CampaignRun, CampaignState, Limits, SeedShard, Unobserved};
+use sim_fuzz::driver::{CampaignRun, CampaignState, Limits, NullObserver, SeedShard};
 use sim_fuzz::exhaustive::{PartitionUnit, SurvivalOptions};
 use sim_fuzz::profile::Profile;
 
@@ -16,23 +16,27 @@ fn results(scenario: &str, profile: Profile) -> Value {
     let file = sim_scenario::parse("a.toml", scenario.as_bytes(), &[]).unwrap();
     let units = [PartitionUnit::Node, PartitionUnit::Zone].into();
     let options = SurvivalOptions { units, runs: Some(1), ..SurvivalOptions::default() };
-    let campaign = Campaign { profile, ground: Some(BaseScenario::of(file).unwrap()) };
-    let campaign = campaign.surviving(&options).unwrap();
+    let campaign = Campaign { profile, base: Some(BaseScenario::of(file).unwrap()) };
+    let campaign = campaign.with_survival_search(&options).unwrap();
 
-    let numbers = campaign.profile.exhaustive.as_ref().unwrap().numbers();
-    let limits = Limits { time: None, last: *numbers.end() };
-    let state =
-        CampaignState::new(&campaign, SeedShard::WHOLE, *numbers.start(), Some(limits.last));
+    let numbers = campaign.profile.exhaustive.as_ref().unwrap().case_numbers();
+    let limits = Limits { time: None, last_seed: *numbers.end() };
+    let state = CampaignState::new(
+        &campaign,
+        SeedShard::UNSHARDED,
+        *numbers.start(),
+        Some(limits.last_seed),
+    );
     let jobs = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
     let mut run = CampaignRun {
         is_detailed: false,
-        answers_promises: false,
+        reports_promises: false,
         fail_on: FailOn::Promises,
         ..CampaignRun::new(campaign, state, jobs)
     };
-    let (outcome, _) = run.search(&limits, &mut Unobserved).unwrap();
+    let (outcome, _) = run.search(&limits, &mut NullObserver).unwrap();
 
-    let tally = &run.state.tally;
+    let tally = &run.state.stats;
     let status = run.state.verdict(&run.campaign, run.fail_on).status(tally, &outcome.findings);
     let exposure = json!(tally.exposure);
     let extent = |window: &Value| {
@@ -63,7 +67,7 @@ fn a_search_without_shortcuts_has_the_same_results() {
             }
 
             let quick = results(&scenario, Profile::default());
-            let thorough = results(&scenario, Profile::default().without_shortcuts());
+            let thorough = results(&scenario, Profile::default().without_pruning());
             if quick != thorough {
                 differences.push(format!("{} on {version}:\n{quick}\n{thorough}", procedure.name));
             }

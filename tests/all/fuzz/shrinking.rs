@@ -3,7 +3,7 @@
 use sim_fuzz::campaign::ShrinkCache;
 use sim_fuzz::causes::{FixEffect, RuleChange, ViolationCause, ViolationOrigin, fix_effect};
 use sim_fuzz::report::replay;
-use sim_fuzz::shrink::{self, Shrunk};
+use sim_fuzz::shrink::{self, ShrunkCase};
 use sim_fuzz::{Signature, trial};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::step::Step;
@@ -18,7 +18,7 @@ fn failing(name: &str, overrides: &[&str]) -> (ScenarioFile, Signature) {
     (file, target)
 }
 
-fn shrunk(name: &str, overrides: &[&str]) -> Shrunk {
+fn shrunk(name: &str, overrides: &[&str]) -> ShrunkCase {
     let (file, target) = failing(name, overrides);
     shrink::shrink(&file, &target).unwrap()
 }
@@ -37,7 +37,7 @@ fn a_later_fault_adds_no_harm() {
 fn a_cut_that_heals_at_the_deadline_keeps_its_name() {
     let (file, target) = failing("known_called_new", &[]);
     let cause = ViolationOrigin::of(&file, &target).cause;
-    assert!(matches!(cause, ViolationCause::Known(_)));
+    assert!(matches!(cause, ViolationCause::KnownIssue(_)));
 
     let shrunk = shrink::shrink(&file, &target).unwrap();
     assert_eq!(shrunk.cause, cause);
@@ -75,7 +75,7 @@ fn a_rule_only_counts_as_a_fix_if_it_removes_the_problem() {
 #[ignore = "slow"]
 fn waiting_longer_does_not_change_the_harm_of_a_finding() {
     let tally = super::tally(100..extended(130, 200));
-    let findings = super::campaign().named_findings(&tally, &mut ShrinkCache::new(), |_| true);
+    let findings = super::campaign().classified_findings(&tally, &mut ShrinkCache::new(), |_| true);
     assert!(findings.len() > extended(1, 5));
 
     for finding in findings {
@@ -84,7 +84,7 @@ fn waiting_longer_does_not_change_the_harm_of_a_finding() {
         let Step::Wait(range) = last_wait.step else { unreachable!() };
         last_wait.step = Step::wait(range.low + Span::secs(300));
 
-        let report = trial::judge_to_the_end(&plan).report;
+        let report = trial::run_case_to_end(&plan).report;
         let violation = report.violations().find(|it| Signature::of(it) == finding.signature);
         let text = replay::text(&finding.shrunk.file);
         assert!(violation.is_some(), "{text}");
@@ -109,7 +109,7 @@ fn harm_has_only_the_outage_of_the_affected_slots() {
         ],
     ) {
         let plan = trial::load(&parse(&format!("tests/data/shrink/{name}"), &[])).unwrap();
-        let report = trial::judge_to_the_end(&plan).report;
+        let report = trial::run_case_to_end(&plan).report;
         let violation = report.violations().find(|violation| violation.id() == id).unwrap();
         let downtime = report.harm_of(violation).downtime;
         assert_eq!(downtime.as_micros() / 1_000_000, seconds, "{name}: {downtime:?}");
@@ -121,7 +121,7 @@ fn harm_has_only_the_outage_of_the_affected_slots() {
 fn a_replay_names_every_kind_of_violation_of_its_invariant() {
     let plan = trial::load(&parse("tests/data/shrink/outage_ends_at_the_loss", &[])).unwrap();
     let error = crate::common::try_run(&plan).1.failure.unwrap().to_string();
-    let broken = trial::judge(&plan).broken;
+    let broken = trial::run_case(&plan).violations;
     for id in ["dropped-by-winner", "master-restarted-without-write"] {
         let signature = broken.iter().find(|signature| signature.id() == id).unwrap();
         assert!(error.contains(signature.message()), "{error}");
@@ -138,6 +138,6 @@ fn the_replay_with_a_fix_tests_the_invariant() {
 
     let fixed =
         parse(&format!("tests/data/shrink/{name}"), &[&format!("cluster.rules=['{rule}']")]);
-    let report = trial::judge_to_the_end(&trial::load(&fixed).unwrap()).report;
+    let report = trial::run_case_to_end(&trial::load(&fixed).unwrap()).report;
     assert!(report.count(target.invariant) > 0);
 }

@@ -336,8 +336,8 @@ fn each_proposed_fix_prevents_its_violation() {
         let violates = |rules: &str| {
             let rules = format!("cluster.rules=[{rules}]");
             let plan = sim_scenario::load(name, &text, &[rules]).unwrap();
-            let expected = trial::expected(&plan);
-            let broken = trial::judge_to_the_end(&plan).broken;
+            let expected = trial::expected_invariants(&plan);
+            let broken = trial::run_case_to_end(&plan).violations;
             broken.iter().any(|broken| expected.contains(&broken.invariant))
         };
         let rule = format!("\"+{}\"", rule.name());
@@ -357,7 +357,7 @@ fn retired_rule_is_accepted_with_a_warning_and_has_no_effect() {
         changed.retired_rules()[0],
         "the rule `takeovers-have-no-vote` is retired and has no effect"
     );
-    assert_eq!(trial::judge(&plain), trial::judge(&changed));
+    assert_eq!(trial::run_case(&plain), trial::run_case(&changed));
 }
 
 /// This is not in `tests/data/version_rules`, because real servers may not run scripts.

@@ -45,7 +45,7 @@ fn clients_miss_exactly_the_lost_keys() {
     for seed in closed_loop::seeds(0..=extended(1, 5)) {
         let server = &servers[seed as usize % servers.len()];
         let mut profile = Profile::default();
-        server.restrict(&mut profile);
+        server.restrict_profile(&mut profile);
         let (plan, text) = closed_loop::scenario(seed, profile);
 
         let mut acks = Acknowledgements::default();

@@ -154,7 +154,7 @@ fn a_replay_without_evidence_does_not_refute_a_finding() {
         let overrides = [format!("config.loglevel='{level}'")];
         let file = sim_scenario::parse("a.toml", text.as_bytes(), &overrides).unwrap();
         let plan = trial::load(&file).unwrap();
-        assert_eq!(server.checked_reproductions(&plan, &target, 1).unwrap(), expected);
+        assert_eq!(server.try_count_reproductions(&plan, &target, 1).unwrap(), expected);
     }
 }
 

@@ -45,7 +45,7 @@ fn probes_match_the_record_of_random_scenarios() {
     for seed in seeds(0..=extended(1, 5)) {
         let server = &servers[seed as usize % servers.len()];
         let mut profile = Profile::default();
-        server.restrict(&mut profile);
+        server.restrict_profile(&mut profile);
         probe(&ProbedScenario::generate(seed, profile), server.servers(), &mut comparison);
     }
     comparison.finish();

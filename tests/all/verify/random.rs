@@ -1,7 +1,9 @@
 //! Tests of `sim verify --random` that use the unmodified model in place of a server.
 #![cfg(unix)]
 
-use sim_fuzz::model_check::{Breadth, Campaign, CaseResult, Fact, Reference, Verdict};
+use sim_fuzz::model_check::{
+    Breadth, CaseResult, DifferentialCampaign, Reference, RunProperty, Verdict,
+};
 use sim_fuzz::report::differential::DifferentialReport;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
@@ -9,18 +11,20 @@ use sim_store::rules::Version;
 use crate::support::project::Project;
 use crate::support::size::extended;
 
-fn campaign<'a>(version: &'static str, overrides: &'a [String]) -> Campaign<'a> {
-    Campaign { reference: Reference::Model(version), overrides, shrinks: false }
+fn campaign<'a>(version: &'static str, overrides: &'a [String]) -> DifferentialCampaign<'a> {
+    DifferentialCampaign { reference: Reference::Model(version), overrides, should_shrink: false }
 }
 
 /// Tests a script on a master and its replica, with `rules` applied to the model only.
-fn test(rules: &str, steps: &str, shrinks: bool) -> CaseResult {
+fn test(rules: &str, steps: &str, should_shrink: bool) -> CaseResult {
     let text = format!(
         "cluster = {{ masters = 1, replicas-per-master = 1, formed = true, \
          version = 'redis-8.10', rules = [{rules}] }}\nscript.steps = [{steps}, 'wait 10ms']"
     );
     let case = sim_scenario::parse("case", text.as_bytes(), &[]).unwrap();
-    Campaign { shrinks, ..campaign("redis-8.10", &[]) }.test(Seed(7), case).unwrap()
+    DifferentialCampaign { should_shrink, ..campaign("redis-8.10", &[]) }
+        .test(Seed(7), case)
+        .unwrap()
 }
 
 const ASSIGN_TO_REPLICA: &str = "'redis-cli -p 7000 cluster setslot 5 node {7001.id}'";
@@ -99,7 +103,7 @@ fn a_missing_rule_is_detected_shrunk_and_replayable() {
     let result = test("'-slots-go-to-masters'", &steps, true);
     let reproducer = result.reproducer.as_ref().unwrap();
     assert!(matches!(result.verdict, Verdict::Disagrees(_)) && reproducer.has_expectation);
-    assert_eq!(reproducer.verdict.differences()[0].aspect.fact, Fact::Reply);
+    assert_eq!(reproducer.verdict.differences()[0].aspect.fact, RunProperty::Reply);
     assert!(!reproducer.text.contains("set a 1"), "{}", reproducer.text);
     assert!(reproducer.text.contains("#     model:  `OK` in 48 of 48 runs"), "{}", reproducer.text);
 

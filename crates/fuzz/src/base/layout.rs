@@ -13,43 +13,44 @@ use sim_store::rules::majority;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Layout {
     /// By node number. `None` for a node that is down, or that knows no other node.
-    members: Vec<Option<Member>>,
+    members: Vec<Option<LayoutMember>>,
     /// Whether the tables of all members have the same size.
-    is_agreed: bool,
+    member_counts_agree: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Member {
+struct LayoutMember {
     id: NodeId,
     master: Option<NodeId>,
     has_slots: bool,
     is_synced: bool,
-    migrates_atomically: bool,
+    has_atomic_migration: bool,
 }
 
 impl Layout {
     pub(crate) fn of(world: &World, directory: &NodeDirectory) -> Layout {
         let view = WorldView(world);
-        let mut layout = Layout { members: Vec::with_capacity(directory.len()), is_agreed: true };
+        let mut layout =
+            Layout { members: Vec::with_capacity(directory.len()), member_counts_agree: true };
         let mut first_size = None;
         for node in directory.all() {
             let size = view.known_nodes(node).filter(|&size| size > 1 && view.is_up(node));
             let myself = size.and_then(|_| view.myself(node));
-            layout.members.push(myself.map(|myself| Member {
+            layout.members.push(myself.map(|myself| LayoutMember {
                 id: myself.id,
                 master: myself.master,
                 has_slots: myself.slot_count > 0,
                 is_synced: view.has_master_link(node),
-                migrates_atomically: view.migrates_atomically(node),
+                has_atomic_migration: view.migrates_atomically(node),
             }));
 
             first_size = first_size.or(size);
-            layout.is_agreed &= size.is_none() || size == first_size;
+            layout.member_counts_agree &= size.is_none() || size == first_size;
         }
         layout
     }
 
-    fn members(&self) -> impl Iterator<Item = (NodeNo, &Member)> {
+    fn members(&self) -> impl Iterator<Item = (NodeNo, &LayoutMember)> {
         let numbered = (0..).map(NodeNo).zip(&self.members);
         numbered.filter_map(|(node, member)| Some((node, member.as_ref()?)))
     }
@@ -59,14 +60,14 @@ impl Layout {
     }
 
     /// Returns the members among the nodes of a domain, unless it has none or all of them.
-    pub(crate) fn victims(&self, domain: &[NodeNo]) -> Option<Vec<NodeNo>> {
+    pub(crate) fn affected_members(&self, domain: &[NodeNo]) -> Option<Vec<NodeNo>> {
         let mut nodes = domain.to_vec();
         nodes.retain(|node| self.members[node.index()].is_some());
         (1..self.size()).contains(&nodes.len()).then_some(nodes)
     }
 
     /// Returns the masters that have slots.
-    pub(crate) fn owners(&self) -> impl Iterator<Item = NodeNo> {
+    pub(crate) fn slot_owners(&self) -> impl Iterator<Item = NodeNo> {
         self.members().filter(|(_, member)| member.has_slots).map(|(node, _)| node)
     }
 
@@ -84,7 +85,7 @@ impl Layout {
     }
 
     /// Returns a replica that `master` had in the `earlier` layout, with the other master that it has now.
-    pub(crate) fn replica_that_left(
+    pub(crate) fn departed_replica(
         &self,
         earlier: &Layout,
         master: NodeNo,
@@ -94,7 +95,7 @@ impl Layout {
         replicas.find(|&(node, other)| {
             earlier.master_of(node) == Some(master)
                 && other != master
-                && earlier.owners().any(|owner| owner == other)
+                && earlier.slot_owners().any(|owner| owner == other)
         })
     }
 
@@ -110,24 +111,24 @@ impl Layout {
         self.members().find(|(_, member)| member.id == id).map(|(node, _)| node)
     }
 
-    pub(crate) fn migrates_atomically(&self) -> bool {
-        self.members().any(|(_, member)| member.migrates_atomically)
+    pub(crate) fn has_atomic_migration(&self) -> bool {
+        self.members().any(|(_, member)| member.has_atomic_migration)
     }
 
     /// Returns the nodes whose loss may have another result than in `earlier`: those of the shards
     /// that have changed, and all masters if their number has.
-    pub(crate) fn affected_since(&self, earlier: &Layout) -> Vec<NodeNo> {
-        let mut nodes = self.changed_shards(earlier);
-        nodes.extend(earlier.changed_shards(self));
-        if self.owners().count() != earlier.owners().count() {
-            nodes.extend(self.owners());
+    pub(crate) fn nodes_affected_since(&self, earlier: &Layout) -> Vec<NodeNo> {
+        let mut nodes = self.nodes_of_changed_shards(earlier);
+        nodes.extend(earlier.nodes_of_changed_shards(self));
+        if self.slot_owners().count() != earlier.slot_owners().count() {
+            nodes.extend(self.slot_owners());
         }
         nodes
     }
 
     /// Returns the nodes of the shards that differ from `earlier`.
-    pub(crate) fn changed_shards(&self, earlier: &Layout) -> Vec<NodeNo> {
-        let shard = |member: &Member| member.master.unwrap_or(member.id);
+    pub(crate) fn nodes_of_changed_shards(&self, earlier: &Layout) -> Vec<NodeNo> {
+        let shard = |member: &LayoutMember| member.master.unwrap_or(member.id);
         let mut shards = BTreeSet::new();
         for (now, before) in self.members.iter().zip(&earlier.members) {
             if now != before {
@@ -141,7 +142,7 @@ impl Layout {
 
 /// The layout of the running nodes, and the IDs of all masters that own slots.
 #[derive(Debug, Clone)]
-pub(crate) struct ClusterState {
+pub(crate) struct LayoutSnapshot {
     pub(crate) layout: Layout,
     /// The masters with slots, including those that are down.
     masters: Vec<NodeId>,
@@ -149,7 +150,7 @@ pub(crate) struct ClusterState {
 
 /// Why the other nodes cannot replace some lost ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Weakness {
+pub(crate) enum RedundancyGap {
     /// This master has no synced replica.
     NoReplica(NodeNo),
     /// All synced replicas of this master are lost with it.
@@ -160,53 +161,53 @@ pub(crate) enum Weakness {
 }
 
 /// The masters with slots before a loss.
-pub(crate) struct MasterCount {
+pub(crate) struct QuorumCounts {
     pub(crate) total: usize,
     pub(crate) down: usize,
     pub(crate) lost: usize,
 }
 
-impl ClusterState {
-    pub(crate) fn of(world: &World, directory: &NodeDirectory) -> ClusterState {
+impl LayoutSnapshot {
+    pub(crate) fn of(world: &World, directory: &NodeDirectory) -> LayoutSnapshot {
         let layout = Layout::of(world, directory);
         let view = WorldView(world);
         let mut masters = Vec::new();
-        if let Some(node) = layout.owners().next() {
+        if let Some(node) = layout.slot_owners().next() {
             let peers = (0..).map_while(|index| view.entry(node, index));
             masters.extend(peers.filter(|peer| peer.slot_count > 0).map(|peer| peer.id));
         }
-        ClusterState { layout, masters }
+        LayoutSnapshot { layout, masters }
     }
 
-    pub(crate) fn count_masters(&self, lost: &[NodeNo]) -> MasterCount {
+    pub(crate) fn count_masters(&self, lost: &[NodeNo]) -> QuorumCounts {
         // For a moment after a failover, both the old and the new master claim the slots.
         let total = self.masters.len();
-        MasterCount {
+        QuorumCounts {
             total,
-            down: total.saturating_sub(self.layout.owners().count()),
-            lost: self.layout.owners().filter(|master| lost.contains(master)).count(),
+            down: total.saturating_sub(self.layout.slot_owners().count()),
+            lost: self.layout.slot_owners().filter(|master| lost.contains(master)).count(),
         }
     }
 
     /// Returns true if the running masters outside `lost` are too few, and `lost` has one.
     pub(crate) fn lacks_majority_without(&self, lost: &[NodeNo]) -> bool {
         let count = self.count_masters(lost);
-        count.lost > 0 && self.layout.owners().count() - count.lost < majority(count.total)
+        count.lost > 0 && self.layout.slot_owners().count() - count.lost < majority(count.total)
     }
 
     /// Returns the reason why the cluster needs one of the nodes in `lost`, if there is one.
-    pub(crate) fn weakness(&self, lost: &[NodeNo]) -> Option<Weakness> {
+    pub(crate) fn redundancy_gap(&self, lost: &[NodeNo]) -> Option<RedundancyGap> {
         let layout = &self.layout;
-        for master in layout.owners().filter(|master| lost.contains(master)) {
+        for master in layout.slot_owners().filter(|master| lost.contains(master)) {
             if layout.synced_replicas(master).next().is_none() {
-                return Some(Weakness::NoReplica(master));
+                return Some(RedundancyGap::NoReplica(master));
             }
             if layout.synced_replicas(master).all(|replica| lost.contains(&replica)) {
-                return Some(Weakness::NoOtherReplica(master));
+                return Some(RedundancyGap::NoOtherReplica(master));
             }
         }
         if self.lacks_majority_without(lost) {
-            return Some(Weakness::NoMajority);
+            return Some(RedundancyGap::NoMajority);
         }
 
         for &master in &self.masters {
@@ -215,7 +216,7 @@ impl ClusterState {
             let replicas = Vec::from_iter(replicas.map(|(node, _)| node));
             if !is_running && !replicas.is_empty() && replicas.iter().all(|one| lost.contains(one))
             {
-                return Some(Weakness::LastReplica(replicas[0]));
+                return Some(RedundancyGap::LastReplica(replicas[0]));
             }
         }
         None

@@ -12,8 +12,8 @@ pub(crate) mod topology;
 
 use std::sync::Arc;
 
-use crate::base::procedure::RehearsedProcedure;
-use crate::base::rehearsal::Rehearsal;
+use crate::base::procedure::ProcedureDryRuns;
+use crate::base::rehearsal::ProcedureDryRun;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::base::topology::Topology;
 use crate::trial::signature::Signature;
@@ -30,12 +30,12 @@ pub(crate) const FIRST_PORT: u32 = 7000;
 pub(crate) const TIMEOUT_MAX: Span = Span::secs(600);
 
 /// The default version when neither the profile nor the scenario specifies one.
-pub(crate) const OLDEST: &str = "6.2.3";
+pub(crate) const DEFAULT_VERSION: &str = "6.2.3";
 
 /// Returns the time after the last fault from which an outage counts as permanent. Beyond the
 /// checker's deadlines, it covers the blacklist of CLUSTER FORGET and the default `repl-timeout`,
 /// which both last a minute.
-pub(crate) fn longest_recovery(node_timeout: Span) -> Span {
+pub(crate) fn max_recovery_time(node_timeout: Span) -> Span {
     settling_bound(node_timeout) + Span::secs(62)
 }
 
@@ -47,12 +47,12 @@ pub struct BaseScenario {
     pub(crate) topology: Arc<Topology>,
     pub(crate) timeout: Span,
     /// Whether some nodes run a different version than others.
-    pub(crate) is_mixed: bool,
+    pub(crate) has_mixed_versions: bool,
     /// `None` if the script is invalid. Stored campaigns may have such a script, because the first
     /// generator ignored it.
     pub(crate) script: Option<Arc<UserScript>>,
     /// Set if test cases run the whole script before their fault.
-    pub(crate) procedure: Option<Arc<RehearsedProcedure>>,
+    pub(crate) procedure: Option<Arc<ProcedureDryRuns>>,
     /// The text to which the spans in `file` refer, if it is known.
     pub(crate) source: Option<Arc<Source>>,
 }
@@ -75,11 +75,11 @@ pub enum InvalidBaseScenario {
     )]
     NotFormed,
     #[error("the cluster must have at least two nodes")]
-    Alone,
+    TooFewNodes,
     #[error("the cluster must have at most 1,000 nodes")]
-    Crowded,
+    TooManyNodes,
     #[error("`cluster-node-timeout` must be at most 10 minutes")]
-    Patient,
+    TimeoutTooLong,
     #[error("the scenario is invalid, or refers to another file")]
     Invalid,
 }
@@ -120,16 +120,16 @@ impl BaseScenario {
     }
 
     /// Returns the runs in which a procedure fails without any fault.
-    pub(crate) fn failed_rehearsals(&self) -> Vec<&Rehearsal> {
+    pub(crate) fn failed_dry_runs(&self) -> Vec<&ProcedureDryRun> {
         match (&self.procedure, &self.script) {
-            (Some(procedure), Some(script)) => procedure.failures(script).collect(),
+            (Some(procedure), Some(script)) => procedure.failed_runs(script).collect(),
             _ => Vec::new(),
         }
     }
 
     /// Returns true if the script has an operation that the generated faults do not overlap.
-    pub(crate) fn has_untouched_operation(&self) -> bool {
-        let overlapped = usize::from(self.has_line(LineRole::Join));
+    pub(crate) fn has_untested_operation(&self) -> bool {
+        let overlapped = usize::from(self.has_line_with_role(LineRole::BackgroundWait));
         self.procedure.is_some()
             || self.script.iter().any(|script| script.operations().count() > overlapped)
     }
@@ -149,11 +149,11 @@ impl BaseScenario {
     /// Returns true if test cases include setup steps or promises from the scenario's script.
     #[must_use]
     pub fn has_script(&self) -> bool {
-        self.has_line(LineRole::Setup) || self.has_line(LineRole::Promise)
+        self.has_line_with_role(LineRole::Setup) || self.has_line_with_role(LineRole::Promise)
     }
 
-    pub(crate) fn has_line(&self, role: LineRole) -> bool {
-        self.script.as_ref().is_some_and(|script| script.has(role))
+    pub(crate) fn has_line_with_role(&self, role: LineRole) -> bool {
+        self.script.as_ref().is_some_and(|script| script.has_role(role))
     }
 
     /// Returns true if a permanent fault could trivially break one of the scenario's promises.
@@ -165,19 +165,19 @@ impl BaseScenario {
     /// Returns true if test cases check any `expect` step of the scenario.
     #[must_use]
     pub fn has_promises(&self) -> bool {
-        self.has_line(LineRole::Promise) || self.has_line(LineRole::Invariants)
+        self.has_line_with_role(LineRole::Promise) || self.has_line_with_role(LineRole::Invariants)
     }
 
     /// Returns true if an `expect` step of the scenario rules out `signature`.
     #[must_use]
-    pub fn promises(&self, signature: &Signature) -> bool {
+    pub fn has_promise_against(&self, signature: &Signature) -> bool {
         let mut invariants = self.script.iter().flat_map(|script| script.invariants());
         signature.promise().is_some() || invariants.any(|invariant| signature.violates(invariant))
     }
 
     /// Returns the version that the nodes run. `given` overrides the version in the scenario.
     pub(crate) fn version<'a>(&'a self, given: Option<&'a str>) -> &'a str {
-        given.or_else(|| self.declared_version()).unwrap_or(OLDEST)
+        given.or_else(|| self.declared_version()).unwrap_or(DEFAULT_VERSION)
     }
 
     fn declared_version(&self) -> Option<&str> {

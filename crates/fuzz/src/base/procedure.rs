@@ -1,7 +1,7 @@
 //! A procedure: a script that has operations and no faults. `--survive` runs all of it before a fault.
 
-use crate::base::promises::{concerns_data, concerns_service, is_about_clients};
-use crate::base::rehearsal::{FinalCluster, Rehearsal};
+use crate::base::promises::{concerns_availability, concerns_data, is_client_visible};
+use crate::base::rehearsal::{FinalCluster, ProcedureDryRun};
 use crate::base::script::{LineRole, UserScript};
 use crate::trial::promise::{is_operation, is_promise};
 use sim_scenario::files::NodeFile;
@@ -10,32 +10,32 @@ use sim_scenario::step::{Command, Step, StepKind};
 
 /// The runs of a procedure with several seeds.
 #[derive(Debug)]
-pub(crate) struct RehearsedProcedure {
+pub(crate) struct ProcedureDryRuns {
     /// The first has the scenario's own seed.
-    pub(crate) rehearsals: Vec<Rehearsal>,
+    pub(crate) runs: Vec<ProcedureDryRun>,
 }
 
-impl RehearsedProcedure {
-    pub(crate) fn end(&self) -> &FinalCluster {
-        &self.rehearsals[0].end
+impl ProcedureDryRuns {
+    pub(crate) fn final_cluster(&self) -> &FinalCluster {
+        &self.runs[0].final_cluster
     }
 
-    pub(crate) fn finished(&self) -> impl Iterator<Item = &Rehearsal> {
-        self.rehearsals.iter().filter(|rehearsal| rehearsal.failed_step.is_none())
+    pub(crate) fn completed_runs(&self) -> impl Iterator<Item = &ProcedureDryRun> {
+        self.runs.iter().filter(|dry_run| dry_run.failed_step.is_none())
     }
 
     /// Returns the runs that fail the search. With another seed than the scenario's, that takes a
     /// promise about service or data, because other steps may count on the winner of an election.
-    pub(crate) fn failures<'a>(
+    pub(crate) fn failed_runs<'a>(
         &'a self,
         script: &'a UserScript,
-    ) -> impl Iterator<Item = &'a Rehearsal> {
-        let own_failure = self.rehearsals[0].failed_step;
-        self.rehearsals.iter().filter(move |rehearsal| {
-            let Some(index) = rehearsal.failed_step else { return false };
-            let (line, PlannedStep { step, .. }) = &script.executed[index];
+    ) -> impl Iterator<Item = &'a ProcedureDryRun> {
+        let own_failure = self.runs[0].failed_step;
+        self.runs.iter().filter(move |dry_run| {
+            let Some(index) = dry_run.failed_step else { return false };
+            let (line, PlannedStep { step, .. }) = &script.executed_steps[index];
             let is_general = script.lines[*line].role == LineRole::Promise
-                && (concerns_service(step) || concerns_data(step));
+                && (concerns_availability(step) || concerns_data(step));
             is_general || own_failure.is_some()
         })
     }
@@ -43,15 +43,17 @@ impl RehearsedProcedure {
     /// Returns the seed of a round of test cases. All rounds start from the cluster that the scenario's
     /// own seed leaves. The faults during the script reach the others.
     pub(crate) fn seed_of_round(&self, round: u64) -> u64 {
-        let alike = self.finished().filter(|other| other.end.topology == self.end().topology);
-        let seeds = Vec::from_iter(alike.map(|rehearsal| rehearsal.seed));
+        let same_topology = self
+            .completed_runs()
+            .filter(|other| other.final_cluster.topology == self.final_cluster().topology);
+        let seeds = Vec::from_iter(same_topology.map(|dry_run| dry_run.seed));
         let index = round.checked_rem(seeds.len() as u64);
-        index.map_or(self.rehearsals[0].seed, |index| seeds[index as usize])
+        index.map_or(self.runs[0].seed, |index| seeds[index as usize])
     }
 
     /// Gives the nodes of `plan` the versions and settings that they have after the procedure.
     pub(crate) fn update_configs(&self, plan: &mut Plan) {
-        for (node, config) in plan.nodes.iter_mut().zip(&self.end().configs) {
+        for (node, config) in plan.nodes.iter_mut().zip(&self.final_cluster().configs) {
             if let Some(config) = config {
                 node.config = config.clone();
             }
@@ -63,11 +65,12 @@ impl UserScript {
     /// Returns true for a procedure. A script that ends by waiting for a redis-cli in the background is
     /// none, because it asks for faults while that runs.
     pub(crate) fn is_procedure(&self) -> bool {
-        let steps = self.executed.iter().map(|(_, planned)| &planned.step);
+        let steps = self.executed_steps.iter().map(|(_, planned)| &planned.step);
         let mut changes = steps.filter(|step| step.kind().changes_cluster()).peekable();
-        let join = self.lines.iter().position(|line| line.role == LineRole::Join);
-        let ends_with_join =
-            join.is_some_and(|join| !self.lines[join..].iter().any(|line| line.is(is_operation)));
+        let join = self.lines.iter().position(|line| line.role == LineRole::BackgroundWait);
+        let ends_with_join = join.is_some_and(|join| {
+            !self.lines[join..].iter().any(|line| line.step_matches(is_operation))
+        });
         changes.peek().is_some() && changes.all(is_operation) && !ends_with_join
     }
 
@@ -98,9 +101,11 @@ impl UserScript {
 
         // The clients of a test case run from the end of the procedure until after the fault.
         let mut lines = Vec::new();
-        for (_, planned) in &self.executed {
+        for (_, planned) in &self.executed_steps {
             match planned.step {
-                Step::StartWorkload(_) | Step::StopWorkload(_) => lines.extend(left_out(planned)),
+                Step::StartWorkload(_) | Step::StopWorkload(_) => {
+                    lines.extend(placeholder_comment(planned))
+                }
                 _ => lines.extend(replayed_lines(planned)),
             }
         }
@@ -112,9 +117,9 @@ impl UserScript {
 
     /// Keeps a check such as `expect 7006 is replica of 7000` from being repeated after a fault. It
     /// describes the run as written, and a correct failover makes it false.
-    pub(crate) fn confine_checks_of_nodes(&mut self) {
+    pub(crate) fn mark_node_checks_script_only(&mut self) {
         for line in self.lines.iter_mut().filter(|line| line.role == LineRole::Promise) {
-            if line.is(|step| !is_about_clients(step)) {
+            if line.step_matches(|step| !is_client_visible(step)) {
                 line.role = LineRole::ScriptOnly;
             }
         }
@@ -126,9 +131,9 @@ impl UserScript {
 pub(crate) fn replayed_lines(planned: &PlannedStep) -> Vec<String> {
     let has_effect = planned.duration.is_some() || matches!(planned.step, Step::ExpectReply(_));
     if planned.step.kind() == StepKind::Assertion && !has_effect {
-        return if planned.at.is_some() { left_out(planned) } else { Vec::new() };
+        return if planned.at.is_some() { placeholder_comment(planned) } else { Vec::new() };
     }
-    if needs_logs(&planned.step) { left_out(planned) } else { planned.unrolled_lines() }
+    if needs_logs(&planned.step) { placeholder_comment(planned) } else { planned.unrolled_lines() }
 }
 
 fn needs_logs(step: &Step) -> bool {
@@ -140,7 +145,7 @@ fn needs_logs(step: &Step) -> bool {
 }
 
 /// Returns a comment in place of a step, because the position of a step seeds its random choices.
-fn left_out(planned: &PlannedStep) -> Vec<String> {
+fn placeholder_comment(planned: &PlannedStep) -> Vec<String> {
     let text = format!("# left out: {}", planned.text);
     PlannedStep { text, after: None, step: Step::Note(String::new()), ..planned.clone() }
         .unrolled_lines()

@@ -1,7 +1,7 @@
 //! The promises of a base scenario, and the time at which test cases check each of them.
 
 use crate::base::script::LineRole;
-use crate::base::{BaseScenario, longest_recovery};
+use crate::base::{BaseScenario, max_recovery_time};
 use crate::trial::TrialResult;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::{Invariant, settling_bound};
@@ -11,19 +11,19 @@ use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 use sim_store::time::Span;
 
 /// The promise that a search of failure domains adds if it needs one.
-pub(crate) const PROMISE_OF_SERVICE: &str = "expect slots are served";
+pub(crate) const AVAILABILITY_PROMISE: &str = "expect slots are served";
 
 /// An `expect` step of the base scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Promise {
     pub(crate) text: String,
-    pub(crate) check: PromiseCheck,
+    pub(crate) coverage: PromiseCoverage,
     pub(crate) concerns_data: bool,
 }
 
 /// The part of a test case that a promise covers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum PromiseCheck {
+pub(crate) enum PromiseCoverage {
     BeforeFaults,
     AfterRecovery,
     /// A counter of a workload, which runs during the faults.
@@ -36,9 +36,9 @@ pub(crate) enum PromiseCheck {
 }
 
 impl Promise {
-    pub(crate) fn is_broken_by(&self, signature: &Signature) -> bool {
-        match &self.check {
-            PromiseCheck::Invariants(all) => {
+    pub(crate) fn is_violated_by(&self, signature: &Signature) -> bool {
+        match &self.coverage {
+            PromiseCoverage::Invariants(all) => {
                 all.iter().any(|&invariant| signature.violates(invariant))
             }
             _ => signature.promise() == Some(&self.text),
@@ -47,22 +47,22 @@ impl Promise {
 
     /// Returns true if a run that does not break the promise is evidence for it.
     pub(crate) fn is_tested_by(&self, result: &TrialResult) -> bool {
-        match &self.check {
-            PromiseCheck::Invariants(all) => {
-                !result.is_cut_short()
+        match &self.coverage {
+            PromiseCoverage::Invariants(all) => {
+                !result.is_aborted()
                     && all.iter().any(|&invariant| result.report.count(invariant) > 0)
             }
-            _ => result.held.contains(&self.text),
+            _ => result.passed_expectations.contains(&self.text),
         }
     }
 }
 
 /// How the clients continue after the last fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct ClientTail {
-    pub(crate) length: Span,
+pub(crate) struct ClientCooldown {
+    pub(crate) duration: Span,
     /// Set if an endless outage might not exceed a promised limit within `length`.
-    pub(crate) endless_after: Option<Span>,
+    pub(crate) permanent_outage_after: Option<Span>,
 }
 
 impl BaseScenario {
@@ -71,25 +71,27 @@ impl BaseScenario {
         let mut promises: Vec<Promise> = Vec::new();
         for line in self.script.iter().flat_map(|script| &script.lines) {
             let Some(planned) = &line.step else { continue };
-            let check = match (line.role, &planned.step) {
-                (_, Step::ExpectInvariants(which)) => PromiseCheck::Invariants(which.clone()),
-                (LineRole::Setup, Step::Expect(_)) => PromiseCheck::BeforeFaults,
-                (LineRole::Promise, Step::ExpectAlways(_)) => PromiseCheck::Sampled,
-                (LineRole::Promise, Step::ExpectWorkload(..)) => PromiseCheck::Counter,
-                (LineRole::Promise, _) => PromiseCheck::AfterRecovery,
-                (LineRole::ScriptOnly, _) => PromiseCheck::ScriptOnly,
+            let coverage = match (line.role, &planned.step) {
+                (_, Step::ExpectInvariants(which)) => PromiseCoverage::Invariants(which.clone()),
+                (LineRole::Setup, Step::Expect(_)) => PromiseCoverage::BeforeFaults,
+                (LineRole::Promise, Step::ExpectAlways(_)) => PromiseCoverage::Sampled,
+                (LineRole::Promise, Step::ExpectWorkload(..)) => PromiseCoverage::Counter,
+                (LineRole::Promise, _) => PromiseCoverage::AfterRecovery,
+                (LineRole::ScriptOnly, _) => PromiseCoverage::ScriptOnly,
                 _ => continue,
             };
             let Some(earlier) = promises.iter_mut().find(|earlier| earlier.text == planned.text)
             else {
                 let concerns_data = concerns_data(&planned.step);
-                promises.push(Promise { text: planned.text.clone(), check, concerns_data });
+                promises.push(Promise { text: planned.text.clone(), coverage, concerns_data });
                 continue;
             };
 
             // The same `expect output` can follow a setup command, and later a query.
-            if earlier.check == PromiseCheck::BeforeFaults && check == PromiseCheck::AfterRecovery {
-                earlier.check = check;
+            if earlier.coverage == PromiseCoverage::BeforeFaults
+                && coverage == PromiseCoverage::AfterRecovery
+            {
+                earlier.coverage = coverage;
             }
         }
         promises
@@ -97,53 +99,53 @@ impl BaseScenario {
 
     /// Returns how long the clients must outlast the faults, so that the promised counters include
     /// the recovery.
-    pub(crate) fn client_tail(&self, has_single_fault: bool) -> ClientTail {
-        self.client_tail_for(self.promised_steps(), has_single_fault)
+    pub(crate) fn client_cooldown(&self, has_single_fault: bool) -> ClientCooldown {
+        self.client_cooldown_for(self.promise_steps(), has_single_fault)
     }
 
-    /// Like [`BaseScenario::client_tail`], but for a single fault that only tests the safety of data.
-    pub(crate) fn data_only_tail(&self) -> ClientTail {
-        self.client_tail_for(self.promised_steps().filter(|step| concerns_data(step)), true)
+    /// Like [`BaseScenario::client_cooldown`], but for a single fault that only tests the safety of data.
+    pub(crate) fn data_only_cooldown(&self) -> ClientCooldown {
+        self.client_cooldown_for(self.promise_steps().filter(|step| concerns_data(step)), true)
     }
 
-    pub(crate) fn promised_steps(&self) -> impl Iterator<Item = &Step> {
+    pub(crate) fn promise_steps(&self) -> impl Iterator<Item = &Step> {
         self.script.iter().flat_map(|script| script.steps(LineRole::Promise))
     }
 
     /// Returns true if a promise limits the outages that a workload measures.
-    pub(crate) fn limits_outages(&self) -> bool {
-        self.promised_steps().any(|step| {
+    pub(crate) fn has_outage_limit(&self) -> bool {
+        self.promise_steps().any(|step| {
             matches!(step, Step::ExpectWorkload(_, assertion) if tolerated_outage(*assertion).0 > 0)
         })
     }
 
     /// Returns true if a promise compares a number of commands with a limit, so that extra writes
     /// could change its result.
-    pub(crate) fn depends_on_rate(&self) -> bool {
+    pub(crate) fn depends_on_request_rate(&self) -> bool {
         use Counter::{Failovers, LongestOutage, SlotSeconds};
 
-        self.promised_steps().any(|step| {
+        self.promise_steps().any(|step| {
             let Step::ExpectWorkload(_, assertion) = step else { return false };
             let counts_commands =
                 !matches!(assertion.counter, Failovers | LongestOutage | SlotSeconds);
             let has_limit = matches!(assertion.operand, WorkloadOperand::Number(_));
-            counts_commands && has_limit && !tests_for_zero(assertion)
+            counts_commands && has_limit && !is_zero_check(assertion)
         })
     }
 
     /// Returns true if further successful commands cannot change the result of any promise.
     pub(crate) fn counts_only_failures(&self) -> bool {
-        self.promised_steps().all(|step| match step {
+        self.promise_steps().all(|step| match step {
             Step::ExpectWorkload(_, assertion) => counts_only_failures(*assertion),
             _ => true,
         })
     }
 
-    fn client_tail_for<'a>(
+    fn client_cooldown_for<'a>(
         &self,
         promises: impl Iterator<Item = &'a Step>,
         has_single_fault: bool,
-    ) -> ClientTail {
+    ) -> ClientCooldown {
         // After a single fault, the last outage begins when the fault is detected, or when a replica
         // has been silent for the default `min-replicas-max-lag`.
         let settling = if has_single_fault {
@@ -151,21 +153,21 @@ impl BaseScenario {
         } else {
             settling_bound(self.timeout)
         };
-        let endless = longest_recovery(self.timeout);
+        let endless = max_recovery_time(self.timeout);
 
-        let mut tail = ClientTail::default();
+        let mut cooldown = ClientCooldown::default();
         for step in promises {
             let Step::ExpectWorkload(_, assertion) = step else { continue };
             if is_audited(assertion.counter) {
                 continue;
             }
             let tolerated = tolerated_outage(*assertion);
-            tail.length = tail.length.max(settling + tolerated.min(endless));
+            cooldown.duration = cooldown.duration.max(settling + tolerated.min(endless));
             if tolerated >= endless {
-                tail.endless_after = Some(endless);
+                cooldown.permanent_outage_after = Some(endless);
             }
         }
-        tail
+        cooldown
     }
 }
 
@@ -186,7 +188,7 @@ pub(crate) fn concerns_data(promise: &Step) -> bool {
 }
 
 /// Returns true if a promise is broken by slots that are not served.
-pub(crate) fn concerns_service(promise: &Step) -> bool {
+pub(crate) fn concerns_availability(promise: &Step) -> bool {
     use Counter::{LongestOutage, Refused, SlotSeconds};
 
     match promise {
@@ -201,7 +203,7 @@ pub(crate) fn concerns_service(promise: &Step) -> bool {
 }
 
 /// Returns true if a promise only checks service or data, whichever nodes provide them.
-pub(crate) fn is_about_clients(promise: &Step) -> bool {
+pub(crate) fn is_client_visible(promise: &Step) -> bool {
     use Condition::{Cluster, Healthy, Key, Output, Served};
 
     match promise {
@@ -215,7 +217,7 @@ pub(crate) fn is_about_clients(promise: &Step) -> bool {
 }
 
 /// Returns true for `expect slots are served`.
-pub(crate) fn is_promise_of_service(step: &Step) -> bool {
+pub(crate) fn is_availability_promise(step: &Step) -> bool {
     matches!(step, Step::Expect(Condition::Served))
 }
 
@@ -240,7 +242,7 @@ fn is_audited(counter: Counter) -> bool {
 }
 
 /// Returns true if an assertion only depends on whether its figure is zero.
-pub(crate) fn tests_for_zero(assertion: &WorkloadAssertion) -> bool {
+pub(crate) fn is_zero_check(assertion: &WorkloadAssertion) -> bool {
     let boundary = match assertion.comparison {
         Comparison::Equal | Comparison::AtMost | Comparison::Greater => 0,
         Comparison::Less | Comparison::AtLeast => 1,

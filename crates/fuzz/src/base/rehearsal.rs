@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::rc::Rc;
 
-use crate::base::layout::{ClusterState, Layout};
+use crate::base::layout::{Layout, LayoutSnapshot};
 use crate::base::topology::Topology;
 use crate::trial;
 use crate::trial::promise::failed_step;
@@ -33,12 +33,12 @@ const SAMPLE_INTERVAL: Span = Span::millis(250);
 
 /// One run of a procedure without faults.
 #[derive(Debug)]
-pub(crate) struct Rehearsal {
+pub(crate) struct ProcedureDryRun {
     pub(crate) seed: u64,
     /// The index of the step that has failed.
     pub(crate) failed_step: Option<usize>,
-    pub(crate) states: Vec<LastingState>,
-    pub(crate) end: FinalCluster,
+    pub(crate) layouts: Vec<StableLayout>,
+    pub(crate) final_cluster: FinalCluster,
     pub(crate) harm: RunHarm,
     pub(crate) unchecked_failures: Vec<FailedStep>,
 }
@@ -54,10 +54,10 @@ pub(crate) struct RunHarm {
 }
 
 #[derive(Debug)]
-pub(crate) struct LastingState {
+pub(crate) struct StableLayout {
     /// The numbers of operations that had begun while the state lasted.
     pub(crate) operations: RangeInclusive<usize>,
-    pub(crate) state: ClusterState,
+    pub(crate) state: LayoutSnapshot,
 }
 
 /// The cluster that a procedure leaves.
@@ -68,30 +68,31 @@ pub(crate) struct FinalCluster {
     pub(crate) configs: Vec<Option<Config>>,
     pub(crate) has_open_slots: bool,
     /// The slots that no running master has.
-    pub(crate) ownerless: SlotSet,
+    pub(crate) unowned_slots: SlotSet,
     /// The running nodes that had these slots or a copy at the start, and are now masters without slots.
-    pub(crate) emptied: Vec<NodeNo>,
+    pub(crate) emptied_nodes: Vec<NodeNo>,
 }
 
 impl FinalCluster {
     fn of(world: &World, plan: &Plan) -> FinalCluster {
         let view = WorldView(world);
-        let topology = Topology::observed(&view, &plan.roster).with_chained_replicas(&view, plan);
+        let topology =
+            Topology::from_running_cluster(&view, &plan.roster).with_chained_replicas(&view, plan);
         let configs = plan.roster.all().map(|node| Some(world.node(node)?.config.clone()));
 
         let mut owned = SlotSet::default();
         for (first, last) in plan.roster.all().flat_map(|node| view.own_slots(node)) {
             owned.insert_run(first, last);
         }
-        let ownerless = SlotSet::full().without(&owned);
+        let unowned_slots = SlotSet::full().without(&owned);
 
-        let mut emptied = Vec::new();
+        let mut emptied_nodes = Vec::new();
         for shard in &plan.masters {
-            if !shard.slots.intersection(&ownerless).is_empty() {
-                emptied.extend(std::iter::once(&shard.node).chain(&shard.replicas));
+            if !shard.slots.intersection(&unowned_slots).is_empty() {
+                emptied_nodes.extend(std::iter::once(&shard.node).chain(&shard.replicas));
             }
         }
-        emptied.retain(|&node| {
+        emptied_nodes.retain(|&node| {
             let myself = view.myself(node).filter(|_| view.is_up(node));
             myself.is_some_and(|myself| myself.master.is_none() && myself.slot_count == 0)
         });
@@ -100,18 +101,19 @@ impl FinalCluster {
             topology,
             configs: configs.collect(),
             has_open_slots: plan.roster.all().any(|node| view.is_migrating(node)),
-            ownerless,
-            emptied,
+            unowned_slots,
+            emptied_nodes,
         }
     }
 }
 
-impl Rehearsal {
-    pub(crate) fn run(plan: &Plan, seed: u64) -> Rehearsal {
+impl ProcedureDryRun {
+    pub(crate) fn run(plan: &Plan, seed: u64) -> ProcedureDryRun {
         let options = Options { seed: Some(Seed(seed)), without_logs: true, ..Options::default() };
         let mut log = RunLog::default();
-        let service = Rc::new(RefCell::new(ServiceAndData::default()));
-        let mut sampler = StateSampler { roster: &plan.roster, due: Time::ZERO, seen: Vec::new() };
+        let service = Rc::new(RefCell::new(ServiceAndKeyObserver::default()));
+        let mut sampler =
+            StateSampler { roster: &plan.roster, next_sample_at: Time::ZERO, samples: Vec::new() };
         let finished = runner::run_sampled(
             plan,
             &options,
@@ -119,14 +121,14 @@ impl Rehearsal {
             Box::new(Rc::clone(&service)),
             &mut sampler,
         );
-        let RunLog { clock, lost_writes, failed_steps } = log;
+        let RunLog { operations: clock, lost_writes, failed_steps } = log;
         trial::count_events(&finished.summary);
 
-        let mut states = Vec::new();
-        for SeenState { from, to, state } in sampler.seen {
+        let mut layouts = Vec::new();
+        for SampledLayout { from, to, state: snapshot } in sampler.samples {
             if from < to {
-                let operations = clock.begun_by(from).len()..=clock.begun_by(to).len();
-                states.push(LastingState { operations, state });
+                let operations = clock.started_by(from).len()..=clock.started_by(to).len();
+                layouts.push(StableLayout { operations, state: snapshot });
             }
         }
 
@@ -144,11 +146,11 @@ impl Rehearsal {
             lost_writes: lost_writes.values().sum(),
         };
 
-        Rehearsal {
+        ProcedureDryRun {
             seed,
-            failed_step: failed_index(plan, &finished.summary),
-            states,
-            end: FinalCluster::of(&finished.world, plan),
+            failed_step: failed_step_index(plan, &finished.summary),
+            layouts,
+            final_cluster: FinalCluster::of(&finished.world, plan),
             harm,
             unchecked_failures: failed_steps,
         }
@@ -156,7 +158,7 @@ impl Rehearsal {
 }
 
 /// Returns the index of the step at which a run has failed. A limit counts against the last step.
-pub(crate) fn failed_index(plan: &Plan, summary: &Summary) -> Option<usize> {
+pub(crate) fn failed_step_index(plan: &Plan, summary: &Summary) -> Option<usize> {
     summary.failure.as_ref()?;
     let failed = failed_step(plan, summary).or(plan.steps.last())?;
     plan.steps.iter().position(|planned| planned.span == failed.span)
@@ -164,16 +166,16 @@ pub(crate) fn failed_index(plan: &Plan, summary: &Summary) -> Option<usize> {
 
 /// A sink that records when each operation begins.
 #[derive(Default)]
-pub(crate) struct OperationClock(Vec<(Time, usize)>);
+pub(crate) struct OperationStartLog(Vec<(Time, usize)>);
 
-impl OperationClock {
+impl OperationStartLog {
     /// Returns the time and the index of each operation that had begun at `time`.
-    pub(crate) fn begun_by(&self, time: Time) -> &[(Time, usize)] {
+    pub(crate) fn started_by(&self, time: Time) -> &[(Time, usize)] {
         &self.0[..self.0.partition_point(|&(at, _)| at <= time)]
     }
 }
 
-impl Sink for OperationClock {
+impl Sink for OperationStartLog {
     fn record(&mut self, _: &Record) -> ControlFlow<()> {
         ControlFlow::Continue(())
     }
@@ -187,7 +189,7 @@ impl Sink for OperationClock {
     }
 }
 
-impl SinkHooks for OperationClock {
+impl SinkHooks for OperationStartLog {
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         if let StepProgress::Started(index) = progress
             && step.step.kind().changes_cluster()
@@ -200,7 +202,7 @@ impl SinkHooks for OperationClock {
 /// A sink that collects what the script of a rehearsal has done.
 #[derive(Default)]
 struct RunLog {
-    clock: OperationClock,
+    operations: OperationStartLog,
     /// The number for each workload.
     lost_writes: BTreeMap<String, usize>,
     failed_steps: Vec<FailedStep>,
@@ -226,7 +228,7 @@ impl SinkHooks for RunLog {
     }
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
-        self.clock.step_progress(at, step, progress);
+        self.operations.step_progress(at, step, progress);
     }
 
     fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
@@ -236,14 +238,14 @@ impl SinkHooks for RunLog {
 
 struct StateSampler<'a> {
     roster: &'a NodeDirectory,
-    due: Time,
-    seen: Vec<SeenState>,
+    next_sample_at: Time,
+    samples: Vec<SampledLayout>,
 }
 
-struct SeenState {
+struct SampledLayout {
     from: Time,
     to: Time,
-    state: ClusterState,
+    state: LayoutSnapshot,
 }
 
 impl Sampler for StateSampler<'_> {
@@ -253,17 +255,17 @@ impl Sampler for StateSampler<'_> {
 
     fn sample(&mut self, simulation: &mut Simulation, _: bool) -> ControlFlow<()> {
         let now = simulation.now();
-        if now < self.due {
+        if now < self.next_sample_at {
             return ControlFlow::Continue(());
         }
-        self.due = now + SAMPLE_INTERVAL;
+        self.next_sample_at = now + SAMPLE_INTERVAL;
 
         let layout = Layout::of(&simulation.world, self.roster);
-        match self.seen.last_mut() {
+        match self.samples.last_mut() {
             Some(last) if last.state.layout == layout => last.to = now,
             _ => {
-                let state = ClusterState::of(&simulation.world, self.roster);
-                self.seen.push(SeenState { from: now, to: now, state });
+                let snapshot = LayoutSnapshot::of(&simulation.world, self.roster);
+                self.samples.push(SampledLayout { from: now, to: now, state: snapshot });
             }
         }
         ControlFlow::Continue(())
@@ -272,9 +274,9 @@ impl Sampler for StateSampler<'_> {
 
 /// An observer of the service, which also makes the world follow the keys.
 #[derive(Default)]
-struct ServiceAndData(ServiceLog);
+struct ServiceAndKeyObserver(ServiceLog);
 
-impl Observer for ServiceAndData {
+impl Observer for ServiceAndKeyObserver {
     fn subscription(&self) -> Subscription {
         self.0.subscription()
     }

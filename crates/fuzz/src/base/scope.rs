@@ -15,17 +15,17 @@ use sim_scenario::step::{ProcessAction, Step, TimedStep};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PromiseScope {
     /// The nodes that are killed for good.
-    pub(crate) dead: Vec<NodeNo>,
+    pub(crate) killed_nodes: Vec<NodeNo>,
     /// Whether a running node may end up cut off, erased or removed from the cluster.
-    pub(crate) leaves_outsiders: bool,
+    pub(crate) may_exclude_nodes: bool,
     /// Whether a node joins. It reports that the cluster is down until it has done so.
     pub(crate) adds_nodes: bool,
     /// Whether the schedule is only meant to test the safety of data.
     pub(crate) is_data_only: bool,
     /// Whether a cut lasts until the clients stop, so that service must return while it does.
-    pub(crate) is_cut_until_clients_stop: bool,
+    pub(crate) has_unhealed_cut: bool,
     /// Whether the test case does not wait for the redis-cli in the background, because that hangs.
-    pub(crate) skips_join: bool,
+    pub(crate) skips_cli_wait: bool,
 }
 
 impl PromiseScope {
@@ -34,10 +34,10 @@ impl PromiseScope {
         let mut scope = PromiseScope::default();
         for timed in faults.iter().filter(|timed| timed.duration.is_none()) {
             match &timed.step {
-                Step::Process(ProcessAction::Kill, nodes) => scope.dead.extend(nodes),
+                Step::Process(ProcessAction::Kill, nodes) => scope.killed_nodes.extend(nodes),
                 Step::Faults(faults) => match faults[..] {
-                    [Fault::Partition(_) | Fault::Cut(_), ..] => scope.leaves_outsiders = true,
-                    [Fault::Heal] => scope.leaves_outsiders = false,
+                    [Fault::Partition(_) | Fault::Cut(_), ..] => scope.may_exclude_nodes = true,
+                    [Fault::Heal] => scope.may_exclude_nodes = false,
                     _ => {}
                 },
                 _ => {}
@@ -47,8 +47,8 @@ impl PromiseScope {
     }
 
     /// Returns true if a test case includes this promise, or this command whose output one reads.
-    pub(crate) fn admits(&self, line: &ScriptLine) -> bool {
-        let keeps_all_nodes = self.dead.is_empty() && !self.leaves_outsiders;
+    pub(crate) fn includes(&self, line: &ScriptLine) -> bool {
+        let keeps_all_nodes = self.killed_nodes.is_empty() && !self.may_exclude_nodes;
         let step = match &line.step {
             Some(planned) if line.role == LineRole::Promise => &planned.step,
             _ => return keeps_all_nodes,
@@ -59,15 +59,15 @@ impl PromiseScope {
 
         match step {
             Step::ExpectWorkload(..) => true,
-            Step::Expect(condition) if self.skips_join && condition.reads_output() => false,
+            Step::Expect(condition) if self.skips_cli_wait && condition.reads_output() => false,
             Step::ExpectAlways(_) if self.adds_nodes => false,
-            _ if self.leaves_outsiders => false,
+            _ if self.may_exclude_nodes => false,
             Step::Expect(condition) | Step::ExpectAlways(condition) => {
                 keeps_all_nodes || condition.elementary_parts().into_iter().all(skips_dead_nodes)
             }
             Step::ExpectReply(query) => match query.target {
                 QueryTarget::AnyNode => true,
-                QueryTarget::Cluster(node) => !self.dead.contains(&node),
+                QueryTarget::Cluster(node) => !self.killed_nodes.contains(&node),
                 QueryTarget::Nodes(_) | QueryTarget::Running => keeps_all_nodes,
             },
             _ => keeps_all_nodes,

@@ -18,7 +18,7 @@ pub(crate) enum LineRole {
     /// Runs before the faults.
     Setup,
     /// The wait for a redis-cli that runs in the background during the faults. It follows them.
-    Join,
+    BackgroundWait,
     /// An `expect` step. It runs after the quiet period, unless it is an `expect always`.
     Promise,
     /// A command whose output a promise reads. It runs just before that promise.
@@ -47,13 +47,14 @@ pub(crate) struct ScriptLine {
 }
 
 impl ScriptLine {
-    pub(crate) fn is(&self, test: impl Fn(&Step) -> bool) -> bool {
+    pub(crate) fn step_matches(&self, test: impl Fn(&Step) -> bool) -> bool {
         self.step.as_ref().is_some_and(|planned| test(&planned.step))
     }
 
     /// Returns true for a promise that must also hold during the faults.
-    pub(crate) fn is_standing_promise(&self) -> bool {
-        self.role == LineRole::Promise && self.is(|step| matches!(step, Step::ExpectAlways(_)))
+    pub(crate) fn is_always_promise(&self) -> bool {
+        self.role == LineRole::Promise
+            && self.step_matches(|step| matches!(step, Step::ExpectAlways(_)))
     }
 }
 
@@ -62,8 +63,8 @@ pub(crate) struct UserScript {
     pub(crate) entries: Vec<Located<ScriptStep>>,
     pub(crate) lines: Vec<ScriptLine>,
     /// Every step that the script executes, with the index of its line.
-    pub(crate) executed: Vec<(usize, PlannedStep)>,
-    /// How long the [`LineRole::Join`] step waits if there are no faults.
+    pub(crate) executed_steps: Vec<(usize, PlannedStep)>,
+    /// How long the [`LineRole::BackgroundWait`] step waits if there are no faults.
     pub(crate) background_time: Option<Span>,
     /// The setup of a procedure, which is the whole script until the cluster has settled.
     pub(crate) procedure_lines: Option<Vec<String>>,
@@ -82,15 +83,15 @@ impl UserScript {
             plan.steps.iter().map(|step| (step.span.start, step)).collect();
 
         let entries = file.script.value.steps.clone();
-        let reparsed_spans = spans(&reparsed.script.value.steps);
-        let mut executed = Vec::new();
+        let reparsed_spans = line_spans(&reparsed.script.value.steps);
+        let mut executed_steps = Vec::new();
         for step in &plan.steps {
             let later = reparsed_spans.partition_point(|line| line.start <= step.span.start);
-            executed.push((later.saturating_sub(1), step.clone()));
+            executed_steps.push((later.saturating_sub(1), step.clone()));
         }
 
         let mut lines = Vec::new();
-        for (span, reparsed_span) in spans(&entries).into_iter().zip(reparsed_spans) {
+        for (span, reparsed_span) in line_spans(&entries).into_iter().zip(reparsed_spans) {
             let serialised_line = plan.source.location(reparsed_span.start).line;
             // Find the first planned step that starts within this line.
             let step = steps_by_offset.range(reparsed_span).next().map(|(_, &step)| step.clone());
@@ -103,9 +104,9 @@ impl UserScript {
             });
         }
 
-        let mut script = UserScript { entries, lines, executed, ..UserScript::default() };
+        let mut script = UserScript { entries, lines, executed_steps, ..UserScript::default() };
         script.assign_roles();
-        script.overlap_background_tool();
+        script.overlap_background_cli();
         Some((script, plan))
     }
 
@@ -127,29 +128,31 @@ impl UserScript {
     }
 
     /// Lets the faults overlap a redis-cli in the background, if the setup ends with waiting for it.
-    fn overlap_background_tool(&mut self) {
+    fn overlap_background_cli(&mut self) {
         let find_last = |test: fn(&Step) -> bool| {
-            self.lines.iter().rposition(|line| line.role == LineRole::Setup && line.is(test))
+            self.lines
+                .iter()
+                .rposition(|line| line.role == LineRole::Setup && line.step_matches(test))
         };
-        let Some(start) = find_last(starts_background_tool) else { return };
+        let Some(start) = find_last(starts_background_cli) else { return };
         let Some(join) = find_last(|step| matches!(step, Step::WaitForCli(_))) else { return };
         let last_action = find_last(|step| !is_wait(step) && !is_promise(step));
-        if last_action != Some(join) || self.lines[start].is(creates_cluster) {
+        if last_action != Some(join) || self.lines[start].step_matches(creates_cluster) {
             return;
         }
 
         // The waits before the tool let the clients write the keys that it moves.
         for line in &mut self.lines[..start] {
-            if line.is(|step| matches!(step, Step::Wait(_))) {
+            if line.step_matches(|step| matches!(step, Step::Wait(_))) {
                 line.role = LineRole::Setup;
             }
         }
         for line in &mut self.lines[start..] {
-            if line.is(is_wait) {
+            if line.step_matches(is_wait) {
                 line.role = LineRole::Unused;
             }
         }
-        self.lines[join].role = LineRole::Join;
+        self.lines[join].role = LineRole::BackgroundWait;
 
         // Only the checks of the tool's output are left.
         for line in self.lines[join..].iter_mut().filter(|line| line.role == LineRole::Setup) {
@@ -159,13 +162,13 @@ impl UserScript {
 
     /// Returns false for a mere list of promises, which means nothing without generated faults.
     pub(crate) fn has_actions(&self) -> bool {
-        self.lines
-            .iter()
-            .any(|line| line.is(|step| !step.is_assertion() && !matches!(step, Step::Note(_))))
+        self.lines.iter().any(|line| {
+            line.step_matches(|step| !step.is_assertion() && !matches!(step, Step::Note(_)))
+        })
     }
 
     pub(crate) fn operations(&self) -> impl Iterator<Item = &PlannedStep> {
-        let steps = self.executed.iter().map(|(_, planned)| planned);
+        let steps = self.executed_steps.iter().map(|(_, planned)| planned);
         steps.filter(|planned| matches!(planned.step.kind(), StepKind::Operation(_)))
     }
 
@@ -176,12 +179,12 @@ impl UserScript {
     }
 
     /// Returns true if a promise takes time, as `expect cluster ok for 20s` does.
-    pub(crate) fn has_lasting_promise(&self) -> bool {
+    pub(crate) fn has_timed_promise(&self) -> bool {
         let promises = self.lines.iter().filter(|line| line.role == LineRole::Promise);
         promises.filter_map(|line| line.step.as_ref()).any(|step| step.duration.is_some())
     }
 
-    pub(crate) fn has(&self, role: LineRole) -> bool {
+    pub(crate) fn has_role(&self, role: LineRole) -> bool {
         self.steps(role).next().is_some()
     }
 
@@ -193,7 +196,7 @@ impl UserScript {
 
     /// Returns true if a promise checks a reply, which the keys of a workload could change.
     pub(crate) fn checks_replies(&self) -> bool {
-        self.has(LineRole::Probe)
+        self.has_role(LineRole::Probe)
             || self.steps(LineRole::Promise).any(|step| matches!(step, Step::ExpectReply(_)))
     }
 
@@ -219,11 +222,11 @@ impl UserScript {
         &self,
         is_wanted: impl Fn(&ScriptLine) -> bool + Copy,
     ) -> Vec<Located<ScriptStep>> {
-        select(&self.entries, &mut self.lines.iter(), is_wanted)
+        select_entries(&self.entries, &mut self.lines.iter(), is_wanted)
     }
 }
 
-pub(crate) fn starts_background_tool(step: &Step) -> bool {
+pub(crate) fn starts_background_cli(step: &Step) -> bool {
     matches!(step, Step::Command(Command::RedisCli(cli)) if cli.mode == CliRunMode::Background)
 }
 
@@ -242,7 +245,7 @@ struct RoleContext {
     has_fault: bool,
     has_setup: bool,
     /// Whether a setup step has started redis-cli in the background, and no step has awaited it.
-    has_background_tool: bool,
+    has_background_cli: bool,
     /// The index of the latest command, whose output `expect output` reads.
     last_command: usize,
 }
@@ -269,7 +272,7 @@ impl RoleContext {
         match step {
             // Promises may depend on these steps, wherever they are.
             Step::Let(..) | Step::Subscribe(_) | Step::Command(Command::Password(_)) => true,
-            Step::WaitForCli(_) => self.has_background_tool,
+            Step::WaitForCli(_) => self.has_background_cli,
             // For all other steps, the setup ends at the first fault.
             _ if self.has_fault => false,
             Step::Command(Command::RedisCli(cli)) if is_always_setup(cli) => true,
@@ -292,8 +295,8 @@ impl RoleContext {
 
         self.has_setup = true;
         match &planned.step {
-            step if starts_background_tool(step) => self.has_background_tool = true,
-            Step::WaitForCli(_) => self.has_background_tool = false,
+            step if starts_background_cli(step) => self.has_background_cli = true,
+            Step::WaitForCli(_) => self.has_background_cli = false,
             _ => {}
         }
     }
@@ -324,16 +327,16 @@ fn is_always_setup(cli: &RedisCli) -> bool {
 }
 
 /// Returns the span of each line, with `repeat` blocks flattened.
-fn spans(entries: &[Located<ScriptStep>]) -> Vec<ByteSpan> {
+fn line_spans(entries: &[Located<ScriptStep>]) -> Vec<ByteSpan> {
     let of_entry = |entry: &Located<ScriptStep>| match &entry.value {
         ScriptStep::Line(_) => vec![entry.span.clone()],
-        ScriptStep::Repeat(table) => spans(&table.steps),
+        ScriptStep::Repeat(table) => line_spans(&table.steps),
     };
     entries.iter().flat_map(of_entry).collect()
 }
 
 /// Returns the entries of the wanted lines. `lines` yields the flattened lines of `entries`.
-fn select(
+fn select_entries(
     entries: &[Located<ScriptStep>],
     lines: &mut std::slice::Iter<'_, ScriptLine>,
     is_wanted: impl Fn(&ScriptLine) -> bool + Copy,
@@ -356,7 +359,7 @@ fn select(
                 selected.push(Located::new(ScriptStep::Line(text)));
             }
             ScriptStep::Repeat(table) => {
-                let steps = select(&table.steps, lines, is_wanted);
+                let steps = select_entries(&table.steps, lines, is_wanted);
                 if !steps.is_empty() {
                     let block = RepeatTable { repeat: table.repeat.clone(), steps };
                     selected.push(Located::new(ScriptStep::Repeat(block)));

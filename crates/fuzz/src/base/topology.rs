@@ -33,7 +33,7 @@ pub struct TopologyShard {
 
 impl Topology {
     /// Returns the topology of a `[cluster]` table that sets only the number of nodes.
-    pub(crate) fn even(masters: u32, replicas: u32) -> Topology {
+    pub(crate) fn uniform(masters: u32, replicas: u32) -> Topology {
         let node = |port: u32| (port.to_string(), SocketAddr::new(DEFAULT_IP, port as u16));
         Topology {
             shards: shards(&InitialTopology::evenly_split(masters, replicas).masters, u32::MAX),
@@ -44,13 +44,16 @@ impl Topology {
     }
 
     /// Returns the cluster that is already formed when `plan` starts. It may have no shards.
-    pub(crate) fn formed(plan: &Plan) -> Topology {
+    pub(crate) fn initial(plan: &Plan) -> Topology {
         let running = plan.initial_cluster.map_or(0, |topology| topology.running);
         Topology::new(shards(&plan.masters, running), &plan.roster)
     }
 
     /// Returns the cluster that the nodes report during a run.
-    pub(crate) fn observed(view: &impl ClusterView, directory: &NodeDirectory) -> Topology {
+    pub(crate) fn from_running_cluster(
+        view: &impl ClusterView,
+        directory: &NodeDirectory,
+    ) -> Topology {
         let mut members: Vec<(NodeNo, PeerEntry)> = Vec::new();
         for node in directory.members() {
             let has_joined =

@@ -1,8 +1,8 @@
 //! Runs a scenario on one side of a comparison.
 
-use crate::baseline::replies::{Replies, ReplyRecorder};
-use crate::baseline::symptom::Symptom;
-use crate::model_check::outcome::Outcome;
+use crate::baseline::replies::{RecordedReplies, ReplyRecorder};
+use crate::baseline::symptom::FailureSymptom;
+use crate::model_check::outcome::ObservedOutcome;
 use crate::on_server::{CaseEnd, FuzzedServer, IncompleteRun};
 use crate::trial;
 use crate::trial::signature::Signature;
@@ -33,7 +33,7 @@ pub struct BuildPair {
 impl BuildPair {
     /// Returns true if both builds are programs of one release series, whose outcomes should match.
     #[must_use]
-    pub fn are_of_one_series(&self) -> bool {
+    pub fn is_same_series(&self) -> bool {
         self.baseline.server().is_some() && self.new.version() == self.baseline.version()
     }
 
@@ -57,41 +57,41 @@ pub(super) enum RunMode {
 
 #[derive(Debug, Default)]
 pub(super) struct RunOutcome {
-    pub(super) symptoms: Vec<Symptom>,
+    pub(super) symptoms: Vec<FailureSymptom>,
     /// The invariants that the run exercised.
-    pub(super) checked: Vec<Invariant>,
+    pub(super) checked_invariants: Vec<Invariant>,
     /// The error that `sim run` prints. A search does not record it.
     pub(super) failure: Option<Diagnostic>,
     /// The outcome of a random scenario that ran to its end.
-    pub(super) observed: Option<Outcome>,
-    pub(super) replies: Replies,
+    pub(super) observed: Option<ObservedOutcome>,
+    pub(super) replies: RecordedReplies,
 }
 
 impl RunOutcome {
-    pub(super) fn failing(symptom: Symptom) -> RunOutcome {
+    pub(super) fn from_symptom(symptom: FailureSymptom) -> RunOutcome {
         RunOutcome { symptoms: vec![symptom], ..RunOutcome::default() }
     }
 
-    pub(super) fn shows(&self, symptom: &Symptom) -> bool {
+    pub(super) fn has_symptom(&self, symptom: &FailureSymptom) -> bool {
         match symptom {
-            Symptom::Outcome(observation) => {
+            FailureSymptom::Outcome(observation) => {
                 self.observed.as_ref().is_some_and(|outcome| observation.holds_in(outcome))
             }
-            Symptom::Reply(change) => change.occurs_in(&self.replies),
-            _ => self.symptoms.iter().any(|other| symptom.recurs_as(other)),
+            FailureSymptom::Reply(change) => change.occurs_in(&self.replies),
+            _ => self.symptoms.iter().any(|other| symptom.matches_rerun(other)),
         }
     }
 
-    pub(super) fn shares(&self, symptom: &Symptom) -> bool {
+    pub(super) fn shares_symptom(&self, symptom: &FailureSymptom) -> bool {
         match symptom {
-            Symptom::Outcome(_) => self.shows(symptom),
-            Symptom::Reply(change) => !change.has_baseline_reply(&self.replies),
-            _ => self.symptoms.iter().any(|other| symptom.is_shared_by(other)),
+            FailureSymptom::Outcome(_) => self.has_symptom(symptom),
+            FailureSymptom::Reply(change) => !change.has_baseline_reply(&self.replies),
+            _ => self.symptoms.iter().any(|other| symptom.matches_baseline(other)),
         }
     }
 
     /// Returns the failure that cut the run short.
-    pub(super) fn obstacle(&self) -> Option<&Symptom> {
+    pub(super) fn abort_reason(&self) -> Option<&FailureSymptom> {
         self.symptoms.iter().find(|symptom| symptom.ends_run())
     }
 
@@ -102,25 +102,25 @@ impl RunOutcome {
         crash_site: Option<&str>,
     ) -> RunOutcome {
         let symptoms = if let Some(site) = crash_site {
-            vec![Symptom::Crash(Signature::of_crash(site))]
+            vec![FailureSymptom::Crash(Signature::of_crash(site))]
         } else if let Some(failure) = &summary.failure {
             match plan.steps.iter().find(|step| step.span.contains(&failure.span.start)) {
-                Some(step) => vec![Symptom::Step(step.text.clone())],
-                None => vec![Symptom::Aborted(failure.message.clone())],
+                Some(step) => vec![FailureSymptom::Step(step.text.clone())],
+                None => vec![FailureSymptom::Aborted(failure.message.clone())],
             }
         } else {
-            report.violations().map(Signature::of).map(Symptom::Violation).collect()
+            report.violations().map(Signature::of).map(FailureSymptom::Violation).collect()
         };
         RunOutcome {
             symptoms,
-            checked: checked(report),
+            checked_invariants: checked_invariants(report),
             failure: summary.failure,
             ..RunOutcome::default()
         }
     }
 }
 
-fn checked(report: &Report) -> Vec<Invariant> {
+fn checked_invariants(report: &Report) -> Vec<Invariant> {
     Invariant::ALL.into_iter().filter(|&invariant| report.count(invariant) > 0).collect()
 }
 
@@ -169,13 +169,13 @@ impl Build {
         let symptom = match result {
             Ok(outcome) => return Ok(outcome),
             Err(IncompleteRun::Cancelled) => return Err(Cancelled),
-            Err(IncompleteRun::Script(message)) => Symptom::Aborted(message),
+            Err(IncompleteRun::Script(message)) => FailureSymptom::Aborted(message),
             Err(IncompleteRun::Driver(error)) if error.is_unresponsive_server() => {
-                Symptom::Unresponsive(error.to_string())
+                FailureSymptom::Unresponsive(error.to_string())
             }
-            Err(IncompleteRun::Driver(error)) => Symptom::Untestable(error.to_string()),
+            Err(IncompleteRun::Driver(error)) => FailureSymptom::Untestable(error.to_string()),
         };
-        Ok(RunOutcome::failing(symptom))
+        Ok(RunOutcome::from_symptom(symptom))
     }
 
     fn run_as_written(
@@ -206,7 +206,7 @@ impl Build {
 
     fn observe(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
         let Some(server) = self.server() else {
-            let observed = Some(Outcome::of_model(plan, &Options::default()));
+            let observed = Some(ObservedOutcome::of_model(plan, &Options::default()));
             return Ok(RunOutcome { observed, ..RunOutcome::default() });
         };
 
@@ -221,14 +221,18 @@ impl Build {
 
     fn search(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
         let result = match self.server() {
-            Some(server) => server.judge_case(plan, CaseEnd::AtRest)?,
-            None => trial::judge_with_promises(plan),
+            Some(server) => server.run_case(plan, CaseEnd::Quiescent)?,
+            None => trial::run_case_with_promises(plan),
         };
-        if result.is_cut_short() {
+        if result.is_aborted() {
             return Err(IncompleteRun::Script("the script did not finish".to_owned()));
         }
 
-        let symptoms = result.broken.into_iter().map(Symptom::of).collect();
-        Ok(RunOutcome { symptoms, checked: checked(&result.report), ..RunOutcome::default() })
+        let symptoms = result.violations.into_iter().map(FailureSymptom::of).collect();
+        Ok(RunOutcome {
+            symptoms,
+            checked_invariants: checked_invariants(&result.report),
+            ..RunOutcome::default()
+        })
     }
 }

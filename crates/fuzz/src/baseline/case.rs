@@ -6,7 +6,7 @@ use std::fmt;
 use rayon::prelude::*;
 
 use crate::baseline::build::{Build, BuildPair, Cancelled, RunMode, RunOutcome};
-use crate::baseline::symptom::Symptom;
+use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::probes;
 use crate::trial;
 use crate::trial::change::with_version;
@@ -34,7 +34,7 @@ pub enum CaseId {
 
 impl CaseId {
     #[must_use]
-    pub fn is_of_suite(&self) -> bool {
+    pub fn is_in_suite(&self) -> bool {
         matches!(self, CaseId::Suite(_))
     }
 }
@@ -53,18 +53,18 @@ impl fmt::Display for CaseId {
 pub struct ComparedCase {
     /// The source of a generated test case, which can be shrunk.
     pub(super) file: Option<ScenarioFile>,
-    pub(super) new: SeedRuns,
-    pub(super) baseline: SeedRuns,
+    pub(super) new: BuildRuns,
+    pub(super) baseline: BuildRuns,
 }
 
 impl ComparedCase {
     /// Pairs the plans of a scenario that runs exactly as written.
     #[must_use]
-    pub fn written(new: Plan, baseline: Plan) -> ComparedCase {
+    pub fn as_written(new: Plan, baseline: Plan) -> ComparedCase {
         ComparedCase::of_plans(new, baseline, RunMode::AsWritten)
     }
 
-    /// Like [`ComparedCase::written`], but a changed reply also counts against the new build.
+    /// Like [`ComparedCase::as_written`], but a changed reply also counts against the new build.
     #[must_use]
     pub fn with_replies(new: Plan, baseline: Plan) -> ComparedCase {
         ComparedCase::of_plans(new, baseline, RunMode::Replies)
@@ -73,8 +73,8 @@ impl ComparedCase {
     fn of_plans(new: Plan, baseline: Plan, mode: RunMode) -> ComparedCase {
         ComparedCase {
             file: None,
-            new: SeedRuns::new(Some(new), mode),
-            baseline: SeedRuns::new(Some(baseline), mode),
+            new: BuildRuns::new(Some(new), mode),
+            baseline: BuildRuns::new(Some(baseline), mode),
         }
     }
 
@@ -90,8 +90,8 @@ impl ComparedCase {
         let baseline = trial::load(&with_version(file.clone(), builds.baseline.version())).ok();
         Ok(ComparedCase {
             file: Some(file),
-            new: SeedRuns::new(Some(new), RunMode::Search),
-            baseline: SeedRuns::new(baseline, RunMode::Search),
+            new: BuildRuns::new(Some(new), RunMode::Search),
+            baseline: BuildRuns::new(baseline, RunMode::Search),
         })
     }
 
@@ -100,8 +100,8 @@ impl ComparedCase {
         let plan = trial::load(&probes::instrument(&file)?)?;
         Ok(ComparedCase {
             file: Some(file),
-            new: SeedRuns::new(Some(plan.clone()), RunMode::Outcome),
-            baseline: SeedRuns::new(Some(plan), RunMode::Outcome),
+            new: BuildRuns::new(Some(plan.clone()), RunMode::Outcome),
+            baseline: BuildRuns::new(Some(plan), RunMode::Outcome),
         })
     }
 
@@ -138,16 +138,16 @@ impl ComparedCase {
 /// The runs of a scenario on one build. A run is identified by the offset of its seed from the
 /// scenario's own.
 #[derive(Debug)]
-pub(super) struct SeedRuns {
+pub(super) struct BuildRuns {
     /// `None` if the scenario is invalid for the build's version.
     plan: Option<Plan>,
     mode: RunMode,
     pub(super) outcomes: BTreeMap<usize, RunOutcome>,
 }
 
-impl SeedRuns {
-    fn new(plan: Option<Plan>, mode: RunMode) -> SeedRuns {
-        SeedRuns { plan, mode, outcomes: BTreeMap::new() }
+impl BuildRuns {
+    fn new(plan: Option<Plan>, mode: RunMode) -> BuildRuns {
+        BuildRuns { plan, mode, outcomes: BTreeMap::new() }
     }
 
     pub(super) fn plan_at(&self, offset: usize) -> Option<Plan> {
@@ -165,13 +165,13 @@ impl SeedRuns {
     ) -> Result<RunOutcome, Cancelled> {
         let Some(plan) = self.plan_at(offset) else {
             let reason = format!("the scenario is invalid for {}", build.version());
-            return Ok(RunOutcome::failing(Symptom::Untestable(reason)));
+            return Ok(RunOutcome::from_symptom(FailureSymptom::Untestable(reason)));
         };
         build.run(&plan, self.mode, token)
     }
 
     /// Returns the outcome of a seed, and runs no other.
-    pub(super) fn get_alone(
+    pub(super) fn get_without_prefetch(
         &mut self,
         build: &Build,
         offset: usize,

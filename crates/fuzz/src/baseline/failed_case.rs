@@ -2,8 +2,8 @@
 
 use crate::baseline::build::{BuildPair, Cancelled};
 use crate::baseline::case::ComparedCase;
-use crate::baseline::sequential::{self, Patience};
-use crate::baseline::symptom::Symptom;
+use crate::baseline::sequential::{self, TestEffort};
+use crate::baseline::symptom::FailureSymptom;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_store::rng::Seed;
 
@@ -12,7 +12,7 @@ const SEEDS_FOR_RARE_CRASH: usize = 24;
 
 /// The state of the test of one symptom, from the least to the most alarming.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
+pub enum SymptomStatus {
     Shared,
     /// The baseline fails in another way, or the driver cannot run the scenario.
     Incomparable,
@@ -47,40 +47,40 @@ impl SeedCounts {
 /// The sequential test of one symptom. It can be resumed after it was cancelled or gave up.
 #[derive(Debug, Clone)]
 pub(crate) struct SymptomTest {
-    pub(crate) symptom: Symptom,
-    pub(crate) standing: Standing,
+    pub(crate) symptom: FailureSymptom,
+    pub(crate) status: SymptomStatus,
     pub(crate) counts: SeedCounts,
     /// The failure that cut a run of the baseline short.
-    pub(crate) baseline_obstacle: Option<Symptom>,
+    pub(crate) baseline_abort_reason: Option<FailureSymptom>,
     pub(super) required_evidence: f64,
     /// True for a crash that the baseline has never had, which counts even if it does not recur.
-    pub(super) is_novel_crash: bool,
+    pub(super) is_new_crash: bool,
     /// The fresh seeds follow this offset.
     pub(super) skipped_seeds: usize,
 }
 
 impl SymptomTest {
     /// Starts a test after the new build has shown `symptom` with the scenario's own seed.
-    pub(super) fn new(symptom: Symptom) -> SymptomTest {
-        let is_testable = !matches!(symptom, Symptom::Untestable(_));
+    pub(super) fn new(symptom: FailureSymptom) -> SymptomTest {
+        let is_testable = !matches!(symptom, FailureSymptom::Untestable(_));
         SymptomTest {
-            is_novel_crash: matches!(symptom, Symptom::Crash(_)),
+            is_new_crash: matches!(symptom, FailureSymptom::Crash(_)),
             symptom,
-            standing: if is_testable { Standing::Pending } else { Standing::Incomparable },
+            status: if is_testable { SymptomStatus::Pending } else { SymptomStatus::Incomparable },
             counts: SeedCounts {
                 new_failures: 1,
                 new_runs: 1,
                 baseline_failures: 0,
                 baseline_runs: 0,
             },
-            baseline_obstacle: None,
+            baseline_abort_reason: None,
             required_evidence: f64::INFINITY,
             skipped_seeds: 0,
         }
     }
 
-    pub(super) fn is_open(&self) -> bool {
-        matches!(self.standing, Standing::Pending | Standing::Rare)
+    pub(super) fn is_undecided(&self) -> bool {
+        matches!(self.status, SymptomStatus::Pending | SymptomStatus::Rare)
     }
 
     pub(super) fn offset(&self, run: usize) -> usize {
@@ -91,27 +91,30 @@ impl SymptomTest {
         &mut self,
         case: &mut ComparedCase,
         builds: &BuildPair,
-        patience: Patience,
+        effort: TestEffort,
         token: &CancellationToken,
     ) -> Result<(), Cancelled> {
-        while self.is_open() && !self.counts.is_decisive(self.required_evidence) {
+        while self.is_undecided() && !self.counts.is_decisive(self.required_evidence) {
             let SeedCounts { new_failures, new_runs, baseline_failures, .. } = self.counts;
-            if patience.is_exhausted(new_failures - 1, new_runs - 1) {
-                if !self.is_novel_crash {
-                    self.standing =
-                        if baseline_failures > 0 { Standing::Shared } else { Standing::Rare };
+            if effort.is_exhausted(new_failures - 1, new_runs - 1) {
+                if !self.is_new_crash {
+                    self.status = if baseline_failures > 0 {
+                        SymptomStatus::Shared
+                    } else {
+                        SymptomStatus::Rare
+                    };
                     return Ok(());
                 }
                 self.run_baseline(1 + SEEDS_FOR_RARE_CRASH, case, builds, token)?;
-                if !self.is_novel_crash {
-                    self.standing = Standing::Shared;
+                if !self.is_new_crash {
+                    self.status = SymptomStatus::Shared;
                 }
                 break;
             }
 
             // A pass adds little or no evidence, so the baseline catches up only after a failure.
             let outcome = case.new.get(&builds.new, self.offset(new_runs), token)?;
-            let has_failed = outcome.shows(&self.symptom);
+            let has_failed = outcome.has_symptom(&self.symptom);
             self.counts.new_runs += 1;
             if has_failed {
                 self.counts.new_failures += 1;
@@ -119,8 +122,8 @@ impl SymptomTest {
             }
         }
 
-        if self.is_open() {
-            self.standing = Standing::Confirmed;
+        if self.is_undecided() {
+            self.status = SymptomStatus::Confirmed;
         }
         Ok(())
     }
@@ -133,23 +136,23 @@ impl SymptomTest {
         builds: &BuildPair,
         token: &CancellationToken,
     ) -> Result<(), Cancelled> {
-        while self.is_open() && self.counts.baseline_runs < total {
+        while self.is_undecided() && self.counts.baseline_runs < total {
             let offset = self.offset(self.counts.baseline_runs);
             let outcome = case.baseline.get(&builds.baseline, offset, token)?;
             self.counts.baseline_runs += 1;
 
-            if outcome.shares(&self.symptom) {
+            if outcome.shares_symptom(&self.symptom) {
                 self.counts.baseline_failures += 1;
-                self.is_novel_crash = false;
-            } else if let Some(obstacle) = outcome.obstacle() {
-                self.baseline_obstacle = Some(obstacle.clone());
-                self.standing = Standing::Incomparable;
+                self.is_new_crash = false;
+            } else if let Some(abort_reason) = outcome.abort_reason() {
+                self.baseline_abort_reason = Some(abort_reason.clone());
+                self.status = SymptomStatus::Incomparable;
             }
 
             let SeedCounts { new_failures, new_runs, baseline_failures, .. } = self.counts;
             let is_unstable = self.symptom.is_reply() && baseline_failures > 0;
             if is_unstable || sequential::is_shared(new_failures, baseline_failures, new_runs) {
-                self.standing = Standing::Shared;
+                self.status = SymptomStatus::Shared;
             }
         }
         Ok(())
@@ -158,10 +161,13 @@ impl SymptomTest {
     /// Returns true if the test is undecided, but points to a regression.
     pub(super) fn is_suspicious(&self) -> bool {
         // Each hang takes seconds to detect, so its test is the most likely to run out of time.
-        if self.standing == Standing::Pending && matches!(self.symptom, Symptom::Unresponsive(_)) {
+        if self.status == SymptomStatus::Pending
+            && matches!(self.symptom, FailureSymptom::Unresponsive(_))
+        {
             return true;
         }
-        self.is_open() && (self.is_novel_crash || self.counts.evidence() >= sequential::SUGGESTIVE)
+        self.is_undecided()
+            && (self.is_new_crash || self.counts.evidence() >= sequential::WEAK_EVIDENCE_THRESHOLD)
     }
 }
 
@@ -175,32 +181,34 @@ pub struct FailedCase {
 
 impl FailedCase {
     /// Returns the test that represents the case.
-    pub(crate) fn leading_test(&self) -> &SymptomTest {
+    pub(crate) fn primary_test(&self) -> &SymptomTest {
         let tests = self.tests.iter().rev();
         tests
-            .max_by_key(|test| (test.standing, test.counts.new_failures))
+            .max_by_key(|test| (test.status, test.counts.new_failures))
             .expect("a failed case has a symptom")
     }
 
     #[must_use]
-    pub fn standing(&self) -> Standing {
-        self.leading_test().standing
+    pub fn status(&self) -> SymptomStatus {
+        self.primary_test().status
     }
 
     #[must_use]
     pub fn counts(&self) -> SeedCounts {
-        self.leading_test().counts
+        self.primary_test().counts
     }
 
     /// Returns a crash or hang that only the new build had, in a rerun for another symptom.
-    pub(crate) fn unexamined_failure(&self) -> Option<(Seed, &Symptom)> {
+    pub(crate) fn untested_failure(&self) -> Option<(Seed, &FailureSymptom)> {
         for (&offset, outcome) in &self.case.new.outcomes {
-            let Some(symptom @ (Symptom::Crash(_) | Symptom::Unresponsive(_))) = outcome.obstacle()
+            let Some(symptom @ (FailureSymptom::Crash(_) | FailureSymptom::Unresponsive(_))) =
+                outcome.abort_reason()
             else {
                 continue;
             };
-            let has_test = self.tests.iter().any(|test| test.symptom.recurs_as(symptom));
-            let is_shared = self.case.baseline.outcomes.values().any(|run| run.shares(symptom));
+            let has_test = self.tests.iter().any(|test| test.symptom.matches_rerun(symptom));
+            let is_shared =
+                self.case.baseline.outcomes.values().any(|run| run.shares_symptom(symptom));
             if !has_test && !is_shared {
                 return Some((self.case.new.plan_at(offset)?.header.seed, symptom));
             }
@@ -209,10 +217,10 @@ impl FailedCase {
     }
 
     /// Runs fresh seeds until a symptom is confirmed, all tests have ended, or the work is cancelled.
-    pub fn examine(&mut self, builds: &BuildPair, patience: Patience, token: &CancellationToken) {
+    pub fn retest(&mut self, builds: &BuildPair, effort: TestEffort, token: &CancellationToken) {
         for test in &mut self.tests {
-            let result = test.resume(&mut self.case, builds, patience, token);
-            if result.is_err() || test.standing == Standing::Confirmed {
+            let result = test.resume(&mut self.case, builds, effort, token);
+            if result.is_err() || test.status == SymptomStatus::Confirmed {
                 return;
             }
         }
@@ -223,20 +231,20 @@ impl FailedCase {
 mod tests {
     use super::*;
     use crate::baseline::build::{Build, RunOutcome};
-    use crate::baseline::replies::Replies;
+    use crate::baseline::replies::RecordedReplies;
     use crate::trial;
     use crate::trial::signature::Signature;
 
     /// Runs a test on given outcomes: `x` for the symptom, `h` for a hang, and `.` for a pass. Any
     /// further run is cancelled.
-    fn standing(symptom: &Symptom, new: &str, baseline: &str) -> Standing {
+    fn standing(symptom: &FailureSymptom, new: &str, baseline: &str) -> SymptomStatus {
         let outcome = |letter| match letter {
-            'x' => RunOutcome::failing(symptom.clone()),
-            'h' => RunOutcome::failing(Symptom::Unresponsive(String::new())),
+            'x' => RunOutcome::from_symptom(symptom.clone()),
+            'h' => RunOutcome::from_symptom(FailureSymptom::Unresponsive(String::new())),
             _ => RunOutcome::default(),
         };
         let plan = trial::read("cluster.masters = 3\nscript.steps = ['wait 1s']").unwrap();
-        let mut case = ComparedCase::written(plan.clone(), plan);
+        let mut case = ComparedCase::as_written(plan.clone(), plan);
         case.new.outcomes = new.chars().map(outcome).enumerate().collect();
         case.baseline.outcomes = baseline.chars().map(outcome).enumerate().collect();
 
@@ -244,8 +252,8 @@ mod tests {
         test.required_evidence = sequential::required_evidence(0);
         let mut failed = FailedCase { case, tests: vec![test] };
         let (builds, token) = without_runs();
-        failed.examine(&builds, Patience::Brief, &token);
-        failed.standing()
+        failed.retest(&builds, TestEffort::Brief, &token);
+        failed.status()
     }
 
     /// Returns two builds, and a token that cancels every run of them.
@@ -258,16 +266,16 @@ mod tests {
 
     #[test]
     fn a_test_ends_as_soon_as_the_runs_decide_it() {
-        let step = Symptom::Step("expect cluster ok".to_owned());
+        let step = FailureSymptom::Step("expect cluster ok".to_owned());
         for (new, baseline, expected) in [
-            ("xxxxxxxxx", ".........", Standing::Confirmed),
-            ("xxxxxxxxx", "........", Standing::Pending),
-            ("xxxxxxxxx", "........x", Standing::Pending),
-            ("xxxxxxxxxxxxxxxxxx", "...x....x....x....", Standing::Confirmed),
-            ("x.x", ".xx", Standing::Shared),
-            ("x.x....", ".x.", Standing::Shared),
-            ("xx", ".h", Standing::Incomparable),
-            ("x...", ".", Standing::Rare),
+            ("xxxxxxxxx", ".........", SymptomStatus::Confirmed),
+            ("xxxxxxxxx", "........", SymptomStatus::Pending),
+            ("xxxxxxxxx", "........x", SymptomStatus::Pending),
+            ("xxxxxxxxxxxxxxxxxx", "...x....x....x....", SymptomStatus::Confirmed),
+            ("x.x", ".xx", SymptomStatus::Shared),
+            ("x.x....", ".x.", SymptomStatus::Shared),
+            ("xx", ".h", SymptomStatus::Incomparable),
+            ("x...", ".", SymptomStatus::Rare),
         ] {
             assert_eq!(standing(&step, new, baseline), expected, "{new} against {baseline}");
         }
@@ -276,14 +284,16 @@ mod tests {
     #[test]
     fn a_changed_reply_counts_only_while_the_baseline_has_no_other() {
         for (new, baseline, expected) in [
-            ("bbbbbbbbbbb", "aaaaaaaaaaa", Standing::Confirmed),
-            ("bcdefghijkl", "aaaaaaaaaaa", Standing::Confirmed),
-            ("bbbbbbbbbbb", "aaaaaaaaaac", Standing::Shared),
-            ("bbbaaa", "aaa", Standing::Rare),
+            ("bbbbbbbbbbb", "aaaaaaaaaaa", SymptomStatus::Confirmed),
+            ("bcdefghijkl", "aaaaaaaaaaa", SymptomStatus::Confirmed),
+            ("bbbbbbbbbbb", "aaaaaaaaaac", SymptomStatus::Shared),
+            ("bbbaaa", "aaa", SymptomStatus::Rare),
         ] {
             let runs = |replies: &str| {
-                let run =
-                    |reply| RunOutcome { replies: Replies::single(reply), ..RunOutcome::default() };
+                let run = |reply| RunOutcome {
+                    replies: RecordedReplies::single(reply),
+                    ..RunOutcome::default()
+                };
                 replies.chars().map(run).enumerate().collect()
             };
             let plan = trial::read("cluster.masters = 3\nscript.steps = ['wait 1s']").unwrap();
@@ -294,8 +304,8 @@ mod tests {
             let (builds, token) = without_runs();
             let mut test = case.select_reply(&builds, &token).unwrap().unwrap();
             test.required_evidence = sequential::required_evidence(0);
-            test.resume(&mut case, &builds, Patience::Brief, &token).unwrap();
-            assert_eq!(test.standing, expected, "{new} against {baseline}");
+            test.resume(&mut case, &builds, TestEffort::Brief, &token).unwrap();
+            assert_eq!(test.status, expected, "{new} against {baseline}");
         }
     }
 
@@ -311,10 +321,10 @@ mod tests {
 
     #[test]
     fn a_single_crash_counts_if_the_baseline_survives_many_seeds() {
-        let crash = Symptom::of(Signature::of_crash("signal 11"));
+        let crash = FailureSymptom::of(Signature::of_crash("signal 11"));
         let passes = ".".repeat(SEEDS_FOR_RARE_CRASH);
-        assert_eq!(standing(&crash, "x...", &passes), Standing::Pending);
-        assert_eq!(standing(&crash, "x...", &format!("{passes}.")), Standing::Confirmed);
-        assert_eq!(standing(&crash, "x...", &format!("{passes}x")), Standing::Shared);
+        assert_eq!(standing(&crash, "x...", &passes), SymptomStatus::Pending);
+        assert_eq!(standing(&crash, "x...", &format!("{passes}.")), SymptomStatus::Confirmed);
+        assert_eq!(standing(&crash, "x...", &format!("{passes}x")), SymptomStatus::Shared);
     }
 }

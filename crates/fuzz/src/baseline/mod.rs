@@ -24,11 +24,11 @@ mod symptom;
 
 pub use build::{Build, BuildPair, Cancelled};
 pub use case::{CaseId, ComparedCase};
-pub use failed_case::{FailedCase, SeedCounts, Standing};
+pub use failed_case::{FailedCase, SeedCounts, SymptomStatus};
 pub use queue::SearchStages;
 pub use regression::Regression;
 pub use results::{
-    CaseClass, CaseRecord, CaseStatus, ComparisonResults, ComparisonVerdict, EvidenceGap,
+    CaseClass, CaseRecord, CaseStatus, ComparisonResults, ComparisonVerdict, InconclusiveReason,
 };
 pub use schedule::{ComparisonError, ComparisonObserver, ComparisonRun, Suite};
-pub use sequential::Patience;
+pub use sequential::TestEffort;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::model_check::outcome::Outcome;
-use crate::model_check::{Aspect, Fact, TimedEvent};
+use crate::model_check::outcome::ObservedOutcome;
+use crate::model_check::{Aspect, RunProperty, TimedEvent};
 use sim_scenario::units::human_readable;
 use sim_store::time::Span;
 
 /// A property that a run of the new build had, and the baseline's run with the same seed did not.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Observation {
+pub(crate) enum ObservedDifference {
     Value {
         aspect: Aspect,
         subject: String,
@@ -25,19 +25,19 @@ pub(crate) enum Observation {
     },
 }
 
-impl Observation {
+impl ObservedDifference {
     /// Returns all differences between two runs of `steps`, with causes before their usual effects.
     pub(super) fn between(
-        new: &Outcome,
-        baseline: &Outcome,
+        new: &ObservedOutcome,
+        baseline: &ObservedOutcome,
         steps: &[String],
         tolerance: Span,
-    ) -> Vec<Observation> {
+    ) -> Vec<ObservedDifference> {
         let mut found = Vec::new();
         let aspects: BTreeSet<&Aspect> = new.values.keys().chain(baseline.values.keys()).collect();
         for aspect in aspects {
             if new.values.get(aspect) != baseline.values.get(aspect) {
-                found.push(Observation::Value {
+                found.push(ObservedDifference::Value {
                     aspect: aspect.clone(),
                     subject: aspect.describe(steps),
                     new: new.values.get(aspect).cloned(),
@@ -54,15 +54,21 @@ impl Observation {
                 _ => continue,
             };
             let limit = Span::millis(limit.as_millis());
-            found.push(Observation::Time { event, limit, occurs: new.occurs_by(event, limit) });
+            found.push(ObservedDifference::Time {
+                event,
+                limit,
+                occurs: new.occurs_by(event, limit),
+            });
         }
         found
     }
 
-    pub(super) fn holds_in(&self, outcome: &Outcome) -> bool {
+    pub(super) fn holds_in(&self, outcome: &ObservedOutcome) -> bool {
         match self {
-            Observation::Value { aspect, new, .. } => outcome.values.get(aspect) == new.as_ref(),
-            Observation::Time { event, limit, occurs } => {
+            ObservedDifference::Value { aspect, new, .. } => {
+                outcome.values.get(aspect) == new.as_ref()
+            }
+            ObservedDifference::Time { event, limit, occurs } => {
                 outcome.occurs_by(*event, *limit) == *occurs
             }
         }
@@ -71,23 +77,23 @@ impl Observation {
     /// Returns the kind of fact, which stays the same when steps or nodes are removed.
     pub(super) fn kind(&self) -> &'static str {
         match self {
-            Observation::Value { aspect, .. } => aspect.fact.kind(),
-            Observation::Time { event, .. } => Fact::Time(*event).kind(),
+            ObservedDifference::Value { aspect, .. } => aspect.fact.kind(),
+            ObservedDifference::Time { event, .. } => RunProperty::Time(*event).kind(),
         }
     }
 }
 
-impl fmt::Display for Observation {
+impl fmt::Display for ObservedDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Observation::Value { subject, new, baseline, .. } => {
+            ObservedDifference::Value { subject, new, baseline, .. } => {
                 let [new, baseline] = [new, baseline].map(|value| match value {
                     Some(text) => format!("`{}`", text.replace('\n', "; ")),
                     None => "none".to_owned(),
                 });
                 write!(f, "{subject}: {new} instead of {baseline}")
             }
-            Observation::Time { event, limit, occurs } => {
+            ObservedDifference::Time { event, limit, occurs } => {
                 let verb = if *occurs { "occurs" } else { "does not occur" };
                 write!(
                     f,

@@ -14,23 +14,23 @@ const RANDOM_BATCHES: usize = 12;
 /// The number of random scenarios that are generated at once, and then run cheapest first.
 const RANDOM_WINDOW: usize = 500;
 
-type Batch = Vec<(CaseId, ComparedCase)>;
+type CaseBatch = Vec<(CaseId, ComparedCase)>;
 
 /// The kinds of cases that a search runs for each seed.
 #[derive(Debug, Clone, Copy)]
 pub struct SearchStages<'a> {
     /// The source of test cases, which are checked for violations.
-    pub faults: Option<&'a Campaign>,
+    pub fault_campaign: Option<&'a Campaign>,
     /// Whether the outcomes of random scenarios are compared.
-    pub outcomes: bool,
+    pub compares_outcomes: bool,
 }
 
 pub(super) struct SearchQueue<'a> {
     stages: SearchStages<'a>,
     fault_seeds: RangeInclusive<u64>,
     random_seeds: RangeInclusive<u64>,
-    window: Batch,
-    batches: usize,
+    window: CaseBatch,
+    batch_count: usize,
 }
 
 impl<'a> SearchQueue<'a> {
@@ -40,7 +40,7 @@ impl<'a> SearchQueue<'a> {
             fault_seeds: seeds.clone(),
             random_seeds: seeds,
             window: Vec::new(),
-            batches: 0,
+            batch_count: 0,
         }
     }
 
@@ -49,23 +49,23 @@ impl<'a> SearchQueue<'a> {
         &mut self,
         size: usize,
         builds: &BuildPair,
-    ) -> Result<Batch, Box<Rejected>> {
-        if self.stages.outcomes && self.window.is_empty() {
+    ) -> Result<CaseBatch, Box<Rejected>> {
+        if self.stages.compares_outcomes && self.window.is_empty() {
             self.fill_window(builds)?;
         }
 
-        let is_turn_of_faults =
-            self.window.is_empty() || self.batches.is_multiple_of(RANDOM_BATCHES + 1);
-        self.batches += 1;
-        if is_turn_of_faults
+        let is_fault_batch =
+            self.window.is_empty() || self.batch_count.is_multiple_of(RANDOM_BATCHES + 1);
+        self.batch_count += 1;
+        if is_fault_batch
             && !self.fault_seeds.is_empty()
-            && let Some(campaign) = self.stages.faults
+            && let Some(campaign) = self.stages.fault_campaign
         {
             let mut batch = Vec::new();
             for seed in self.fault_seeds.by_ref().take(size).map(Seed) {
                 batch.push((
                     CaseId::Generated(seed),
-                    ComparedCase::generated(campaign.plan(seed), builds)?,
+                    ComparedCase::generated(campaign.generate_case(seed), builds)?,
                 ));
             }
             return Ok(batch);

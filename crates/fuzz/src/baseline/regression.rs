@@ -2,11 +2,11 @@
 
 use crate::baseline::build::{BuildPair, Cancelled, RunMode};
 use crate::baseline::case::ComparedCase;
-use crate::baseline::failed_case::{FailedCase, SeedCounts, Standing, SymptomTest};
-use crate::baseline::observation::Observation;
+use crate::baseline::failed_case::{FailedCase, SeedCounts, SymptomStatus, SymptomTest};
+use crate::baseline::observation::ObservedDifference;
 use crate::baseline::outcomes;
-use crate::baseline::sequential::{self, Patience};
-use crate::baseline::symptom::Symptom;
+use crate::baseline::sequential::{self, TestEffort};
+use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::probes;
 use crate::shrink::{ShrinkScope, focused_on, shrink_while};
 use crate::trial;
@@ -24,7 +24,7 @@ pub struct Regression {
     /// The source of `plan`, unless it belongs to the suite.
     pub file: Option<ScenarioFile>,
     pub(crate) is_shrunk: bool,
-    pub(crate) symptom: Symptom,
+    pub(crate) symptom: FailureSymptom,
     /// The runs of this scenario, which do not include those before shrinking.
     pub(crate) counts: SeedCounts,
     /// The error that the replay prints. A hang has none, and neither has a violation that the
@@ -35,28 +35,32 @@ pub struct Regression {
 impl FailedCase {
     /// Returns a confirmed case as it is. Returns `None` if a complete run does not fail.
     #[must_use]
-    pub fn unshrunk(&self, builds: &BuildPair, token: &CancellationToken) -> Option<Regression> {
-        replay(&self.case, self.leading_test(), builds, token)
+    pub fn to_regression(
+        &self,
+        builds: &BuildPair,
+        token: &CancellationToken,
+    ) -> Option<Regression> {
+        replay(&self.case, self.primary_test(), builds, token)
     }
 
     /// Shrinks a confirmed test case until `shrink_token` is cancelled, and rechecks the result with
     /// fresh seeds. Returns `None` if that yields no smaller regression.
     #[must_use]
-    pub fn shrunk(
+    pub fn shrink_to_regression(
         &self,
         builds: &BuildPair,
         shrink_token: &CancellationToken,
         token: &CancellationToken,
     ) -> Option<Regression> {
         let original = self.case.file.as_ref()?;
-        let confirmed = self.leading_test();
+        let confirmed = self.primary_test();
         let scope = if self.case.compares_outcomes() {
             ShrinkScope::Script
         } else {
             confirmed.symptom.signature().map_or(ShrinkScope::Schedule, ShrinkScope::of)
         };
         let start = match &confirmed.symptom {
-            Symptom::Outcome(observation) => outcomes::up_to(original, observation),
+            FailureSymptom::Outcome(difference) => outcomes::truncate_after(original, difference),
             _ => original.clone(),
         };
         let (file, _) = shrink_while(&start, scope, CANDIDATES_MAX, &|candidate| {
@@ -70,19 +74,19 @@ impl FailedCase {
         // Shrinking selects for a difference with its own seeds, so it can end at a shared race.
         let mut case = self.case.with_file(file, builds)?;
         let test = match &confirmed.symptom {
-            Symptom::Outcome(observation) => {
-                case.select_observation(Some(observation.kind()), builds, token).ok()??
+            FailureSymptom::Outcome(difference) => {
+                case.select_observation(Some(difference.kind()), builds, token).ok()??
             }
             symptom => SymptomTest::new(symptom.clone()),
         };
         let mut recheck = SymptomTest {
-            required_evidence: sequential::SUGGESTIVE,
-            is_novel_crash: confirmed.is_novel_crash,
+            required_evidence: sequential::WEAK_EVIDENCE_THRESHOLD,
+            is_new_crash: confirmed.is_new_crash,
             skipped_seeds: confirmed.counts.new_runs.max(confirmed.counts.baseline_runs),
             ..test
         };
-        recheck.resume(&mut case, builds, Patience::Thorough, token).ok()?;
-        if recheck.standing != Standing::Confirmed {
+        recheck.resume(&mut case, builds, TestEffort::Thorough, token).ok()?;
+        if recheck.status != SymptomStatus::Confirmed {
             return None;
         }
         Some(Regression { is_shrunk: true, ..replay(&case, &recheck, builds, token)? })
@@ -95,20 +99,20 @@ fn still_differs(
     builds: &BuildPair,
     token: &CancellationToken,
 ) -> Result<bool, Cancelled> {
-    if let Symptom::Outcome(observation) = &test.symptom {
-        return Ok(case.select_observation(Some(observation.kind()), builds, token)?.is_some());
+    if let FailureSymptom::Outcome(difference) = &test.symptom {
+        return Ok(case.select_observation(Some(difference.kind()), builds, token)?.is_some());
     }
 
     // A second seed keeps a reliable failure from shrinking to a race.
     let seeds = if test.counts.new_failures == test.counts.new_runs { 2 } else { 1 };
     for offset in 0..seeds {
-        if !case.new.run(&builds.new, offset, token)?.shows(&test.symptom) {
+        if !case.new.run(&builds.new, offset, token)?.has_symptom(&test.symptom) {
             return Ok(false);
         }
     }
 
     let baseline = case.baseline.run(&builds.baseline, 0, token)?;
-    Ok(!baseline.shares(&test.symptom) && baseline.obstacle().is_none())
+    Ok(!baseline.shares_symptom(&test.symptom) && baseline.abort_reason().is_none())
 }
 
 /// Runs the scenario as the replay command will. The runs of a search may have ended early.
@@ -118,8 +122,8 @@ fn replay(
     builds: &BuildPair,
     token: &CancellationToken,
 ) -> Option<Regression> {
-    if let Symptom::Outcome(observation) = &test.symptom {
-        return with_outcome(case.file.as_ref()?, observation, test, builds, token);
+    if let FailureSymptom::Outcome(difference) = &test.symptom {
+        return with_outcome(case.file.as_ref()?, difference, test, builds, token);
     }
 
     let mut file = case.file.clone();
@@ -136,7 +140,7 @@ fn replay(
     // A violation appears as the failure of the step that checks it, if the script has one.
     let mode = if case.compares_replies() { RunMode::Replies } else { RunMode::AsWritten };
     let outcome = builds.new.run(&plan, mode, token).ok()?;
-    if outcome.failure.is_none() && !outcome.shows(&test.symptom) {
+    if outcome.failure.is_none() && !outcome.has_symptom(&test.symptom) {
         return None;
     }
     Some(Regression {
@@ -152,14 +156,14 @@ fn replay(
 /// Returns a scenario that asserts the baseline's outcome if possible, or else prints the outcome.
 fn with_outcome(
     case: &ScenarioFile,
-    observation: &Observation,
+    difference: &ObservedDifference,
     test: &SymptomTest,
     builds: &BuildPair,
     token: &CancellationToken,
 ) -> Option<Regression> {
-    let (file, failure) = match outcomes::with_expectation(case, observation, builds, token) {
+    let (file, failure) = match outcomes::with_expectation(case, difference, builds, token) {
         Some((file, failure)) => (file, Some(failure)),
-        None => (outcomes::with_probe(case, observation), None),
+        None => (outcomes::with_probe(case, difference), None),
     };
     Some(Regression {
         plan: trial::load(&file).ok()?,

@@ -10,8 +10,8 @@ use std::ops::ControlFlow;
 use crate::baseline::build::{BuildPair, Cancelled};
 use crate::baseline::case::ComparedCase;
 use crate::baseline::failed_case::SymptomTest;
-use crate::baseline::outcomes::REQUIRED_LEADS;
-use crate::baseline::symptom::Symptom;
+use crate::baseline::outcomes::REQUIRED_MARGINS;
+use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::outcome::{self, MASK};
 use sim_engine::admin::format;
 use sim_runner::report::masking::split_token;
@@ -26,14 +26,14 @@ use sim_store::time::Time;
 
 /// The commands whose replies describe the build or the host, or measure time or traffic. A harmless
 /// patch can change them with every seed.
-const INCOMPARABLE: &str = "info, hello, lolwut, command, module, memory, latency, slowlog, time, \
+const INCOMPARABLE_COMMANDS: &str = "info, hello, lolwut, command, module, memory, latency, slowlog, time, \
     role, ttl, pttl, httl, hpttl, xinfo, xpending, object idletime, debug object, client id, \
     client list, cluster links, cluster nodes, cluster replicas, cluster slaves, cluster shards, \
     cluster slot-stats";
 /// A number counts as a Unix time if it is within this many seconds of the run's clock.
 const TIME_RANGE: u64 = 365 * 24 * 3_600;
 /// The number of characters of a reply that a report quotes.
-const QUOTED_MAX: usize = 160;
+const QUOTED_CHARS_MAX: usize = 160;
 
 /// The position of a reply in a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,11 +52,11 @@ struct StepReply {
 
 /// The comparable replies of a run, with IDs and Unix times masked.
 #[derive(Debug, Default)]
-pub(super) struct Replies(BTreeMap<ReplyPosition, StepReply>);
+pub(super) struct RecordedReplies(BTreeMap<ReplyPosition, StepReply>);
 
-impl Replies {
+impl RecordedReplies {
     /// Returns the replies that differ from those of `baseline`, in the order of the script.
-    fn changes_from(&self, baseline: &Replies) -> Vec<ChangedReply> {
+    fn changes_from(&self, baseline: &RecordedReplies) -> Vec<ChangedReply> {
         let mut changes = Vec::new();
         for (&position, new) in &self.0 {
             if let Some(old) = baseline.0.get(&position)
@@ -74,9 +74,9 @@ impl Replies {
     }
 
     #[cfg(test)]
-    pub(super) fn single(text: char) -> Replies {
+    pub(super) fn single(text: char) -> RecordedReplies {
         let reply = StepReply { subject: String::new(), text: text.to_string() };
-        Replies(BTreeMap::from([(ReplyPosition { step: 0, number: 0 }, reply)]))
+        RecordedReplies(BTreeMap::from([(ReplyPosition { step: 0, number: 0 }, reply)]))
     }
 }
 
@@ -91,11 +91,11 @@ pub(crate) struct ChangedReply {
 
 impl ChangedReply {
     /// Returns true if a run got a reply here, and it is not the baseline's.
-    pub(super) fn occurs_in(&self, replies: &Replies) -> bool {
+    pub(super) fn occurs_in(&self, replies: &RecordedReplies) -> bool {
         replies.0.get(&self.position).is_some_and(|reply| reply.text != self.baseline)
     }
 
-    pub(super) fn has_baseline_reply(&self, replies: &Replies) -> bool {
+    pub(super) fn has_baseline_reply(&self, replies: &RecordedReplies) -> bool {
         replies.0.get(&self.position).is_some_and(|reply| reply.text == self.baseline)
     }
 }
@@ -115,10 +115,10 @@ fn quote(reply: &str, focus: usize) -> String {
     }
 
     let length = reply.chars().count();
-    let start = if focus < QUOTED_MAX { 0 } else { focus - QUOTED_MAX / 2 };
-    let part: String = reply.chars().skip(start).take(QUOTED_MAX).collect();
+    let start = if focus < QUOTED_CHARS_MAX { 0 } else { focus - QUOTED_CHARS_MAX / 2 };
+    let part: String = reply.chars().skip(start).take(QUOTED_CHARS_MAX).collect();
     let before = if start > 0 { "…" } else { "" };
-    let after = if start + QUOTED_MAX < length { "…" } else { "" };
+    let after = if start + QUOTED_CHARS_MAX < length { "…" } else { "" };
     format!("`{before}{}{after}`", part.replace('\n', "; "))
 }
 
@@ -138,17 +138,18 @@ impl ComparedCase {
         let mut leads: Vec<(ChangedReply, i32)> =
             new.changes_from(baseline).into_iter().map(|change| (change, 1)).collect();
 
-        for (offset, required) in (1..).zip(REQUIRED_LEADS) {
+        for (offset, required) in (1..).zip(REQUIRED_MARGINS) {
             if leads.is_empty() {
                 return Ok(None);
             }
-            let baseline = &self.baseline.get_alone(&builds.baseline, offset, token)?.replies;
+            let baseline =
+                &self.baseline.get_without_prefetch(&builds.baseline, offset, token)?.replies;
             leads.retain(|(change, _)| change.has_baseline_reply(baseline));
             if leads.is_empty() {
                 return Ok(None);
             }
 
-            let new = &self.new.get_alone(&builds.new, offset, token)?.replies;
+            let new = &self.new.get_without_prefetch(&builds.new, offset, token)?.replies;
             for (change, lead) in &mut leads {
                 *lead += i32::from(change.occurs_in(new));
             }
@@ -157,8 +158,8 @@ impl ComparedCase {
 
         let best = leads.into_iter().rev().max_by_key(|&(_, lead)| lead);
         Ok(best.map(|(change, _)| SymptomTest {
-            skipped_seeds: REQUIRED_LEADS.len(),
-            ..SymptomTest::new(Symptom::Reply(change))
+            skipped_seeds: REQUIRED_MARGINS.len(),
+            ..SymptomTest::new(FailureSymptom::Reply(change))
         }))
     }
 }
@@ -176,7 +177,7 @@ fn is_comparable(step: &PlannedStep) -> bool {
 
     let text = step.lines().join(" ").to_ascii_lowercase();
     let words = format!(" {} ", text.split_whitespace().collect::<Vec<_>>().join(" "));
-    !INCOMPARABLE.split(", ").any(|command| words.contains(&format!(" {command} ")))
+    !INCOMPARABLE_COMMANDS.split(", ").any(|command| words.contains(&format!(" {command} ")))
 }
 
 /// Masks the Unix times, in seconds or milliseconds, that are close to `now`.
@@ -219,11 +220,11 @@ pub(super) struct ReplyRecorder {
 }
 
 impl ReplyRecorder {
-    pub(super) fn into_replies(mut self) -> Replies {
+    pub(super) fn into_replies(mut self) -> RecordedReplies {
         for reply in self.replies.values_mut() {
-            reply.text = mask_times(&outcome::reply(&reply.text), self.unix_time);
+            reply.text = mask_times(&outcome::mask_reply(&reply.text), self.unix_time);
         }
-        Replies(self.replies)
+        RecordedReplies(self.replies)
     }
 
     /// Adds a reply to the current step, if it is recorded. `subject` receives the step's text.
@@ -306,7 +307,7 @@ mod tests {
     use crate::trial;
     use sim_runner::runner::{self, Options};
 
-    fn replies(steps: &str) -> Replies {
+    fn replies(steps: &str) -> RecordedReplies {
         let cluster = "cluster = { masters = 1, formed = true }";
         let plan = trial::read(&format!("{cluster}\nscript.steps = [{steps}]")).unwrap();
         let mut recorder = ReplyRecorder::default();

@@ -10,7 +10,7 @@ use rayon::prelude::*;
 use crate::baseline::queue::{SearchQueue, SearchStages};
 use crate::baseline::{
     BuildPair, CaseClass, CaseId, CaseRecord, CaseStatus, ComparedCase, ComparisonResults,
-    FailedCase, Patience, Regression, Standing,
+    FailedCase, Regression, SymptomStatus, TestEffort,
 };
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::stopwatch::Stopwatch;
@@ -19,13 +19,13 @@ use sim_scenario::diagnostic::Rejected;
 /// The number of cases per thread that run before their failures are examined.
 const BATCH_PER_THREAD: usize = 4;
 /// The number of further scenarios to examine after a regression. One bug can fail dozens.
-const FURTHER_SCENARIOS: usize = 2;
+const EXTRA_SCENARIOS_MAX: usize = 2;
 /// The part of the search's time after which rare failures take precedence over new test cases.
 const SEARCH_SHARE: f64 = 0.7;
 /// The part of the remaining time that shrinking may use. The rest is for rechecking the result.
 const SHRINK_SHARE: f64 = 0.7;
 /// The time beyond the limit in which the baseline may finish a case that the new build has failed.
-const GRACE: Duration = Duration::from_secs(5);
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The scenarios that a comparison runs before its search.
 #[derive(Default)]
@@ -53,31 +53,31 @@ pub trait ComparisonObserver {
     fn finished_cases(&self) -> &AtomicU64;
 
     /// Called before a confirmed regression is shrunk.
-    fn shrinking(&mut self, id: &CaseId);
+    fn on_shrink_start(&mut self, id: &CaseId);
 
-    fn regression(&mut self, record: &CaseRecord) -> Result<(), Self::Error>;
+    fn on_regression(&mut self, record: &CaseRecord) -> Result<(), Self::Error>;
 }
 
 struct ComparisonClock {
-    watch: Stopwatch,
+    stopwatch: Stopwatch,
     limit: Option<Duration>,
     /// The caller's token, which ignores the time limit.
-    interruption: CancellationToken,
-    end: CancellationToken,
-    grace_end: CancellationToken,
+    interrupt_token: CancellationToken,
+    deadline_token: CancellationToken,
+    grace_token: CancellationToken,
 }
 
 impl ComparisonClock {
     /// Returns the token for work that may take `share` of the remaining time.
     fn token_for(&self, share: f64) -> CancellationToken {
-        let left = self.limit.map(|limit| limit.saturating_sub(self.watch.elapsed()));
-        self.end.with_timeout(left.map(|left| left.mul_f64(share)))
+        let left = self.limit.map(|limit| limit.saturating_sub(self.stopwatch.elapsed()));
+        self.deadline_token.with_timeout(left.map(|left| left.mul_f64(share)))
     }
 }
 
 pub struct ComparisonRun<'a> {
     builds: &'a BuildPair,
-    jobs: rayon::ThreadPool,
+    thread_pool: rayon::ThreadPool,
     clock: ComparisonClock,
     pub results: ComparisonResults,
 }
@@ -87,23 +87,23 @@ impl<'a> ComparisonRun<'a> {
     #[must_use]
     pub fn start(
         builds: &'a BuildPair,
-        jobs: rayon::ThreadPool,
+        thread_pool: rayon::ThreadPool,
         limit: Option<Duration>,
         token: CancellationToken,
     ) -> ComparisonRun<'a> {
         let clock = ComparisonClock {
-            watch: Stopwatch::start(),
+            stopwatch: Stopwatch::start(),
             limit,
-            end: token.with_timeout(limit),
-            grace_end: token.with_timeout(limit.map(|limit| limit + GRACE)),
-            interruption: token,
+            deadline_token: token.with_timeout(limit),
+            grace_token: token.with_timeout(limit.map(|limit| limit + GRACE_PERIOD)),
+            interrupt_token: token,
         };
-        ComparisonRun { builds, jobs, clock, results: ComparisonResults::default() }
+        ComparisonRun { builds, thread_pool, clock, results: ComparisonResults::default() }
     }
 
     #[must_use]
     pub fn elapsed(&self) -> Duration {
-        self.clock.watch.elapsed()
+        self.clock.stopwatch.elapsed()
     }
 
     /// Runs the whole suite even after a regression, because the other failures help to locate it.
@@ -120,13 +120,13 @@ impl<'a> ComparisonRun<'a> {
         while !cases.is_empty() {
             let size = self.batch_size().min(cases.len());
             self.run_batch(cases.drain(..size).collect(), observer.finished_cases())?;
-            self.examine_until_regression(Patience::Brief, observer)?;
+            self.retest_until_regression(TestEffort::Brief, observer)?;
         }
 
         // The suite is meant to pass with every seed, so even a rare failure is a good lead.
-        self.examine_until_regression(Patience::Thorough, observer)?;
-        for index in self.undecided(Patience::Brief).into_iter().take(FURTHER_SCENARIOS) {
-            self.examine(index, Patience::Brief, observer)?;
+        self.retest_until_regression(TestEffort::Thorough, observer)?;
+        for index in self.undecided_cases(TestEffort::Brief).into_iter().take(EXTRA_SCENARIOS_MAX) {
+            self.retest(index, TestEffort::Brief, observer)?;
         }
         Ok(())
     }
@@ -140,25 +140,25 @@ impl<'a> ComparisonRun<'a> {
     ) -> Result<(), O::Error> {
         let brief_phase = self.clock.token_for(SEARCH_SHARE);
         let mut queue = SearchQueue::new(stages, seeds);
-        while !self.has_regression() && !self.clock.end.is_cancelled() {
+        while !self.has_regression() && !self.clock.deadline_token.is_cancelled() {
             let batch = queue
                 .next_batch(self.batch_size(), self.builds)
                 .map_err(ComparisonError::Rejected)?;
             if batch.is_empty() {
-                return self.examine_until_regression(Patience::Thorough, observer);
+                return self.retest_until_regression(TestEffort::Thorough, observer);
             }
             self.run_batch(batch, observer.finished_cases())?;
 
-            self.examine_until_regression(Patience::Brief, observer)?;
+            self.retest_until_regression(TestEffort::Brief, observer)?;
             if brief_phase.is_cancelled() {
-                self.examine_until_regression(Patience::Thorough, observer)?;
+                self.retest_until_regression(TestEffort::Thorough, observer)?;
             }
         }
         Ok(())
     }
 
     fn batch_size(&self) -> usize {
-        BATCH_PER_THREAD * self.jobs.current_num_threads()
+        BATCH_PER_THREAD * self.thread_pool.current_num_threads()
     }
 
     fn has_regression(&self) -> bool {
@@ -173,18 +173,20 @@ impl<'a> ComparisonRun<'a> {
         let ComparisonRun { builds, clock, .. } = &*self;
         let run_case = |(id, case)| {
             let watch = Stopwatch::start();
-            let mut record = CaseRecord::run(id, case, builds, &clock.end, &clock.grace_end);
+            let mut record =
+                CaseRecord::run(id, case, builds, &clock.deadline_token, &clock.grace_token);
             record.elapsed = watch.elapsed();
             finished_cases.fetch_add(1, Ordering::Relaxed);
             record
         };
-        let records: Vec<_> =
-            self.jobs.install(|| batch.into_par_iter().with_max_len(1).map(run_case).collect());
+        let records: Vec<_> = self
+            .thread_pool
+            .install(|| batch.into_par_iter().with_max_len(1).map(run_case).collect());
         check_host(builds)?;
 
         // A random search has no fixed extent, so its cancelled test cases are not missing.
         for record in records {
-            if record.id.is_of_suite() || record.class() != CaseClass::NotRun {
+            if record.id.is_in_suite() || record.class() != CaseClass::NotRun {
                 self.results.add(record);
             }
         }
@@ -193,17 +195,17 @@ impl<'a> ComparisonRun<'a> {
 
     /// Returns the indices of the cases to examine, by their failures so far and then by their cost.
     /// Changed replies come last, because a failed check says more about the same bug.
-    fn undecided(&self, patience: Patience) -> Vec<usize> {
+    fn undecided_cases(&self, effort: TestEffort) -> Vec<usize> {
         let mut queue = Vec::new();
         for (index, record) in self.results.records.iter().enumerate() {
-            let Some(failed) = record.failed() else { continue };
-            let is_due = match failed.standing() {
-                Standing::Pending => true,
-                Standing::Rare => patience == Patience::Thorough,
+            let Some(failed) = record.as_failed() else { continue };
+            let is_due = match failed.status() {
+                SymptomStatus::Pending => true,
+                SymptomStatus::Rare => effort == TestEffort::Thorough,
                 _ => false,
             };
             if is_due {
-                let is_reply = failed.leading_test().symptom.is_reply();
+                let is_reply = failed.primary_test().symptom.is_reply();
                 let failures = Reverse(failed.counts().new_failures);
                 queue.push(((is_reply, failures, record.elapsed), index));
             }
@@ -212,38 +214,38 @@ impl<'a> ComparisonRun<'a> {
         queue.into_iter().map(|(_priority, index)| index).collect()
     }
 
-    fn examine_until_regression<O: ComparisonObserver>(
+    fn retest_until_regression<O: ComparisonObserver>(
         &mut self,
-        patience: Patience,
+        effort: TestEffort,
         observer: &mut O,
     ) -> Result<(), O::Error> {
-        for index in self.undecided(patience) {
+        for index in self.undecided_cases(effort) {
             if self.has_regression() {
                 break;
             }
-            self.examine(index, patience, observer)?;
+            self.retest(index, effort, observer)?;
         }
         Ok(())
     }
 
     /// Tests a failure with fresh seeds, and reports it if it is a regression.
-    fn examine<O: ComparisonObserver>(
+    fn retest<O: ComparisonObserver>(
         &mut self,
         index: usize,
-        patience: Patience,
+        effort: TestEffort,
         observer: &mut O,
     ) -> Result<(), O::Error> {
-        let ComparisonRun { builds, jobs, clock, results } = self;
+        let ComparisonRun { builds, thread_pool, clock, results } = self;
         let record = &mut results.records[index];
         let CaseStatus::Failed(failed) = &mut record.status else { return Ok(()) };
 
-        jobs.install(|| failed.examine(builds, patience, &clock.end));
-        let regression = reproduce(&record.id, failed, builds, jobs, clock, observer);
+        thread_pool.install(|| failed.retest(builds, effort, &clock.deadline_token));
+        let regression = reproduce(&record.id, failed, builds, thread_pool, clock, observer);
         check_host(builds)?;
 
         let Some(regression) = regression else { return Ok(()) };
         record.status = CaseStatus::Regressed(Box::new(regression));
-        observer.regression(record)
+        observer.on_regression(record)
     }
 }
 
@@ -256,18 +258,19 @@ fn reproduce<O: ComparisonObserver>(
     clock: &ComparisonClock,
     observer: &mut O,
 ) -> Option<Regression> {
-    if failed.standing() != Standing::Confirmed {
+    if failed.status() != SymptomStatus::Confirmed {
         return None;
     }
     // A confirmed failure is worth one run beyond the time limit.
-    let unshrunk = jobs.install(|| failed.unshrunk(builds, &clock.interruption))?;
-    if id.is_of_suite() {
+    let unshrunk = jobs.install(|| failed.to_regression(builds, &clock.interrupt_token))?;
+    if id.is_in_suite() {
         return Some(unshrunk);
     }
 
-    observer.shrinking(id);
+    observer.on_shrink_start(id);
     let shrink_token = clock.token_for(SHRINK_SHARE);
-    let shrunk = jobs.install(|| failed.shrunk(builds, &shrink_token, &clock.end));
+    let shrunk =
+        jobs.install(|| failed.shrink_to_regression(builds, &shrink_token, &clock.deadline_token));
     Some(shrunk.unwrap_or(unshrunk))
 }
 

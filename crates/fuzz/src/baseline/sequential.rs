@@ -22,7 +22,7 @@ const HYPOTHESES: [Hypothesis; 7] = [
 /// The most seeds to spend on a failure that both builds have.
 const SHARED_RUNS_MAX: usize = 50;
 /// The evidence that suffices if no alarm depends on it.
-pub(super) const SUGGESTIVE: f64 = 100.0;
+pub(super) const WEAK_EVIDENCE_THRESHOLD: f64 = 100.0;
 
 struct Hypothesis {
     new_rate: f64,
@@ -63,18 +63,18 @@ pub(super) fn required_evidence(earlier_tests: usize) -> f64 {
 
 /// How long a test continues while the new build passes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Patience {
+pub enum TestEffort {
     /// Enough runs for a failure rate of 50 % or more.
     Brief,
     /// Enough runs for a failure rate of about 20 %.
     Thorough,
 }
 
-impl Patience {
+impl TestEffort {
     pub(super) fn is_exhausted(self, failures: usize, runs: usize) -> bool {
         let allowed_passes = match self {
-            Patience::Brief => 3 + 2 * failures,
-            Patience::Thorough => 10 + 6 * failures,
+            TestEffort::Brief => 3 + 2 * failures,
+            TestEffort::Thorough => 10 + 6 * failures,
         };
         runs - failures >= allowed_passes
     }
@@ -105,7 +105,7 @@ mod tests {
                     }
                     if evidence(new, baseline, runs) >= required_evidence(0) {
                         confirmed += probability;
-                    } else if !Patience::Thorough.is_exhausted(new, runs) {
+                    } else if !TestEffort::Thorough.is_exhausted(new, runs) {
                         *next.entry((new, baseline)).or_default() += probability;
                     }
                 }

@@ -2,17 +2,17 @@
 
 use std::fmt;
 
-use crate::baseline::observation::Observation;
+use crate::baseline::observation::ObservedDifference;
 use crate::baseline::replies::ChangedReply;
 use crate::trial::signature::Signature;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Symptom {
+pub(crate) enum FailureSymptom {
     Crash(Signature),
     /// A violated invariant or a broken promise. The run continues after it.
     Violation(Signature),
     /// A reply, a final state or a time that may differ between the builds.
-    Outcome(Observation),
+    Outcome(ObservedDifference),
     /// A reply in a scenario of the suite is not the one that the baseline always gives.
     Reply(ChangedReply),
     /// The script stopped at the step with this text.
@@ -25,57 +25,68 @@ pub(crate) enum Symptom {
     Untestable(String),
 }
 
-impl Symptom {
-    pub(super) fn of(signature: Signature) -> Symptom {
-        if signature.is_crash() { Symptom::Crash(signature) } else { Symptom::Violation(signature) }
+impl FailureSymptom {
+    pub(super) fn of(signature: Signature) -> FailureSymptom {
+        if signature.is_crash() {
+            FailureSymptom::Crash(signature)
+        } else {
+            FailureSymptom::Violation(signature)
+        }
     }
 
     pub(crate) fn signature(&self) -> Option<&Signature> {
         match self {
-            Symptom::Crash(signature) | Symptom::Violation(signature) => Some(signature),
+            FailureSymptom::Crash(signature) | FailureSymptom::Violation(signature) => {
+                Some(signature)
+            }
             _ => None,
         }
     }
 
     /// Returns true if `other`, from another run of the same build, counts as this failure.
-    pub(super) fn recurs_as(&self, other: &Symptom) -> bool {
+    pub(super) fn matches_rerun(&self, other: &FailureSymptom) -> bool {
         // Messages contain times and nodes, and one bug can stop a script at different steps.
         std::mem::discriminant(self) == std::mem::discriminant(other)
             && self.signature() == other.signature()
     }
 
     /// Returns true if `other`, from a run of the baseline, shows that this failure is not new.
-    pub(super) fn is_shared_by(&self, other: &Symptom) -> bool {
+    pub(super) fn matches_baseline(&self, other: &FailureSymptom) -> bool {
         match (self, other) {
-            (Symptom::Crash(new), Symptom::Crash(old)) => {
+            (FailureSymptom::Crash(new), FailureSymptom::Crash(old)) => {
                 without_line_numbers(new.message()) == without_line_numbers(old.message())
             }
             // The reproducer's `expect invariant` step has to pass on the baseline.
-            (Symptom::Violation(new), Symptom::Violation(old)) if new.promise().is_none() => {
+            (FailureSymptom::Violation(new), FailureSymptom::Violation(old))
+                if new.promise().is_none() =>
+            {
                 old.violates(new.invariant)
             }
-            (Symptom::Step(new), Symptom::Step(old)) => new == old,
-            _ => self.recurs_as(other),
+            (FailureSymptom::Step(new), FailureSymptom::Step(old)) => new == old,
+            _ => self.matches_rerun(other),
         }
     }
 
     /// Returns true for a change of behaviour, which no check reports as a failure.
     pub(crate) fn is_outcome(&self) -> bool {
-        matches!(self, Symptom::Outcome(_) | Symptom::Reply(_))
+        matches!(self, FailureSymptom::Outcome(_) | FailureSymptom::Reply(_))
     }
 
     pub(crate) fn is_reply(&self) -> bool {
-        matches!(self, Symptom::Reply(_))
+        matches!(self, FailureSymptom::Reply(_))
     }
 
     /// Returns true if a server crashed, or may have failed to start.
     pub(crate) fn is_process_failure(&self) -> bool {
-        matches!(self, Symptom::Crash(_) | Symptom::Aborted(_))
+        matches!(self, FailureSymptom::Crash(_) | FailureSymptom::Aborted(_))
     }
 
     /// Returns true if the run was cut short, and so may hide other failures.
     pub(crate) fn ends_run(&self) -> bool {
-        !matches!(self, Symptom::Violation(_) | Symptom::Outcome(_) | Symptom::Reply(_))
+        !matches!(
+            self,
+            FailureSymptom::Violation(_) | FailureSymptom::Outcome(_) | FailureSymptom::Reply(_)
+        )
     }
 }
 
@@ -84,20 +95,20 @@ fn without_line_numbers(site: &str) -> String {
     site.split(':').map(|part| part.trim_start_matches(|c: char| c.is_ascii_digit())).collect()
 }
 
-impl fmt::Display for Symptom {
+impl fmt::Display for FailureSymptom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Symptom::Crash(signature) => f.write_str(signature.message()),
-            Symptom::Violation(signature) => match signature.promise() {
+            FailureSymptom::Crash(signature) => f.write_str(signature.message()),
+            FailureSymptom::Violation(signature) => match signature.promise() {
                 Some(step) => write!(f, "`{step}` fails"),
                 None => signature.fmt(f),
             },
-            Symptom::Outcome(observation) => observation.fmt(f),
-            Symptom::Reply(change) => change.fmt(f),
-            Symptom::Step(step) => write!(f, "`{step}` fails"),
-            Symptom::Aborted(message)
-            | Symptom::Unresponsive(message)
-            | Symptom::Untestable(message) => f.write_str(message),
+            FailureSymptom::Outcome(difference) => difference.fmt(f),
+            FailureSymptom::Reply(change) => change.fmt(f),
+            FailureSymptom::Step(step) => write!(f, "`{step}` fails"),
+            FailureSymptom::Aborted(message)
+            | FailureSymptom::Unresponsive(message)
+            | FailureSymptom::Untestable(message) => f.write_str(message),
         }
     }
 }
@@ -108,9 +119,13 @@ mod tests {
 
     #[test]
     fn a_crash_is_shared_although_its_line_has_moved() {
-        let crash = |site| Symptom::of(Signature::of_crash(site));
-        assert!(crash("db.c:5 'x' is not true").is_shared_by(&crash("db.c:17 'x' is not true")));
-        assert!(!crash("db.c:5 'x' is not true").is_shared_by(&crash("db.c:5 'y' is not true")));
-        assert!(!crash("signal 6").is_shared_by(&crash("signal 11")));
+        let crash = |site| FailureSymptom::of(Signature::of_crash(site));
+        assert!(
+            crash("db.c:5 'x' is not true").matches_baseline(&crash("db.c:17 'x' is not true"))
+        );
+        assert!(
+            !crash("db.c:5 'x' is not true").matches_baseline(&crash("db.c:5 'y' is not true"))
+        );
+        assert!(!crash("signal 6").matches_baseline(&crash("signal 11")));
     }
 }

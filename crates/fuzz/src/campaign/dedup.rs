@@ -2,9 +2,9 @@
 
 use rayon::prelude::*;
 
-use crate::campaign::tally::Tally;
-use crate::campaign::{Finding, Hit, ShrinkCache, ShrinkProgress, selection};
-use crate::shrink::Shrunk;
+use crate::campaign::tally::CampaignStats;
+use crate::campaign::{FailingCase, Finding, ShrinkCache, ShrinkProgress, selection};
+use crate::shrink::ShrunkCase;
 use crate::trial::signature::Signature;
 use sim_runner::runner::cancellation;
 use sim_store::rng::Seed;
@@ -17,60 +17,65 @@ const BATCH_PER_THREAD: usize = 15;
 pub(crate) struct Postponed;
 
 /// The shrunk test case, or `None` if the violation could not be reproduced.
-pub(crate) type ShrinkAttempt = Result<Option<Shrunk>, Postponed>;
+pub(crate) type ShrinkAttempt = Result<Option<ShrunkCase>, Postponed>;
 
 /// Discards a result that may be based on cancelled runs.
-pub(crate) fn unless_cancelled<T>(result: T) -> Result<T, Postponed> {
+pub(crate) fn discard_if_cancelled<T>(result: T) -> Result<T, Postponed> {
     if cancellation::is_cancelled() { Err(Postponed) } else { Ok(result) }
 }
 
-/// Shrinks the wanted failures of `tally`. `should_continue` is called for each one whose result is
+/// Shrinks the wanted failures of `stats`. `should_continue` is called for each one whose result is
 /// not in `cache`.
 pub(crate) fn findings(
-    tally: &Tally,
+    stats: &CampaignStats,
     cache: &mut ShrinkCache,
-    is_wanted: &dyn Fn(&Hit) -> bool,
+    is_wanted: &dyn Fn(&FailingCase) -> bool,
     shrink: &(dyn Fn(Seed, &Signature) -> ShrinkAttempt + Sync),
     should_continue: &dyn Fn(ShrinkProgress) -> bool,
 ) -> Vec<Finding> {
     // Each dismissed test case brings another one into the sample.
     let queue = loop {
-        let mut queue = selection::sample(tally, cache);
+        let mut queue = selection::sample(stats, cache);
         queue.retain(is_wanted);
         let is_complete = shrink_missing(&queue, cache, shrink, should_continue);
-        if !is_complete || !queue.iter().any(|hit| cache.is_dismissed(hit)) {
+        if !is_complete || !queue.iter().any(|case| cache.is_dismissed(case)) {
             break queue;
         }
     };
 
     // The findings of an earlier pass stay, even if the sample has changed.
-    let earlier = cache.found.iter().map(|(hit, _)| hit);
+    let earlier = cache.findings.iter().map(|(case, _)| case);
     let mut findings = Vec::new();
-    for hit @ (signature, seed) in earlier.chain(&queue) {
-        if let Some(Some(shrunk)) = cache.shrunk.get(hit) {
+    for case @ (signature, seed) in earlier.chain(&queue) {
+        if let Some(Some(shrunk)) = cache.shrunk.get(case) {
             merge(&mut findings, Finding::new(signature, Seed(*seed), shrunk));
         }
     }
-    cache.found = findings.iter().map(|finding| (finding.hit(), Vec::new())).collect();
+    cache.findings = findings.iter().map(|finding| (finding.failing_case(), Vec::new())).collect();
     findings
 }
 
 /// Returns the findings that are already in `cache`, and whether they are all.
-pub(crate) fn cached_findings(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, bool) {
+pub(crate) fn cached_findings(
+    stats: &CampaignStats,
+    cache: &mut ShrinkCache,
+) -> (Vec<Finding>, bool) {
     let is_complete =
-        selection::sample(tally, cache).iter().all(|hit| cache.shrunk.contains_key(hit));
-    (findings(tally, cache, &|_| true, &|_, _| Err(Postponed), &|_| false), is_complete)
+        selection::sample(stats, cache).iter().all(|case| cache.shrunk.contains_key(case));
+    (findings(stats, cache, &|_| true, &|_, _| Err(Postponed), &|_| false), is_complete)
 }
 
 /// Returns false if some test case is left to shrink.
 fn shrink_missing(
-    queue: &[Hit],
+    queue: &[FailingCase],
     cache: &mut ShrinkCache,
     shrink: &(dyn Fn(Seed, &Signature) -> ShrinkAttempt + Sync),
     should_continue: &dyn Fn(ShrinkProgress) -> bool,
 ) -> bool {
-    let missing: Vec<&Hit> = queue.iter().filter(|hit| !cache.shrunk.contains_key(hit)).collect();
-    let mut progress = ShrinkProgress { number: queue.len() - missing.len() + 1, of: queue.len() };
+    let missing: Vec<&FailingCase> =
+        queue.iter().filter(|case| !cache.shrunk.contains_key(case)).collect();
+    let mut progress =
+        ShrinkProgress { position: queue.len() - missing.len() + 1, total: queue.len() };
 
     for batch in missing.chunks(1 + BATCH_PER_THREAD * (rayon::current_num_threads() - 1)) {
         let admitted = batch.iter().take_while(|_| should_continue(progress)).count();
@@ -78,23 +83,23 @@ fn shrink_missing(
         let attempts: Vec<_> = batch[..admitted]
             .iter()
             .par_bridge()
-            .map(|&hit| (hit, shrink(Seed(hit.1), &hit.0)))
+            .map(|&case| (case, shrink(Seed(case.1), &case.0)))
             .collect();
 
         let mut is_complete = admitted == batch.len();
-        for (hit, attempt) in attempts {
+        for (case, attempt) in attempts {
             let Ok(shrunk) = attempt else {
                 // The caller learns of the pending work by being asked again.
                 should_continue(progress);
                 is_complete = false;
                 continue;
             };
-            cache.shrunk.insert(hit.clone(), shrunk);
+            cache.shrunk.insert(case.clone(), shrunk);
         }
         if !is_complete {
             return false;
         }
-        progress.number += admitted;
+        progress.position += admitted;
     }
     true
 }
@@ -118,9 +123,9 @@ fn merge(findings: &mut Vec<Finding>, new: Finding) {
 
 fn is_duplicate(one: &Finding, other: &Finding) -> bool {
     // Neither a new finding nor a planted bug may disappear behind something more ordinary.
-    let standing = |finding: &Finding| (finding.cause.is_new(), finding.cause.is_planted());
+    let rank = |finding: &Finding| (finding.cause.is_new(), finding.cause.is_injected());
     one.signature == other.signature
-        && one.kinds.resemble(other.kinds)
-        && other.kinds.resemble(one.kinds)
-        && (standing(one) == standing(other) || one.signature.promise().is_some())
+        && one.fault_kinds.includes_similar(other.fault_kinds)
+        && other.fault_kinds.includes_similar(one.fault_kinds)
+        && (rank(one) == rank(other) || one.signature.promise().is_some())
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::BaseScenario;
 use crate::campaign::Campaign;
-use crate::exhaustive::survival::LossKind;
+use crate::exhaustive::survival::SurvivalFaultKind;
 
 /// The start of the ID of a test case.
 pub const ID_PREFIX: &str = "during-";
@@ -43,31 +43,38 @@ impl fmt::Display for ScriptCaseId {
 
 /// The results of the faults during a script.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Exposure {
+pub struct ExposureResults {
     /// The promises that were checked.
     pub(crate) promises: Vec<String>,
-    pub(crate) points: usize,
-    pub(crate) cases: usize,
-    pub(crate) windows: Vec<Window>,
+    #[serde(rename = "points")]
+    pub(crate) point_count: usize,
+    #[serde(rename = "cases")]
+    pub(crate) case_count: usize,
+    pub(crate) windows: Vec<ExposureWindow>,
     /// The periods in which a fault causes an outage that never ends, if no promise is about service.
     #[serde(default)]
-    pub(crate) outages: Vec<Window>,
+    pub(crate) outages: Vec<ExposureWindow>,
     /// Whether the search was ended early, by its time limit or by a cancellation.
     #[serde(default)]
-    pub(crate) is_cut_short: bool,
+    #[serde(rename = "is_cut_short")]
+    pub(crate) timed_out: bool,
     /// Whether it was a cancellation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_interrupted: bool,
     /// The first test case in which a redis-cli does not finish.
-    pub(crate) hang: Option<Example>,
+    #[serde(rename = "hang")]
+    pub(crate) first_hang: Option<ExampleCase>,
     /// The test cases that did not reach their checks.
-    pub(crate) aborted: usize,
+    #[serde(rename = "aborted")]
+    pub(crate) aborted_cases: usize,
     /// The line at which the script failed without a fault, so that the rest is untested.
     pub(crate) failed_line: Option<usize>,
     /// The lines within which no fault could be injected.
-    pub(crate) closed_lines: BTreeSet<usize>,
+    #[serde(rename = "closed_lines")]
+    pub(crate) uninjectable_lines: BTreeSet<usize>,
     /// The lines after which a promise fails without a fault, so that no fault can be blamed.
-    pub(crate) unjudged_lines: BTreeSet<usize>,
+    #[serde(rename = "unjudged_lines")]
+    pub(crate) inconclusive_lines: BTreeSet<usize>,
     /// Whether a fault was left out, because it also breaks the promise in the other rows.
     pub(crate) omits_fatal_losses: bool,
     /// Whether the cluster is so large that most points only test the shards that have changed.
@@ -76,7 +83,7 @@ pub struct Exposure {
 
 /// A period in which the loss of some domains breaks a promise.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Window {
+pub(crate) struct ExposureWindow {
     /// The step that opens the window, and its line.
     pub(crate) step: String,
     pub(crate) first_line: usize,
@@ -85,38 +92,45 @@ pub(crate) struct Window {
     pub(crate) duration_us: Option<u64>,
     /// Whether the search was cut short before the window had closed.
     #[serde(default)]
-    pub(crate) is_cut_short: bool,
+    #[serde(rename = "is_cut_short")]
+    pub(crate) timed_out: bool,
     /// The number of seeds with which the procedure has the same weakness, if that lasts long enough to
     /// be counted.
     #[serde(default)]
-    pub(crate) seeds: Option<usize>,
+    #[serde(rename = "seeds")]
+    pub(crate) seed_count: Option<usize>,
     /// The domains, as a step would name them.
     pub(crate) domains: Vec<String>,
     pub(crate) faults: BTreeSet<ScriptFault>,
     pub(crate) promises: BTreeSet<String>,
     /// Why the fault of the example is fatal.
     #[serde(default, rename = "cause")]
-    pub(crate) reason: Option<Reason>,
+    pub(crate) reason: Option<ExposureReason>,
     /// Whether that is the reason at every point.
     #[serde(default)]
-    pub(crate) has_one_reason: bool,
+    #[serde(rename = "has_one_reason")]
+    pub(crate) has_single_reason: bool,
     /// The index of an earlier window that is the same for other nodes.
-    pub(crate) repeats: Option<usize>,
-    pub(crate) example: Example,
+    #[serde(rename = "repeats")]
+    pub(crate) duplicate_of: Option<usize>,
+    pub(crate) example: ExampleCase,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Reason {
+pub(crate) enum ExposureReason {
     NoReplica {
         master: String,
         /// The replica that is in sync when the window closes.
-        synced: Option<String>,
+        #[serde(rename = "synced")]
+        synced_replica: Option<String>,
         /// A node that should be a replica of the master, and the node that it replicates instead.
-        misplaced: Option<(String, String)>,
+        #[serde(rename = "misplaced")]
+        misplaced_replica: Option<(String, String)>,
         /// A replica that has migrated away from the master, and its new master.
         #[serde(default)]
-        migrated: Option<(String, String)>,
+        #[serde(rename = "migrated")]
+        migrated_replica: Option<(String, String)>,
     },
     NoOtherReplica {
         master: String,
@@ -137,14 +151,15 @@ pub(crate) enum Reason {
 
 /// One test case.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Example {
+pub(crate) struct ExampleCase {
     #[serde(flatten)]
     pub(crate) id: ScriptCaseId,
     pub(crate) line: usize,
     pub(crate) domain: String,
     pub(crate) fault: ScriptFault,
     /// The first promise that fails.
-    pub(crate) broken: Option<String>,
+    #[serde(rename = "broken")]
+    pub(crate) failed_promise: Option<String>,
     pub(crate) is_down: bool,
     pub(crate) lost_writes: u64,
 }
@@ -161,16 +176,16 @@ impl ScriptFault {
     pub(crate) const ALL: [ScriptFault; 3] =
         [ScriptFault::Kill, ScriptFault::Restart, ScriptFault::CutOff];
 
-    pub(crate) fn loss_kind(self) -> LossKind {
+    pub(crate) fn loss_kind(self) -> SurvivalFaultKind {
         match self {
-            ScriptFault::Kill => LossKind::Kill,
-            ScriptFault::Restart => LossKind::Restart,
-            ScriptFault::CutOff => LossKind::CutOff,
+            ScriptFault::Kill => SurvivalFaultKind::Kill,
+            ScriptFault::Restart => SurvivalFaultKind::Restart,
+            ScriptFault::CutOff => SurvivalFaultKind::CutOff,
         }
     }
 }
 
-impl Exposure {
+impl ExposureResults {
     #[must_use]
     pub fn is_exposed(&self) -> bool {
         !self.windows.is_empty()
@@ -184,25 +199,25 @@ impl Exposure {
     /// Returns true if the whole script was searched, and every test case has a result.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        self.cases > 0
-            && !self.is_cut_short
-            && self.aborted == 0
+        self.case_count > 0
+            && !self.timed_out
+            && self.aborted_cases == 0
             && self.failed_line.is_none()
-            && self.closed_lines.is_empty()
+            && self.uninjectable_lines.is_empty()
     }
 }
 
-impl Window {
+impl ExposureWindow {
     /// Returns true if the loss is still fatal at the end of the search.
-    pub(crate) fn stays_open(&self) -> bool {
-        self.duration_us.is_none() && !self.is_cut_short
+    pub(crate) fn never_closes(&self) -> bool {
+        self.duration_us.is_none() && !self.timed_out
     }
 }
 
 impl Campaign {
     /// Returns the base scenario, if the campaign injects faults during its script.
     pub(crate) fn procedure_base(&self) -> Option<&BaseScenario> {
-        self.ground.as_ref().filter(|base| self.profile.is_survival() && base.has_procedure())
+        self.base.as_ref().filter(|base| self.profile.is_survival() && base.has_procedure())
     }
 
     /// Returns true if the campaign injects faults during the script.

@@ -17,9 +17,11 @@ pub struct UncheckedFailure {
     pub(crate) line: usize,
     pub(crate) step: String,
     /// A sentence with the error.
-    pub(crate) evidence: String,
+    #[serde(rename = "evidence")]
+    pub(crate) message: String,
     /// The numbers of failing seeds and of all seeds, if the scenario's own seed is not among them.
-    pub(crate) other_seeds: Option<(usize, usize)>,
+    #[serde(rename = "other_seeds")]
+    pub(crate) seed_counts: Option<(usize, usize)>,
     /// Whether the test cases run this step before their fault.
     pub(crate) is_in_setup: bool,
 }
@@ -32,7 +34,7 @@ impl Campaign {
         lines: &[usize],
         run: impl FnOnce(&Plan, &mut dyn Sink),
     ) -> Option<UncheckedFailure> {
-        let base = self.ground.as_ref()?;
+        let base = self.base.as_ref()?;
         let plan = trial::load(&self.script()?).ok()?;
         let Some(procedure) = &base.procedure else {
             let wanted = CollectOptions { failed_steps: true, notes: false };
@@ -40,13 +42,13 @@ impl Campaign {
             return UncheckedFailure::of(found.failed_steps.first()?, &plan, base, lines);
         };
 
-        let rehearsals = &procedure.rehearsals;
-        let first = rehearsals.iter().find_map(|run| run.unchecked_failures.first())?;
+        let dry_runs = &procedure.runs;
+        let first = dry_runs.iter().find_map(|run| run.unchecked_failures.first())?;
         let mut failure = UncheckedFailure::of(first, &plan, base, lines)?;
-        if rehearsals[0].unchecked_failures.is_empty() {
-            let all = rehearsals.iter().flat_map(|run| &run.unchecked_failures);
+        if dry_runs[0].unchecked_failures.is_empty() {
+            let all = dry_runs.iter().flat_map(|run| &run.unchecked_failures);
             let seeds = all.filter(|other| other.span == first.span).count();
-            failure.other_seeds = Some((seeds, rehearsals.len()));
+            failure.seed_counts = Some((seeds, dry_runs.len()));
         }
         Some(failure)
     }
@@ -67,14 +69,17 @@ impl UncheckedFailure {
         // The input of a session follows its step, with one entry on each line of the file.
         let line_of = |offset| plan.source.location(offset).line;
         let lines_after_step = line_of(start) - line_of(planned.span.start);
-        let step_line = script.executed.get(index)?.0;
+        let step_line = script.executed_steps.get(index)?.0;
         Some(UncheckedFailure {
             line: *lines.get(step_line + lines_after_step)?,
             step: if lines_after_step == 0 { planned.text.clone() } else { failure.name.clone() },
-            evidence: failure.evidence(),
-            other_seeds: None,
+            message: failure.evidence(),
+            seed_counts: None,
             is_in_setup: base.procedure.is_some()
-                || matches!(script.lines[step_line].role, LineRole::Setup | LineRole::Join),
+                || matches!(
+                    script.lines[step_line].role,
+                    LineRole::Setup | LineRole::BackgroundWait
+                ),
         })
     }
 }

@@ -24,20 +24,20 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
-use crate::campaign::dedup::unless_cancelled;
+use crate::campaign::dedup::discard_if_cancelled;
 use crate::campaign::script::SCRIPT_SEED;
-use crate::campaign::tally::Tally;
+use crate::campaign::tally::CampaignStats;
 use crate::causes::ViolationCause;
-use crate::causes::known::Weakness;
+use crate::causes::known::KnownIssue;
 use crate::causes::planted;
 use crate::causes::triage::FailureClass;
 use crate::exhaustive::{InvalidSearch, ScheduleSpace, SearchBounds};
-use crate::faults::kind::Kinds;
+use crate::faults::kind::FaultKindSet;
 use crate::generate::{self, TestCase};
 use crate::profile::Profile;
-use crate::shrink::Shrunk;
+use crate::shrink::ShrunkCase;
 
-use crate::trial::harm::HarmFigure;
+use crate::trial::harm::HarmMetric;
 use crate::trial::signature::Signature;
 use crate::trial::{self, LoggedTrial, PhaseProgress, TrialResult};
 use sim_scenario::diagnostic::Rejected;
@@ -50,19 +50,19 @@ use sim_store::rng::Seed;
 pub struct Campaign {
     pub profile: Profile,
     /// The cluster to test, or `None` to generate a cluster for each seed.
-    pub ground: Option<BaseScenario>,
+    pub base: Option<BaseScenario>,
 }
 
 /// A violation and the seed of a test case that triggers it.
-pub type Hit = (Signature, u64);
+pub type FailingCase = (Signature, u64);
 
 /// Cached shrinking results, which let a campaign resume without repeating work.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShrinkCache {
     /// The shrunk test cases. `None` means that the violation could not be reproduced.
-    pub shrunk: BTreeMap<Hit, Option<Shrunk>>,
-    /// The findings so far, each paired with its [`Finding::also`].
-    pub found: Vec<(Hit, Vec<Signature>)>,
+    pub shrunk: BTreeMap<FailingCase, Option<ShrunkCase>>,
+    /// The findings so far, each paired with its [`Finding::merged_signatures`].
+    pub findings: Vec<(FailingCase, Vec<Signature>)>,
 }
 
 impl ShrinkCache {
@@ -72,14 +72,14 @@ impl ShrinkCache {
     }
 
     /// Returns true if a test case does not replay its violation, or has it only on another version.
-    pub(crate) fn is_dismissed(&self, hit: &Hit) -> bool {
-        self.shrunk.get(hit).is_some_and(Option::is_none)
+    pub(crate) fn is_dismissed(&self, failing_case: &FailingCase) -> bool {
+        self.shrunk.get(failing_case).is_some_and(Option::is_none)
     }
 
     /// Discards results that depend on earlier findings. This keeps the outcome the same regardless
     /// of how the seeds were split across runs.
     pub fn reset_findings(&mut self) {
-        self.found.clear();
+        self.findings.clear();
     }
 }
 
@@ -89,21 +89,21 @@ pub struct Finding {
     pub signature: Signature,
     /// The violations of other test cases that were merged into this one. Only the stored findings
     /// of older campaigns have any.
-    pub also: Vec<Signature>,
-    pub kinds: Kinds,
+    pub merged_signatures: Vec<Signature>,
+    pub fault_kinds: FaultKindSet,
     /// The seed of the test case that was shrunk.
     pub seed: Seed,
-    pub shrunk: Shrunk,
+    pub shrunk: ShrunkCase,
     pub cause: ViolationCause,
 }
 
 impl Finding {
     #[must_use]
-    pub fn new(signature: &Signature, seed: Seed, shrunk: &Shrunk) -> Finding {
+    pub fn new(signature: &Signature, seed: Seed, shrunk: &ShrunkCase) -> Finding {
         Finding {
             signature: signature.clone(),
-            also: Vec::new(),
-            kinds: Kinds::of(&shrunk.file),
+            merged_signatures: Vec::new(),
+            fault_kinds: FaultKindSet::of(&shrunk.file),
             seed,
             shrunk: shrunk.clone(),
             cause: shrunk.cause.clone(),
@@ -116,37 +116,37 @@ impl Finding {
             || (self.signature.concerns_clients() && self.harm().is_some())
     }
 
-    pub(crate) fn harm(&self) -> Option<HarmFigure> {
-        HarmFigure::of(self.shrunk.harm, &self.signature)
+    pub(crate) fn harm(&self) -> Option<HarmMetric> {
+        HarmMetric::of(self.shrunk.harm, &self.signature)
     }
 
     /// Returns false for a finding on a real server that the model does not explain.
     pub(crate) fn occurs_in_model(&self) -> bool {
-        self.shrunk.on_server.is_none() || self.cause != ViolationCause::Unknown
+        self.shrunk.server_evidence.is_none() || self.cause != ViolationCause::Unknown
     }
 
-    pub(crate) fn is_script(&self) -> bool {
+    pub(crate) fn is_from_script(&self) -> bool {
         self.seed == SCRIPT_SEED
     }
 
-    pub(crate) fn hit(&self) -> Hit {
+    pub(crate) fn failing_case(&self) -> FailingCase {
         (self.signature.clone(), self.seed.0)
     }
 
     /// Returns true if the finding covers this signature.
     #[must_use]
     pub fn covers(&self, signature: &Signature) -> bool {
-        self.signature == *signature || self.also.contains(signature)
+        self.signature == *signature || self.merged_signatures.contains(signature)
     }
 }
 
-impl Weakness {
+impl KnownIssue {
     /// Returns the known weakness that a finding is named after. If there are several, returns the first.
     #[must_use]
-    pub fn of(finding: &Finding) -> Option<&'static Weakness> {
+    pub fn of(finding: &Finding) -> Option<&'static KnownIssue> {
         match &finding.cause {
-            ViolationCause::Known(weakness) => Some(weakness),
-            ViolationCause::Several(weaknesses) => weaknesses.first().copied(),
+            ViolationCause::KnownIssue(issue) => Some(issue),
+            ViolationCause::MultipleIssues(issues) => issues.first().copied(),
             _ => None,
         }
     }
@@ -156,9 +156,9 @@ impl Weakness {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShrinkProgress {
     /// The 1-based position of the next test case.
-    pub number: usize,
+    pub position: usize,
     /// The length of the queue.
-    pub of: usize,
+    pub total: usize,
 }
 
 impl Campaign {
@@ -167,15 +167,18 @@ impl Campaign {
     ///
     /// # Errors
     /// Fails if the bounds allow no schedules or too many.
-    pub fn exhaustive(mut self, bounds: SearchBounds) -> Result<Campaign, InvalidSearch> {
+    pub fn with_exhaustive_search(
+        mut self,
+        bounds: SearchBounds,
+    ) -> Result<Campaign, InvalidSearch> {
         let is_due = |base: &mut BaseScenario| {
-            !bounds.survive.is_empty() && base.is_procedure() && base.procedure.is_none()
+            !bounds.survival_units.is_empty() && base.is_procedure() && base.procedure.is_none()
         };
-        if let Some(base) = self.ground.take_if(is_due) {
-            self.ground = Some(base.rehearsed(&self.profile, &PhaseProgress::default()));
+        if let Some(base) = self.base.take_if(is_due) {
+            self.base = Some(base.with_dry_runs(&self.profile, &PhaseProgress::default()));
         }
 
-        let base = match &self.ground {
+        let base = match &self.base {
             Some(base) => base.clone(),
             None => generate::smallest_cluster(&self.profile)?,
         };
@@ -186,15 +189,15 @@ impl Campaign {
 
     /// Returns true if both campaigns generate the same test case from each seed.
     pub(crate) fn has_same_cases(&self, other: &Campaign) -> bool {
-        let is_rehearsed =
-            |campaign: &Campaign| campaign.ground.iter().any(|base| base.procedure.is_some());
-        self.ground == other.ground
-            && is_rehearsed(self) == is_rehearsed(other)
+        let has_dry_runs =
+            |campaign: &Campaign| campaign.base.iter().any(|base| base.procedure.is_some());
+        self.base == other.base
+            && has_dry_runs(self) == has_dry_runs(other)
             && self.profile == other.profile
     }
 
     #[must_use]
-    pub fn plan(&self, seed: Seed) -> ScenarioFile {
+    pub fn generate_case(&self, seed: Seed) -> ScenarioFile {
         self.script_for(seed).unwrap_or_else(|| self.case(seed).into_file())
     }
 
@@ -205,7 +208,7 @@ impl Campaign {
     pub(crate) fn case(&self, seed: Seed) -> TestCase {
         match &self.profile.exhaustive {
             Some(schedules) => schedules.case(seed, &self.profile),
-            None => generate::case(seed, &self.profile, self.ground.as_ref()),
+            None => generate::case(seed, &self.profile, self.base.as_ref()),
         }
     }
 
@@ -216,10 +219,10 @@ impl Campaign {
     pub fn run(
         &self,
         seeds: impl IntoParallelIterator<Item = Seed>,
-    ) -> Result<Tally, Box<Rejected>> {
-        let tallies = seeds.into_par_iter().map(|seed| self.run_one(seed));
-        tallies.try_reduce(Tally::default, |mut total, tally| {
-            total.merge(&tally);
+    ) -> Result<CampaignStats, Box<Rejected>> {
+        let case_stats = seeds.into_par_iter().map(|seed| self.run_one(seed));
+        case_stats.try_reduce(CampaignStats::default, |mut total, stats| {
+            total.merge(&stats);
             Ok(total)
         })
     }
@@ -228,7 +231,7 @@ impl Campaign {
     ///
     /// # Errors
     /// Fails if the generated test case is invalid, which indicates a bug in the generator.
-    pub fn run_one(&self, seed: Seed) -> Result<Tally, Box<Rejected>> {
+    pub fn run_one(&self, seed: Seed) -> Result<CampaignStats, Box<Rejected>> {
         let loaded = self
             .script_for(seed)
             .map_or_else(|| self.case(seed).plan(), |script| trial::load(&script));
@@ -236,7 +239,7 @@ impl Campaign {
             Ok(plan) => plan,
             Err(error) => {
                 // Prefer the error from loading the text, which has source locations.
-                trial::load(&self.plan(seed))?;
+                trial::load(&self.generate_case(seed))?;
                 return Err(error);
             }
         };
@@ -244,93 +247,99 @@ impl Campaign {
         let mut trial = if self.profile.is_survival() {
             self.run_single_fault(seed, &plan)
         } else {
-            trial::judge_and_log(&plan)
+            trial::run_case_with_log(&plan)
         };
-        self.drop_violations_of_other_version(seed, &plan, &mut trial.result.broken);
+        self.drop_violations_of_other_version(seed, &plan, &mut trial.result.violations);
 
-        let kinds = Kinds::of_plan(&plan);
-        let mut tally = self.tally_of(seed, kinds, &trial.result);
+        let kinds = FaultKindSet::of_plan(&plan);
+        let mut stats = self.case_stats(seed, kinds, &trial.result);
         let faults = plan.steps.iter().filter(|planned| planned.after.is_some());
-        tally.longest_fault_us =
+        stats.longest_fault_us =
             faults.filter_map(|planned| planned.duration).max().unwrap_or_default().0;
-        self.record_outcome(seed, &plan, &trial, &mut tally);
+        self.record_outcome(seed, &plan, &trial, &mut stats);
 
         let LoggedTrial { result, log, summary, .. } = trial;
         // A search must not vouch for a schedule that did not run to its end.
-        if result.is_cut_short()
+        if result.is_aborted()
             && let Some(failure) = summary.failure
         {
-            tally.incomplete.insert(seed.0, failure.message);
+            stats.incomplete_cases.insert(seed.0, failure.message);
         }
 
-        for signature in planted::likely_consequences(&plan, &result.broken) {
-            tally.altered.entry(signature.clone()).or_default().count_plan(kinds, seed);
+        for signature in planted::likely_injected_violations(&plan, &result.violations) {
+            stats.needing_overrides.entry(signature.clone()).or_default().record_case(kinds, seed);
         }
-        for signature in result.broken {
+        for signature in result.violations {
             let class = FailureClass::of_run(&plan, &signature, &result.report, &log);
-            tally.failures.add(signature, class, kinds, seed);
+            stats.failures.add(signature, class, kinds, seed);
         }
-        Ok(tally)
+        Ok(stats)
     }
 
     /// Returns the tally of a single test case.
-    pub(crate) fn tally_of(&self, seed: Seed, kinds: Kinds, result: &TrialResult) -> Tally {
-        let mut tally = Tally::default();
-        tally.add(seed, kinds, result);
-        tally.breaking_promises =
-            result.broken.iter().any(|signature| self.promises(signature)).into();
+    pub(crate) fn case_stats(
+        &self,
+        seed: Seed,
+        kinds: FaultKindSet,
+        result: &TrialResult,
+    ) -> CampaignStats {
+        let mut stats = CampaignStats::default();
+        stats.add(seed, kinds, result);
+        stats.failed_expectations =
+            result.violations.iter().any(|signature| self.is_promise_violation(signature)).into();
 
-        for promise in self.ground.iter().flat_map(BaseScenario::promise_list) {
-            let count = tally.promises.entry(promise.text.clone()).or_default();
-            if result.broken.iter().any(|signature| promise.is_broken_by(signature)) {
+        for promise in self.base.iter().flat_map(BaseScenario::promise_list) {
+            let count = stats.promises.entry(promise.text.clone()).or_default();
+            if result.violations.iter().any(|signature| promise.is_violated_by(signature)) {
                 count.failed += 1;
             } else if !kinds.is_empty() && promise.is_tested_by(result) {
-                count.held += 1;
+                count.passed += 1;
             }
         }
-        tally
+        stats
     }
 
     /// Returns true if `signature` breaks a promise. Every campaign promises that no server crashes.
     #[must_use]
-    pub fn promises(&self, signature: &Signature) -> bool {
-        signature.is_crash() || self.ground.as_ref().is_some_and(|base| base.promises(signature))
+    pub fn is_promise_violation(&self, signature: &Signature) -> bool {
+        signature.is_crash()
+            || self.base.as_ref().is_some_and(|base| base.has_promise_against(signature))
     }
 
-    /// Shrinks the failing test cases in `tally`, reusing the results cached in `cache`.
+    /// Shrinks the failing test cases in `stats`, reusing the results cached in `cache`.
     ///
     /// `should_continue` is called before each expensive step. If it returns false, the findings so far are
     /// returned and a later call can resume.
     pub fn findings(
         &self,
-        tally: &Tally,
+        stats: &CampaignStats,
         cache: &mut ShrinkCache,
         should_continue: impl Fn() -> bool,
     ) -> Vec<Finding> {
-        self.findings_with_progress(tally, cache, |_| should_continue())
+        self.findings_with_progress(stats, cache, |_| should_continue())
     }
 
     /// Like [`Campaign::findings`], but also passes the current progress to the callback.
     pub fn findings_with_progress(
         &self,
-        tally: &Tally,
+        stats: &CampaignStats,
         cache: &mut ShrinkCache,
         should_continue: impl Fn(ShrinkProgress) -> bool,
     ) -> Vec<Finding> {
-        let shrink = |seed, target: &Signature| unless_cancelled(self.shrink(seed, target));
-        dedup::findings(tally, cache, &|_| true, &shrink, &should_continue)
+        let shrink = |seed, target: &Signature| discard_if_cancelled(self.shrink(seed, target));
+        dedup::findings(stats, cache, &|_| true, &shrink, &should_continue)
     }
 
     /// Returns the same findings as [`Campaign::findings_with_progress`], but runs only the
     /// experiments that decide whether a finding is new.
-    pub fn named_findings(
+    pub fn classified_findings(
         &self,
-        tally: &Tally,
+        stats: &CampaignStats,
         cache: &mut ShrinkCache,
         should_continue: impl Fn(ShrinkProgress) -> bool,
     ) -> Vec<Finding> {
         let shrink =
-            |seed, target: &Signature| unless_cancelled(self.shrink_and_name(seed, target));
-        dedup::findings(tally, cache, &|_| true, &shrink, &should_continue)
+            |seed, target: &Signature| discard_if_cancelled(self.shrink_and_classify(seed, target));
+        dedup::findings(stats, cache, &|_| true, &shrink, &should_continue)
     }
 }

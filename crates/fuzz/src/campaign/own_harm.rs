@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::rehearsal::{OperationClock, Rehearsal};
+use crate::base::rehearsal::{OperationStartLog, ProcedureDryRun};
 use crate::campaign::procedure::FailedLine;
 use crate::trial;
 use sim_runner::runner::Options;
@@ -14,51 +14,52 @@ use sim_store::rng::Seed;
 
 /// The worst results of a procedure's runs as written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct OwnHarm {
+pub(crate) struct FaultFreeHarm {
     pub(crate) longest_outage_us: u64,
     /// Whether there were any keys to lose.
     pub(crate) has_keys: bool,
-    pub(crate) loss: Option<OwnLoss>,
+    pub(crate) loss: Option<FaultFreeLoss>,
 }
 
 /// The acknowledged data that the worst run has lost.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct OwnLoss {
+pub(crate) struct FaultFreeLoss {
     /// The last operation before the first loss. Its seeds are those with a loss of keys or of a
     /// workload's writes.
-    pub(crate) place: FailedLine,
+    #[serde(rename = "place")]
+    pub(crate) location: FailedLine,
     pub(crate) keys: usize,
     pub(crate) writes: usize,
     /// A sentence on the first loss.
     pub(crate) reason: String,
 }
 
-impl OwnHarm {
+impl FaultFreeHarm {
     /// Sums up the runs of `plan`. `place` makes a line from a seed, a number of seeds and the index of
     /// a step.
     pub(super) fn of(
         plan: &Plan,
-        rehearsals: &[Rehearsal],
+        dry_runs: &[ProcedureDryRun],
         place: impl Fn(u64, usize, usize) -> FailedLine,
-    ) -> OwnHarm {
-        let outages = rehearsals.iter().map(|run| run.harm.longest_outage.0);
-        OwnHarm {
+    ) -> FaultFreeHarm {
+        let outages = dry_runs.iter().map(|run| run.harm.longest_outage.0);
+        FaultFreeHarm {
             longest_outage_us: outages.max().unwrap_or_default(),
-            has_keys: rehearsals.iter().any(|run| run.harm.has_keys),
-            loss: worst_loss(plan, rehearsals, place),
+            has_keys: dry_runs.iter().any(|run| run.harm.has_keys),
+            loss: worst_loss(plan, dry_runs, place),
         }
     }
 }
 
 fn worst_loss(
     plan: &Plan,
-    rehearsals: &[Rehearsal],
+    dry_runs: &[ProcedureDryRun],
     place: impl Fn(u64, usize, usize) -> FailedLine,
-) -> Option<OwnLoss> {
+) -> Option<FaultFreeLoss> {
     // The order is reversed so that the scenario's own seed wins a tie.
-    let losses = |run: &Rehearsal| (run.harm.lost_keys, run.harm.lost_writes);
-    let worst = rehearsals.iter().rev().max_by_key(|run| losses(run))?;
-    let seeds = rehearsals.iter().filter(|run| losses(run) != (0, 0)).count();
+    let losses = |run: &ProcedureDryRun| (run.harm.lost_keys, run.harm.lost_writes);
+    let worst = dry_runs.iter().rev().max_by_key(|run| losses(run))?;
+    let seeds = dry_runs.iter().filter(|run| losses(run) != (0, 0)).count();
 
     // Only a story shows that a key has returned to an earlier value of the script's own.
     let has_writes =
@@ -68,15 +69,15 @@ fn worst_loss(
     }
     let options =
         Options { seed: Some(Seed(worst.seed)), without_logs: true, ..Options::default() };
-    let mut clock = OperationClock::default();
-    let trace = Trace::of(plan, &options, &mut clock);
+    let mut log = OperationStartLog::default();
+    let trace = Trace::of(plan, &options, &mut log);
     trial::count_events(&trace.summary);
 
     let names = DisplayNames::with_prefix(&plan.roster);
     let (at, reason) = data_loss::first_loss(&trace, &names)?;
-    let step = clock.begun_by(at).last().map_or(0, |&(_, index)| index);
-    Some(OwnLoss {
-        place: place(worst.seed, seeds, step),
+    let step = log.started_by(at).last().map_or(0, |&(_, index)| index);
+    Some(FaultFreeLoss {
+        location: place(worst.seed, seeds, step),
         keys: trace.data.lost().len(),
         writes: data_loss::lost_write_count(&trace),
         reason: sentence(&reason, &names),

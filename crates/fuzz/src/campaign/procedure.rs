@@ -2,40 +2,45 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::promises::concerns_service;
-use crate::base::rehearsal::{OperationClock, failed_index};
+use crate::base::promises::concerns_availability;
+use crate::base::rehearsal::{OperationStartLog, failed_step_index};
 use crate::campaign::Campaign;
-use crate::campaign::own_harm::OwnHarm;
+use crate::campaign::own_harm::FaultFreeHarm;
 use crate::trial;
 use crate::trial::promise::is_promise;
 use sim_runner::runner;
 
 /// The results of a procedure without any fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WrittenRuns {
-    pub(crate) seeds: usize,
+pub struct FaultFreeRuns {
+    #[serde(rename = "seeds")]
+    pub(crate) seed_count: usize,
     /// The failure that fails the search.
-    pub(crate) failure: Option<WrittenFailure>,
+    pub(crate) failure: Option<FaultFreeFailure>,
     /// Another failure, which only some seeds have.
-    pub(crate) unfinished: Option<FailedLine>,
+    #[serde(rename = "unfinished")]
+    pub(crate) intermittent_failure: Option<FailedLine>,
     /// `None` if there is a `failure`, and in older campaigns.
     #[serde(default)]
-    pub(crate) harm: Option<OwnHarm>,
+    pub(crate) harm: Option<FaultFreeHarm>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FailedLine {
     /// The first seed that fails, and the number of all of them.
-    pub(crate) seed: u64,
-    pub(crate) seeds: usize,
+    #[serde(rename = "seed")]
+    pub(crate) first_seed: u64,
+    #[serde(rename = "seeds")]
+    pub(crate) seed_count: usize,
     pub(crate) line: usize,
     pub(crate) step: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct WrittenFailure {
+pub(crate) struct FaultFreeFailure {
     /// The failed step, or the last operation before the outage that it has found.
-    pub(crate) place: FailedLine,
+    #[serde(rename = "place")]
+    pub(crate) location: FailedLine,
     /// The failed step, if it is a promise.
     pub(crate) promise: Option<String>,
     /// The error of `sim run`.
@@ -48,45 +53,50 @@ impl Campaign {
     /// Returns true if the script is a procedure that fails without any fault.
     #[must_use]
     pub fn has_failing_procedure(&self) -> bool {
-        self.ground.iter().any(|base| !base.failed_rehearsals().is_empty())
+        self.base.iter().any(|base| !base.failed_dry_runs().is_empty())
     }
 
     /// Returns `None` unless the script is a procedure. `lines` has the number of each of its lines.
-    pub(crate) fn written_runs(&self, lines: &[usize]) -> Option<WrittenRuns> {
-        let base = self.ground.as_ref()?;
-        let rehearsals = &base.procedure.as_ref()?.rehearsals;
-        let executed = &base.script.as_ref()?.executed;
-        let place = |seed, seeds, index: usize| {
+    pub(crate) fn fault_free_runs(&self, lines: &[usize]) -> Option<FaultFreeRuns> {
+        let base = self.base.as_ref()?;
+        let dry_runs = &base.procedure.as_ref()?.runs;
+        let executed = &base.script.as_ref()?.executed_steps;
+        let place = |first_seed, seed_count, index: usize| {
             let (line, planned) = &executed[index];
             let line = lines.get(*line).copied().unwrap_or_default();
-            FailedLine { seed, seeds, line, step: planned.text.clone() }
+            FailedLine { first_seed, seed_count, line, step: planned.text.clone() }
         };
-        let mut runs =
-            WrittenRuns { seeds: rehearsals.len(), failure: None, unfinished: None, harm: None };
+        let mut runs = FaultFreeRuns {
+            seed_count: dry_runs.len(),
+            failure: None,
+            intermittent_failure: None,
+            harm: None,
+        };
         let plan = trial::load(&self.script()?).ok()?;
 
-        let failures = base.failed_rehearsals();
+        let failures = base.failed_dry_runs();
         let Some(first) = failures.first() else {
-            let failed = rehearsals.iter().filter_map(|run| Some((run.seed, run.failed_step?)));
+            let failed = dry_runs.iter().filter_map(|run| Some((run.seed, run.failed_step?)));
             let failed = Vec::from_iter(failed);
-            runs.unfinished = failed.first().map(|&(seed, index)| place(seed, failed.len(), index));
-            runs.harm = Some(OwnHarm::of(&plan, rehearsals, place));
+            runs.intermittent_failure =
+                failed.first().map(|&(first_seed, index)| place(first_seed, failed.len(), index));
+            runs.harm = Some(FaultFreeHarm::of(&plan, dry_runs, place));
             return Some(runs);
         };
 
         // Run it again with the checker, which records the outages.
-        let mut clock = OperationClock::default();
-        let finished = runner::run(&plan, &trial::full_run_options(), &mut clock);
-        let index = failed_index(&plan, &finished.summary)?;
+        let mut log = OperationStartLog::default();
+        let finished = runner::run(&plan, &trial::full_run_options(), &mut log);
+        let index = failed_step_index(&plan, &finished.summary)?;
         let failed = &plan.steps[index];
         let downtime = finished.report.as_ref()?.downtime();
-        let is_down = downtime.is_ongoing() && concerns_service(&failed.step);
+        let is_down = downtime.is_ongoing() && concerns_availability(&failed.step);
         let outage = downtime.intervals().pop().filter(|_| is_down);
-        let cause = outage.and_then(|(from, _)| clock.begun_by(from).last());
+        let cause = outage.and_then(|(from, _)| log.started_by(from).last());
 
         let error = finished.summary.failure?;
-        runs.failure = Some(WrittenFailure {
-            place: place(first.seed, failures.len(), cause.map_or(index, |&(_, cause)| cause)),
+        runs.failure = Some(FaultFreeFailure {
+            location: place(first.seed, failures.len(), cause.map_or(index, |&(_, cause)| cause)),
             promise: is_promise(&failed.step).then(|| failed.text.clone()),
             error: format!("{} ({})", error.message, error.label),
             is_down,

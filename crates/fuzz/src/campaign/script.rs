@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::{Campaign, Finding};
 use crate::causes::{self, ViolationCause};
-use crate::shrink::Shrunk;
+use crate::shrink::ShrunkCase;
 use crate::trial::promise::failed_step;
 use crate::trial::signature::Signature;
 use crate::trial::{self, LoggedTrial};
@@ -29,7 +29,7 @@ impl Campaign {
     /// Returns the base scenario with its own script, unless that is only a list of promises.
     #[must_use]
     pub fn script(&self) -> Option<ScenarioFile> {
-        self.ground.as_ref()?.as_written(&self.profile)
+        self.base.as_ref()?.as_written(&self.profile)
     }
 }
 
@@ -39,8 +39,10 @@ pub fn script_failure(file: &ScenarioFile) -> Option<Finding> {
     let plan = trial::load(file).ok()?;
     let LoggedTrial { result, summary, .. } = trial::run(&plan, &trial::full_run_options());
     let signature = signature_of(&plan, &summary, &result.report)?;
-    let shrunk =
-        Shrunk { cause: causes::name(&plan, &signature), ..unshrunk(file, &result.report) };
+    let shrunk = ShrunkCase {
+        cause: causes::classify(&plan, &signature),
+        ..unshrunk_case(file, &result.report)
+    };
     Some(Finding::new(&signature, SCRIPT_SEED, &shrunk))
 }
 
@@ -57,13 +59,13 @@ pub(crate) fn signature_of(plan: &Plan, summary: &Summary, report: &Report) -> O
     violations.find(|signature| expected.iter().any(|&invariant| signature.violates(invariant)))
 }
 
-pub(crate) fn unshrunk(file: &ScenarioFile, report: &Report) -> Shrunk {
-    Shrunk {
+pub(crate) fn unshrunk_case(file: &ScenarioFile, report: &Report) -> ShrunkCase {
+    ShrunkCase {
         file: file.clone(),
-        proposals: 0,
+        candidates_tried: 0,
         cause: ViolationCause::Unknown,
         versions: Vec::new(),
         harm: report.harm(),
-        on_server: None,
+        server_evidence: None,
     }
 }

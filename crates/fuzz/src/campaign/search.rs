@@ -2,15 +2,15 @@
 
 use std::cell::Cell;
 
-use crate::campaign::dedup::{self, unless_cancelled};
-use crate::campaign::tally::Tally;
+use crate::campaign::dedup::{self, discard_if_cancelled};
+use crate::campaign::tally::CampaignStats;
 use crate::campaign::{Campaign, Finding, ShrinkCache};
 use crate::trial::signature::Signature;
 
-/// Shrinks the failures in `tally` until one of the findings is wanted.
+/// Shrinks the failures in `stats` until one of the findings is wanted.
 pub fn first_finding(
     campaign: &Campaign,
-    tally: &Tally,
+    stats: &CampaignStats,
     cache: &mut ShrinkCache,
     is_wanted: &mut dyn FnMut(&Finding) -> bool,
 ) -> Option<Finding> {
@@ -18,7 +18,7 @@ pub fn first_finding(
         // Allow one expensive step per round. The earlier steps are repeated from the cache.
         cache.reset_findings();
         let requested_steps = Cell::new(0);
-        let findings = campaign.named_findings(tally, cache, |_| {
+        let findings = campaign.classified_findings(stats, cache, |_| {
             requested_steps.set(requested_steps.get() + 1);
             requested_steps.get() == 1
         });
@@ -28,7 +28,7 @@ pub fn first_finding(
                 continue;
             }
             // Another failure with the same violation may yet replace the candidate.
-            let settled = findings_of(&candidate.signature, campaign, tally, cache);
+            let settled = findings_of(&candidate.signature, campaign, stats, cache);
             if let Some(wanted) = settled.into_iter().find(&mut *is_wanted) {
                 return Some(wanted);
             }
@@ -45,17 +45,17 @@ pub fn first_finding(
 fn findings_of(
     violation: &Signature,
     campaign: &Campaign,
-    tally: &Tally,
+    stats: &CampaignStats,
     cache: &mut ShrinkCache,
 ) -> Vec<Finding> {
     let shrink =
-        |seed, target: &Signature| unless_cancelled(campaign.shrink_and_name(seed, target));
+        |seed, target: &Signature| discard_if_cancelled(campaign.shrink_and_classify(seed, target));
     cache.reset_findings();
-    dedup::findings(tally, cache, &|(signature, _)| signature == violation, &shrink, &|_| true)
+    dedup::findings(stats, cache, &|(signature, _)| signature == violation, &shrink, &|_| true)
 }
 
 /// Returns true if an experiment has shown that the violation needs a defect or a rule override.
 #[must_use]
-pub fn needs_planted_bug(finding: &Finding) -> bool {
-    finding.cause.is_planted()
+pub fn needs_defect(finding: &Finding) -> bool {
+    finding.cause.is_injected()
 }

@@ -17,30 +17,30 @@ use sim_scenario::step::Step;
 const ENTRIES_MAX: usize = 2;
 
 thread_local! {
-    static CACHE: RefCell<VecDeque<(Setup, Checkpoint)>> = const { RefCell::new(VecDeque::new()) };
+    static CACHE: RefCell<VecDeque<(SetupKey, Checkpoint)>> = const { RefCell::new(VecDeque::new()) };
 }
 
 /// The cache key: the settings and steps that determine the state at the end of the setup.
 #[derive(PartialEq)]
-struct Setup {
+struct SetupKey {
     settings: ScenarioFile,
     lines: Vec<String>,
 }
 
-impl Setup {
-    fn new(mut settings: ScenarioFile, steps: &[PlannedStep]) -> Setup {
+impl SetupKey {
+    fn new(mut settings: ScenarioFile, steps: &[PlannedStep]) -> SetupKey {
         settings.title = None;
         settings.limit = None;
         for workload in &mut settings.workload {
             workload.value.counts_stopped_copies_as_lost = None;
             workload.value.endless_after = None;
         }
-        Setup { settings, lines: steps.iter().flat_map(PlannedStep::unrolled_lines).collect() }
+        SetupKey { settings, lines: steps.iter().flat_map(PlannedStep::unrolled_lines).collect() }
     }
 }
 
 /// Judges a test case with these settings. Returns `None` if it has to run from the start.
-pub(super) fn judge(settings: ScenarioFile, plan: &Plan) -> Option<LoggedTrial> {
+pub(super) fn run_from_cached_setup(settings: ScenarioFile, plan: &Plan) -> Option<LoggedTrial> {
     if !PausedRun::supports(plan) {
         return None;
     }
@@ -49,15 +49,15 @@ pub(super) fn judge(settings: ScenarioFile, plan: &Plan) -> Option<LoggedTrial> 
         .iter()
         .rposition(|step| !follows_setup(step))
         .map_or(0, |last| last + 1);
-    let setup = Setup::new(settings, &plan.steps[..end]);
+    let setup = SetupKey::new(settings, &plan.steps[..end]);
 
     CACHE.with_borrow_mut(|cache| {
         if let Some((_, checkpoint)) = cache.iter().find(|(cached, _)| *cached == setup) {
-            return Some(checkpoint.judge(plan, end));
+            return Some(checkpoint.run_and_audit(plan, end));
         }
         cache.truncate(ENTRIES_MAX - 1);
         let checkpoint = Checkpoint::start(plan)?.run_to(plan, end)?;
-        let trial = checkpoint.judge(plan, end);
+        let trial = checkpoint.run_and_audit(plan, end);
         cache.push_front((setup, checkpoint));
         Some(trial)
     })

@@ -1,18 +1,18 @@
 //! The parts of a campaign that only a search of failure domains has.
 
-use crate::base::promises::PromiseCheck;
+use crate::base::promises::PromiseCoverage;
 use crate::base::{BaseScenario, InvalidBaseScenario};
-use crate::campaign::script::unshrunk;
-use crate::campaign::tally::{CaseOutcome, Tally};
+use crate::campaign::script::unshrunk_case;
+use crate::campaign::tally::{CampaignStats, SurvivalCaseResult};
 use crate::campaign::{Campaign, setups};
 use crate::causes;
-use crate::exhaustive::domains::Shortage;
-use crate::exhaustive::survival::Survival;
+use crate::exhaustive::domains::OutageReason;
+use crate::exhaustive::survival::SurvivalSearch;
 use crate::exhaustive::{InvalidSearch, PartitionShape, SurvivalOptions};
-use crate::generate::SHARD_INTERVAL;
-use crate::shrink::Shrunk;
+use crate::generate::SHARD_WRITE_INTERVAL;
+use crate::shrink::ShrunkCase;
 use crate::trial::signature::Signature;
-use crate::trial::{self, ClientFigures, LoggedTrial, PhaseProgress, promise};
+use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress, promise};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
@@ -25,45 +25,48 @@ impl Campaign {
     ///
     /// # Errors
     /// Fails if there is no base scenario, or if it has none of the domains.
-    pub fn surviving(self, options: &SurvivalOptions) -> Result<Campaign, InvalidSearch> {
-        self.surviving_with_progress(options, &PhaseProgress::default())
+    pub fn with_survival_search(
+        self,
+        options: &SurvivalOptions,
+    ) -> Result<Campaign, InvalidSearch> {
+        self.with_survival_search_and_progress(options, &PhaseProgress::default())
     }
 
-    /// Like [`Campaign::surviving`], but counts the runs of a procedure as written.
+    /// Like [`Campaign::with_survival_search`], but counts the runs of a procedure as written.
     ///
     /// # Errors
     /// Fails if there is no base scenario, or if it has none of the domains.
-    pub fn surviving_with_progress(
+    pub fn with_survival_search_and_progress(
         self,
         options: &SurvivalOptions,
         progress: &PhaseProgress,
     ) -> Result<Campaign, InvalidSearch> {
-        let Campaign { profile, ground } = self;
-        let base = ground.ok_or(InvalidBaseScenario::NotFormed)?;
+        let Campaign { profile, base: base_scenario } = self;
+        let base = base_scenario.ok_or(InvalidBaseScenario::NotFormed)?;
         let is_procedure = base.is_procedure();
         let with_promise = |base: &BaseScenario| {
             if is_procedure {
                 base.with_final_promise()
             } else {
-                base.clone().with_promise_of_service()
+                base.clone().with_availability_promise()
             }
         };
         let search = |mut base: BaseScenario| {
             if is_procedure {
-                base = base.rehearsed(&profile, progress);
+                base = base.with_dry_runs(&profile, progress);
             }
             let bounds = options.bounds(&base);
-            Campaign { profile: profile.clone(), ground: Some(base) }.exhaustive(bounds)
+            Campaign { profile: profile.clone(), base: Some(base) }.with_exhaustive_search(bounds)
         };
 
         // A promise may hold before the first stop of a procedure, but not at its end.
         let needs_promise = base.needs_default_promise()
-            || (is_procedure && base.with_whole_setup().needs_default_promise());
+            || (is_procedure && base.with_procedure_roles().needs_default_promise());
         let base = if needs_promise { with_promise(&base)? } else { base };
 
         let campaign = search(base.clone())?;
         let counts_cuts = options.shapes.iter().any(|&shape| campaign.has_partial_cut(shape));
-        if !counts_cuts || campaign.ground.iter().any(BaseScenario::has_outage_promise) {
+        if !counts_cuts || campaign.base.iter().any(BaseScenario::has_outage_promise) {
             return Ok(campaign);
         }
         search(with_promise(&base)?)
@@ -72,81 +75,96 @@ impl Campaign {
     /// Returns true if a search of failure domains has a one-way or bridged cut of this shape.
     #[must_use]
     pub fn has_partial_cut(&self, shape: PartitionShape) -> bool {
-        let mut cuts = self.profile.survival().into_iter().flat_map(Survival::partial_cuts);
+        let mut cuts = self.profile.survival().into_iter().flat_map(SurvivalSearch::partial_cuts);
         cuts.any(|cut| cut.kind.partial_shape() == Some(shape))
     }
 
     /// Runs the test case of a loss. If the redis-cli that it waits for hangs, the promises are
     /// checked without that wait.
     pub(crate) fn run_single_fault(&self, seed: Seed, plan: &Plan) -> LoggedTrial {
-        let trial = self.judge_loss(seed, plan);
+        let trial = self.run_loss_case(seed, plan);
         let failed = promise::failed_step(plan, &trial.summary);
         if !failed.is_some_and(|failed| matches!(failed.step, Step::WaitForCli(_))) {
-            return LoggedTrial { redis_cli_hangs: false, ..trial };
+            return LoggedTrial { has_cli_hang: false, ..trial };
         }
-        let Ok(plan) = trial::load(&self.without_join(seed)) else { return trial };
-        let trial = self.judge_loss(seed, &plan);
-        LoggedTrial { redis_cli_hangs: !trial.result.is_cut_short(), ..trial }
+        let Ok(plan) = trial::load(&self.without_cli_wait(seed)) else { return trial };
+        let trial = self.run_loss_case(seed, &plan);
+        LoggedTrial { has_cli_hang: !trial.result.is_aborted(), ..trial }
     }
 
-    fn without_join(&self, seed: Seed) -> ScenarioFile {
+    fn without_cli_wait(&self, seed: Seed) -> ScenarioFile {
         let mut case = self.case(seed);
-        case.scope.skips_join = true;
+        case.scope.skips_cli_wait = true;
         case.into_file()
     }
 
-    fn judge_loss(&self, seed: Seed, plan: &Plan) -> LoggedTrial {
+    fn run_loss_case(&self, seed: Seed, plan: &Plan) -> LoggedTrial {
         let mut plan = plan.clone();
         self.allow_early_end(&mut plan);
 
-        let shares_setup = self.ground.iter().any(BaseScenario::shares_setup);
-        let forked =
-            if shares_setup { setups::judge(self.case(seed).settings, &plan) } else { None };
-        let mut trial = forked.unwrap_or_else(|| trial::judge_and_audit(&plan));
+        let shares_setup = self.base.iter().any(BaseScenario::shares_setup);
+        let forked = if shares_setup {
+            setups::run_from_cached_setup(self.case(seed).settings, &plan)
+        } else {
+            None
+        };
+        let mut trial = forked.unwrap_or_else(|| trial::run_case_with_audit(&plan));
 
         // A procedure has its own checks, which say nothing about the fault that follows it.
-        if self.ground.iter().any(|base| base.procedure.is_some()) {
+        if self.base.iter().any(|base| base.procedure.is_some()) {
             let fault = plan.steps.iter().rposition(|planned| planned.after.is_some());
             let is_standing =
                 |planned: &&PlannedStep| matches!(planned.step, Step::ExpectAlways(_));
             let (before, after) = plan.steps.split_at(fault.unwrap_or(0));
             let checks = Vec::from_iter(before.iter().filter(is_standing).chain(after));
-            trial.result.held.retain(|text| checks.iter().any(|planned| planned.text == *text));
+            trial
+                .result
+                .passed_expectations
+                .retain(|text| checks.iter().any(|planned| planned.text == *text));
         }
         trial
     }
 
     /// Lets a test case end as soon as nothing can change the verdict on its single fault.
     pub(crate) fn allow_early_end(&self, plan: &mut Plan) {
-        if !self.profile.takes_shortcuts {
+        if !self.profile.prunes_search {
             return;
         }
         plan.ignores_non_members = self.searches_script();
 
-        let counts_only_failures = self.ground.iter().all(BaseScenario::counts_only_failures);
+        let counts_only_failures = self.base.iter().all(BaseScenario::counts_only_failures);
         for workload in &mut plan.workloads {
             // Other clients may not have noticed yet that a shard refuses writes.
-            let writes_each_shard =
-                workload.settings.shard_interval.is_some_and(|interval| interval <= SHARD_INTERVAL);
+            let writes_each_shard = workload
+                .settings
+                .shard_interval
+                .is_some_and(|interval| interval <= SHARD_WRITE_INTERVAL);
             workload.may_stop_early = counts_only_failures && writes_each_shard;
         }
     }
 
     /// Returns the test case of a loss that breaks a promise. It is not shrunk: the loss of the whole
     /// domain is the answer, even if a part of it would do the same harm.
-    pub(super) fn counterexample_of_loss(&self, seed: Seed, target: &Signature) -> Option<Shrunk> {
+    pub(super) fn counterexample_of_loss(
+        &self,
+        seed: Seed,
+        target: &Signature,
+    ) -> Option<ShrunkCase> {
         let survival = self.profile.survival()?;
         let domain = survival.domain(survival.loss(seed));
 
-        let mut files = vec![self.plan(seed), self.without_join(seed)];
+        let mut files = vec![self.generate_case(seed), self.without_cli_wait(seed)];
         files.dedup();
         for file in files {
             let is_fault = |_, line: &str| line.starts_with("after ");
-            let file = domain.and_then(|domain| domain.named_in(&file, is_fault)).unwrap_or(file);
+            let file =
+                domain.and_then(|domain| domain.rewrite_faults(&file, is_fault)).unwrap_or(file);
             let plan = trial::load(&file).ok()?;
-            if let Some(replay) = promise::failure(&plan, target, &trial::full_run_options()) {
-                let cause = causes::name(&plan, target);
-                return Some(Shrunk { cause, ..unshrunk(&file, &replay.report?) });
+            if let Some(replay) =
+                promise::find_failing_run(&plan, target, &trial::full_run_options())
+            {
+                let cause = causes::classify(&plan, target);
+                return Some(ShrunkCase { cause, ..unshrunk_case(&file, &replay.report?) });
             }
         }
         None
@@ -158,7 +176,7 @@ impl Campaign {
         seed: Seed,
         plan: &Plan,
         trial: &LoggedTrial,
-        tally: &mut Tally,
+        stats: &mut CampaignStats,
     ) {
         let Some(survival) = self.profile.survival() else { return };
         let report = &trial.result.report;
@@ -168,47 +186,48 @@ impl Campaign {
 
         // Outages and losses that the setup steps cause must not be attributed to the fault.
         let start = trial.schedule_start.unwrap_or(Time::ZERO);
-        let clients = ClientFigures::since(start, &trial.workloads, plan);
-        let has_earlier_harm = on_all_nodes.iter().any(|&(_, to)| to <= start)
-            || clients != ClientFigures::since(Time::ZERO, &trial.workloads, plan);
+        let clients = ClientImpact::since(start, &trial.workloads, plan);
+        let has_harm_before_fault = on_all_nodes.iter().any(|&(_, to)| to <= start)
+            || clients != ClientImpact::since(Time::ZERO, &trial.workloads, plan);
         on_all_nodes.retain(|&(_, to)| to > start);
 
         let is_partial_cut = survival.loss(seed).kind.partial_shape().is_some();
         let heal = trial.last_fault_at;
         let is_down_at_heal = on_all_nodes.iter().any(|&(from, to)| from < heal && heal <= to);
         let longest = on_all_nodes.iter().map(|&(from, to)| to.since(from)).max();
-        let outcome = CaseOutcome {
-            promises: tally.promises.clone(),
+        let result = SurvivalCaseResult {
+            promises: stats.promises.clone(),
             clients,
             is_down: report.harm().is_down,
-            awaits_heal: is_partial_cut && is_down_at_heal,
-            redis_cli_hangs: trial.redis_cli_hangs,
+            is_down_at_heal: is_partial_cut && is_down_at_heal,
+            has_cli_hang: trial.has_cli_hang,
             longest_downtime_ms: Some(longest.unwrap_or_default().as_millis()),
-            has_earlier_harm,
-            starts_down: on_all_nodes.iter().any(|&(from, _)| from < start),
+            has_harm_before_fault,
+            was_down_before_fault: on_all_nodes.iter().any(|&(from, _)| from < start),
         };
-        tally.cases.insert(seed.0, outcome);
+        stats.case_results.insert(seed.0, result);
     }
 
     /// Returns what the cluster lacks after the loss in a test case, if that explains `failure`.
     pub(crate) fn shortage(
         &self,
-        tally: &Tally,
+        stats: &CampaignStats,
         failure: &Signature,
         seed: Seed,
-    ) -> Option<&Shortage> {
-        let stays_down = tally.cases.get(&seed.0)?.is_down;
+    ) -> Option<&OutageReason> {
+        let stays_down = stats.case_results.get(&seed.0)?.is_down;
         let survival = self.profile.survival()?;
         let loss = survival.loss(seed);
         if !stays_down || !loss.kind.loses_domain() {
             return None;
         }
 
-        let shortage = survival.domain(loss)?.shortage.as_ref()?;
-        let promises = self.ground.as_ref()?.promise_list();
-        let promise = promises.iter().find(|promise| promise.is_broken_by(failure))?;
-        let counts_losses = promise.concerns_data && promise.check != PromiseCheck::AfterRecovery;
-        let explains = !counts_losses || matches!(shortage, Shortage::NoCopy(_));
-        explains.then_some(shortage)
+        let reason = survival.domain(loss)?.outage_reason.as_ref()?;
+        let promises = self.base.as_ref()?.promise_list();
+        let promise = promises.iter().find(|promise| promise.is_violated_by(failure))?;
+        let counts_losses =
+            promise.concerns_data && promise.coverage != PromiseCoverage::AfterRecovery;
+        let explains = !counts_losses || matches!(reason, OutageReason::NoCopy(_));
+        explains.then_some(reason)
     }
 }

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use crate::campaign::Campaign;
-use crate::generate::OLDEST;
-use crate::shrink::{self, Effort, Shrunk};
+use crate::generate::DEFAULT_VERSION;
+use crate::shrink::{self, Effort, ShrunkCase};
 use crate::trial;
 use crate::trial::change::with_version;
 use crate::trial::signature::Signature;
@@ -21,22 +21,22 @@ impl Campaign {
     /// Shrinks the test case for `seed`. Returns `None` if it does not trigger `target`, or if the
     /// violation turns out to belong to another version.
     #[must_use]
-    pub fn shrink(&self, seed: Seed, target: &Signature) -> Option<Shrunk> {
-        Some(self.shrink_and_name(seed, target)?.analysed(target))
+    pub fn shrink(&self, seed: Seed, target: &Signature) -> Option<ShrunkCase> {
+        Some(self.shrink_and_classify(seed, target)?.with_analysis(target))
     }
 
     /// Shrinks and names a failure, but runs only the experiments that decide whether it is
     /// new. Returns `None` if the failure does not reproduce, or if it
     /// belongs to the other version of an upgrade.
     #[must_use]
-    pub fn shrink_and_name(&self, seed: Seed, target: &Signature) -> Option<Shrunk> {
+    pub fn shrink_and_classify(&self, seed: Seed, target: &Signature) -> Option<ShrunkCase> {
         if self.profile.is_survival() && target.promise().is_some() {
             return self.counterexample_of_loss(seed, target);
         }
-        let file = self.plan(seed);
+        let file = self.generate_case(seed);
         let plan = trial::load(&file).ok()?;
         let Some(other_version) = self.other_version(&plan) else {
-            return shrink::named(&file, target, Effort::Campaign);
+            return shrink::shrink_and_classify(&file, target, Effort::Campaign);
         };
 
         // Prefer a reproducer that needs no upgrade.
@@ -45,18 +45,26 @@ impl Campaign {
         }
 
         // The shrunk test case usually reproduces more reliably, so compare the versions again.
-        let with_upgrade = shrink::named(&file, target, Effort::Campaign)?;
+        let with_upgrade = shrink::shrink_and_classify(&file, target, Effort::Campaign)?;
         if let Some(shrunk) = self.shrink_without_upgrade(&with_upgrade.file, target) {
             return Some(shrunk);
         }
-        if shrink::reproduces(&only_on(&with_upgrade.file, other_version), target) {
+        if shrink::reproduces(&pinned_to_version(&with_upgrade.file, other_version), target) {
             return None;
         }
         Some(with_upgrade)
     }
 
-    fn shrink_without_upgrade(&self, file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
-        shrink::named(&only_on(file, self.version()), target, Effort::Campaign)
+    fn shrink_without_upgrade(
+        &self,
+        file: &ScenarioFile,
+        target: &Signature,
+    ) -> Option<ShrunkCase> {
+        shrink::shrink_and_classify(
+            &pinned_to_version(file, self.version()),
+            target,
+            Effort::Campaign,
+        )
     }
 
     /// Removes the violations that the test case for `seed` triggers on the other version of its
@@ -72,9 +80,9 @@ impl Campaign {
         }
         let Some(other_version) = self.other_version(plan) else { return };
 
-        let file = self.plan(seed);
-        let on_other = triggered_on(&file, other_version, broken);
-        let on_both = triggered_on(&file, self.version(), &on_other);
+        let file = self.generate_case(seed);
+        let on_other = violations_on_version(&file, other_version, broken);
+        let on_both = violations_on_version(&file, self.version(), &on_other);
         for signature in on_other.difference(&on_both) {
             broken.remove(signature);
         }
@@ -84,7 +92,7 @@ impl Campaign {
     #[must_use]
     pub fn version(&self) -> &str {
         let given = self.profile.version;
-        self.ground.as_ref().map_or(given.unwrap_or(OLDEST), |base| base.version(given))
+        self.base.as_ref().map_or(given.unwrap_or(DEFAULT_VERSION), |base| base.version(given))
     }
 
     /// Returns the version that `plan` upgrades from or to, whichever is not the requested one.
@@ -100,7 +108,7 @@ impl Campaign {
 }
 
 /// Returns a copy of `file` in which the nodes start on `version` and are never upgraded.
-fn only_on(file: &ScenarioFile, version: &str) -> ScenarioFile {
+fn pinned_to_version(file: &ScenarioFile, version: &str) -> ScenarioFile {
     let mut file = with_version(file.clone(), version);
     file.script.value.steps.retain(|step| match &step.value {
         ScriptStep::Line(line) => !line.starts_with("upgrade "),
@@ -110,7 +118,7 @@ fn only_on(file: &ScenarioFile, version: &str) -> ScenarioFile {
 }
 
 /// Returns the `targets` that `file` triggers when all nodes stay on `version`.
-fn triggered_on(
+fn violations_on_version(
     file: &ScenarioFile,
     version: &str,
     targets: &BTreeSet<Signature>,
@@ -118,6 +126,6 @@ fn triggered_on(
     if targets.is_empty() {
         return BTreeSet::new();
     }
-    let Ok(plan) = trial::load(&only_on(file, version)) else { return BTreeSet::new() };
-    trial::triggered(&plan, &Vec::from_iter(targets))
+    let Ok(plan) = trial::load(&pinned_to_version(file, version)) else { return BTreeSet::new() };
+    trial::triggered_violations(&plan, &Vec::from_iter(targets))
 }

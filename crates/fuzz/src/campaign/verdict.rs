@@ -1,9 +1,9 @@
 //! Decides whether a campaign has passed.
 
-use crate::base::promises::{Promise, PromiseCheck};
-use crate::campaign::exposure::Exposure;
+use crate::base::promises::{Promise, PromiseCoverage};
+use crate::campaign::exposure::ExposureResults;
 use crate::campaign::script::ScriptResult;
-use crate::campaign::tally::{PromiseCount, Tally};
+use crate::campaign::tally::{CampaignStats, PromiseCount};
 use crate::campaign::{Campaign, Finding};
 use crate::faults::kind::FaultKind;
 use crate::trial::signature::Signature;
@@ -24,7 +24,7 @@ pub enum CampaignStatus {
     BrokenPromise,
     /// A fault during the script breaks a promise, or the script itself loses data. The search was
     /// asked to fail for that.
-    Exposed,
+    FatalFaultDuringScript,
     /// The search was asked to judge the faults during the script, but could not judge them all.
     UntestedScript,
     /// The value is the most severe kind among the new findings.
@@ -38,7 +38,7 @@ pub enum CampaignStatus {
     /// No test case has injected one of the faults that the profile lists.
     UntestedFault(FaultKind),
     /// A violation that was not shrunk may be new.
-    Unexamined,
+    UnshrunkViolation,
     Passed,
 }
 
@@ -63,7 +63,7 @@ impl PromiseResult {
     /// Returns false if the step only applies to the script as written.
     #[must_use]
     pub fn is_fuzzed(&self) -> bool {
-        self.promise.check != PromiseCheck::ScriptOnly
+        self.promise.coverage != PromiseCoverage::ScriptOnly
     }
 
     #[must_use]
@@ -77,18 +77,18 @@ impl PromiseResult {
 pub struct CampaignVerdict {
     pub fail_on: FailOn,
     /// Whether some of the planned test cases have no result.
-    pub lacks_cases: bool,
+    pub has_missing_cases: bool,
     /// Whether the search has ended at its first counterexample.
     pub has_stopped_early: bool,
     /// The violations all of whose samples belong to another version or do not reproduce.
-    pub(crate) dismissed: Vec<Signature>,
+    pub(crate) dismissed_violations: Vec<Signature>,
     /// `None` if the scenario's script was not run as written.
     pub script: Option<ScriptResult>,
     pub promises: Vec<PromiseResult>,
     /// The failures that break a promise.
-    pub broken: Vec<Signature>,
+    pub promise_violations: Vec<Signature>,
     /// The shortest time between the end of the faults and the final checks.
-    pub(crate) recovery: Span,
+    pub(crate) recovery_period: Span,
     /// A kind of fault that the profile lists, but that no test case has.
     pub(crate) missing_fault: Option<FaultKind>,
     pub fails_on_exposure: bool,
@@ -99,17 +99,21 @@ pub struct CampaignVerdict {
 impl CampaignVerdict {
     pub(crate) fn of(
         campaign: &Campaign,
-        tally: &Tally,
+        stats: &CampaignStats,
         script: Option<ScriptResult>,
     ) -> CampaignVerdict {
         let mut verdict = CampaignVerdict { script: script.clone(), ..CampaignVerdict::default() };
-        verdict
-            .broken
-            .extend(tally.broken.keys().filter(|signature| campaign.promises(signature)).cloned());
+        verdict.promise_violations.extend(
+            stats
+                .violations
+                .keys()
+                .filter(|signature| campaign.is_promise_violation(signature))
+                .cloned(),
+        );
         if let Some(ScriptResult::Failed(failure)) = &script
-            && !verdict.broken.contains(failure)
+            && !verdict.promise_violations.contains(failure)
         {
-            verdict.broken.push(failure.clone());
+            verdict.promise_violations.push(failure.clone());
         }
 
         verdict.fails_on_exposure =
@@ -117,15 +121,15 @@ impl CampaignVerdict {
         if campaign.profile.exhaustive.is_none() {
             let mut listed = campaign.profile.listed_faults();
             verdict.missing_fault =
-                listed.find(|kind| !tally.kinds.contains_key(&kind.in_a_script()));
+                listed.find(|kind| !stats.fault_kinds.contains_key(&kind.as_classified()));
         }
 
-        let Some(base) = &campaign.ground else { return verdict };
-        verdict.recovery = base.recovery_period(&campaign.profile);
+        let Some(base) = &campaign.base else { return verdict };
+        verdict.recovery_period = base.recovery_period(&campaign.profile);
         for promise in base.promise_list() {
             verdict.promises.push(PromiseResult {
-                count: tally.promises.get(&promise.text).copied().unwrap_or_default(),
-                fails_in_script: matches!(&script, Some(ScriptResult::Failed(failure)) if promise.is_broken_by(failure)),
+                count: stats.promises.get(&promise.text).copied().unwrap_or_default(),
+                fails_in_script: matches!(&script, Some(ScriptResult::Failed(failure)) if promise.is_violated_by(failure)),
                 promise,
             });
         }
@@ -134,16 +138,16 @@ impl CampaignVerdict {
 
     /// Limits the promises to those that a campaign of an earlier `format` has counted. Its version
     /// may have read the script differently.
-    pub(crate) fn use_stored_promises(&mut self, tally: &Tally, format: u32) {
+    pub(crate) fn use_stored_promises(&mut self, stats: &CampaignStats, format: u32) {
         self.earlier_format = Some(format);
-        self.promises.retain(|result| tally.promises.contains_key(result.step()));
-        for (text, &count) in &tally.promises {
+        self.promises.retain(|result| stats.promises.contains_key(result.step()));
+        for (text, &count) in &stats.promises {
             if self.promises.iter().any(|result| result.step() == text) {
                 continue;
             }
             let promise = Promise {
                 text: text.clone(),
-                check: PromiseCheck::AfterRecovery,
+                coverage: PromiseCoverage::AfterRecovery,
                 concerns_data: false,
             };
             self.promises.push(PromiseResult { promise, count, fails_in_script: false });
@@ -156,22 +160,24 @@ impl CampaignVerdict {
     }
 
     #[must_use]
-    pub fn status(&self, tally: &Tally, findings: &[Finding]) -> CampaignStatus {
-        if !self.broken.is_empty() {
+    pub fn status(&self, stats: &CampaignStats, findings: &[Finding]) -> CampaignStatus {
+        if !self.promise_violations.is_empty() {
             return CampaignStatus::BrokenPromise;
         }
-        let is_exposed = tally.exposure.as_ref().is_some_and(Exposure::is_exposed);
-        if self.fails_on_exposure && (is_exposed || tally.own_loss().is_some()) {
-            return CampaignStatus::Exposed;
+        let is_exposed = stats.exposure.as_ref().is_some_and(ExposureResults::is_exposed);
+        if self.fails_on_exposure && (is_exposed || stats.fault_free_loss().is_some()) {
+            return CampaignStatus::FatalFaultDuringScript;
         }
-        if let Some(failure) = self.invariant_failure(tally, findings) {
+        if let Some(failure) = self.invariant_failure(stats, findings) {
             return failure;
         }
 
-        if self.lacks_cases {
+        if self.has_missing_cases {
             return CampaignStatus::Incomplete;
         }
-        if self.fails_on_exposure && !tally.exposure.as_ref().is_some_and(Exposure::is_complete) {
+        if self.fails_on_exposure
+            && !stats.exposure.as_ref().is_some_and(ExposureResults::is_complete)
+        {
             return CampaignStatus::UntestedScript;
         }
         if let Some(kind) = self.missing_fault {
@@ -182,21 +188,25 @@ impl CampaignVerdict {
         if has_no_promise || self.promises.iter().any(PromiseResult::is_untested) {
             return CampaignStatus::UntestedPromise;
         }
-        if tally.plans == 0 {
+        if stats.case_count == 0 {
             return CampaignStatus::Incomplete;
         }
 
         let is_examined = |signature| {
-            self.dismissed.contains(signature)
+            self.dismissed_violations.contains(signature)
                 || findings.iter().any(|finding| finding.covers(signature))
         };
-        if self.fail_on == FailOn::New && !tally.broken.keys().all(is_examined) {
-            return CampaignStatus::Unexamined;
+        if self.fail_on == FailOn::New && !stats.violations.keys().all(is_examined) {
+            return CampaignStatus::UnshrunkViolation;
         }
         CampaignStatus::Passed
     }
 
-    fn invariant_failure(&self, tally: &Tally, findings: &[Finding]) -> Option<CampaignStatus> {
+    fn invariant_failure(
+        &self,
+        stats: &CampaignStats,
+        findings: &[Finding],
+    ) -> Option<CampaignStatus> {
         match self.fail_on {
             FailOn::Promises => None,
             FailOn::New => {
@@ -205,8 +215,8 @@ impl CampaignVerdict {
                     .min()
                     .map(CampaignStatus::NewFinding)
             }
-            FailOn::Any => tally
-                .broken
+            FailOn::Any => stats
+                .violations
                 .keys()
                 .map(|signature| signature.invariant.kind())
                 .min()

@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::causes::known::{Weakness, known_fix_reverts, with_fixes};
-use crate::causes::planted::PlantedBugs;
+use crate::causes::known::{KnownIssue, known_fix_reverts, with_fixes};
+use crate::causes::planted::InjectedBugs;
 use crate::causes::triage::FailureClass;
 use crate::causes::{FixEffect, ViolationCause};
 use crate::trial::change::{
-    RuleChange, changes_between, own_seed_and_others, with_change, with_changes, with_seed,
+    RuleChange, changes_between, seeds_starting_with, with_change, with_changes, with_seed,
 };
-use crate::trial::experiment::{Contrast, Experiment, SEEDS_MAX};
+use crate::trial::experiment::{Experiment, PairedFailures, SEEDS_MAX};
 use crate::trial::find_first::find_first;
 use crate::trial::signature::{Signature, property};
 use crate::trial::{self, LoggedTrial};
@@ -21,34 +21,35 @@ use sim_store::shared_sort::SharedSort;
 /// finding on a real server.
 const OTHER_SEEDS: u64 = 24;
 /// A planted bug gets more seeds than a fix, because it decides the exit code.
-const PLANTED_SEEDS_MAX: u32 = 4 * SEEDS_MAX;
+const DEFECT_SEEDS_MAX: u32 = 4 * SEEDS_MAX;
 
 /// A change to the servers, and its measured effect on a violation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TestedChange {
     pub(crate) rules: Vec<RuleChange>,
     pub(crate) removed_defects: Vec<String>,
-    pub(crate) contrast: Contrast,
+    #[serde(rename = "contrast")]
+    pub(crate) failures: PairedFailures,
     pub(crate) effect: FixEffect,
 }
 
 impl TestedChange {
-    fn of(experiment: &Experiment<'_>, changed: &Plan, contrast: Contrast) -> TestedChange {
+    fn of(experiment: &Experiment<'_>, changed: &Plan, failures: PairedFailures) -> TestedChange {
         TestedChange {
             rules: changes_between(&experiment.plan, changed),
             removed_defects: Vec::new(),
-            contrast,
-            effect: FixEffect::of(experiment, changed, contrast),
+            failures,
+            effect: FixEffect::of(experiment, changed, failures),
         }
     }
 
     /// Returns `None` unless the change helps, both in the replay and with fresh seeds.
-    fn if_it_helps(experiment: &Experiment<'_>, changed: &Plan) -> Option<TestedChange> {
+    fn if_effective(experiment: &Experiment<'_>, changed: &Plan) -> Option<TestedChange> {
         if trial::violates(changed, experiment.target) {
             return None;
         }
-        let contrast = experiment.compare(changed);
-        contrast.helps().then(|| TestedChange::of(experiment, changed, contrast))
+        let failures = experiment.compare(changed);
+        failures.is_improvement().then(|| TestedChange::of(experiment, changed, failures))
     }
 }
 
@@ -59,85 +60,86 @@ pub(super) struct ConfirmedCause {
 }
 
 /// Names a violation, and runs only the experiments that decide whether it is new.
-pub(crate) fn name(plan: &Plan, target: &Signature) -> ViolationCause {
+pub(crate) fn classify(plan: &Plan, target: &Signature) -> ViolationCause {
     let Some(run) = FailingRun::find(plan, target) else { return ViolationCause::Unknown };
-    match run.planted_bug() {
-        PlantedRole::Needed(confirmed) => return confirmed.cause,
-        PlantedRole::Undecided => return ViolationCause::Unknown,
-        PlantedRole::Needless => {}
+    match run.defect_role() {
+        DefectRole::Required(confirmed) => return confirmed.cause,
+        DefectRole::Undecided => return ViolationCause::Unknown,
+        DefectRole::NotRequired => {}
     }
-    if let Some(weakness) = run.closest_suspect(|_| true) {
-        return ViolationCause::Known(weakness);
+    if let Some(issue) = run.closest_suspect(|_| true) {
+        return ViolationCause::KnownIssue(issue);
     }
-    run.confirmed_weakness().map_or(ViolationCause::Unknown, |confirmed| confirmed.cause)
+    run.confirmed_issue().map_or(ViolationCause::Unknown, |confirmed| confirmed.cause)
 }
 
 /// The part that a test case's planted bugs have in its violation.
-pub(super) enum PlantedRole {
-    Needed(ConfirmedCause),
+pub(super) enum DefectRole {
+    Required(ConfirmedCause),
     /// The replay needs them, and fresh seeds fail too rarely to rule them out. The finding is new,
     /// because a campaign must not pass for lack of evidence.
     Undecided,
-    Needless,
+    NotRequired,
 }
 
 /// A run that has the violation, and the weaknesses whose triggers precede it.
 pub(super) struct FailingRun<'a> {
     pub(super) experiment: Experiment<'a>,
     /// The weaknesses that were triggered in the affected shards, and can violate the invariant.
-    pub(super) suspects: Vec<&'static Weakness>,
+    pub(super) suspects: Vec<&'static KnownIssue>,
     /// The same for the other shards. They only count if an experiment confirms them.
-    remote_suspects: Vec<&'static Weakness>,
+    other_shard_suspects: Vec<&'static KnownIssue>,
     /// The weaknesses whose entry lacks either the trigger or the invariant of this run.
-    half_matches: Vec<&'static Weakness>,
+    partial_matches: Vec<&'static KnownIssue>,
 }
 
 impl<'a> FailingRun<'a> {
     pub(super) fn find(plan: &Plan, target: &'a Signature) -> Option<FailingRun<'a>> {
-        own_seed_and_others(plan.header.seed.0, OTHER_SEEDS)
+        seeds_starting_with(plan.header.seed.0, OTHER_SEEDS)
             .find_map(|seed| FailingRun::of(with_seed(plan.clone(), seed), target))
     }
 
     fn of(plan: Plan, target: &'a Signature) -> Option<FailingRun<'a>> {
-        let LoggedTrial { result, log, .. } = trial::judge_and_log(&plan);
+        let LoggedTrial { result, log, .. } = trial::run_case_with_log(&plan);
         // A user's script can also fail at a step that is not a promise, such as `wait until`.
-        let fails = result.broken.contains(target)
-            || (result.is_cut_short() && trial::violates(&plan, target));
+        let fails = result.violations.contains(target)
+            || (result.is_aborted() && trial::violates(&plan, target));
         if !fails {
             return None;
         }
         let nearby = FailureClass::of_run(&plan, target, &result.report, &log).triggers;
-        let suspects = Weakness::suspects(&plan, target, &nearby);
+        let suspects = KnownIssue::suspects(&plan, target, &nearby);
 
         let until = target.find_in(&result.report).map(|violation| violation.at);
         let in_any_shard = &[];
         let anywhere = log.triggers(plan.nodes.len(), until, in_any_shard);
-        let mut remote_suspects = Weakness::suspects(&plan, target, &anywhere);
-        remote_suspects.retain(|weakness| !suspects.contains(weakness));
-        let half_matches = Weakness::half_matches(&plan, target, &anywhere);
+        let mut other_shard_suspects = KnownIssue::suspects(&plan, target, &anywhere);
+        other_shard_suspects.retain(|issue| !suspects.contains(issue));
+        let partial_matches = KnownIssue::partial_matches(&plan, target, &anywhere);
 
         let experiment = Experiment::new(plan, target);
-        Some(FailingRun { experiment, suspects, remote_suspects, half_matches })
+        Some(FailingRun { experiment, suspects, other_shard_suspects, partial_matches })
     }
 
     /// Returns the known weakness, or the side effect of their fixes, that an experiment confirms.
-    pub(super) fn confirmed_weakness(&self) -> Option<ConfirmedCause> {
+    pub(super) fn confirmed_issue(&self) -> Option<ConfirmedCause> {
         if !self.suspects.is_empty() {
-            return self.single_weakness(&self.suspects).or_else(|| self.several_weaknesses());
+            return self
+                .confirm_single_issue(&self.suspects)
+                .or_else(|| self.confirm_combined_issues());
         }
-        self.single_weakness(&self.remote_suspects)
-            .or_else(|| self.side_effect())
-            .or_else(|| self.unlisted_symptom())
+        self.confirm_single_issue(&self.other_shard_suspects)
+            .or_else(|| self.confirm_side_effect())
+            .or_else(|| self.confirmed_partial_match())
     }
 
     /// Returns a weakness whose fix ends the violation and its harm with every seed, although its entry
     /// does not describe this run.
-    fn unlisted_symptom(&self) -> Option<ConfirmedCause> {
-        find_first(&self.half_matches, |&weakness| {
-            let change =
-                self.ending_change(&with_change(&self.experiment.plan, weakness.ends?)?)?;
+    fn confirmed_partial_match(&self) -> Option<ConfirmedCause> {
+        find_first(&self.partial_matches, |&issue| {
+            let change = self.test_rule_change(&with_change(&self.experiment.plan, issue.fix?)?)?;
             let is_fix = change.effect == FixEffect::Fixed;
-            is_fix.then_some(ConfirmedCause { cause: ViolationCause::Known(weakness), change })
+            is_fix.then_some(ConfirmedCause { cause: ViolationCause::KnownIssue(issue), change })
         })
     }
 
@@ -146,67 +148,68 @@ impl<'a> FailingRun<'a> {
     pub(super) fn closest_suspect(
         &self,
         is_credible: impl Fn(&Plan) -> bool,
-    ) -> Option<&'static Weakness> {
+    ) -> Option<&'static KnownIssue> {
         if let [only] = self.suspects[..] {
             return Some(only);
         }
         let Experiment { plan, target, .. } = &self.experiment;
-        for &weakness in self.suspects.iter().filter(|weakness| weakness.ends.is_some()) {
-            let fixed = with_fixes(plan, &[weakness]);
+        for &issue in self.suspects.iter().filter(|issue| issue.fix.is_some()) {
+            let fixed = with_fixes(plan, &[issue]);
             if !trial::violates(&fixed, target) && is_credible(&fixed) {
-                return Some(weakness);
+                return Some(issue);
             }
         }
 
-        let limitation = self.suspects.iter().find(|weakness| weakness.ends.is_none());
+        let limitation = self.suspects.iter().find(|issue| issue.fix.is_none());
         limitation.or(self.suspects.first()).copied()
     }
 
-    /// Measures the effect of the fix for `weakness`, if it has one that the test case lacks.
-    pub(super) fn test_fix(&self, weakness: &Weakness) -> Option<TestedChange> {
-        let fixed = with_change(&self.experiment.plan, weakness.ends?)?;
-        let contrast = self.experiment.compare(&fixed);
-        let contrast = self.experiment.extend(contrast, &fixed, self.experiment.recurrence().seeds);
-        Some(TestedChange::of(&self.experiment, &fixed, contrast))
+    /// Measures the effect of the fix for `issue`, if it has one that the test case lacks.
+    pub(super) fn test_fix(&self, issue: &KnownIssue) -> Option<TestedChange> {
+        let fixed = with_change(&self.experiment.plan, issue.fix?)?;
+        let failures = self.experiment.compare(&fixed);
+        let failures =
+            self.experiment.extend(failures, &fixed, self.experiment.measure_recurrence().seeds);
+        Some(TestedChange::of(&self.experiment, &fixed, failures))
     }
 
-    pub(super) fn planted_bug(&self) -> PlantedRole {
+    pub(super) fn defect_role(&self) -> DefectRole {
         let Experiment { plan, target, .. } = &self.experiment;
-        let experiment = Experiment::with_seeds(plan.clone(), target, PLANTED_SEEDS_MAX);
+        let experiment = Experiment::with_seeds(plan.clone(), target, DEFECT_SEEDS_MAX);
 
-        let mut role = PlantedRole::Needless;
-        for bugs in PlantedBugs::of(plan).into_iter().flat_map(PlantedBugs::subsets) {
+        let mut role = DefectRole::NotRequired;
+        for bugs in InjectedBugs::of(plan).into_iter().flat_map(InjectedBugs::subsets) {
             let control = bugs.removed_from(plan);
             if trial::violates(&control, target) {
                 continue;
             }
-            let contrast = experiment.compare(&control);
-            if !contrast.helps() {
-                if contrast.changed == 0 {
-                    role = PlantedRole::Undecided;
+            let failures = experiment.compare(&control);
+            if !failures.is_improvement() {
+                if failures.changed == 0 {
+                    role = DefectRole::Undecided;
                 }
                 continue;
             }
 
-            let mut change = TestedChange::of(&experiment, &control, contrast);
+            let mut change = TestedChange::of(&experiment, &control, failures);
             change.removed_defects =
                 bugs.defects.iter().map(|defect| defect.name().to_owned()).collect();
             let cause = match bugs.defects.first() {
                 Some(&defect) => ViolationCause::Defect(defect),
-                None => ViolationCause::Altered(bugs.reverts[0]),
+                None => ViolationCause::RuleOverride(bugs.reverts[0]),
             };
-            return PlantedRole::Needed(ConfirmedCause { cause, change });
+            return DefectRole::Required(ConfirmedCause { cause, change });
         }
         role
     }
 
     /// Returns the weakness whose fix helps. A fix that leaves no seed failing beats one that does.
-    fn single_weakness(&self, weaknesses: &[&'static Weakness]) -> Option<ConfirmedCause> {
+    fn confirm_single_issue(&self, issues: &[&'static KnownIssue]) -> Option<ConfirmedCause> {
         let mut partial = None;
-        for &weakness in weaknesses.iter().filter(|weakness| weakness.ends.is_some()) {
-            let Some(change) = self.helpful_fixes(&[weakness]) else { continue };
-            let confirmed = ConfirmedCause { cause: ViolationCause::Known(weakness), change };
-            if confirmed.change.contrast.changed == 0 {
+        for &issue in issues.iter().filter(|issue| issue.fix.is_some()) {
+            let Some(change) = self.test_fixes(&[issue]) else { continue };
+            let confirmed = ConfirmedCause { cause: ViolationCause::KnownIssue(issue), change };
+            if confirmed.change.failures.changed == 0 {
                 return Some(confirmed);
             }
             partial.get_or_insert(confirmed);
@@ -215,66 +218,66 @@ impl<'a> FailingRun<'a> {
     }
 
     /// Tries the fixes of all suspects together, and then drops those that are not needed.
-    fn several_weaknesses(&self) -> Option<ConfirmedCause> {
+    fn confirm_combined_issues(&self) -> Option<ConfirmedCause> {
         let mut needed = self.suspects.clone();
-        needed.retain(|weakness| weakness.ends.is_some());
+        needed.retain(|issue| issue.fix.is_some());
         if needed.len() < 2 {
             return None;
         }
 
-        let mut change = self.helpful_fixes(&needed)?;
+        let mut change = self.test_fixes(&needed)?;
         for index in (0..needed.len()).rev() {
             let removed = needed.remove(index);
-            match self.helpful_fixes(&needed) {
+            match self.test_fixes(&needed) {
                 Some(smaller) => change = smaller,
                 None => needed.insert(index, removed),
             }
         }
-        Some(ConfirmedCause { cause: ViolationCause::Several(needed), change })
+        Some(ConfirmedCause { cause: ViolationCause::MultipleIssues(needed), change })
     }
 
-    fn helpful_fixes(&self, weaknesses: &[&Weakness]) -> Option<TestedChange> {
-        TestedChange::if_it_helps(&self.experiment, &with_fixes(&self.experiment.plan, weaknesses))
+    fn test_fixes(&self, issues: &[&KnownIssue]) -> Option<TestedChange> {
+        TestedChange::if_effective(&self.experiment, &with_fixes(&self.experiment.plan, issues))
     }
 
     /// Checks whether the violation occurs only because all known fixes are enabled.
-    fn side_effect(&self) -> Option<ConfirmedCause> {
+    fn confirm_side_effect(&self) -> Option<ConfirmedCause> {
         let plan = &self.experiment.plan;
         let reverts = known_fix_reverts(plan)?;
-        let change = self.ending_change(&with_changes(plan, reverts.iter().copied()))?;
+        let change = self.test_rule_change(&with_changes(plan, reverts.iter().copied()))?;
 
         let culprit = find_first(&reverts, |&revert| {
-            let change = self.ending_change(&with_change(plan, revert)?)?;
+            let change = self.test_rule_change(&with_change(plan, revert)?)?;
             Some(ConfirmedCause { cause: ViolationCause::SideEffect(Some(revert)), change })
         });
         Some(culprit.unwrap_or(ConfirmedCause { cause: ViolationCause::SideEffect(None), change }))
     }
 
     /// Returns a rule change that ends the violation and its harm.
-    pub(super) fn ending_rule(&self) -> Option<ConfirmedCause> {
+    pub(super) fn find_fixing_rule(&self) -> Option<ConfirmedCause> {
         let Experiment { plan, target, .. } = &self.experiment;
         let property = property(plan, target);
         let mut rules: Vec<RuleChange> =
             RuleChange::all().filter(|&rule| is_plausible_fix(rule, target, property)).collect();
         // `false` sorts first: try enabling before disabling, and released rules before the others.
         rules.shared_sort_by_key(|change| {
-            let disables_rule = !change.has;
+            let disables_rule = !change.enabled;
             let is_unreleased = change.rule.versions().is_empty();
             (disables_rule, is_unreleased)
         });
 
         find_first(&rules, |&rule| {
-            let change = self.ending_change(&with_change(plan, rule)?)?;
+            let change = self.test_rule_change(&with_change(plan, rule)?)?;
             let is_fix = change.effect == FixEffect::Fixed;
-            is_fix.then_some(ConfirmedCause { cause: ViolationCause::Rule(rule), change })
+            is_fix.then_some(ConfirmedCause { cause: ViolationCause::FixedByRule(rule), change })
         })
     }
 
     /// Tests one of many changes. Some of them will look good by chance, so it must pass all seeds.
-    fn ending_change(&self, changed: &Plan) -> Option<TestedChange> {
-        let change = TestedChange::if_it_helps(&self.experiment, changed)?;
-        let contrast = self.experiment.extend(change.contrast, changed, SEEDS_MAX);
-        (contrast.changed == 0).then_some(TestedChange { contrast, ..change })
+    fn test_rule_change(&self, changed: &Plan) -> Option<TestedChange> {
+        let change = TestedChange::if_effective(&self.experiment, changed)?;
+        let failures = self.experiment.extend(change.failures, changed, SEEDS_MAX);
+        (failures.changed == 0).then_some(TestedChange { failures, ..change })
     }
 }
 
@@ -283,15 +286,15 @@ fn is_plausible_fix(change: RuleChange, target: &Signature, property: Option<Inv
     if change.rule.affects_only_timing() {
         return false;
     }
-    if Weakness::fixed_by(change).is_none() {
+    if KnownIssue::fixed_by(change).is_none() {
         return true;
     }
 
     // The fix for an unrelated weakness can only remove the occasion for the violation, such as the
     // election in which it shows.
-    Weakness::all()
+    KnownIssue::all()
         .iter()
-        .any(|weakness| weakness.ends == Some(change) && weakness.can_cause(target, property))
+        .any(|issue| issue.fix == Some(change) && issue.can_cause(target, property))
 }
 
 #[cfg(test)]
@@ -307,17 +310,17 @@ mod tests {
         let plan = sim_scenario::load("a.toml", &text, &[]).unwrap();
         let target = trial::first_failure(&plan).unwrap();
         let mut run = FailingRun::find(&plan, &target).unwrap();
-        let listed = run.confirmed_weakness().unwrap().cause;
+        let listed = run.confirmed_issue().unwrap().cause;
 
         // Without its trigger, the entry would match only by its invariants.
         let suspects = std::mem::take(&mut run.suspects);
-        run.half_matches = Weakness::half_matches(&plan, &target, &Triggers::default());
-        assert!(run.half_matches.contains(&suspects[0]));
-        assert_eq!(run.unlisted_symptom().unwrap().cause, listed);
+        run.partial_matches = KnownIssue::partial_matches(&plan, &target, &Triggers::default());
+        assert!(run.partial_matches.contains(&suspects[0]));
+        assert_eq!(run.confirmed_partial_match().unwrap().cause, listed);
 
         // This entry matches in the same way, but its fix does not end the violation.
-        run.half_matches.retain(|weakness| weakness.id == "clock-jumps");
-        assert_eq!(run.half_matches.len(), 1);
-        assert!(run.unlisted_symptom().is_none());
+        run.partial_matches.retain(|issue| issue.id == "clock-jumps");
+        assert_eq!(run.partial_matches.len(), 1);
+        assert!(run.confirmed_partial_match().is_none());
     }
 }

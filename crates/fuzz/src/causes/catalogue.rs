@@ -18,11 +18,12 @@ const REPOSITORIES: [(&str, &str); 3] =
 
 static CAUSES: LazyLock<Vec<RootCause>> = LazyLock::new(|| {
     #[derive(Deserialize)]
-    struct KnownFile {
-        cause: Vec<RootCause>,
+    struct CatalogueFile {
+        #[serde(rename = "cause")]
+        causes: Vec<RootCause>,
     }
-    let file: Result<KnownFile, _> = toml::from_str(include_str!("known.toml"));
-    file.expect("a test checks that known.toml is valid").cause
+    let file: Result<CatalogueFile, _> = toml::from_str(include_str!("known.toml"));
+    file.expect("a test checks that known.toml is valid").causes
 });
 
 /// An entry of the catalogue: one flaw of the real protocol, however many symptoms it has.
@@ -32,19 +33,22 @@ pub struct RootCause {
     pub id: String,
     /// A one-sentence description.
     pub name: String,
-    pub kind: WeaknessKind,
+    pub kind: RootCauseKind,
     /// Upstream reports of the same problem.
     #[serde(default)]
     pub reports: Vec<UpstreamReport>,
     /// Upstream reports of a similar problem.
     #[serde(default)]
-    pub related: Vec<UpstreamReport>,
+    #[serde(rename = "related")]
+    pub related_reports: Vec<UpstreamReport>,
     /// A fix that upstream has merged but not released.
-    pub merged: Option<UpstreamReport>,
+    #[serde(rename = "merged")]
+    pub merged_fix: Option<UpstreamReport>,
     /// The evidence that upstream intends the behaviour.
     pub by_design: Option<String>,
     /// A URL in upstream's manual, or the path of a file that explains the cause.
-    pub see: Option<String>,
+    #[serde(rename = "see")]
+    pub reference: Option<String>,
     #[serde(default, rename = "variant")]
     pub(crate) variants: Vec<CauseVariant>,
     /// The built-in scenarios that reproduce the cause, by file stem.
@@ -69,7 +73,7 @@ impl RootCause {
     /// Returns the URL or path that best explains the cause.
     pub(crate) fn link(&self) -> String {
         let report = self.reports.first().map(UpstreamReport::url);
-        self.see.clone().or(report).expect("a test checks that every cause has a link")
+        self.reference.clone().or(report).expect("a test checks that every cause has a link")
     }
 }
 
@@ -77,7 +81,7 @@ impl RootCause {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
-pub enum WeaknessKind {
+pub enum RootCauseKind {
     /// The server fails to do what the protocol intends.
     Bug,
     /// The behaviour follows from a trade-off in the protocol.
@@ -86,12 +90,12 @@ pub enum WeaknessKind {
     OperatorError,
 }
 
-impl fmt::Display for WeaknessKind {
+impl fmt::Display for RootCauseKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            WeaknessKind::Bug => "bug",
-            WeaknessKind::DesignLimit => "design limit",
-            WeaknessKind::OperatorError => "operator error",
+            RootCauseKind::Bug => "bug",
+            RootCauseKind::DesignLimit => "design limit",
+            RootCauseKind::OperatorError => "operator error",
         })
     }
 }
@@ -119,21 +123,26 @@ pub(crate) struct CauseVariant {
 pub struct CauseScenario {
     pub harm: String,
     /// The operator error that the scenario relies on, if its cause can also occur without one.
-    pub mistake: Option<String>,
+    #[serde(rename = "mistake")]
+    pub operator_error: Option<String>,
     modelled: Option<bool>,
     /// The releases that no longer have the symptom.
     #[serde(default)]
-    pub fixed: Vec<String>,
+    #[serde(rename = "fixed")]
+    pub fixed_in: Vec<String>,
     /// The rule change that removes the symptom from the model.
     pub fix: Option<RuleChange>,
     /// Maps the beginning of a step to the steps that take its place in the probe.
     #[serde(default)]
-    pub replace: BTreeMap<String, Vec<String>>,
+    #[serde(rename = "replace")]
+    pub replacements: BTreeMap<String, Vec<String>>,
     /// Further replacements for Redis, whose commands may differ from Valkey's.
     #[serde(default)]
-    pub on_redis: BTreeMap<String, Vec<String>>,
+    #[serde(rename = "on-redis")]
+    pub redis_replacements: BTreeMap<String, Vec<String>>,
     /// The steps that the probe appends.
-    pub symptom: Vec<String>,
+    #[serde(rename = "symptom")]
+    pub symptom_steps: Vec<String>,
 }
 
 impl CauseScenario {
@@ -199,13 +208,13 @@ mod tests {
             }
 
             let plan = sim_scenario::load(name, &std::fs::read(&path).unwrap(), &[]).unwrap();
-            let fired = trial::judge_and_log(&plan).log.triggers(plan.nodes.len(), None, &[]);
+            let fired = trial::run_case_with_log(&plan).log.triggers(plan.nodes.len(), None, &[]);
             if cause.variants.iter().all(|variant| variant.triggers.is_disjoint(&fired)) {
                 missed.push(name.to_owned());
             }
         }
 
-        // `RequestMistimed` is narrower than its cause: it overlooks a link that is reconnecting.
+        // `VoteRequestMistimed` is narrower than its cause: it overlooks a link that is reconnecting.
         missed.sort();
         assert_eq!(missed, ["votes_are_asked_for_too_early"]);
     }
@@ -217,7 +226,7 @@ mod tests {
             let id = &cause.id;
             assert_eq!(RootCause::named(id), Some(cause), "{id} is ambiguous");
             assert!(!cause.variants.is_empty() || !cause.scenarios.is_empty(), "{id}");
-            assert!(cause.by_design.is_none() || cause.kind != WeaknessKind::Bug, "{id}");
+            assert!(cause.by_design.is_none() || cause.kind != RootCauseKind::Bug, "{id}");
 
             let link = cause.link();
             assert!(link.starts_with("https://") || root.join(&link).exists(), "{link}");

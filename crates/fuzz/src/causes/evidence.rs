@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::causes::attribution::{ConfirmedCause, FailingRun, PlantedRole};
-use crate::causes::known::Weakness;
+use crate::causes::attribution::{ConfirmedCause, DefectRole, FailingRun};
+use crate::causes::known::KnownIssue;
 use crate::causes::{FixEffect, TestedChange, ViolationCause};
 use crate::trial;
 use crate::trial::change::with_version;
@@ -25,7 +25,7 @@ pub enum EvidenceDepth {
 
 /// The results of rerunning a finding with fresh seeds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Evidence {
+pub struct ExperimentResults {
     pub(crate) depth: EvidenceDepth,
     pub(crate) first_seed: u64,
     pub(crate) recurrence: FailureCount,
@@ -33,70 +33,77 @@ pub struct Evidence {
     /// False if the finding only resembles `cause`.
     pub(crate) is_confirmed: bool,
     /// True if the finding's own seed is the only evidence that it needs a planted bug.
-    pub(crate) replay_needs_planted_bug: bool,
+    #[serde(rename = "replay_needs_planted_bug")]
+    pub(crate) replay_needs_defect: bool,
     /// The effect of removing `cause`.
     pub(crate) change: Option<TestedChange>,
 
     pub(crate) versions: Vec<(String, FailureCount)>,
     /// The keys of the weaknesses whose triggers occur, if no weakness is confirmed.
-    resembled: Vec<String>,
+    #[serde(rename = "resembled")]
+    similar_issues: Vec<String>,
 }
 
-impl Evidence {
+impl ExperimentResults {
     /// Runs the experiments. Returns `None` if `file` does not violate `target` on the model.
     #[must_use]
     pub fn gather(
         file: &ScenarioFile,
         target: &Signature,
         depth: EvidenceDepth,
-    ) -> Option<Evidence> {
+    ) -> Option<ExperimentResults> {
         let run = FailingRun::find(&trial::load(file).ok()?, target)?;
         let experiment = &run.experiment;
-        let recurrence = experiment.recurrence();
+        let recurrence = experiment.measure_recurrence();
         let runs_everything = depth == EvidenceDepth::Full && !recurrence.is_too_rare();
-        let mut evidence = Evidence {
+        let mut results = ExperimentResults {
             depth,
             first_seed: experiment.first_seed(),
             recurrence,
             cause: ViolationCause::Unknown,
             is_confirmed: false,
-            replay_needs_planted_bug: false,
+            replay_needs_defect: false,
             change: None,
             versions: Vec::new(),
-            resembled: run.suspects.iter().map(|weakness| weakness.key()).collect(),
+            similar_issues: run.suspects.iter().map(|issue| issue.key()).collect(),
         };
         if runs_everything {
-            evidence.versions = failures_by_version(file, experiment);
+            results.versions = failures_by_version(file, experiment);
         }
 
-        let mut confirmed = match run.planted_bug() {
-            PlantedRole::Needed(confirmed) => Some(confirmed),
-            PlantedRole::Undecided => {
-                return Some(Evidence { replay_needs_planted_bug: true, ..evidence });
+        let mut confirmed = match run.defect_role() {
+            DefectRole::Required(confirmed) => Some(confirmed),
+            DefectRole::Undecided => {
+                return Some(ExperimentResults { replay_needs_defect: true, ..results });
             }
-            PlantedRole::Needless => run.confirmed_weakness(),
+            DefectRole::NotRequired => run.confirmed_issue(),
         };
         if runs_everything && confirmed.is_none() && run.suspects.is_empty() {
-            confirmed = run.ending_rule();
+            confirmed = run.find_fixing_rule();
         }
         if let Some(ConfirmedCause { cause, change }) = confirmed {
             // A fix may merely remove the occasion for a violation that has another cause.
             let is_confirmed =
-                cause.weaknesses().is_empty() || change.effect != FixEffect::Untested;
+                cause.known_issues().is_empty() || change.effect != FixEffect::Untested;
             if is_confirmed && !cause.is_new() {
-                evidence.resembled.clear();
+                results.similar_issues.clear();
             }
-            return Some(Evidence { cause, is_confirmed, change: Some(change), ..evidence });
+            return Some(ExperimentResults {
+                cause,
+                is_confirmed,
+                change: Some(change),
+                ..results
+            });
         }
 
         let is_unrefuted = |fixed: &_| experiment.compare(fixed).changed == 0;
-        if let Some(weakness) = run.closest_suspect(is_unrefuted) {
-            evidence.cause = ViolationCause::Known(weakness);
+        if let Some(issue) = run.closest_suspect(is_unrefuted) {
+            results.cause = ViolationCause::KnownIssue(issue);
             if !recurrence.is_too_rare() {
-                evidence.change = run.test_fix(weakness);
+                results.change = run.test_fix(issue);
             }
         }
-        Some(evidence)
+        Some(results)
     }
 
     /// Returns the versions on which at least one fresh seed has failed.
@@ -114,8 +121,8 @@ impl Evidence {
         recurs && !self.is_confirmed
     }
 
-    pub(crate) fn resembled(&self) -> impl Iterator<Item = &'static Weakness> {
-        self.resembled.iter().filter_map(|key| Weakness::from_key(key))
+    pub(crate) fn similar_issues(&self) -> impl Iterator<Item = &'static KnownIssue> {
+        self.similar_issues.iter().filter_map(|key| KnownIssue::from_key(key))
     }
 }
 
@@ -133,7 +140,7 @@ fn failures_by_version(
         let Ok(plan) = trial::load(&with_version(file.clone(), name)) else { continue };
         // A node may have a version of its own.
         if plan.nodes.iter().all(|node| node.config.version.release() == version.release()) {
-            failures.push((name.to_owned(), experiment.occurrence(&plan)));
+            failures.push((name.to_owned(), experiment.run_until_failure(&plan)));
         }
     }
     failures

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::trial::change::{RuleChange, with_changes};
-use crate::trial::experiment::{Contrast, Experiment};
+use crate::trial::experiment::{Experiment, PairedFailures};
 use crate::trial::signature::{Signature, property};
 use crate::trial::{self, TrialResult, harm};
 use sim_engine::invariants::Invariant;
@@ -25,21 +25,25 @@ pub enum FixEffect {
 }
 
 impl FixEffect {
-    /// Judges the test case `changed`, for which `experiment` has measured `contrast`.
-    pub(super) fn of(experiment: &Experiment<'_>, changed: &Plan, contrast: Contrast) -> FixEffect {
+    /// Judges the test case `changed`, for which `experiment` has measured `failures`.
+    pub(super) fn of(
+        experiment: &Experiment<'_>,
+        changed: &Plan,
+        failures: PairedFailures,
+    ) -> FixEffect {
         let Experiment { plan, target, .. } = experiment;
-        if contrast.changed > 0 {
+        if failures.changed > 0 {
             return FixEffect::Recurs;
         }
-        let after = trial::judge_with_promises(changed);
-        if after.broken.contains(target) {
+        let after = trial::run_case_with_promises(changed);
+        if after.violations.contains(target) {
             return FixEffect::Recurs;
         }
-        if !contrast.helps() {
+        if !failures.is_improvement() {
             return FixEffect::Untested;
         }
         FixEffect::between(
-            &trial::judge_with_promises(plan),
+            &trial::run_case_with_promises(plan),
             &after,
             target,
             property(plan, target),
@@ -54,7 +58,7 @@ impl FixEffect {
         target: &Signature,
         property: Option<Invariant>,
     ) -> FixEffect {
-        if after.is_cut_short() {
+        if after.is_aborted() {
             return FixEffect::Untested;
         }
         // An expectation from the user's script only has to pass.
@@ -67,7 +71,7 @@ impl FixEffect {
         if after.report.count(checked) == 0 || after.report.count(target.invariant) == 0 {
             return FixEffect::Untested;
         }
-        if after.broken.iter().any(|signature| signature.violates(checked)) {
+        if after.violations.iter().any(|signature| signature.violates(checked)) {
             return FixEffect::HarmRemains;
         }
 

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::causes::catalogue::{CauseVariant, RootCause, WeaknessKind};
+use crate::causes::catalogue::{CauseVariant, RootCause, RootCauseKind};
 use crate::trial::change::{RuleChange, with_changes};
 use crate::trial::signature::{Signature, property};
 use crate::trigger::Triggers;
@@ -13,7 +13,7 @@ use sim_store::shared_sort::SharedSort;
 
 /// A variant of a [`RootCause`]: the events by which the fuzzer recognises it, and at most one fix.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Weakness {
+pub struct KnownIssue {
     /// A stable identifier, which campaigns store. Variants that differ only in their fix share it.
     pub id: String,
     /// A one-sentence description.
@@ -21,32 +21,32 @@ pub struct Weakness {
     /// The URL of an upstream report, or the path of a scenario or manual page.
     pub link: String,
     /// The rule change that fixes the weakness, or `None` for a protocol limitation.
-    pub ends: Option<RuleChange>,
+    pub fix: Option<RuleChange>,
     /// The events that set the weakness off. One of them is enough.
     pub triggers: Triggers,
     /// The classification of the root cause.
-    pub kind: WeaknessKind,
+    pub kind: RootCauseKind,
     cause: &'static RootCause,
     variant: &'static CauseVariant,
 }
 
 /// All known weaknesses in priority order.
-static ALL: LazyLock<Vec<Weakness>> = LazyLock::new(|| {
+static ALL: LazyLock<Vec<KnownIssue>> = LazyLock::new(|| {
     let mut all = Vec::new();
     for cause in RootCause::all() {
-        all.extend(cause.variants.iter().map(|variant| Weakness::new(cause, variant)));
+        all.extend(cause.variants.iter().map(|variant| KnownIssue::new(cause, variant)));
     }
     all.shared_sort_by_key(|weakness| weakness.variant.priority);
     all
 });
 
-impl Weakness {
-    fn new(cause: &'static RootCause, variant: &'static CauseVariant) -> Weakness {
-        Weakness {
+impl KnownIssue {
+    fn new(cause: &'static RootCause, variant: &'static CauseVariant) -> KnownIssue {
+        KnownIssue {
             id: variant.id.as_ref().unwrap_or(&cause.id).clone(),
             name: variant.name.as_ref().unwrap_or(&cause.name).clone(),
             link: cause.link(),
-            ends: variant.fix,
+            fix: variant.fix,
             triggers: variant.triggers.clone(),
             kind: cause.kind,
             cause,
@@ -62,37 +62,37 @@ impl Weakness {
 
     /// Returns the text that identifies the weakness in a stored campaign.
     pub(crate) fn key(&self) -> String {
-        match self.ends {
+        match self.fix {
             Some(fix) => format!("{}:{fix}", self.id),
             None => self.id.clone(),
         }
     }
 
     /// Looks up a weakness by its stored key. Older campaigns stored only the ID or the fix.
-    pub(crate) fn from_key(key: &str) -> Option<&'static Weakness> {
+    pub(crate) fn from_key(key: &str) -> Option<&'static KnownIssue> {
         ALL.iter()
-            .find(|weakness| {
-                weakness.key() == key || weakness.variant.aliases.iter().any(|alias| alias == key)
+            .find(|issue| {
+                issue.key() == key || issue.variant.aliases.iter().any(|alias| alias == key)
             })
-            .or_else(|| ALL.iter().find(|weakness| weakness.id == key))
-            .or_else(|| Weakness::fixed_by(RuleChange::named(key)?))
+            .or_else(|| ALL.iter().find(|issue| issue.id == key))
+            .or_else(|| KnownIssue::fixed_by(RuleChange::named(key)?))
     }
 
     /// Returns all known weaknesses in priority order.
     #[must_use]
-    pub fn all() -> &'static [Weakness] {
+    pub fn all() -> &'static [KnownIssue] {
         &ALL
     }
 
     /// Returns the weakness that `change` fixes.
     #[must_use]
-    pub fn fixed_by(change: RuleChange) -> Option<&'static Weakness> {
-        ALL.iter().find(|weakness| weakness.ends == Some(change))
+    pub fn fixed_by(change: RuleChange) -> Option<&'static KnownIssue> {
+        ALL.iter().find(|issue| issue.fix == Some(change))
     }
 
     /// Returns the fixes for all known weaknesses in priority order.
     pub(crate) fn fixes() -> impl Iterator<Item = RuleChange> {
-        ALL.iter().filter_map(|weakness| weakness.ends)
+        ALL.iter().filter_map(|issue| issue.fix)
     }
 
     /// Returns the weaknesses that may have caused `signature` in a run of `plan` in which
@@ -103,35 +103,35 @@ impl Weakness {
         plan: &Plan,
         signature: &Signature,
         triggers: &Triggers,
-    ) -> Vec<&'static Weakness> {
+    ) -> Vec<&'static KnownIssue> {
         let property = property(plan, signature);
-        let is_suspect = |weakness: &&Weakness| {
-            !weakness.triggers.is_disjoint(triggers)
-                && weakness.can_cause(signature, property)
-                && weakness.ends.is_none_or(|fix| fix.is_missing_from_release(plan))
+        let is_suspect = |issue: &&KnownIssue| {
+            !issue.triggers.is_disjoint(triggers)
+                && issue.can_cause(signature, property)
+                && issue.fix.is_none_or(|fix| fix.is_missing_from_release(plan))
         };
         ALL.iter().filter(is_suspect).collect()
     }
 
-    /// Returns the fixable weaknesses that would be [suspects](Weakness::suspects) but for either their
+    /// Returns the fixable weaknesses that would be [suspects](KnownIssue::suspects) but for either their
     /// triggers or their invariants. Those that were triggered come first.
-    pub(crate) fn half_matches(
+    pub(crate) fn partial_matches(
         plan: &Plan,
         signature: &Signature,
         triggers: &Triggers,
-    ) -> Vec<&'static Weakness> {
+    ) -> Vec<&'static KnownIssue> {
         let property = property(plan, signature);
-        let is_triggered = |weakness: &Weakness| !weakness.triggers.is_disjoint(triggers);
+        let is_triggered = |issue: &KnownIssue| !issue.triggers.is_disjoint(triggers);
         // A timing rule can only make a violation rarer.
         let is_testable =
             |fix: RuleChange| fix.is_missing_from_release(plan) && !fix.rule.affects_only_timing();
 
-        let mut weaknesses = Vec::from_iter(ALL.iter().filter(|weakness| {
-            weakness.ends.is_some_and(is_testable)
-                && is_triggered(weakness) != weakness.can_cause(signature, property)
+        let mut issues = Vec::from_iter(ALL.iter().filter(|issue| {
+            issue.fix.is_some_and(is_testable)
+                && is_triggered(issue) != issue.can_cause(signature, property)
         }));
-        weaknesses.shared_sort_by_key(|weakness| !is_triggered(weakness));
-        weaknesses
+        issues.shared_sort_by_key(|issue| !is_triggered(issue));
+        issues
     }
 
     /// Returns true if the weakness can cause `signature`, which belongs to `property`.
@@ -161,7 +161,7 @@ impl RuleChange {
     #[must_use]
     pub fn fixes(mut version: Version) -> Vec<RuleChange> {
         let mut changes: Vec<RuleChange> = Vec::new();
-        for fix in Weakness::fixes() {
+        for fix in KnownIssue::fixes() {
             if changes.iter().any(|earlier| earlier.rule == fix.rule) {
                 continue;
             }
@@ -170,7 +170,7 @@ impl RuleChange {
             if let Some(rival) = fix.rule.conflicting_rule()
                 && version.has(rival)
             {
-                changes.push(RuleChange { rule: rival, has: false });
+                changes.push(RuleChange { rule: rival, enabled: false });
             }
             changes.push(fix);
             version = fixed;
@@ -194,16 +194,22 @@ pub(crate) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
     let version = plan.nodes.first()?.config.version;
 
     let fixes = RuleChange::fixes(release_of(version));
-    let has_all_fixes = fixes.iter().all(|fix| version.has(fix.rule) == fix.has);
+    let has_all_fixes = fixes.iter().all(|fix| version.has(fix.rule) == fix.enabled);
     if fixes.is_empty() || !has_all_fixes {
         return None;
     }
-    Some(fixes.iter().rev().map(|fix| RuleChange { rule: fix.rule, has: !fix.has }).collect())
+    Some(
+        fixes
+            .iter()
+            .rev()
+            .map(|fix| RuleChange { rule: fix.rule, enabled: !fix.enabled })
+            .collect(),
+    )
 }
 
-/// Returns a copy of `plan` with the fixes for those `weaknesses` that have one.
-pub(crate) fn with_fixes(plan: &Plan, weaknesses: &[&Weakness]) -> Plan {
-    with_changes(plan, weaknesses.iter().filter_map(|weakness| weakness.ends))
+/// Returns a copy of `plan` with the fixes for those `issues` that have one.
+pub(crate) fn with_fixes(plan: &Plan, issues: &[&KnownIssue]) -> Plan {
+    with_changes(plan, issues.iter().filter_map(|issue| issue.fix))
 }
 
 #[cfg(test)]
@@ -219,7 +225,7 @@ mod tests {
     fn plan_with(version: &'static str, rules: Vec<RuleChange>) -> Plan {
         let mut profile = Profile::default();
         (profile.version, profile.rules) = (Some(version), rules);
-        trial::load(&Campaign { profile, ground: None }.plan(Seed(1))).unwrap()
+        trial::load(&Campaign { profile, base: None }.generate_case(Seed(1))).unwrap()
     }
 
     #[test]
@@ -237,15 +243,15 @@ mod tests {
 
     #[test]
     fn variants_are_valid() {
-        for weakness in Weakness::all() {
-            let Weakness { id, name, ends, triggers, .. } = weakness;
+        for issue in KnownIssue::all() {
+            let KnownIssue { id, name, fix: ends, triggers, .. } = issue;
             assert!(id.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{id}");
             assert!(ALL.iter().all(|other| (other.id == *id) == (other.name == *name)), "{id}");
             assert!(!triggers.is_empty() && ends.is_none_or(|fix| !fix.rule.is_retired()), "{id}");
-            assert_eq!(RootCause::named(id), Some(weakness.cause), "{id} is ambiguous");
+            assert_eq!(RootCause::named(id), Some(issue.cause), "{id} is ambiguous");
 
-            for key in weakness.variant.aliases.iter().chain([&weakness.key()]) {
-                assert_eq!(Weakness::from_key(key), Some(weakness), "{key} is ambiguous");
+            for key in issue.variant.aliases.iter().chain([&issue.key()]) {
+                assert_eq!(KnownIssue::from_key(key), Some(issue), "{key} is ambiguous");
             }
         }
     }
@@ -255,7 +261,7 @@ mod tests {
         for (index, one) in ALL.iter().enumerate() {
             for other in &ALL[..index] {
                 let is_duplicate =
-                    one.ends == other.ends && !one.triggers.is_disjoint(&other.triggers);
+                    one.fix == other.fix && !one.triggers.is_disjoint(&other.triggers);
                 assert!(!is_duplicate, "{} and {} share a trigger and a fix", one.id, other.id);
                 assert_ne!(one.variant.priority, other.variant.priority);
             }
@@ -269,7 +275,11 @@ mod tests {
             let rules: BTreeSet<&str> = fixes.iter().map(|change| change.rule.name()).collect();
             assert_eq!(rules.len(), fixes.len(), "{name}: a rule is changed twice");
             let apply = |version: Version, change: &RuleChange| {
-                if change.has { version.with(change.rule) } else { version.without(change.rule) }
+                if change.enabled {
+                    version.with(change.rule)
+                } else {
+                    version.without(change.rule)
+                }
             };
             let fixed = fixes.iter().fold(version, apply);
             assert!(fixed.conflicting_rules().is_none(), "{name}");

@@ -2,7 +2,7 @@
 
 use crate::base::topology::Topology;
 use crate::exhaustive::PartitionUnit;
-use crate::exhaustive::domains::{FailureDomain, Shortage};
+use crate::exhaustive::domains::{FailureDomain, OutageReason};
 use crate::trial::promise::{failed_step, is_promise};
 use crate::trial::{self, LoggedTrial};
 use sim_engine::network::{NodeNo, Site};
@@ -16,9 +16,9 @@ use sim_store::time::Time;
 
 /// Nodes that are down or cut off, and without which the others cannot serve all slots.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct LayoutFault {
+pub(crate) struct PlacementProblem {
     pub(crate) lost: LostNodes,
-    pub(crate) shortage: Shortage,
+    pub(crate) shortage: OutageReason,
     /// Whether an earlier failover has moved a master to where it then was.
     pub(crate) follows_failover: bool,
 }
@@ -30,16 +30,16 @@ pub(crate) enum LostNodes {
     Other(Vec<String>),
 }
 
-impl LayoutFault {
+impl PlacementProblem {
     /// Examines the outage that breaks `promise`, with the roles that the nodes had when it began.
     /// Returns `None` if some side of the network had all that it needed to recover.
-    pub(crate) fn of(plan: &Plan, promise: &str) -> Option<LayoutFault> {
+    pub(crate) fn of(plan: &Plan, promise: &str) -> Option<PlacementProblem> {
         let (from, to) = observed_outage(plan, promise)?;
         let plan = &trial::promise::without_checks(plan);
 
         // The roles are ambiguous while a slot has no running master, or two.
         let before = world_at(plan, Time(from.0.checked_sub(1)?));
-        let topology = Topology::observed(&WorldView(&before), &plan.roster);
+        let topology = Topology::from_running_cluster(&WorldView(&before), &plan.roster);
         if !has_one_master_per_slot(&topology) {
             return None;
         }
@@ -49,19 +49,19 @@ impl LayoutFault {
         for side in reachable_sides(&during) {
             let mut lost = topology.nodes();
             lost.retain(|node| !side.contains(node));
-            let shortage = Shortage::without(&lost, &topology, plan)?;
-            losses.push((lost, shortage));
+            let reason = OutageReason::after_losing(&lost, &topology, plan)?;
+            losses.push((lost, reason));
         }
         losses.shared_sort_by_key(|(lost, _)| lost.len());
-        let (lost, shortage) = losses.into_iter().find(|(lost, _)| !lost.is_empty())?;
+        let (lost, reason) = losses.into_iter().find(|(lost, _)| !lost.is_empty())?;
 
         let was_replica = |node| plan.masters.iter().any(|shard| shard.replicas.contains(node));
         let mut masters = topology.shards.iter().map(|shard| &shard.nodes[0]);
-        Some(LayoutFault {
-            follows_failover: matches!(shortage, Shortage::NoMajority { .. })
+        Some(PlacementProblem {
+            follows_failover: matches!(reason, OutageReason::NoMajority { .. })
                 && masters.any(|master| lost.contains(master) && was_replica(master)),
             lost: LostNodes::of(&lost, &topology, plan),
-            shortage,
+            shortage: reason,
         })
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A violation *resembles* a weakness of the [`catalogue`] if the weakness's trigger occurs in its
 //! run. Only an experiment (`attribution`) makes that weakness, or anything else, *the cause*.
-//! [`Evidence`] holds the counts.
+//! [`ExperimentResults`] holds the counts.
 
 mod attribution;
 pub mod catalogue;
@@ -16,10 +16,10 @@ pub mod triage;
 
 use std::fmt;
 
-pub(crate) use crate::causes::attribution::{TestedChange, name};
-pub use crate::causes::evidence::{Evidence, EvidenceDepth};
+pub(crate) use crate::causes::attribution::{TestedChange, classify};
+pub use crate::causes::evidence::{EvidenceDepth, ExperimentResults};
 pub use crate::causes::fix_effect::{FixEffect, fix_effect};
-use crate::causes::known::Weakness;
+use crate::causes::known::KnownIssue;
 pub use crate::trial::change::RuleChange;
 use crate::trial::names::serde_by_name;
 use crate::trial::signature::Signature;
@@ -32,16 +32,16 @@ pub enum ViolationCause {
     /// An injected defect.
     Defect(Defect),
     /// A rule override, given as the change that reverts it.
-    Altered(RuleChange),
+    RuleOverride(RuleChange),
     /// A side effect of enabling all known fixes. The value is the change that reverts the
     /// offending fix, or `None` if several must be reverted.
     SideEffect(Option<RuleChange>),
-    /// The run has the trigger of this weakness. Only its [`Evidence`] can confirm it as the cause.
-    Known(&'static Weakness),
+    /// The run has the trigger of this weakness. Only its [`ExperimentResults`] can confirm it as the cause.
+    KnownIssue(&'static KnownIssue),
     /// Several known weaknesses, whose fixes end the violation only together.
-    Several(Vec<&'static Weakness>),
+    MultipleIssues(Vec<&'static KnownIssue>),
     /// No known weakness matches, but this rule change ends the violation.
-    Rule(RuleChange),
+    FixedByRule(RuleChange),
     /// No known weakness matches, and no single rule change could be shown to end the violation.
     Unknown,
 }
@@ -58,9 +58,9 @@ impl ViolationOrigin {
     /// Determines why `file` triggers `target`, and which versions are affected.
     #[must_use]
     pub fn of(file: &ScenarioFile, target: &Signature) -> ViolationOrigin {
-        match Evidence::gather(file, target, EvidenceDepth::Full) {
-            Some(evidence) => {
-                ViolationOrigin { versions: evidence.affected_versions(), cause: evidence.cause }
+        match ExperimentResults::gather(file, target, EvidenceDepth::Full) {
+            Some(results) => {
+                ViolationOrigin { versions: results.affected_versions(), cause: results.cause }
             }
             None => ViolationOrigin { cause: ViolationCause::Unknown, versions: Vec::new() },
         }
@@ -77,14 +77,14 @@ impl ViolationCause {
         let (tag, name) = text.split_once(' ')?;
         Some(match tag {
             "defect" => ViolationCause::Defect(Defect::named(name)?),
-            "altered" => ViolationCause::Altered(RuleChange::named(name)?),
+            "altered" => ViolationCause::RuleOverride(RuleChange::named(name)?),
             "side-effect" if name == "several" => ViolationCause::SideEffect(None),
             "side-effect" => ViolationCause::SideEffect(Some(RuleChange::named(name)?)),
-            "known" | "limit" => ViolationCause::Known(Weakness::from_key(name)?),
-            "several" => ViolationCause::Several(
-                name.split(' ').map(Weakness::from_key).collect::<Option<_>>()?,
+            "known" | "limit" => ViolationCause::KnownIssue(KnownIssue::from_key(name)?),
+            "several" => ViolationCause::MultipleIssues(
+                name.split(' ').map(KnownIssue::from_key).collect::<Option<_>>()?,
             ),
-            "rule" => ViolationCause::Rule(RuleChange::named(name)?),
+            "rule" => ViolationCause::FixedByRule(RuleChange::named(name)?),
             _ => return None,
         })
     }
@@ -92,19 +92,20 @@ impl ViolationCause {
     /// Returns false for a known weakness, and for a side effect of the known fixes.
     #[must_use]
     pub fn is_new(&self) -> bool {
-        self.is_planted() || matches!(self, ViolationCause::Rule(_) | ViolationCause::Unknown)
+        self.is_injected()
+            || matches!(self, ViolationCause::FixedByRule(_) | ViolationCause::Unknown)
     }
 
-    pub(crate) fn is_planted(&self) -> bool {
-        matches!(self, ViolationCause::Defect(_) | ViolationCause::Altered(_))
+    pub(crate) fn is_injected(&self) -> bool {
+        matches!(self, ViolationCause::Defect(_) | ViolationCause::RuleOverride(_))
     }
 
     /// Returns the known weaknesses that make up the cause.
     #[must_use]
-    pub fn weaknesses(&self) -> &[&'static Weakness] {
+    pub fn known_issues(&self) -> &[&'static KnownIssue] {
         match self {
-            ViolationCause::Known(weakness) => std::slice::from_ref(weakness),
-            ViolationCause::Several(weaknesses) => weaknesses,
+            ViolationCause::KnownIssue(issue) => std::slice::from_ref(issue),
+            ViolationCause::MultipleIssues(issues) => issues,
             _ => &[],
         }
     }
@@ -113,12 +114,14 @@ impl ViolationCause {
     #[must_use]
     pub fn fix(&self) -> Option<RuleChange> {
         match self {
-            ViolationCause::Altered(change) | ViolationCause::Rule(change) => Some(*change),
-            ViolationCause::SideEffect(change) => *change,
-            ViolationCause::Known(weakness) => weakness.ends,
-            ViolationCause::Several(_) | ViolationCause::Defect(_) | ViolationCause::Unknown => {
-                None
+            ViolationCause::RuleOverride(change) | ViolationCause::FixedByRule(change) => {
+                Some(*change)
             }
+            ViolationCause::SideEffect(change) => *change,
+            ViolationCause::KnownIssue(issue) => issue.fix,
+            ViolationCause::MultipleIssues(_)
+            | ViolationCause::Defect(_)
+            | ViolationCause::Unknown => None,
         }
     }
 }
@@ -128,18 +131,18 @@ impl fmt::Display for ViolationCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ViolationCause::Defect(defect) => write!(f, "defect {}", defect.name()),
-            ViolationCause::Altered(change) => write!(f, "altered {change}"),
+            ViolationCause::RuleOverride(change) => write!(f, "altered {change}"),
             ViolationCause::SideEffect(Some(change)) => write!(f, "side-effect {change}"),
             ViolationCause::SideEffect(None) => write!(f, "side-effect several"),
-            ViolationCause::Known(weakness) if weakness.ends.is_none() => {
-                write!(f, "limit {}", weakness.key())
+            ViolationCause::KnownIssue(issue) if issue.fix.is_none() => {
+                write!(f, "limit {}", issue.key())
             }
-            ViolationCause::Known(weakness) => write!(f, "known {}", weakness.key()),
-            ViolationCause::Several(weaknesses) => {
+            ViolationCause::KnownIssue(issue) => write!(f, "known {}", issue.key()),
+            ViolationCause::MultipleIssues(issues) => {
                 write!(f, "several")?;
-                weaknesses.iter().try_for_each(|weakness| write!(f, " {}", weakness.key()))
+                issues.iter().try_for_each(|issue| write!(f, " {}", issue.key()))
             }
-            ViolationCause::Rule(change) => write!(f, "rule {change}"),
+            ViolationCause::FixedByRule(change) => write!(f, "rule {change}"),
             ViolationCause::Unknown => write!(f, "unknown"),
         }
     }
@@ -155,14 +158,14 @@ mod tests {
     fn causes_round_trip_through_strings() {
         let change = RuleChange::named("+votes-are-not-spaced").unwrap();
         let others = [
-            ViolationCause::Altered(change),
+            ViolationCause::RuleOverride(change),
             ViolationCause::SideEffect(Some(change)),
             ViolationCause::SideEffect(None),
-            ViolationCause::Several(Weakness::all()[..2].iter().collect()),
-            ViolationCause::Rule(change),
+            ViolationCause::MultipleIssues(KnownIssue::all()[..2].iter().collect()),
+            ViolationCause::FixedByRule(change),
             ViolationCause::Unknown,
         ];
-        for cause in Weakness::all().iter().map(ViolationCause::Known).chain(others) {
+        for cause in KnownIssue::all().iter().map(ViolationCause::KnownIssue).chain(others) {
             assert_eq!(ViolationCause::named(&cause.to_string()), Some(cause));
         }
     }
@@ -179,7 +182,10 @@ mod tests {
             ("limit https://redis.io/docs/latest/commands/cluster-failover/", "takeovers-collide"),
         ] {
             let cause = ViolationCause::named(stored);
-            assert!(matches!(cause, Some(ViolationCause::Known(it)) if it.id == id), "{stored}");
+            assert!(
+                matches!(cause, Some(ViolationCause::KnownIssue(it)) if it.id == id),
+                "{stored}"
+            );
         }
     }
 }

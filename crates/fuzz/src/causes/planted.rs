@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::causes::known::release_of;
 use crate::trial;
-use crate::trial::change::{RuleChange, own_seed_and_others, with_changes, with_seed};
+use crate::trial::change::{RuleChange, seeds_starting_with, with_changes, with_seed};
 use crate::trial::signature::Signature;
 use sim_scenario::plan::Plan;
 use sim_store::rules::{Defect, Defects};
@@ -13,15 +13,15 @@ use sim_store::rules::{Defect, Defects};
 const SCREENING_SEEDS: u64 = 3;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct PlantedBugs {
+pub(crate) struct InjectedBugs {
     pub(crate) defects: Vec<Defect>,
     /// The changes that revert the overrides. The fixes of known weaknesses are not bugs.
     pub(crate) reverts: Vec<RuleChange>,
 }
 
-impl PlantedBugs {
+impl InjectedBugs {
     /// Returns `None` if `plan` has none.
-    pub(crate) fn of(plan: &Plan) -> Option<PlantedBugs> {
+    pub(crate) fn of(plan: &Plan) -> Option<InjectedBugs> {
         let mut defects = Defect::ALL.to_vec();
         defects.retain(|&defect| plan.nodes.iter().any(|node| node.config.defects.has(defect)));
 
@@ -31,26 +31,26 @@ impl PlantedBugs {
         let mut reverts = Vec::new();
         for version in versions {
             let fixes = RuleChange::fixes(release_of(version));
-            for (rule, has) in version.overrides() {
-                let revert = RuleChange { rule, has: !has };
-                if !fixes.contains(&RuleChange { rule, has }) && !reverts.contains(&revert) {
+            for (rule, enabled) in version.overrides() {
+                let revert = RuleChange { rule, enabled: !enabled };
+                if !fixes.contains(&RuleChange { rule, enabled }) && !reverts.contains(&revert) {
                     reverts.push(revert);
                 }
             }
         }
 
-        let bugs = PlantedBugs { defects, reverts };
-        (bugs != PlantedBugs::default()).then_some(bugs)
+        let bugs = InjectedBugs { defects, reverts };
+        (bugs != InjectedBugs::default()).then_some(bugs)
     }
 
     /// Returns each bug on its own and, if there are several, all of them together.
-    pub(super) fn subsets(self) -> Vec<PlantedBugs> {
+    pub(super) fn subsets(self) -> Vec<InjectedBugs> {
         let mut subsets = Vec::new();
         for &defect in &self.defects {
-            subsets.push(PlantedBugs { defects: vec![defect], reverts: Vec::new() });
+            subsets.push(InjectedBugs { defects: vec![defect], reverts: Vec::new() });
         }
         for &revert in &self.reverts {
-            subsets.push(PlantedBugs { defects: Vec::new(), reverts: vec![revert] });
+            subsets.push(InjectedBugs { defects: Vec::new(), reverts: vec![revert] });
         }
         if subsets.len() > 1 {
             subsets.push(self);
@@ -73,21 +73,23 @@ impl PlantedBugs {
 
 /// Returns the violations of a run that seem to need its planted bugs, if it has any. This takes only
 /// a few runs, and merely decides which test cases are shrunk.
-pub(crate) fn likely_consequences<'a>(
+pub(crate) fn likely_injected_violations<'a>(
     plan: &Plan,
     broken: &'a BTreeSet<Signature>,
 ) -> Vec<&'a Signature> {
-    let Some(bugs) = PlantedBugs::of(plan) else { return Vec::new() };
+    let Some(bugs) = InjectedBugs::of(plan) else { return Vec::new() };
     let own = plan.header.seed.0;
 
     // A violation may occur once without the bugs, for another reason.
     let mut likely = Vec::from_iter(broken);
     let mut control_failures: BTreeMap<Signature, usize> = BTreeMap::new();
-    for seed in own_seed_and_others(own, SCREENING_SEEDS) {
+    for seed in seeds_starting_with(own, SCREENING_SEEDS) {
         if likely.is_empty() {
             break;
         }
-        for signature in trial::triggered(&with_seed(bugs.removed_from(plan), seed), &likely) {
+        for signature in
+            trial::triggered_violations(&with_seed(bugs.removed_from(plan), seed), &likely)
+        {
             *control_failures.entry(signature).or_default() += 1;
         }
         likely.retain(|signature| control_failures.get(signature).is_none_or(|&count| count < 2));
@@ -95,7 +97,7 @@ pub(crate) fn likely_consequences<'a>(
 
     // It must then need them with another seed.
     likely.retain(|signature| {
-        let mut others = own_seed_and_others(own, SCREENING_SEEDS).skip(1);
+        let mut others = seeds_starting_with(own, SCREENING_SEEDS).skip(1);
         let recurs = |seed| {
             trial::violates(&with_seed(plan.clone(), seed), signature)
                 && !trial::violates(&with_seed(bugs.removed_from(plan), seed), signature)

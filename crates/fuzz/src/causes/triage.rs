@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::causes::hits::Hits;
-use crate::causes::known::Weakness;
-use crate::faults::kind::Kinds;
+use crate::causes::hits::FailingCases;
+use crate::causes::known::KnownIssue;
+use crate::faults::kind::FaultKindSet;
 use crate::trial::signature::{Signature, property};
 use crate::trigger::{EventLog, Triggers};
 use sim_engine::invariants::{Invariant, Report};
@@ -46,7 +46,7 @@ impl FailureClass {
         let mut triggers = log.triggers(plan.nodes.len(), until, nodes);
 
         // Keep only the triggers of weaknesses that can cause this violation.
-        let suspects = Weakness::suspects(plan, signature, &triggers);
+        let suspects = KnownIssue::suspects(plan, signature, &triggers);
         triggers
             .retain(|trigger| suspects.iter().any(|suspect| suspect.triggers.contains(trigger)));
 
@@ -57,24 +57,24 @@ impl FailureClass {
 /// The failing test cases of a campaign, grouped by signature and class.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<FailureGroup>", into = "Vec<FailureGroup>")]
-pub struct FailureIndex(pub(crate) BTreeMap<(Signature, FailureClass), Hits>);
+pub struct FailureIndex(pub(crate) BTreeMap<(Signature, FailureClass), FailingCases>);
 
-type FailureGroup = ((Signature, FailureClass), Hits);
+type FailureGroup = ((Signature, FailureClass), FailingCases);
 
 impl FailureIndex {
     pub(crate) fn add(
         &mut self,
         signature: Signature,
         class: FailureClass,
-        kinds: Kinds,
+        kinds: FaultKindSet,
         seed: Seed,
     ) {
-        self.0.entry((signature, class)).or_default().count_plan(kinds, seed);
+        self.0.entry((signature, class)).or_default().record_case(kinds, seed);
     }
 
     pub(crate) fn merge(&mut self, other: &FailureIndex) {
-        for (group, hits) in &other.0 {
-            self.0.entry(group.clone()).or_default().merge(hits);
+        for (group, cases) in &other.0 {
+            self.0.entry(group.clone()).or_default().merge(cases);
         }
     }
 }
@@ -83,8 +83,8 @@ impl From<Vec<FailureGroup>> for FailureIndex {
     fn from(groups: Vec<FailureGroup>) -> FailureIndex {
         // Older campaigns also divided the groups by their harm.
         let mut index = FailureIndex::default();
-        for (group, hits) in groups {
-            index.0.entry(group).or_default().merge(&hits);
+        for (group, cases) in groups {
+            index.0.entry(group).or_default().merge(&cases);
         }
         index
     }

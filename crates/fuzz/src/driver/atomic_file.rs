@@ -11,8 +11,8 @@ pub fn replace(
     path: &Path,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
-    let new = temporary(path)?;
-    fill(new.as_file(), write)?;
+    let new = create_temp_file(path)?;
+    write_buffered(new.as_file(), write)?;
     if let Ok(old) = fs::metadata(path) {
         new.as_file().set_permissions(old.permissions())?;
     }
@@ -34,14 +34,17 @@ pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-pub fn fill(file: &File, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+pub fn write_buffered(
+    file: &File,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> io::Result<()> {
     let mut file = BufWriter::new(file);
     write(&mut file)?;
     file.flush()
 }
 
 /// Creates a temporary file in the directory of `path`, with the permissions of an ordinary new file.
-pub fn temporary(path: &Path) -> io::Result<NamedTempFile> {
+pub fn create_temp_file(path: &Path) -> io::Result<NamedTempFile> {
     let directory = path.parent().unwrap_or(Path::new(""));
     tempfile::Builder::new().prefix(".sim-").make_in(directory, |path| File::create_new(path))
 }

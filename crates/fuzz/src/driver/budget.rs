@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The part of the time that is reserved for searching.
 const SEARCH_SHARE: f64 = 0.75;
 /// The length of the first round of searching. Each later round doubles the total.
-const FIRST_ROUND: Duration = Duration::from_secs(30);
+const FIRST_ROUND_DURATION: Duration = Duration::from_secs(30);
 
 /// Searching gets its share first, so that the analysis can start with the worst failures of the
 /// whole campaign. Only a long campaign pauses earlier, to save its first findings.
@@ -13,41 +13,41 @@ const FIRST_ROUND: Duration = Duration::from_secs(30);
 pub(super) struct TimeBudget {
     pub(super) total: Duration,
     pub(super) elapsed: Duration,
-    pub(super) searched: Duration,
+    pub(super) search_time: Duration,
 }
 
 impl TimeBudget {
-    pub(super) fn left(self) -> Duration {
+    pub(super) fn remaining(self) -> Duration {
         self.total.saturating_sub(self.elapsed)
     }
 
     /// Returns true if too little time is left for another round.
-    pub(super) fn is_spent(self) -> bool {
-        self.left() <= self.total / 64
+    pub(super) fn is_exhausted(self) -> bool {
+        self.remaining() <= self.total / 64
     }
 
     /// Returns the time that is still reserved for searching.
-    pub(super) fn reserved(self) -> Duration {
-        self.total.mul_f64(SEARCH_SHARE).saturating_sub(self.searched).min(self.left())
+    pub(super) fn reserved_for_search(self) -> Duration {
+        self.total.mul_f64(SEARCH_SHARE).saturating_sub(self.search_time).min(self.remaining())
     }
 
     /// Returns the length of the next round of searching.
-    pub(super) fn round(self) -> Duration {
-        if self.reserved().is_zero() {
+    pub(super) fn next_round_duration(self) -> Duration {
+        if self.reserved_for_search().is_zero() {
             // The analysis has finished early.
-            return self.left().mul_f64(SEARCH_SHARE);
+            return self.remaining().mul_f64(SEARCH_SHARE);
         }
-        self.reserved().min(self.searched.max(FIRST_ROUND))
+        self.reserved_for_search().min(self.search_time.max(FIRST_ROUND_DURATION))
     }
 
     /// Returns the time for shrinking before the next round.
-    pub(super) fn pause(self) -> Duration {
-        if self.reserved().is_zero() {
-            return self.left();
+    pub(super) fn shrink_time(self) -> Duration {
+        if self.reserved_for_search().is_zero() {
+            return self.remaining();
         }
         // Keep at least half of the time for analysis until the end.
-        let earned = self.searched.mul_f64((1.0 - SEARCH_SHARE) / SEARCH_SHARE / 2.0);
-        earned.saturating_sub(self.elapsed.saturating_sub(self.searched))
+        let shrink_allowance = self.search_time.mul_f64((1.0 - SEARCH_SHARE) / SEARCH_SHARE / 2.0);
+        shrink_allowance.saturating_sub(self.elapsed.saturating_sub(self.search_time))
     }
 }
 
@@ -59,16 +59,16 @@ mod tests {
     fn searching_keeps_its_share_however_much_there_is_to_shrink() {
         for total in [1, 30, 60, 3_600].map(Duration::from_secs) {
             let mut budget =
-                TimeBudget { total, elapsed: Duration::ZERO, searched: Duration::ZERO };
+                TimeBudget { total, elapsed: Duration::ZERO, search_time: Duration::ZERO };
             let mut last_pause = Duration::ZERO;
-            while !budget.is_spent() {
-                let round = budget.round();
-                budget.searched += round;
+            while !budget.is_exhausted() {
+                let round = budget.next_round_duration();
+                budget.search_time += round;
                 budget.elapsed += round;
-                last_pause = budget.pause();
+                last_pause = budget.shrink_time();
                 budget.elapsed += last_pause;
             }
-            assert_eq!((budget.searched, budget.elapsed), (total * 3 / 4, total));
+            assert_eq!((budget.search_time, budget.elapsed), (total * 3 / 4, total));
             assert!(last_pause >= total / 8, "{budget:?}");
         }
     }

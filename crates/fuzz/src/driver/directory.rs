@@ -11,32 +11,32 @@ use crate::BaseScenario;
 use crate::campaign::{Campaign, Finding};
 use crate::driver::atomic_file;
 use crate::driver::error::{
-    CampaignError, CampaignResult, CampaignSetting, MergeObstacle, cannot_write,
+    CampaignError, CampaignResult, CampaignSetting, MergeConflict, write_error,
 };
 use crate::driver::format::{CampaignFile, VERSION};
 use crate::driver::migrate::{self, RetiredCases};
-use crate::driver::owned_files::{KeptFile, OwnedFiles, RECORD, variant};
+use crate::driver::owned_files::{CHECKSUM_FILE, KeptFile, OwnedFiles, variant};
 use crate::driver::seeds::TriedSeeds;
 use crate::driver::server_record::check_same_server;
 use crate::driver::state::CampaignState;
-use crate::profile::{GENERATOR, Profile};
-use crate::report::replay::{self, Replay};
+use crate::profile::{GENERATOR_REVISION, Profile};
+use crate::report::replay::{self, FindingFiles};
 use crate::report::{ReplayCache, directory_name_in};
 use sim_store::shared_sort::SharedSort;
 
-const STATE: &str = "campaign.json";
-pub const PROFILE: &str = "profile.toml";
-pub const BASE_SCENARIO: &str = "ground.toml";
+const STATE_FILE: &str = "campaign.json";
+pub const PROFILE_FILE: &str = "profile.toml";
+pub const BASE_SCENARIO_FILE: &str = "ground.toml";
 /// The scenario as the user wrote it.
-const INPUT: &str = "input.toml";
+const INPUT_FILE: &str = "input.toml";
 pub const TEXT_REPORT: &str = "report.txt";
 pub const HTML_REPORT: &str = "report.html";
-const FINDINGS: &str = "findings";
+const FINDINGS_DIR: &str = "findings";
 /// The results of an earlier checker, which form a campaign directory of their own.
-const EARLIER: &str = "earlier-checker";
+const ARCHIVE_DIR: &str = "earlier-checker";
 
 /// The files that an archive gets as copies, because a campaign always has them.
-const SETTINGS: [&str; 4] = [STATE, PROFILE, BASE_SCENARIO, RECORD];
+const SETTINGS: [&str; 4] = [STATE_FILE, PROFILE_FILE, BASE_SCENARIO_FILE, CHECKSUM_FILE];
 
 /// Which subdirectories of findings to write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl CampaignDir {
         campaign: &Campaign,
         initial: CampaignState,
     ) -> CampaignResult<OpenedCampaign> {
-        if !path.join(STATE).exists() {
+        if !path.join(STATE_FILE).exists() {
             let dir = CampaignDir::create(path, campaign)?;
             dir.save(&initial)?;
             return Ok(OpenedCampaign { dir, state: initial, archive: None });
@@ -76,36 +76,38 @@ impl CampaignDir {
         let stored = read_state(path)?;
         // An interrupted move has passed these checks, and may have replaced the settings since.
         let mut is_outdated = true;
-        if !dir.is_archived(stored.v) {
-            is_outdated = stored.v < VERSION || has_retired_cases(path, &stored, campaign)?;
+        if !dir.is_archived(stored.format_version) {
+            is_outdated =
+                stored.format_version < VERSION || has_retired_cases(path, &stored, campaign)?;
             check_same_search(path, &stored, &initial, is_outdated)?;
         }
         if is_outdated {
             if !migrate::has_same_faults(&read_profile(path)?, &campaign.profile) {
-                return Err(mismatch(path, CampaignSetting::Profile));
+                return Err(mismatch_error(path, CampaignSetting::Profile));
             }
-            let archive = dir.set_aside(stored.v)?;
+            let archive = dir.archive_results(stored.format_version)?;
             dir.write_settings(campaign)?;
             dir.save(&initial)?;
             return Ok(OpenedCampaign { dir, state: initial, archive: Some(archive) });
         }
 
-        let state_text = stored.to_json().map_err(cannot_write(path))?;
+        let state_text = stored.to_json().map_err(write_error(path))?;
         let (stored_campaign, mut state) = restore(path, stored)?;
         check_same_settings(path, stored_campaign, campaign)?;
-        if dir.0.predates_record(STATE) {
+        if dir.0.predates_record(STATE_FILE) {
             dir.claim_findings(campaign, state.clone())?;
-            dir.0.claim(STATE, state_text.as_bytes())?;
+            dir.0.claim(STATE_FILE, state_text.as_bytes())?;
         }
 
         // A resumed campaign may have a different path to the server, and a different last seed.
         state.server = initial.server;
         if state.script_lines != initial.script_lines {
             state.script_lines = initial.script_lines;
-            state.tally.exposure = None;
-            state.tally.written = None;
+            state.stats.exposure = None;
+            state.stats.fault_free_runs = None;
         }
-        for (saved_seeds, requested_seeds) in state.tried.iter_mut().zip(&initial.tried) {
+        for (saved_seeds, requested_seeds) in state.tried_seeds.iter_mut().zip(&initial.tried_seeds)
+        {
             saved_seeds.last = requested_seeds.last;
         }
         Ok(OpenedCampaign { dir, state, archive: None })
@@ -113,8 +115,8 @@ impl CampaignDir {
 
     /// Creates a campaign directory. Fails if `path` exists and is not empty.
     pub fn create(path: &Path, campaign: &Campaign) -> CampaignResult<CampaignDir> {
-        fs::create_dir_all(path).map_err(cannot_write(path))?;
-        let mut entries = fs::read_dir(path).map_err(cannot_write(path))?;
+        fs::create_dir_all(path).map_err(write_error(path))?;
+        let mut entries = fs::read_dir(path).map_err(write_error(path))?;
         if entries.next().is_some() {
             return Err(CampaignError::NotEmpty(path.to_owned()));
         }
@@ -131,16 +133,16 @@ impl CampaignDir {
     }
 
     fn write_settings(&self, campaign: &Campaign) -> CampaignResult<()> {
-        match &campaign.ground {
-            Some(base) => self.0.overwrite(BASE_SCENARIO, &replay::text(base.file()))?,
-            None => self.0.vacate(BASE_SCENARIO)?,
+        match &campaign.base {
+            Some(base) => self.0.overwrite(BASE_SCENARIO_FILE, &replay::text(base.file()))?,
+            None => self.0.vacate(BASE_SCENARIO_FILE)?,
         }
-        self.0.overwrite(PROFILE, &campaign.profile.to_toml())
+        self.0.overwrite(PROFILE_FILE, &campaign.profile.to_toml())
     }
 
     /// Stores the user's text of the base scenario.
     pub fn write_input(&self, text: &str) -> CampaignResult<()> {
-        self.0.write(INPUT, text)
+        self.0.write(INPUT_FILE, text)
     }
 
     pub fn path(&self) -> &Path {
@@ -152,13 +154,13 @@ impl CampaignDir {
         self.0.kept().clone()
     }
 
-    pub fn findings(&self) -> PathBuf {
-        self.path().join(FINDINGS)
+    pub fn findings_path(&self) -> PathBuf {
+        self.path().join(FINDINGS_DIR)
     }
 
     /// Returns the name of a finding's subdirectory.
     pub fn finding_name(&self, finding: &Finding, all: &[Finding]) -> String {
-        directory_name_in(&self.findings(), finding, all)
+        directory_name_in(&self.findings_path(), finding, all)
     }
 
     /// Writes a report, and returns its path, which differs from `name` if the user's file is there.
@@ -175,9 +177,9 @@ impl CampaignDir {
 
     /// Appends a line to the comment header of a finding's scenario.
     pub fn annotate(&self, finding: &str, line: &str) -> CampaignResult<()> {
-        let name = format!("{FINDINGS}/{finding}/scenario.toml");
+        let name = format!("{FINDINGS_DIR}/{finding}/scenario.toml");
         let path = self.0.written_path(&name);
-        let text = fs::read_to_string(&path).map_err(cannot_write(&path))?;
+        let text = fs::read_to_string(&path).map_err(write_error(&path))?;
 
         let comments = text.split_inclusive('\n').take_while(|line| line.starts_with('#'));
         let (header, body) = text.split_at(comments.map(str::len).sum());
@@ -185,9 +187,10 @@ impl CampaignDir {
     }
 
     pub(super) fn save(&self, state: &CampaignState) -> CampaignResult<()> {
-        let text =
-            CampaignFile::from(state).to_json().map_err(cannot_write(&self.path().join(STATE)))?;
-        self.0.overwrite(STATE, &text)
+        let text = CampaignFile::from(state)
+            .to_json()
+            .map_err(write_error(&self.path().join(STATE_FILE)))?;
+        self.0.overwrite(STATE_FILE, &text)
     }
 
     /// Writes a subdirectory for each finding.
@@ -206,22 +209,22 @@ impl CampaignDir {
         }
 
         for (finding, name) in findings.iter().zip(&names) {
-            if update == FindingsUpdate::AddNew && self.findings().join(name).exists() {
+            if update == FindingsUpdate::AddNew && self.findings_path().join(name).exists() {
                 continue;
             }
             for (file, text) in finding_files(campaign, state, finding, replays) {
-                self.0.write(&format!("{FINDINGS}/{name}/{file}"), &text)?;
+                self.0.write(&format!("{FINDINGS_DIR}/{name}/{file}"), &text)?;
             }
         }
         Ok(())
     }
 
     fn remove_findings_except(&self, names: &[String]) -> CampaignResult<()> {
-        let Ok(entries) = fs::read_dir(self.findings()) else { return Ok(()) };
+        let Ok(entries) = fs::read_dir(self.findings_path()) else { return Ok(()) };
         for entry in entries.flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
             if !names.contains(&name) {
-                self.0.remove_directory(&format!("{FINDINGS}/{name}"))?;
+                self.0.remove_directory(&format!("{FINDINGS_DIR}/{name}"))?;
             }
         }
         Ok(())
@@ -234,7 +237,7 @@ impl CampaignDir {
         for finding in &findings {
             let name = self.finding_name(finding, &findings);
             for (file, text) in finding_files(campaign, &state, finding, &replays) {
-                self.0.claim(&format!("{FINDINGS}/{name}/{file}"), text.as_bytes())?;
+                self.0.claim(&format!("{FINDINGS_DIR}/{name}/{file}"), text.as_bytes())?;
             }
         }
         Ok(())
@@ -242,28 +245,28 @@ impl CampaignDir {
 
     /// Returns the subdirectory for the earlier results of format `version`.
     fn archive_path(&self, version: u32) -> PathBuf {
-        let archive = self.path().join(EARLIER);
+        let archive = self.path().join(ARCHIVE_DIR);
         // The default archive may already hold the results of yet another version.
-        if read_state(&archive).is_ok_and(|stored| stored.v != version) {
-            return self.path().join(format!("{EARLIER}-{version}"));
+        if read_state(&archive).is_ok_and(|stored| stored.format_version != version) {
+            return self.path().join(format!("{ARCHIVE_DIR}-{version}"));
         }
         archive
     }
 
     /// Returns true if an interrupted move has copied the state file, but has not replaced it.
     fn is_archived(&self, version: u32) -> bool {
-        let copy = fs::read(self.archive_path(version).join(STATE));
-        copy.ok() == fs::read(self.path().join(STATE)).ok()
+        let copy = fs::read(self.archive_path(version).join(STATE_FILE));
+        copy.ok() == fs::read(self.path().join(STATE_FILE)).ok()
     }
 
     /// Moves an earlier checker's results to a subdirectory, and returns its path.
     ///
     /// The state file is copied and stays in place until the caller replaces it, so an interrupted
     /// move is simply repeated.
-    fn set_aside(&self, version: u32) -> CampaignResult<PathBuf> {
+    fn archive_results(&self, version: u32) -> CampaignResult<PathBuf> {
         let dir = self.path();
         let archive = self.archive_path(version);
-        fs::create_dir_all(&archive).map_err(cannot_write(&archive))?;
+        fs::create_dir_all(&archive).map_err(write_error(&archive))?;
 
         // An interrupted attempt may have copied the settings and then updated the originals.
         let is_repeated = self.is_archived(version);
@@ -273,32 +276,32 @@ impl CampaignDir {
             if !original.exists() || (is_repeated && copy.exists()) {
                 continue;
             }
-            let bytes = fs::read(original).map_err(cannot_write(&archive))?;
+            let bytes = fs::read(original).map_err(write_error(&archive))?;
             if fs::read(&copy).is_ok_and(|existing| existing != bytes) {
                 return Err(CampaignError::ArchiveInUse(archive));
             }
             atomic_file::replace(&copy, |file| file.write_all(&bytes))
-                .map_err(cannot_write(&archive))?;
+                .map_err(write_error(&archive))?;
         }
 
-        let mut results = vec![FINDINGS.to_owned()];
+        let mut results = vec![FINDINGS_DIR.to_owned()];
         for name in [HTML_REPORT, TEXT_REPORT] {
             results.extend([name.to_owned(), variant(name, "new", 1)]);
         }
         // A file of this name that `sim` has not written may be the scenario that is being run.
-        if self.0.is_owned(INPUT) {
-            results.push(INPUT.to_owned());
+        if self.0.is_owned(INPUT_FILE) {
+            results.push(INPUT_FILE.to_owned());
         }
         for name in results {
             let original = dir.join(&name);
             if original.exists() {
                 atomic_file::rename(&original, &archive.join(name))
-                    .map_err(cannot_write(&archive))?;
+                    .map_err(write_error(&archive))?;
             }
         }
 
         // The originals may be replaced now that the archive has them.
-        for name in [STATE, PROFILE, BASE_SCENARIO] {
+        for name in [STATE_FILE, PROFILE_FILE, BASE_SCENARIO_FILE] {
             if let Ok(copy) = fs::read(archive.join(name)) {
                 self.0.claim(name, &copy)?;
             }
@@ -314,11 +317,12 @@ fn finding_files(
     finding: &Finding,
     replays: &ReplayCache,
 ) -> Vec<(&'static str, String)> {
-    let hits = state.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
-    let frequency = (hits, state.tally.plans);
+    let case_count =
+        state.stats.violations.get(&finding.signature).map_or(0, |case_count| case_count.count);
+    let frequency = (case_count, state.stats.case_count);
     let unshrunk = state.case_text(campaign, finding.seed);
-    let Replay { scenario, timeline } =
-        replay::explained_with(finding, frequency, unshrunk.is_some(), replays);
+    let FindingFiles { scenario, timeline } =
+        replay::finding_files_with_cache(finding, frequency, unshrunk.is_some(), replays);
 
     let mut files = vec![("scenario.toml", scenario), ("timeline.txt", timeline)];
     if let Some(text) = unshrunk {
@@ -329,7 +333,7 @@ fn finding_files(
 
 /// Returns the user's text of the base scenario, if the campaign in `path` has stored it.
 pub fn input(path: &Path) -> Option<String> {
-    fs::read_to_string(path.join(INPUT)).ok()
+    fs::read_to_string(path.join(INPUT_FILE)).ok()
 }
 
 /// Returns the stored text of an unshrunk test case. `id` is its argument of `--show`.
@@ -343,13 +347,14 @@ fn read(path: &Path) -> CampaignResult<(Campaign, CampaignState)> {
 }
 
 fn read_state(path: &Path) -> CampaignResult<CampaignFile> {
-    let text = fs::read_to_string(path.join(STATE)).map_err(|error| not_resumable(path, error))?;
-    CampaignFile::parse(&text).map_err(|error| not_resumable(path, error))
+    let text = fs::read_to_string(path.join(STATE_FILE))
+        .map_err(|error| not_resumable_error(path, error))?;
+    CampaignFile::parse(&text).map_err(|error| not_resumable_error(path, error))
 }
 
 fn read_profile(path: &Path) -> CampaignResult<Profile> {
-    let file = path.join(PROFILE);
-    let bytes = fs::read(&file).map_err(|error| not_resumable(path, error))?;
+    let file = path.join(PROFILE_FILE);
+    let bytes = fs::read(&file).map_err(|error| not_resumable_error(path, error))?;
     Profile::read(&file.display().to_string(), &bytes).map_err(CampaignError::Rejected)
 }
 
@@ -357,22 +362,22 @@ fn read_profile(path: &Path) -> CampaignResult<Profile> {
 fn restore(path: &Path, stored: CampaignFile) -> CampaignResult<(Campaign, CampaignState)> {
     let mut campaign = read_settings(path)?;
     let bounds = stored.exhaustive.clone();
-    let retired_cases = RetiredCases::of_stored(&campaign, bounds.as_ref(), stored.v);
-    campaign.profile.generator = migrate::equivalent_generator(&campaign, bounds.as_ref());
+    let retired_cases = RetiredCases::of_stored(&campaign, bounds.as_ref(), stored.format_version);
+    campaign.profile.generator_revision = migrate::equivalent_generator(&campaign, bounds.as_ref());
 
     if let Some(bounds) = bounds {
-        match campaign.clone().exhaustive(bounds) {
+        match campaign.clone().with_exhaustive_search(bounds) {
             Ok(exhaustive) => campaign = exhaustive,
             // The current generator may reject the bounds, but stored results need no test case.
             Err(_) if retired_cases.is_some() => {}
-            Err(error) => return Err(not_resumable(path, error)),
+            Err(error) => return Err(not_resumable_error(path, error)),
         }
     }
     Ok((campaign, CampaignState { retired_cases, ..stored.into() }))
 }
 
 fn read_settings(path: &Path) -> CampaignResult<Campaign> {
-    Ok(Campaign { profile: read_profile(path)?, ground: read_base_scenario(path)? })
+    Ok(Campaign { profile: read_profile(path)?, base: read_base_scenario(path)? })
 }
 
 /// Returns true if the campaign is from a retired generator, unless `requested` has its test cases.
@@ -381,25 +386,27 @@ fn has_retired_cases(
     stored: &CampaignFile,
     requested: &Campaign,
 ) -> CampaignResult<bool> {
-    if read_profile(path)?.generator == GENERATOR {
+    if read_profile(path)?.generator_revision == GENERATOR_REVISION {
         return Ok(false);
     }
 
     // That generator may have derived other settings from the same command.
     let campaign = read_settings(path)?;
-    Ok(RetiredCases::of_stored(&campaign, stored.exhaustive.as_ref(), stored.v).is_some()
-        || campaign.ground != requested.ground
-        || campaign.profile.lists_faults != requested.profile.lists_faults)
+    Ok(RetiredCases::of_stored(&campaign, stored.exhaustive.as_ref(), stored.format_version)
+        .is_some()
+        || campaign.base != requested.base
+        || campaign.profile.has_explicit_faults != requested.profile.has_explicit_faults)
 }
 
 fn read_base_scenario(path: &Path) -> CampaignResult<Option<BaseScenario>> {
-    let Ok(bytes) = fs::read(path.join(BASE_SCENARIO)) else { return Ok(None) };
-    let file = sim_scenario::parse(BASE_SCENARIO, &bytes, &[]).map_err(CampaignError::Rejected)?;
-    let base = BaseScenario::of(file).map_err(|error| not_resumable(path, error))?;
+    let Ok(bytes) = fs::read(path.join(BASE_SCENARIO_FILE)) else { return Ok(None) };
+    let file =
+        sim_scenario::parse(BASE_SCENARIO_FILE, &bytes, &[]).map_err(CampaignError::Rejected)?;
+    let base = BaseScenario::of(file).map_err(|error| not_resumable_error(path, error))?;
     Ok(Some(base))
 }
 
-fn not_resumable(path: &Path, reason: impl ToString) -> CampaignError {
+fn not_resumable_error(path: &Path, reason: impl ToString) -> CampaignError {
     CampaignError::NotResumable { path: path.to_owned(), reason: reason.to_string() }
 }
 
@@ -419,14 +426,14 @@ fn check_same_search(
                 requested.exhaustive.as_ref(),
             ));
     if !has_same_bounds {
-        return Err(mismatch(path, CampaignSetting::Bounds));
+        return Err(mismatch_error(path, CampaignSetting::Bounds));
     }
 
     // An exhaustive search derives its first number from the scenario, in a way that has changed.
     let compares_first = !is_outdated || stored.exhaustive.is_none();
-    let shard = |tried: &TriedSeeds| (compares_first.then_some(tried.first), tried.part);
-    if !stored.tried.iter().map(shard).eq(requested.tried.iter().map(shard)) {
-        return Err(mismatch(path, CampaignSetting::Seeds));
+    let shard = |tried: &TriedSeeds| (compares_first.then_some(tried.first), tried.shard);
+    if !stored.tried_seeds.iter().map(shard).eq(requested.tried_seeds.iter().map(shard)) {
+        return Err(mismatch_error(path, CampaignSetting::Seeds));
     }
     Ok(())
 }
@@ -437,24 +444,24 @@ fn check_same_settings(
     mut stored: Campaign,
     requested: &Campaign,
 ) -> CampaignResult<()> {
-    if stored.ground != requested.ground {
-        return Err(mismatch(path, CampaignSetting::Scenario));
+    if stored.base != requested.base {
+        return Err(mismatch_error(path, CampaignSetting::Scenario));
     }
 
     // The search space is compared by its bounds.
     stored.profile.exhaustive.clone_from(&requested.profile.exhaustive);
     if stored.profile != requested.profile {
-        return Err(mismatch(path, CampaignSetting::Profile));
+        return Err(mismatch_error(path, CampaignSetting::Profile));
     }
     Ok(())
 }
 
-fn mismatch(path: &Path, setting: CampaignSetting) -> CampaignError {
+fn mismatch_error(path: &Path, setting: CampaignSetting) -> CampaignError {
     CampaignError::Mismatch { path: path.to_owned(), setting }
 }
 
 /// Merges the shards in `folders` into one campaign.
-pub fn merged(folders: &[PathBuf]) -> CampaignResult<(Campaign, CampaignState)> {
+pub fn merge_shards(folders: &[PathBuf]) -> CampaignResult<(Campaign, CampaignState)> {
     let Some((first_path, other_paths)) = folders.split_first() else {
         return Err(CampaignError::NothingToMerge);
     };
@@ -464,27 +471,31 @@ pub fn merged(folders: &[PathBuf]) -> CampaignResult<(Campaign, CampaignState)> 
         let (shard_campaign, shard) = read(path)?;
 
         check_same_server(path, shard.server.as_ref(), merged.server.as_ref())?;
-        if shard.generation() != merged.generation() {
-            let earlier = if shard.generation() < merged.generation() { path } else { first_path };
-            return Err(cannot_merge(earlier, MergeObstacle::EarlierResults));
+        if shard.results_revision() != merged.results_revision() {
+            let earlier = if shard.results_revision() < merged.results_revision() {
+                path
+            } else {
+                first_path
+            };
+            return Err(merge_error(earlier, MergeConflict::OutdatedResults));
         }
         if shard.exhaustive != merged.exhaustive {
-            return Err(cannot_merge(path, MergeObstacle::OtherBounds));
+            return Err(merge_error(path, MergeConflict::DifferentBounds));
         }
         if !shard_campaign.has_same_cases(&campaign) {
-            return Err(cannot_merge(path, MergeObstacle::OtherSettings));
+            return Err(merge_error(path, MergeConflict::DifferentSettings));
         }
         if shard.overlaps(&merged) {
-            return Err(cannot_merge(path, MergeObstacle::Overlap));
+            return Err(merge_error(path, MergeConflict::OverlappingSeeds));
         }
 
         merged.merge(shard);
     }
 
-    merged.tried.shared_sort_by_key(|tried| (tried.first, tried.part.number));
+    merged.tried_seeds.shared_sort_by_key(|tried| (tried.first, tried.shard.index));
     Ok((campaign, merged))
 }
 
-fn cannot_merge(path: &Path, obstacle: MergeObstacle) -> CampaignError {
-    CampaignError::Unmergeable { path: path.to_owned(), obstacle }
+fn merge_error(path: &Path, conflict: MergeConflict) -> CampaignError {
+    CampaignError::Unmergeable { path: path.to_owned(), conflict }
 }

@@ -30,11 +30,11 @@ pub enum CampaignError {
     #[error("{path} contains a campaign with a different {setting}")]
     Mismatch { path: PathBuf, setting: CampaignSetting },
     #[error("{path} contains a campaign that ran on {stored}, not on {expected}")]
-    OtherServer { path: PathBuf, stored: String, expected: String },
+    ServerMismatch { path: PathBuf, stored: String, expected: String },
     #[error("no campaigns to merge")]
     NothingToMerge,
-    #[error("{path} {obstacle}")]
-    Unmergeable { path: PathBuf, obstacle: MergeObstacle },
+    #[error("{path} {conflict}")]
+    Unmergeable { path: PathBuf, conflict: MergeConflict },
 }
 
 /// A setting that must stay the same when a campaign is resumed.
@@ -58,18 +58,18 @@ impl fmt::Display for CampaignSetting {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum MergeObstacle {
+pub enum MergeConflict {
     #[error("has results of an earlier version of sim, which cannot be merged with later ones")]
-    EarlierResults,
+    OutdatedResults,
     #[error("has a different `--survive` or `--exhaustive` setting or different bounds")]
-    OtherBounds,
+    DifferentBounds,
     #[error("has a different profile or scenario")]
-    OtherSettings,
+    DifferentSettings,
     #[error("has seeds that overlap with another directory")]
-    Overlap,
+    OverlappingSeeds,
 }
 
 /// Returns a function for `map_err` that reports a failure to write `path`.
-pub(super) fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> CampaignError {
+pub(super) fn write_error(path: &Path) -> impl FnOnce(io::Error) -> CampaignError {
     move |error| CampaignError::Write { path: path.to_owned(), error }
 }

@@ -20,7 +20,7 @@ impl CampaignRun {
     /// Runs a sample of all `cases`, and extrapolates its duration to the `remaining` ones.
     pub fn estimate_time(&self, cases: u64, remaining: u64) -> CampaignResult<Option<Span>> {
         let watch = Stopwatch::start();
-        let threads = self.jobs.current_num_threads() as u64;
+        let threads = self.thread_pool.current_num_threads() as u64;
 
         let mut sampled = 0;
         while sampled < remaining.div_ceil(SAMPLE_RATIO) && watch.elapsed() < SAMPLE_TIME {

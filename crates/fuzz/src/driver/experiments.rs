@@ -6,8 +6,8 @@ use std::time::Duration;
 use rayon::prelude::*;
 
 use crate::campaign::Finding;
-use crate::campaign::dedup::unless_cancelled;
-use crate::causes::{Evidence, EvidenceDepth};
+use crate::campaign::dedup::discard_if_cancelled;
+use crate::causes::{EvidenceDepth, ExperimentResults};
 use crate::driver::error::CampaignResult;
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
@@ -18,7 +18,7 @@ use sim_runner::runner::cancellation;
 impl CampaignRun {
     /// Gathers the evidence that `findings` lack, starting with those on the screen. Only the full
     /// depth includes the others.
-    pub(super) fn examine(
+    pub(super) fn run_experiments(
         &mut self,
         findings: &mut [Finding],
         depth: EvidenceDepth,
@@ -28,18 +28,20 @@ impl CampaignRun {
         let queue = self.findings_to_examine(findings, depth);
         let progress = Arc::new(PhaseProgress::default());
         progress.add_work(queue.len());
-        let activity = observer.begin(CampaignActivity::RerunningFindings(Arc::clone(&progress)));
+        let activity =
+            observer.begin_activity(CampaignActivity::RerunningFindings(Arc::clone(&progress)));
         let gather = |finding: &&Finding| {
             if cancellation::is_cancelled() {
                 return None;
             }
-            let evidence = Evidence::gather(&finding.shrunk.file, &finding.signature, depth);
+            let results =
+                ExperimentResults::gather(&finding.shrunk.file, &finding.signature, depth);
             progress.advance();
-            unless_cancelled((finding.hit(), evidence)).ok()
+            discard_if_cancelled((finding.failing_case(), results)).ok()
         };
         let token = self.token.with_timeout(limit);
-        let gathered: Vec<_> =
-            token.apply_in(&self.jobs, || queue.iter().par_bridge().filter_map(gather).collect());
+        let gathered: Vec<_> = token
+            .apply_in(&self.thread_pool, || queue.iter().par_bridge().filter_map(gather).collect());
         drop(activity);
 
         self.state.evidence.extend(gathered);
@@ -65,8 +67,9 @@ impl CampaignRun {
         findings: &'a [Finding],
         depth: EvidenceDepth,
     ) -> Vec<&'a Finding> {
-        let broken = self.state.verdict(&self.campaign, self.fail_on).broken;
-        let mut queue = report::worst_findings(findings, &broken);
+        let promise_violations =
+            self.state.verdict(&self.campaign, self.fail_on).promise_violations;
+        let mut queue = report::worst_findings(findings, &promise_violations);
         if depth == EvidenceDepth::Full {
             let others: Vec<_> =
                 findings.iter().filter(|finding| !queue.contains(finding)).collect();
@@ -81,15 +84,15 @@ impl CampaignRun {
     }
 
     fn lacks_evidence(&self, finding: &Finding, depth: EvidenceDepth) -> bool {
-        if self.state.is_of_earlier_checker() || !finding.occurs_in_model() {
+        if self.state.has_outdated_results() || !finding.occurs_in_model() {
             return false;
         }
         // The screen of a search of failure domains counts its own seeds.
         if self.campaign.profile.is_survival() && !self.is_detailed {
             return false;
         }
-        match self.state.evidence.get(&finding.hit()) {
-            Some(Some(evidence)) => evidence.depth < depth,
+        match self.state.evidence.get(&finding.failing_case()) {
+            Some(Some(results)) => results.depth < depth,
             Some(None) => false,
             None => true,
         }

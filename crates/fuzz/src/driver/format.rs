@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::Signature;
 use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
-use crate::campaign::tally::Tally;
-use crate::campaign::{Hit, ShrinkCache};
-use crate::causes::{Evidence, ViolationCause};
+use crate::campaign::tally::CampaignStats;
+use crate::campaign::{FailingCase, ShrinkCache};
+use crate::causes::{ExperimentResults, ViolationCause};
 use crate::driver::migrate;
 use crate::driver::seeds::TriedSeeds;
 use crate::driver::server_record::ServerRecord;
@@ -17,7 +17,7 @@ use crate::driver::state::CampaignState;
 use crate::exhaustive::SearchBounds;
 use crate::on_server::ServerEvidence;
 use crate::report::replay;
-use crate::shrink::Shrunk;
+use crate::shrink::ShrunkCase;
 use crate::trial::harm;
 use sim_engine::invariants::Harm;
 use sim_scenario::file::ScenarioFile;
@@ -32,23 +32,29 @@ pub(super) const VERSION: u32 = MODEL_REVISION + 5;
 /// The serialised form of [`CampaignState`].
 #[derive(Serialize, Deserialize)]
 pub(super) struct CampaignFile {
-    pub(super) v: u32,
+    #[serde(rename = "v")]
+    pub(super) format_version: u32,
     /// The package version of the last writer. It is only informational.
     #[serde(default)]
-    program: String,
+    #[serde(rename = "program")]
+    program_version: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) exhaustive: Option<SearchBounds>,
-    pub(super) tried: Vec<TriedSeeds>,
-    tally: Tally,
-    cut: Vec<StoredShrink>,
+    #[serde(rename = "tried")]
+    pub(super) tried_seeds: Vec<TriedSeeds>,
+    #[serde(rename = "tally")]
+    stats: CampaignStats,
+    #[serde(rename = "cut")]
+    shrunk: Vec<StoredShrunkCase>,
     #[serde(default)]
-    evidence: Vec<(Hit, Option<Evidence>)>,
+    evidence: Vec<(FailingCase, Option<ExperimentResults>)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     script: Option<ScriptResult>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     script_lines: Vec<usize>,
     #[serde(default)]
-    found: Vec<StoredFinding>,
+    #[serde(rename = "found")]
+    findings: Vec<StoredFinding>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) server: Option<ServerRecord>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -58,12 +64,15 @@ pub(super) struct CampaignFile {
 }
 
 #[derive(Serialize, Deserialize)]
-struct StoredShrink {
+struct StoredShrunkCase {
     seed: u64,
-    breaks: Signature,
+    #[serde(rename = "breaks")]
+    signature: Signature,
     /// The shrunk scenario, or `None` if the violation could not be reproduced.
-    left: Option<String>,
-    proposals: u64,
+    #[serde(rename = "left")]
+    scenario: Option<String>,
+    #[serde(rename = "proposals")]
+    candidates_tried: u64,
     /// Missing in files written by older builds, in which case the cause is recomputed.
     #[serde(default)]
     cause: Option<ViolationCause>,
@@ -73,47 +82,55 @@ struct StoredShrink {
     #[serde(default)]
     harm: Option<Harm>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    on_server: Option<ServerEvidence>,
+    #[serde(rename = "on_server")]
+    server_evidence: Option<ServerEvidence>,
 }
 
-impl StoredShrink {
-    fn new((signature, seed): &Hit, shrunk: Option<&Shrunk>) -> StoredShrink {
+impl StoredShrunkCase {
+    fn new((signature, seed): &FailingCase, shrunk: Option<&ShrunkCase>) -> StoredShrunkCase {
         let versions = shrunk.iter().flat_map(|shrunk| &shrunk.versions);
-        StoredShrink {
+        StoredShrunkCase {
             seed: *seed,
-            breaks: signature.clone(),
-            left: shrunk.map(|shrunk| replay::text(&shrunk.file)),
-            proposals: shrunk.map_or(0, |shrunk| shrunk.proposals),
+            signature: signature.clone(),
+            scenario: shrunk.map(|shrunk| replay::text(&shrunk.file)),
+            candidates_tried: shrunk.map_or(0, |shrunk| shrunk.candidates_tried),
             harm: shrunk.map(|shrunk| shrunk.harm),
-            on_server: shrunk.and_then(|shrunk| shrunk.on_server.clone()),
+            server_evidence: shrunk.and_then(|shrunk| shrunk.server_evidence.clone()),
             cause: shrunk.map(|shrunk| shrunk.cause.clone()),
             versions: versions.map(|&name| name.to_owned()).collect(),
         }
     }
 
     /// Returns the cache entry, or `None` if its scenario no longer parses and must be shrunk again.
-    fn into_entry(self) -> Option<(Hit, Option<Shrunk>)> {
+    fn into_entry(self) -> Option<(FailingCase, Option<ShrunkCase>)> {
         let mut shrunk = None;
-        if let Some(text) = &self.left {
+        if let Some(text) = &self.scenario {
             let file = sim_scenario::parse("plan.toml", text.as_bytes(), &[]).ok()?;
             shrunk = Some(self.restore(file));
         }
-        Some(((self.breaks, self.seed), shrunk))
+        Some(((self.signature, self.seed), shrunk))
     }
 
     /// Combines the parsed scenario with the stored analysis, and recomputes any missing part.
-    fn restore(&self, mut file: ScenarioFile) -> Shrunk {
+    fn restore(&self, mut file: ScenarioFile) -> ShrunkCase {
         // The stored title may contain an older wording of the violation message.
         if self.seed != SCRIPT_SEED.0 {
-            file.title = Some(Located::new(self.breaks.to_string()));
+            file.title = Some(Located::new(self.signature.to_string()));
         }
 
         let cause =
-            self.cause.clone().unwrap_or_else(|| migrate::missing_cause(&file, &self.breaks));
+            self.cause.clone().unwrap_or_else(|| migrate::missing_cause(&file, &self.signature));
         let versions = self.known_versions().collect();
         let harm = self.harm.unwrap_or_else(|| harm::of_scenario(&file));
-        let on_server = self.on_server.clone();
-        Shrunk { file, proposals: self.proposals, cause, versions, harm, on_server }
+        let server_evidence = self.server_evidence.clone();
+        ShrunkCase {
+            file,
+            candidates_tried: self.candidates_tried,
+            cause,
+            versions,
+            harm,
+            server_evidence,
+        }
     }
 
     /// Returns the stored versions that this build models.
@@ -127,13 +144,15 @@ impl StoredShrink {
 #[derive(Serialize, Deserialize)]
 struct StoredFinding {
     seed: u64,
-    breaks: Signature,
-    also: Vec<Signature>,
+    #[serde(rename = "breaks")]
+    signature: Signature,
+    #[serde(rename = "also")]
+    merged_signatures: Vec<Signature>,
 }
 
 impl StoredFinding {
-    fn into_entry(self) -> (Hit, Vec<Signature>) {
-        ((self.breaks, self.seed), self.also)
+    fn into_entry(self) -> (FailingCase, Vec<Signature>) {
+        ((self.signature, self.seed), self.merged_signatures)
     }
 }
 
@@ -142,13 +161,14 @@ impl CampaignFile {
     pub(super) fn parse(text: &str) -> Result<CampaignFile, String> {
         /// The format version, which is checked before parsing the rest of the file.
         #[derive(Deserialize)]
-        struct FormatHead {
-            v: u32,
+        struct FormatHeader {
+            #[serde(rename = "v")]
+            format_version: u32,
         }
 
-        let head: FormatHead = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        if !(1..=VERSION).contains(&head.v) {
-            return Err(format!("its format version {} is not supported", head.v));
+        let header: FormatHeader = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        if !(1..=VERSION).contains(&header.format_version) {
+            return Err(format!("its format version {} is not supported", header.format_version));
         }
         serde_json::from_str(text).map_err(|error| error.to_string())
     }
@@ -162,25 +182,25 @@ impl From<&CampaignState> for CampaignFile {
     fn from(state: &CampaignState) -> CampaignFile {
         let cache = &state.shrink_cache;
         let shrunk =
-            cache.shrunk.iter().map(|(hit, shrunk)| StoredShrink::new(hit, shrunk.as_ref()));
-        let found = cache.found.iter().map(|((signature, seed), also)| StoredFinding {
+            cache.shrunk.iter().map(|(case, shrunk)| StoredShrunkCase::new(case, shrunk.as_ref()));
+        let found = cache.findings.iter().map(|((signature, seed), also)| StoredFinding {
             seed: *seed,
-            breaks: signature.clone(),
-            also: also.clone(),
+            signature: signature.clone(),
+            merged_signatures: also.clone(),
         });
 
         CampaignFile {
             // Violations are always written as IDs, which version 1 lacks.
-            v: migrate::generation(state.version),
-            program: env!("CARGO_PKG_VERSION").to_owned(),
+            format_version: migrate::generation(state.version),
+            program_version: env!("CARGO_PKG_VERSION").to_owned(),
             exhaustive: state.exhaustive.clone(),
-            tried: state.tried.clone(),
-            tally: state.tally.clone(),
-            cut: shrunk.collect(),
+            tried_seeds: state.tried_seeds.clone(),
+            stats: state.stats.clone(),
+            shrunk: shrunk.collect(),
             evidence: state.evidence.clone().into_iter().collect(),
             script: state.script.clone(),
             script_lines: state.script_lines.clone(),
-            found: found.collect(),
+            findings: found.collect(),
             server: state.server.clone(),
             case_texts: state.case_texts.clone(),
             interrupted: state.was_interrupted,
@@ -191,16 +211,16 @@ impl From<&CampaignState> for CampaignFile {
 impl From<CampaignFile> for CampaignState {
     fn from(file: CampaignFile) -> CampaignState {
         let shrunk: BTreeMap<_, _> =
-            file.cut.into_iter().filter_map(StoredShrink::into_entry).collect();
-        let found = file.found.into_iter().map(StoredFinding::into_entry).collect();
+            file.shrunk.into_iter().filter_map(StoredShrunkCase::into_entry).collect();
+        let findings = file.findings.into_iter().map(StoredFinding::into_entry).collect();
 
         CampaignState {
-            version: file.v,
+            version: file.format_version,
             retired_cases: None,
             exhaustive: file.exhaustive,
-            tried: file.tried,
-            tally: file.tally,
-            shrink_cache: ShrinkCache { shrunk, found },
+            tried_seeds: file.tried_seeds,
+            stats: file.stats,
+            shrink_cache: ShrinkCache { shrunk, findings },
             evidence: file.evidence.into_iter().collect(),
             script: file.script,
             script_lines: file.script_lines,

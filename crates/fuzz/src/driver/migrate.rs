@@ -23,24 +23,25 @@ use crate::campaign::{Campaign, Finding};
 use crate::causes::{self, ViolationCause};
 use crate::driver::state::CampaignState;
 use crate::exhaustive::{PartitionDuration, PartitionUnit, SearchBounds};
-use crate::faults::kind::Kinds;
-use crate::profile::{GENERATOR, Profile};
+use crate::faults::kind::FaultKindSet;
+use crate::profile::{GENERATOR_REVISION, Profile};
 use crate::trial;
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
 
 /// The last release that has the generators 1 to 6 and the numberings of all older formats.
-pub const LAST_WITH_ALL_GENERATORS: &str = "sim 0.1.0 (commit c99497dd)";
+pub const LAST_RELEASE_WITH_ALL_GENERATORS: &str = "sim 0.1.0 (commit c99497dd)";
 /// The last release that has each retired generator, starting with generator 1.
-const LAST_RELEASES: [&str; GENERATOR as usize - 1] = [LAST_WITH_ALL_GENERATORS; 6];
+const LAST_RELEASES: [&str; GENERATOR_REVISION as usize - 1] =
+    [LAST_RELEASE_WITH_ALL_GENERATORS; 6];
 
 /// The last format whose exhaustive searches ignore shard sizes and node IDs.
-const LAST_WITHOUT_SHARD_SIZES: u32 = 5;
+const LAST_FORMAT_WITHOUT_SHARD_SIZES: u32 = 5;
 /// The last format in which each address and hostname of a node counts as a host.
-const LAST_WITH_HOST_ALIASES: u32 = 10;
+const LAST_FORMAT_WITH_HOST_ALIASES: u32 = 10;
 
 /// The note on a report of earlier results.
-pub const NOTE: [&str; 2] = [
+pub const STORED_RESULTS_NOTE: [&str; 2] = [
     "These are the stored results of an earlier version of sim.",
     "To check the test cases again, rerun the campaign's command.",
 ];
@@ -48,7 +49,9 @@ pub const NOTE: [&str; 2] = [
 /// The reason why the numbers of a campaign stand for test cases that this build cannot generate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RetiredCases {
-    #[error("the profile is for generator {0}, and this version only has generator {GENERATOR}")]
+    #[error(
+        "the profile is for generator {0}, and this version only has generator {GENERATOR_REVISION}"
+    )]
     Generator(u32),
     #[error("the campaign is in format {0}, whose numbering of schedules is retired")]
     Numbering(u32),
@@ -60,7 +63,7 @@ impl RetiredCases {
     pub fn of_profile(campaign: &Campaign) -> Option<RetiredCases> {
         let bounds = campaign.profile.exhaustive.as_ref().map(|space| space.bounds());
         let generator = equivalent_generator(campaign, bounds);
-        (generator != GENERATOR).then_some(RetiredCases::Generator(generator))
+        (generator != GENERATOR_REVISION).then_some(RetiredCases::Generator(generator))
     }
 
     /// Checks a campaign that is stored in `format`, with the `bounds` of its exhaustive search.
@@ -70,15 +73,15 @@ impl RetiredCases {
         format: u32,
     ) -> Option<RetiredCases> {
         let generator = equivalent_generator(campaign, bounds);
-        if generator != GENERATOR {
+        if generator != GENERATOR_REVISION {
             return Some(RetiredCases::Generator(generator));
         }
 
         let bounds = bounds?;
-        let has_hosts =
-            bounds.unit == PartitionUnit::Host || bounds.survive.contains(&PartitionUnit::Host);
+        let has_hosts = bounds.unit == PartitionUnit::Host
+            || bounds.survival_units.contains(&PartitionUnit::Host);
         let last_retired =
-            if has_hosts { LAST_WITH_HOST_ALIASES } else { LAST_WITHOUT_SHARD_SIZES };
+            if has_hosts { LAST_FORMAT_WITH_HOST_ALIASES } else { LAST_FORMAT_WITHOUT_SHARD_SIZES };
         (format <= last_retired).then_some(RetiredCases::Numbering(format))
     }
 
@@ -87,7 +90,7 @@ impl RetiredCases {
     pub fn last_release(self) -> &'static str {
         match self {
             RetiredCases::Generator(generator) => LAST_RELEASES[generator as usize - 1],
-            RetiredCases::Numbering(_) => LAST_WITH_ALL_GENERATORS,
+            RetiredCases::Numbering(_) => LAST_RELEASE_WITH_ALL_GENERATORS,
         }
     }
 }
@@ -95,20 +98,20 @@ impl RetiredCases {
 /// Returns the generator that the profile names, or 7 if that has the same test cases for this search.
 ///
 /// Each of the generators 3 to 7 changed only some kinds of search. Later ones need no entry here:
-/// raising [`GENERATOR`] retires the test cases of every stored campaign.
+/// raising [`GENERATOR_REVISION`] retires the test cases of every stored campaign.
 pub(super) fn equivalent_generator(campaign: &Campaign, bounds: Option<&SearchBounds>) -> u32 {
-    let is_survival = bounds.is_some_and(|bounds| !bounds.survive.is_empty());
+    let is_survival = bounds.is_some_and(|bounds| !bounds.survival_units.is_empty());
     let has_operation = |base: &BaseScenario| base.has_procedure() || base.is_procedure();
-    let last_change = match &campaign.ground {
+    let last_change = match &campaign.base {
         Some(base) if is_survival && has_operation(base) => 7,
-        Some(base) if is_survival && base.has_line(LineRole::Setup) => 5,
-        Some(base) if is_survival || base.limits_outages() => 4,
+        Some(base) if is_survival && base.has_line_with_role(LineRole::Setup) => 5,
+        Some(base) if is_survival || base.has_outage_limit() => 4,
         Some(base) if base.has_script() || base.has_promises() => 3,
-        _ if campaign.profile.lists_faults => 3,
+        _ if campaign.profile.has_explicit_faults => 3,
         _ => 2,
     };
 
-    let generator = campaign.profile.generator;
+    let generator = campaign.profile.generator_revision;
     if generator >= last_change { generator.max(7) } else { generator }
 }
 
@@ -124,22 +127,22 @@ pub(super) fn generation(format: u32) -> u32 {
 /// safe because none of the stored results is reused.
 pub(super) fn has_same_faults(stored: &Profile, requested: &Profile) -> bool {
     let mut expected = requested.clone();
-    expected.generator = stored.generator;
+    expected.generator_revision = stored.generator_revision;
     expected.version = stored.version;
     expected.rules.clone_from(&stored.rules);
     expected.exhaustive = None;
-    if stored.generator < 3 {
-        expected.lists_faults = stored.lists_faults;
+    if stored.generator_revision < 3 {
+        expected.has_explicit_faults = stored.has_explicit_faults;
     }
-    if stored.generator > 1 {
+    if stored.generator_revision > 1 {
         return expected == *stored;
     }
 
     // The first generator lacked these features, and its first release lacked more.
-    expected.long_cuts = stored.long_cuts;
-    expected.bridged_cuts = stored.bridged_cuts;
-    expected.permanent_cuts = stored.permanent_cuts;
-    expected.domain_faults = stored.domain_faults;
+    expected.long_cut_percent = stored.long_cut_percent;
+    expected.bridged_cut_percent = stored.bridged_cut_percent;
+    expected.permanent_cut_percent = stored.permanent_cut_percent;
+    expected.domain_fault_percent = stored.domain_fault_percent;
     if expected == *stored {
         return true;
     }
@@ -156,15 +159,15 @@ pub(super) fn has_same_bounds(
 ) -> bool {
     let (Some(stored), Some(requested)) = (stored, requested) else { return false };
     let mut expected = requested.clone();
-    let is_survival = !stored.survive.is_empty();
+    let is_survival = !stored.survival_units.is_empty();
 
     // Before generator 4, `--survive` ignored `--shapes` and `--runs`.
-    if profile.generator < 4 && is_survival {
+    if profile.generator_revision < 4 && is_survival {
         expected.shapes.clone_from(&stored.shapes);
         expected.grids.clone_from(&stored.grids);
     }
     // Before generator 3, no partition was permanent if a promise checked the nodes.
-    if profile.generator < 3 {
+    if profile.generator_revision < 3 {
         for (grid, stored_grid) in expected.grids.iter_mut().zip(&stored.grids) {
             if !stored_grid.durations.contains(&PartitionDuration::Forever) {
                 grid.durations.remove(&PartitionDuration::Forever);
@@ -176,7 +179,7 @@ pub(super) fn has_same_bounds(
 
 /// Limits `verdict` to the promises that the stored campaign has checked.
 pub(super) fn restore_promises(state: &CampaignState, verdict: &mut CampaignVerdict) {
-    verdict.use_stored_promises(&state.tally, state.version);
+    verdict.use_stored_promises(&state.stats, state.version);
 
     // The first generator ignored the script, so its verdict does not depend on those promises.
     if state.retired_cases == Some(RetiredCases::Generator(1)) {
@@ -187,7 +190,7 @@ pub(super) fn restore_promises(state: &CampaignState, verdict: &mut CampaignVerd
 /// Names the cause of a shrunk test case that was stored without one.
 pub(super) fn missing_cause(file: &ScenarioFile, signature: &Signature) -> ViolationCause {
     match trial::load(file) {
-        Ok(plan) => causes::name(&plan, signature),
+        Ok(plan) => causes::classify(&plan, signature),
         Err(_) => ViolationCause::Unknown,
     }
 }
@@ -195,19 +198,19 @@ pub(super) fn missing_cause(file: &ScenarioFile, signature: &Signature) -> Viola
 /// Rebuilds the findings from the cache if an earlier checker or generator produced
 /// them. Returns `None` if the results are current.
 pub(super) fn findings(state: &CampaignState) -> Option<Vec<Finding>> {
-    if !state.is_of_earlier_checker() {
+    if !state.has_outdated_results() {
         return None;
     }
 
     let cache = &state.shrink_cache;
-    let mut stored = cache.found.clone();
+    let mut stored = cache.findings.clone();
     if stored.is_empty() {
         // The first release stored only the shrunk test cases.
         stored.extend(cache.shrunk.keys().map(|key| (key.clone(), Vec::new())));
     }
 
     let mut findings: Vec<Finding> = Vec::new();
-    for (key, also) in stored {
+    for (key, merged_signatures) in stored {
         // Skip test cases for which shrinking was not attempted or has failed.
         let Some(shrunk) = cache.shrunk.get(&key).cloned().flatten() else { continue };
         let (signature, seed) = key;
@@ -217,8 +220,15 @@ pub(super) fn findings(state: &CampaignState) -> Option<Vec<Finding>> {
         if findings.iter().any(|finding| finding.covers(&signature) && finding.cause == cause) {
             continue;
         }
-        let kinds = Kinds::of(&shrunk.file);
-        findings.push(Finding { signature, also, kinds, seed: Seed(seed), shrunk, cause });
+        let fault_kinds = FaultKindSet::of(&shrunk.file);
+        findings.push(Finding {
+            signature,
+            merged_signatures,
+            fault_kinds,
+            seed: Seed(seed),
+            shrunk,
+            cause,
+        });
     }
     Some(findings)
 }

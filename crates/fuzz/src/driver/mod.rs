@@ -24,13 +24,15 @@ mod server_record;
 mod shrinking;
 mod state;
 
-pub use error::{CampaignError, CampaignResult, CampaignSetting, MergeObstacle};
+pub use error::{CampaignError, CampaignResult, CampaignSetting, MergeConflict};
 pub use named_cases::ABORTED_SEEDS_MAX;
-pub use observer::{ActivityGuard, CampaignActivity, CampaignObserver, SearchProgress, Unobserved};
+pub use observer::{
+    ActivityGuard, CampaignActivity, CampaignObserver, NullObserver, SearchProgress,
+};
 pub use owned_files::KeptFile;
-pub use promise::PromiseAnswer;
+pub use promise::PromiseReport;
 pub use search::{CampaignOutcome, CampaignRun, Limits, Throughput, UnfinishedWork};
-pub use seeds::{GAPS_MAX, Gap, SeedShard};
+pub use seeds::{GAPS_MAX, SeedGap, SeedShard};
 pub use server_record::{ServerRecord, check_same_server};
 pub use shrinking::ShrinkPhase;
 pub use state::CampaignState;

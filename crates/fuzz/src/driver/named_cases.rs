@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::campaign::Campaign;
-use crate::campaign::exposure::{Exposure, ScriptCaseId};
+use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
 use crate::campaign::script::SCRIPT_SEED;
 use crate::driver::state::CampaignState;
 use crate::report::replay;
@@ -18,16 +18,16 @@ impl CampaignState {
     /// report has named stay.
     pub(super) fn store_named_cases(&mut self, campaign: &Campaign) -> bool {
         // The current generator may not give the test cases that produced such results.
-        if self.is_of_earlier_checker() {
+        if self.has_outdated_results() {
             return false;
         }
 
         let count_before = self.case_texts.len();
         for seed in self.named_seeds(campaign) {
             let entry = self.case_texts.entry(seed.to_string());
-            entry.or_insert_with(|| replay::text(&campaign.plan(Seed(seed))));
+            entry.or_insert_with(|| replay::text(&campaign.generate_case(Seed(seed))));
         }
-        for id in self.tally.exposure.iter().flat_map(named_script_cases) {
+        for id in self.stats.exposure.iter().flat_map(named_script_cases) {
             if !self.case_texts.contains_key(&id.to_string())
                 && let Some(file) = campaign.exposure_case(id)
             {
@@ -45,26 +45,28 @@ impl CampaignState {
         if self.retired_cases.is_some() {
             return None;
         }
-        Some(replay::text(&campaign.plan(seed)))
+        Some(replay::text(&campaign.generate_case(seed)))
     }
 
     fn named_seeds(&self, campaign: &Campaign) -> BTreeSet<u64> {
-        let tally = &self.tally;
+        let stats = &self.stats;
         let mut seeds = BTreeSet::new();
         seeds.extend(self.shrink_cache.shrunk.keys().map(|(_, seed)| *seed));
-        seeds.extend(tally.harm.values().map(|count| count.seed));
-        seeds.extend(tally.incomplete.keys().take(ABORTED_SEEDS_MAX));
-        for hits in tally.broken.values() {
-            seeds.extend(hits.first);
-            seeds.extend(hits.worst.map(|worst| worst.seed));
-            seeds.extend(hits.simplest.values().min());
+        seeds.extend(stats.harm.values().map(|count| count.worst_seed));
+        seeds.extend(stats.incomplete_cases.keys().take(ABORTED_SEEDS_MAX));
+        for cases in stats.violations.values() {
+            seeds.extend(cases.first_seed);
+            seeds.extend(cases.worst.map(|worst| worst.seed));
+            seeds.extend(cases.seeds_by_fault_kinds.values().min());
         }
 
         if let Some(survival) = campaign.profile.survival() {
-            let first_hang = tally.cases.iter().find(|(_, case)| case.redis_cli_hangs);
+            let first_hang = stats.case_results.iter().find(|(_, case)| case.has_cli_hang);
             seeds.extend(first_hang.map(|(seed, _)| *seed));
             for cut in survival.partial_cuts() {
-                seeds.extend(tally.cases.keys().find(|&&seed| survival.loss(Seed(seed)) == cut));
+                seeds.extend(
+                    stats.case_results.keys().find(|&&seed| survival.loss(Seed(seed)) == cut),
+                );
             }
         }
 
@@ -74,7 +76,7 @@ impl CampaignState {
     }
 }
 
-fn named_script_cases(exposure: &Exposure) -> impl Iterator<Item = ScriptCaseId> {
+fn named_script_cases(exposure: &ExposureResults) -> impl Iterator<Item = ScriptCaseId> {
     let windows = exposure.windows.iter().chain(&exposure.outages);
-    windows.map(|window| &window.example).chain(&exposure.hang).map(|example| example.id)
+    windows.map(|window| &window.example).chain(&exposure.first_hang).map(|example| example.id)
 }

@@ -17,22 +17,22 @@ use sim_runner::runner::stopwatch::Stopwatch;
 pub type ActivityGuard = Box<dyn Any>;
 
 pub trait CampaignObserver {
-    fn begin(&mut self, _activity: CampaignActivity) -> Option<ActivityGuard> {
+    fn begin_activity(&mut self, _activity: CampaignActivity) -> Option<ActivityGuard> {
         None
     }
 
     /// Receives the first test case that breaks a promise, as soon as it is shrunk.
-    fn counterexample(&mut self, _first: &Finding, _replays: &ReplayCache) -> io::Result<()> {
+    fn on_counterexample(&mut self, _first: &Finding, _replays: &ReplayCache) -> io::Result<()> {
         Ok(())
     }
 
     /// Receives the change that ends the first counterexample of a long campaign.
-    fn candidate_remedy(&mut self, _candidate: &PartialRemedy) -> io::Result<()> {
+    fn on_candidate_remedy(&mut self, _candidate: &PartialRemedy) -> io::Result<()> {
         Ok(())
     }
 
     /// Receives a finding of a long campaign that is new, or worse than those before it.
-    fn finding(
+    fn on_finding(
         &mut self,
         _finding: &Finding,
         _breaks_promise: bool,
@@ -41,15 +41,15 @@ pub trait CampaignObserver {
         Ok(())
     }
 
-    fn remedy(&mut self, _report: &RemedyReport) -> io::Result<()> {
+    fn on_remedy(&mut self, _report: &RemedyReport) -> io::Result<()> {
         Ok(())
     }
 }
 
 /// An observer that ignores everything.
-pub struct Unobserved;
+pub struct NullObserver;
 
-impl CampaignObserver for Unobserved {}
+impl CampaignObserver for NullObserver {}
 
 /// Work that may take long. Another thread can read its progress meanwhile.
 pub enum CampaignActivity {
@@ -63,7 +63,7 @@ pub enum CampaignActivity {
 
 /// The progress of the search, over all of its rounds.
 pub struct SearchProgress {
-    pub watch: Stopwatch,
+    pub stopwatch: Stopwatch,
     /// The time limit of the search.
     pub time_limit: Option<Duration>,
     /// The test cases that the campaign had left when the search began.
@@ -71,5 +71,5 @@ pub struct SearchProgress {
     pub finished_cases: AtomicU64,
     /// The number of distinct violations in the whole campaign.
     pub violations: AtomicU64,
-    pub is_on_server: bool,
+    pub uses_real_server: bool,
 }

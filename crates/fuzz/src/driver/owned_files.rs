@@ -13,12 +13,12 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::driver::atomic_file;
-use crate::driver::error::{CampaignResult, cannot_write};
+use crate::driver::error::{CampaignResult, write_error};
 
-pub(super) const RECORD: &str = ".checksums.json";
+pub(super) const CHECKSUM_FILE: &str = ".checksums.json";
 
 #[derive(Default, Serialize, Deserialize)]
-struct Record {
+struct ChecksumRecord {
     /// False if `sim` may have written files before it began the record.
     is_complete: bool,
     /// The checksums by relative path. An entry is saved before its file is replaced, so it also has
@@ -26,7 +26,7 @@ struct Record {
     files: BTreeMap<String, Vec<String>>,
 }
 
-impl Record {
+impl ChecksumRecord {
     fn matches(&self, name: &str, bytes: &[u8]) -> bool {
         self.files.get(name).is_some_and(|checksums| checksums.contains(&checksum(bytes)))
     }
@@ -75,7 +75,7 @@ impl OwnedFiles {
     /// Begins the record of an empty directory.
     pub(super) fn create(root: &Path) -> CampaignResult<OwnedFiles> {
         let files = OwnedFiles::at(root);
-        files.save_record(&Record { is_complete: true, ..Record::default() })?;
+        files.save_record(&ChecksumRecord { is_complete: true, ..ChecksumRecord::default() })?;
         Ok(files)
     }
 
@@ -147,7 +147,7 @@ impl OwnedFiles {
             return Ok(());
         }
         self.copy_unless_owned(name)?;
-        fs::remove_file(&path).map_err(cannot_write(&path))
+        fs::remove_file(&path).map_err(write_error(&path))
     }
 
     /// Records an existing file as replaceable if it consists of `expected`, which the caller can
@@ -192,7 +192,7 @@ impl OwnedFiles {
             return Ok(());
         }
         let path = self.root.join(name);
-        fs::remove_file(&path).map_err(cannot_write(&path))?;
+        fs::remove_file(&path).map_err(write_error(&path))?;
         record.files.remove(name);
         self.save_record(&record)
     }
@@ -206,7 +206,7 @@ impl OwnedFiles {
         fs::read(path).ok()
     }
 
-    fn owns(&self, record: &Record, name: &str) -> bool {
+    fn owns(&self, record: &ChecksumRecord, name: &str) -> bool {
         self.read(name).is_some_and(|bytes| record.matches(name, &bytes))
     }
 
@@ -214,7 +214,7 @@ impl OwnedFiles {
         fs::symlink_metadata(self.root.join(name)).is_err()
     }
 
-    fn is_writable(&self, record: &Record, name: &str) -> bool {
+    fn is_writable(&self, record: &ChecksumRecord, name: &str) -> bool {
         self.is_vacant(name) || self.owns(record, name)
     }
 
@@ -228,8 +228,8 @@ impl OwnedFiles {
     fn keep_copy(&self, name: &str) -> CampaignResult<()> {
         let path = self.root.join(name);
         let copy = self.root.join(first_variant(name, "old", |name| self.is_vacant(name)));
-        let bytes = fs::read(&path).map_err(cannot_write(&copy))?;
-        atomic_file::replace(&copy, |file| file.write_all(&bytes)).map_err(cannot_write(&copy))?;
+        let bytes = fs::read(&path).map_err(write_error(&copy))?;
+        atomic_file::replace(&copy, |file| file.write_all(&bytes)).map_err(write_error(&copy))?;
         self.kept().push(KeptFile::Copied { path, copy });
         Ok(())
     }
@@ -238,7 +238,7 @@ impl OwnedFiles {
     fn replace(&self, name: &str, text: &str) -> CampaignResult<()> {
         let path = self.root.join(name);
         if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).map_err(cannot_write(&path))?;
+            fs::create_dir_all(parent).map_err(write_error(&path))?;
         }
 
         let mut record = self.record();
@@ -252,25 +252,25 @@ impl OwnedFiles {
         self.save_record(&record)?;
 
         atomic_file::replace(&path, |file| file.write_all(text.as_bytes()))
-            .map_err(cannot_write(&path))
+            .map_err(write_error(&path))
     }
 
     /// Reads the record anew, because `sim fuzz report` may add to it during a campaign.
-    fn record(&self) -> Record {
+    fn record(&self) -> ChecksumRecord {
         self.stored_record().unwrap_or_default()
     }
 
-    fn stored_record(&self) -> Option<Record> {
-        serde_json::from_slice(&fs::read(self.root.join(RECORD)).ok()?).ok()
+    fn stored_record(&self) -> Option<ChecksumRecord> {
+        serde_json::from_slice(&fs::read(self.root.join(CHECKSUM_FILE)).ok()?).ok()
     }
 
-    fn save_record(&self, record: &Record) -> CampaignResult<()> {
-        if !self.is_vacant(RECORD) && self.stored_record().is_none() {
-            self.keep_copy(RECORD)?;
+    fn save_record(&self, record: &ChecksumRecord) -> CampaignResult<()> {
+        if !self.is_vacant(CHECKSUM_FILE) && self.stored_record().is_none() {
+            self.keep_copy(CHECKSUM_FILE)?;
         }
-        let path = self.root.join(RECORD);
+        let path = self.root.join(CHECKSUM_FILE);
         atomic_file::replace(&path, |file| Ok(serde_json::to_writer(file, record)?))
-            .map_err(cannot_write(&path))
+            .map_err(write_error(&path))
     }
 }
 
@@ -408,7 +408,7 @@ mod tests {
     fn a_damaged_record_owns_nothing() {
         let (_dir, files) = directory();
         files.write("a.txt", "1").unwrap();
-        edit(&files, RECORD, "<<<<<<< HEAD");
+        edit(&files, CHECKSUM_FILE, "<<<<<<< HEAD");
         files.write("a.txt", "2").unwrap();
         assert_eq!(text(&files, "a.txt").unwrap(), "1");
         assert_eq!(text(&files, ".checksums.old.json").unwrap(), "<<<<<<< HEAD");

@@ -4,25 +4,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::Signature;
-use crate::campaign::selection::likely_planted;
+use crate::campaign::selection::likely_defect_cases;
 use crate::campaign::verdict::FailOn;
-use crate::campaign::{Finding, Hit};
+use crate::campaign::{FailingCase, Finding};
 use crate::causes::EvidenceDepth;
 use crate::driver::error::{CampaignError, CampaignResult};
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork, time_left};
 use crate::driver::shrinking::FailureScope;
-use crate::remedy::{RemedyObstacle, RemedyReport, RemedyVerdict};
-use crate::shrink::Shrunk;
+use crate::remedy::{RemedyReport, RemedySkipReason, RemedyVerdict};
+use crate::shrink::ShrunkCase;
 use crate::trial::PhaseProgress;
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_store::rng::Seed;
 
 /// The results about the user's promises that have been reported.
 #[derive(Debug, Default)]
-pub struct PromiseAnswer {
+pub struct PromiseReport {
     /// Whether the first failure has been shrunk, successfully or not.
-    is_examined: bool,
+    is_shrink_attempted: bool,
     /// Whether a cancellation has ended the search for a remedy to the first counterexample.
     pub(super) is_candidate_cancelled: bool,
     pub counterexample: Option<Finding>,
@@ -31,30 +31,30 @@ pub struct PromiseAnswer {
 
 impl CampaignRun {
     pub(super) fn awaits_counterexample(&self) -> bool {
-        self.answers_promises
-            && !self.answer.is_examined
-            && (self.campaign.ground.iter().any(|base| base.has_promises())
+        self.reports_promises
+            && !self.promise_report.is_shrink_attempted
+            && (self.campaign.base.iter().any(|base| base.has_promises())
                 || self.state.script_finding().is_some())
     }
 
-    pub(super) fn has_unshown_counterexample(&self) -> bool {
+    pub(super) fn has_unreported_counterexample(&self) -> bool {
         self.awaits_counterexample() && self.first_broken_promise().is_some()
     }
 
     /// Returns the broken promise with the lowest seed. Seeds run in ascending order, so the result
     /// is the same after any batch, and after a merge.
-    pub(super) fn first_broken_promise(&self) -> Option<Hit> {
-        if !self.answers_promises {
+    pub(super) fn first_broken_promise(&self) -> Option<FailingCase> {
+        if !self.reports_promises {
             return None;
         }
         if let Some(script) = self.state.script_finding() {
-            return Some(script.hit());
+            return Some(script.failing_case());
         }
-        let base = self.campaign.ground.as_ref()?;
-        let broken = self.state.tally.broken.iter();
+        let base = self.campaign.base.as_ref()?;
+        let broken = self.state.stats.violations.iter();
         broken
-            .filter(|(signature, _)| base.promises(signature) && !signature.is_crash())
-            .filter_map(|(signature, hits)| Some((signature.clone(), hits.first?)))
+            .filter(|(signature, _)| base.has_promise_against(signature) && !signature.is_crash())
+            .filter_map(|(signature, cases)| Some((signature.clone(), cases.first_seed?)))
             .min_by_key(|&(_, seed)| seed)
     }
 
@@ -65,12 +65,12 @@ impl CampaignRun {
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<()> {
-        if !self.awaits_counterexample() || self.state.is_of_earlier_checker() {
+        if !self.awaits_counterexample() || self.state.has_outdated_results() {
             return Ok(());
         }
         let Some((signature, seed)) = self.first_broken_promise() else { return Ok(()) };
         // Set this first, so that a failed attempt to shrink is not repeated.
-        self.answer.is_examined = true;
+        self.promise_report.is_shrink_attempted = true;
         let watch = Stopwatch::start();
         let shrunk = self.shrink_one(&signature, Seed(seed), limit, observer);
         self.check_host()?;
@@ -81,33 +81,33 @@ impl CampaignRun {
 
         // Leave most of the time to the search.
         let share = || time_left(limit, watch).map(|left| left / 4);
-        self.examine(&mut first, EvidenceDepth::Cause, share(), observer)?;
+        self.run_experiments(&mut first, EvidenceDepth::Cause, share(), observer)?;
         let [finding] = first;
-        observer.counterexample(&finding, &self.replays).map_err(CampaignError::Output)?;
+        observer.on_counterexample(&finding, &self.replays).map_err(CampaignError::Output)?;
         if self.reports_early || self.stops_at_counterexample {
             self.show_candidate_remedy(&finding, share(), observer)?;
-            self.reported.push(finding.clone());
+            self.reported_findings.push(finding.clone());
         }
-        self.answer.counterexample = Some(finding);
+        self.promise_report.counterexample = Some(finding);
         Ok(())
     }
 
     /// Reports the first finding that needs a defect or a rule override. Such a bug can cause so many
     /// violations that shrinking them all takes minutes.
-    pub(super) fn show_planted_bug(
+    pub(super) fn show_injected_bug(
         &mut self,
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<()> {
-        let is_wanted = self.reports_first && self.fail_on != FailOn::Promises;
-        let has_reported = self.answer.counterexample.is_some()
-            || self.reported.iter().any(|finding| finding.cause.is_new());
+        let is_wanted = self.reports_first_failure && self.fail_on != FailOn::Promises;
+        let has_reported = self.promise_report.counterexample.is_some()
+            || self.reported_findings.iter().any(|finding| finding.cause.is_new());
         if !is_wanted || has_reported {
             return Ok(());
         }
 
         let watch = Stopwatch::start();
-        for (signature, seed) in likely_planted(&self.state.tally) {
+        for (signature, seed) in likely_defect_cases(&self.state.stats) {
             let shrunk = self.shrink_one(&signature, Seed(seed), time_left(limit, watch), observer);
             let Some(shrunk) = shrunk else { continue };
             let finding = Finding::new(&signature, Seed(seed), &shrunk);
@@ -118,9 +118,9 @@ impl CampaignRun {
 
             let mut first = [finding];
             let share = time_left(limit, watch).map(|left| left / 4);
-            self.examine(&mut first, EvidenceDepth::Cause, share, observer)?;
-            observer.finding(&first[0], false, &self.replays).map_err(CampaignError::Output)?;
-            self.reported.extend(first);
+            self.run_experiments(&mut first, EvidenceDepth::Cause, share, observer)?;
+            observer.on_finding(&first[0], false, &self.replays).map_err(CampaignError::Output)?;
+            self.reported_findings.extend(first);
             break;
         }
         Ok(())
@@ -128,13 +128,13 @@ impl CampaignRun {
 
     /// Returns true if the layout of the cluster explains the first counterexample, so that none of
     /// the candidate remedies is worth trying.
-    fn is_fault_of_layout(&self) -> bool {
+    fn is_caused_by_layout(&self) -> bool {
         // The number of a retired test case now stands for another fault.
         if self.state.retired_cases.is_some() {
             return false;
         }
         let Some((signature, seed)) = self.first_broken_promise() else { return false };
-        self.campaign.shortage(&self.state.tally, &signature, Seed(seed)).is_some()
+        self.campaign.shortage(&self.state.stats, &signature, Seed(seed)).is_some()
     }
 
     fn show_candidate_remedy(
@@ -143,21 +143,22 @@ impl CampaignRun {
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<()> {
-        if self.server.is_some() || self.state.is_sharded() || self.is_fault_of_layout() {
+        if self.server.is_some() || self.state.is_sharded() || self.is_caused_by_layout() {
             return Ok(());
         }
         let token = self.token.with_timeout(limit);
         let progress = Arc::new(PhaseProgress::default());
-        let activity = observer.begin(CampaignActivity::TestingRemedies(Arc::clone(&progress)));
-        let candidate =
-            token.apply_in(&self.jobs, || self.campaign.first_remedy(finding, &token, &progress));
+        let activity =
+            observer.begin_activity(CampaignActivity::TestingRemedies(Arc::clone(&progress)));
+        let candidate = token
+            .apply_in(&self.thread_pool, || self.campaign.first_remedy(finding, &token, &progress));
         drop(activity);
 
         let Some(candidate) = candidate else {
-            self.answer.is_candidate_cancelled = self.token.is_cancelled();
+            self.promise_report.is_candidate_cancelled = self.token.is_cancelled();
             return Ok(());
         };
-        observer.candidate_remedy(&candidate).map_err(CampaignError::Output)
+        observer.on_candidate_remedy(&candidate).map_err(CampaignError::Output)
     }
 
     /// Shrinks the test case of `seed`. Returns `None` if that fails or is cut short.
@@ -167,7 +168,7 @@ impl CampaignRun {
         seed: Seed,
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
-    ) -> Option<Shrunk> {
+    ) -> Option<ShrunkCase> {
         if let Some(stored) = self.state.shrink_cache.shrunk.get(&(target.clone(), seed.0)) {
             return stored.clone();
         }
@@ -176,10 +177,10 @@ impl CampaignRun {
             return None;
         }
 
-        let _activity = observer.begin(CampaignActivity::ShrinkingCounterexample);
-        let shrunk = token.apply_in(&self.jobs, || match &self.server {
-            Some(server) => server.shrink_case(&self.campaign.plan(seed), target),
-            None => self.campaign.shrink_and_name(seed, target),
+        let _activity = observer.begin_activity(CampaignActivity::ShrinkingCounterexample);
+        let shrunk = token.apply_in(&self.thread_pool, || match &self.server {
+            Some(server) => server.shrink_case(&self.campaign.generate_case(seed), target),
+            None => self.campaign.shrink_and_classify(seed, target),
         });
         if token.is_cancelled() { None } else { shrunk }
     }
@@ -193,8 +194,10 @@ impl CampaignRun {
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<Option<UnfinishedWork>> {
         // No setting repairs the steps of a procedure.
-        let is_fault_of_script = self.campaign.has_failing_procedure();
-        if self.first_broken_promise().is_none() || self.is_fault_of_layout() || is_fault_of_script
+        let is_caused_by_script = self.campaign.has_failing_procedure();
+        if self.first_broken_promise().is_none()
+            || self.is_caused_by_layout()
+            || is_caused_by_script
         {
             return Ok(None);
         }
@@ -202,15 +205,15 @@ impl CampaignRun {
         let watch = Stopwatch::start();
         let mut counterexamples =
             self.shrink_within(FailureScope::Promises, None, limit, observer)?.findings;
-        counterexamples.retain(|finding| self.campaign.promises(&finding.signature));
+        counterexamples.retain(|finding| self.campaign.is_promise_violation(&finding.signature));
 
         let report =
             self.find_remedy(&counterexamples, lacks_shards, time_left(limit, watch), observer);
-        observer.remedy(&report).map_err(CampaignError::Output)?;
+        observer.on_remedy(&report).map_err(CampaignError::Output)?;
 
-        let is_cut_short = matches!(report.verdict, RemedyVerdict::CutShort(_));
-        self.answer.remedy = Some(report);
-        if is_cut_short && self.token.is_cancelled() {
+        let is_interrupted = matches!(report.verdict, RemedyVerdict::Cancelled(_));
+        self.promise_report.remedy = Some(report);
+        if is_interrupted && self.token.is_cancelled() {
             return Ok(Some(UnfinishedWork::Remedy));
         }
         Ok(None)
@@ -224,25 +227,26 @@ impl CampaignRun {
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
     ) -> RemedyReport {
-        if self.state.is_of_earlier_checker() {
-            return RemedyVerdict::NotTried(RemedyObstacle::EarlierResults).into();
+        if self.state.has_outdated_results() {
+            return RemedyVerdict::NotTried(RemedySkipReason::OutdatedResults).into();
         }
         if self.server.is_some() {
-            return RemedyVerdict::NotTried(RemedyObstacle::RealServer).into();
+            return RemedyVerdict::NotTried(RemedySkipReason::RealServer).into();
         }
         if lacks_shards {
-            return RemedyVerdict::NotTried(RemedyObstacle::MissingShards).into();
+            return RemedyVerdict::NotTried(RemedySkipReason::MissingShards).into();
         }
         let token = self.token.with_timeout(limit);
         if token.is_cancelled() {
-            return RemedyVerdict::CutShort(None).into();
+            return RemedyVerdict::Cancelled(None).into();
         }
         let progress = Arc::new(PhaseProgress::default());
-        let _activity = observer.begin(CampaignActivity::TestingRemedies(Arc::clone(&progress)));
+        let _activity =
+            observer.begin_activity(CampaignActivity::TestingRemedies(Arc::clone(&progress)));
         let first_unused_seed = self.state.first_unused_seed();
-        token.apply_in(&self.jobs, || {
+        token.apply_in(&self.thread_pool, || {
             self.campaign.search_remedy(
-                &self.state.tally,
+                &self.state.stats,
                 counterexamples,
                 first_unused_seed,
                 &token,

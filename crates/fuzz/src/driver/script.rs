@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::campaign::exposure::{Exposure, Reason};
+use crate::campaign::exposure::{ExposureReason, ExposureResults};
 use crate::campaign::script::{ScriptResult, script_failure};
 use crate::driver::error::CampaignResult;
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
@@ -23,10 +23,11 @@ impl CampaignRun {
         }
 
         self.find_failed_step();
-        if self.state.tally.written.is_none() {
-            self.state.tally.written = self.campaign.written_runs(&self.state.script_lines);
+        if self.state.stats.fault_free_runs.is_none() {
+            self.state.stats.fault_free_runs =
+                self.campaign.fault_free_runs(&self.state.script_lines);
         }
-        if self.state.tally.written.is_some() && !self.campaign.has_failing_procedure() {
+        if self.state.stats.fault_free_runs.is_some() && !self.campaign.has_failing_procedure() {
             self.state.script = Some(ScriptResult::Passed);
         }
         if self.state.script.is_some() {
@@ -34,7 +35,7 @@ impl CampaignRun {
         }
 
         let Some(file) = self.campaign.script() else { return Ok(()) };
-        let outcome = self.token.apply_in(&self.jobs, || match &self.server {
+        let outcome = self.token.apply_in(&self.thread_pool, || match &self.server {
             Some(server) => server.script_failure(&file),
             None => Ok(script_failure(&file)),
         });
@@ -48,14 +49,14 @@ impl CampaignRun {
         self.state.script = Some(ScriptResult::Passed);
         if let Some(finding) = failure {
             self.state.script = Some(ScriptResult::Failed(finding.signature.clone()));
-            self.state.shrink_cache.shrunk.insert(finding.hit(), Some(finding.shrunk));
+            self.state.shrink_cache.shrunk.insert(finding.failing_case(), Some(finding.shrunk));
         }
         Ok(())
     }
 
     /// Looks for a failed step, unless a stored campaign has done so and the user's file is not at hand.
     fn find_failed_step(&mut self) {
-        let Some(base) = &self.campaign.ground else { return };
+        let Some(base) = &self.campaign.base else { return };
         if base.source().is_none() && self.state.script.is_some() {
             return;
         }
@@ -73,9 +74,9 @@ impl CampaignRun {
             }
         };
         let failure =
-            self.token.apply_in(&self.jobs, || self.campaign.unchecked_failure(&lines, run));
+            self.token.apply_in(&self.thread_pool, || self.campaign.unchecked_failure(&lines, run));
         if !self.token.is_cancelled() {
-            self.state.tally.failed_step = failure;
+            self.state.stats.failed_step = failure;
         }
     }
 
@@ -84,7 +85,7 @@ impl CampaignRun {
         let is_left = self.token.is_cancelled()
             && self.state.script.is_none()
             && self.campaign.script().is_some();
-        is_left.then_some(UnfinishedWork::ScriptAsWritten)
+        is_left.then_some(UnfinishedWork::FaultFreeRuns)
     }
 
     /// Injects faults during the script, once all other test cases have run. Returns unfinished work
@@ -99,41 +100,42 @@ impl CampaignRun {
         let is_due = self.campaign.searches_script()
             && !lacks_shards
             && state.gaps().is_empty()
-            && !state.is_of_earlier_checker()
+            && !state.has_outdated_results()
             && state.script_finding().is_none()
-            && state.tally.exposure.as_ref().is_none_or(|exposure| exposure.is_cut_short);
+            && state.stats.exposure.as_ref().is_none_or(|exposure| exposure.timed_out);
         if !is_due {
             return Ok(None);
         }
 
         let progress = Arc::new(PhaseProgress::default());
-        let activity = observer.begin(CampaignActivity::SearchingScript(Arc::clone(&progress)));
-        let search = || self.campaign.search_exposure(&state.tally, &state.script_lines, &progress);
-        let mut exposure = self.token.with_timeout(limit).apply_in(&self.jobs, search);
+        let activity =
+            observer.begin_activity(CampaignActivity::SearchingScript(Arc::clone(&progress)));
+        let search = || self.campaign.search_exposure(&state.stats, &state.script_lines, &progress);
+        let mut exposure = self.token.with_timeout(limit).apply_in(&self.thread_pool, search);
         let is_interrupted = self.token.is_cancelled();
         match &mut exposure {
             Some(exposure) if is_interrupted => {
-                exposure.is_cut_short = true;
+                exposure.timed_out = true;
                 exposure.is_interrupted = true;
             }
             // These few runs ignore the token, because their results are stored as final.
-            Some(exposure) => self.jobs.install(|| self.explain_replays(exposure)),
+            Some(exposure) => self.thread_pool.install(|| self.explain_replays(exposure)),
             None => {}
         }
         drop(activity);
 
-        self.state.tally.exposure = exposure;
+        self.state.stats.exposure = exposure;
         self.save_progress()?;
         Ok(is_interrupted.then_some(UnfinishedWork::Script))
     }
 
     /// Takes the reason of a window from its replay, if the layout has none.
-    fn explain_replays(&self, exposure: &mut Exposure) {
+    fn explain_replays(&self, exposure: &mut ExposureResults) {
         let windows = exposure.windows.iter_mut().chain(&mut exposure.outages);
         for window in windows.filter(|window| window.reason.is_none()) {
             let Some(file) = self.campaign.exposure_case(window.example.id) else { continue };
-            let Some(promise) = &window.example.broken else { continue };
-            window.reason = reason_for_promise(&file, promise).map(Reason::Replay);
+            let Some(promise) = &window.example.failed_promise else { continue };
+            window.reason = reason_for_promise(&file, promise).map(ExposureReason::Replay);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::campaign::tally::Tally;
+use crate::campaign::tally::CampaignStats;
 use crate::campaign::verdict::FailOn;
 use crate::campaign::{Campaign, Finding};
 use crate::causes::EvidenceDepth;
@@ -13,7 +13,7 @@ use crate::driver::budget::TimeBudget;
 use crate::driver::directory::CampaignDir;
 use crate::driver::error::{CampaignError, CampaignResult};
 use crate::driver::observer::{CampaignActivity, CampaignObserver, SearchProgress};
-use crate::driver::promise::PromiseAnswer;
+use crate::driver::promise::PromiseReport;
 use crate::driver::shrinking::{FailureScope, shrinking_share};
 use crate::driver::state::CampaignState;
 use crate::on_server::FuzzedServer;
@@ -33,11 +33,11 @@ const SHORT_BATCH_DURATION: Duration = Duration::from_millis(250);
 pub(super) const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A campaign is long if its number of test cases times its number of nodes exceeds this.
-const LONG_CAMPAIGN: u64 = 10_000;
+const LONG_CAMPAIGN_THRESHOLD: u64 = 10_000;
 /// The typical size of a generated cluster.
-const GENERATED_NODES: u64 = 8;
+const TYPICAL_NODE_COUNT: u64 = 8;
 /// The cost of a test case on a real server, relative to the model.
-const SERVER_COST: u64 = 30;
+const SERVER_COST_FACTOR: u64 = 30;
 /// The number of test cases after which a long campaign reports its first findings. It does so
 /// again whenever it has grown fourfold.
 const FIRST_CHECKPOINT: u64 = 100;
@@ -45,13 +45,13 @@ const FIRST_CHECKPOINT: u64 = 100;
 /// The time limit and last seed of a campaign.
 pub struct Limits {
     pub time: Option<Duration>,
-    pub last: u64,
+    pub last_seed: u64,
 }
 
 impl Limits {
     /// Returns the state of the time limit, if there is one.
-    fn budget(&self, watch: Stopwatch, searched: Duration) -> Option<TimeBudget> {
-        self.time.map(|total| TimeBudget { total, elapsed: watch.elapsed(), searched })
+    fn budget(&self, watch: Stopwatch, search_time: Duration) -> Option<TimeBudget> {
+        self.time.map(|total| TimeBudget { total, elapsed: watch.elapsed(), search_time })
     }
 }
 
@@ -75,7 +75,7 @@ pub enum UnfinishedWork {
         next_seed: Seed,
     },
     /// The run of the script without faults.
-    ScriptAsWritten,
+    FaultFreeRuns,
     Remedy,
     /// The faults during the script.
     Script,
@@ -91,8 +91,8 @@ pub enum UnfinishedWork {
 #[derive(Debug, Clone, Copy)]
 pub struct Throughput {
     pub cases: u64,
-    pub searching: Duration,
-    pub analysing: Duration,
+    pub search_time: Duration,
+    pub analysis_time: Duration,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -108,46 +108,50 @@ pub struct CampaignRun {
     pub server: Option<FuzzedServer>,
     pub state: CampaignState,
     pub dir: Option<CampaignDir>,
-    pub jobs: rayon::ThreadPool,
+    pub thread_pool: rayon::ThreadPool,
     /// Stops the campaign in a state from which it can resume.
     pub token: CancellationToken,
     /// Whether the output includes all experiments on every finding.
     pub is_detailed: bool,
     /// Whether a broken promise gets an early counterexample and a remedy.
-    pub answers_promises: bool,
-    pub answer: PromiseAnswer,
+    pub reports_promises: bool,
+    pub promise_report: PromiseReport,
     /// With [`FailOn::Promises`], no other failure is shrunk.
     pub fail_on: FailOn,
     /// Whether findings go to the observer while the search continues.
     pub reports_early: bool,
     /// Whether the first counterexample, or the first finding of a planted bug, goes to the observer
     /// at once, even in a short campaign.
-    pub reports_first: bool,
+    pub reports_first_failure: bool,
     /// Whether the campaign ends with its first counterexample and a remedy for that.
     pub stops_at_counterexample: bool,
-    pub reported: Vec<Finding>,
+    pub reported_findings: Vec<Finding>,
     pub replays: ReplayCache,
 }
 
 impl CampaignRun {
     /// Creates a run on the model with the full analysis, and without a directory.
     #[must_use]
-    pub fn new(campaign: Campaign, state: CampaignState, jobs: rayon::ThreadPool) -> CampaignRun {
+    pub fn new(
+        campaign: Campaign,
+        state: CampaignState,
+        thread_pool: rayon::ThreadPool,
+    ) -> CampaignRun {
         CampaignRun {
             campaign,
             server: None,
             state,
             dir: None,
-            jobs,
+            thread_pool,
             token: CancellationToken::default(),
             is_detailed: true,
-            answers_promises: true,
-            answer: PromiseAnswer::default(),
+            reports_promises: true,
+            promise_report: PromiseReport::default(),
             fail_on: FailOn::default(),
             reports_early: false,
-            reports_first: false,
+            reports_first_failure: false,
             stops_at_counterexample: false,
-            reported: Vec::new(),
+            reported_findings: Vec::new(),
             replays: ReplayCache::default(),
         }
     }
@@ -156,10 +160,10 @@ impl CampaignRun {
     /// not depend on the machine, so neither does the output.
     #[must_use]
     pub fn is_long(&self, limits: &Limits) -> bool {
-        let base = self.campaign.ground.as_ref();
-        let nodes = base.map_or(GENERATED_NODES, |base| base.topology().nodes().len() as u64);
-        let cost = if self.server.is_some() { nodes * SERVER_COST } else { nodes };
-        self.state.remaining(limits.last).saturating_mul(cost) > LONG_CAMPAIGN
+        let base = self.campaign.base.as_ref();
+        let nodes = base.map_or(TYPICAL_NODE_COUNT, |base| base.topology().nodes().len() as u64);
+        let cost = if self.server.is_some() { nodes * SERVER_COST_FACTOR } else { nodes };
+        self.state.remaining(limits.last_seed).saturating_mul(cost) > LONG_CAMPAIGN_THRESHOLD
     }
 
     /// Runs test cases and analyses the failures.
@@ -175,15 +179,15 @@ impl CampaignRun {
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<(CampaignOutcome, Throughput)> {
         let watch = Stopwatch::start();
-        let cases_before = self.state.tally.plans;
-        let (searching, end) = self.run_rounds(limits, watch, observer)?;
+        let cases_before = self.state.stats.case_count;
+        let (search_time, end) = self.run_rounds(limits, watch, observer)?;
 
         let analysis_limit = time_left(limits.time, watch);
         let mut outcome = if self.has_stopped_early() {
-            let findings = Vec::from_iter(self.answer.counterexample.clone());
+            let findings = Vec::from_iter(self.promise_report.counterexample.clone());
             let mut unfinished =
                 Vec::from_iter(self.remaining_experiments(&findings, EvidenceDepth::Cause));
-            if self.answer.is_candidate_cancelled {
+            if self.promise_report.is_candidate_cancelled {
                 unfinished.push(UnfinishedWork::Remedy);
             }
             CampaignOutcome { findings, unfinished }
@@ -197,27 +201,27 @@ impl CampaignRun {
         }
         self.save_outcome(&outcome)?;
 
-        let cases = self.state.tally.plans - cases_before;
-        let analysing = watch.elapsed().saturating_sub(searching);
-        Ok((outcome, Throughput { cases, searching, analysing }))
+        let cases = self.state.stats.case_count - cases_before;
+        let analysis_time = watch.elapsed().saturating_sub(search_time);
+        Ok((outcome, Throughput { cases, search_time, analysis_time }))
     }
 
     #[must_use]
     pub fn has_stopped_early(&self) -> bool {
-        self.stops_at_counterexample && self.answer.counterexample.is_some()
+        self.stops_at_counterexample && self.promise_report.counterexample.is_some()
     }
 
-    /// Extends the campaign to the seed `last`, and leaves out the final analysis.
+    /// Extends the campaign to the seed `last_seed`, and leaves out the final analysis.
     ///
     /// # Errors
     /// Fails if the output or the campaign directory cannot be written.
     pub fn extend_to(
         &mut self,
-        last: u64,
+        last_seed: u64,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<()> {
-        self.state.set_last_seed(Some(last));
-        self.run_rounds(&Limits { time: None, last }, Stopwatch::start(), observer)?;
+        self.state.set_last_seed(Some(last_seed));
+        self.run_rounds(&Limits { time: None, last_seed }, Stopwatch::start(), observer)?;
         Ok(())
     }
 
@@ -236,10 +240,11 @@ impl CampaignRun {
             return Ok((Duration::ZERO, RoundEnd::Finished));
         }
 
-        let cases_before = self.state.tally.plans;
+        let cases_before = self.state.stats.case_count;
         let mut search_time = Duration::ZERO;
         loop {
-            let round_length = limits.budget(watch, search_time).map(TimeBudget::round);
+            let round_length =
+                limits.budget(watch, search_time).map(TimeBudget::next_round_duration);
             let round_watch = Stopwatch::start();
             let remaining = Limits { time: time_left(limits.time, watch), ..*limits };
             let progress = self.progress(limits, watch, cases_before);
@@ -248,21 +253,21 @@ impl CampaignRun {
 
             // Extending a campaign must give the same findings as running the full range at once,
             // so new test cases invalidate the findings so far.
-            if self.state.is_bounded() && self.state.tally.plans > cases_before {
+            if self.state.is_bounded() && self.state.stats.case_count > cases_before {
                 self.state.shrink_cache.reset_findings();
             }
 
             // A round ends early at the first counterexample. Check for it before it is shown.
-            let stopped_for_counterexample = self.has_unshown_counterexample();
+            let stopped_for_counterexample = self.has_unreported_counterexample();
             self.show_counterexample(time_left(limits.time, watch), observer)?;
-            self.show_planted_bug(time_left(limits.time, watch), observer)?;
+            self.show_injected_bug(time_left(limits.time, watch), observer)?;
 
             let budget = limits.budget(watch, search_time);
-            if end == RoundEnd::Cancelled || self.is_search_over(limits.last, budget) {
+            if end == RoundEnd::Cancelled || self.is_search_over(limits.last_seed, budget) {
                 return Ok((search_time, end));
             }
             if !stopped_for_counterexample || self.is_at_checkpoint(limits) {
-                let may_continue = self.pause(budget, observer)?;
+                let may_continue = self.shrink_between_rounds(budget, observer)?;
                 if !may_continue {
                     return Ok((search_time, end));
                 }
@@ -271,26 +276,27 @@ impl CampaignRun {
     }
 
     /// Shrinks failures between two rounds. Returns false if the analysis needs all the time left.
-    fn pause(
+    fn shrink_between_rounds(
         &mut self,
         budget: Option<TimeBudget>,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<bool> {
         let watch = Stopwatch::start();
-        let left = budget.map(TimeBudget::left);
-        if let Some(budget) = budget.filter(|budget| budget.reserved().is_zero()) {
-            let share = shrinking_share(budget.pause());
+        let left = budget.map(TimeBudget::remaining);
+        if let Some(budget) = budget.filter(|budget| budget.reserved_for_search().is_zero()) {
+            let share = shrinking_share(budget.shrink_time());
             let mut findings =
                 self.shrink_within(FailureScope::All, Some(share), left, observer)?.findings;
             let has_shrunk_all = watch.elapsed() < share;
             let depth = if has_shrunk_all { self.evidence_depth() } else { EvidenceDepth::Cause };
-            self.examine(&mut findings, depth, time_left(left, watch), observer)?;
+            self.run_experiments(&mut findings, depth, time_left(left, watch), observer)?;
             return Ok(watch.elapsed() < share);
         }
 
         let scope = if budget.is_some() { FailureScope::All } else { FailureScope::First };
-        let findings =
-            self.shrink_within(scope, budget.map(TimeBudget::pause), left, observer)?.findings;
+        let findings = self
+            .shrink_within(scope, budget.map(TimeBudget::shrink_time), left, observer)?
+            .findings;
         if self.reports_early {
             self.report_early(&findings, observer)?;
         }
@@ -309,7 +315,7 @@ impl CampaignRun {
     }
 
     fn is_at_checkpoint(&self, limits: &Limits) -> bool {
-        let cases = self.state.tally.plans;
+        let cases = self.state.stats.case_count;
         self.checkpoint_after(cases.saturating_sub(1), limits) == cases
     }
 
@@ -320,8 +326,9 @@ impl CampaignRun {
         let Some(budget) = budget else { return false };
 
         // A remedy must hold for all known failures, so no test case runs after it.
-        let is_remedy_due = budget.reserved().is_zero() && self.first_broken_promise().is_some();
-        budget.is_spent() || is_remedy_due
+        let is_remedy_due =
+            budget.reserved_for_search().is_zero() && self.first_broken_promise().is_some();
+        budget.is_exhausted() || is_remedy_due
     }
 
     /// Runs test cases until the last seed, the end of `round_length`, a checkpoint, or the first
@@ -334,21 +341,23 @@ impl CampaignRun {
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<RoundEnd> {
         let watch = Stopwatch::start();
-        let cases_before = self.state.tally.plans;
+        let cases_before = self.state.stats.case_count;
         let progress = Arc::new(progress);
-        let activity = observer.begin(CampaignActivity::Searching(Arc::clone(&progress)));
+        let activity = observer.begin_activity(CampaignActivity::Searching(Arc::clone(&progress)));
         let mut since_save = Stopwatch::start();
         let checkpoint = self.checkpoint_after(cases_before, limits);
         // Start small. Later batches are sized by the measured throughput.
-        let mut next_batch_size = 2 * self.jobs.current_num_threads();
+        let mut next_batch_size = 2 * self.thread_pool.current_num_threads();
 
         let end = loop {
-            let room = (checkpoint - self.state.tally.plans).min(BATCH_MAX as u64) as usize;
+            let max_batch_size =
+                (checkpoint - self.state.stats.case_count).min(BATCH_MAX as u64) as usize;
             if self.stops_at_counterexample && self.awaits_counterexample() {
                 // The report counts the test cases, so their number must not depend on the machine.
-                next_batch_size = (self.state.tally.plans as usize / 4).max(8);
+                next_batch_size = (self.state.stats.case_count as usize / 4).max(8);
             }
-            let batch = self.state.next_seeds(next_batch_size.min(room), limits.last);
+            let batch =
+                self.state.next_seeds(next_batch_size.min(max_batch_size), limits.last_seed);
             let round_left = time_left(round_length, watch).unwrap_or(Duration::MAX);
             if batch.is_empty() {
                 break RoundEnd::Finished;
@@ -356,25 +365,26 @@ impl CampaignRun {
             if self.token.is_cancelled() {
                 break RoundEnd::Cancelled;
             }
-            if round_left.is_zero() || self.has_unshown_counterexample() {
+            if round_left.is_zero() || self.has_unreported_counterexample() {
                 break RoundEnd::Finished;
             }
 
             let size = batch.len();
             let batch_watch = Stopwatch::start();
-            let tally = self.run_batch(batch)?;
+            let stats = self.run_batch(batch)?;
             if self.server.is_some() && self.token.is_cancelled() {
                 // The runs may be incomplete, so the batch is repeated on resuming.
                 break RoundEnd::Cancelled;
             }
-            self.state.record_batch(size, &tally);
+            self.state.record_batch(size, &stats);
 
-            let took = batch_watch.elapsed();
-            let cases_per_second = size as f64 / took.as_secs_f64();
-            next_batch_size = self.batch_size(cases_per_second, round_left.saturating_sub(took));
+            let batch_time = batch_watch.elapsed();
+            let cases_per_second = size as f64 / batch_time.as_secs_f64();
+            next_batch_size =
+                self.batch_size(cases_per_second, round_left.saturating_sub(batch_time));
 
             progress.finished_cases.fetch_add(size as u64, Ordering::Relaxed);
-            progress.violations.store(self.state.tally.broken.len() as u64, Ordering::Relaxed);
+            progress.violations.store(self.state.stats.violations.len() as u64, Ordering::Relaxed);
             if since_save.elapsed() > SAVE_INTERVAL {
                 self.save_progress()?;
                 since_save = Stopwatch::start();
@@ -391,20 +401,20 @@ impl CampaignRun {
         let is_urgent = self.awaits_counterexample() && self.server.is_none();
         let target = if is_urgent { SHORT_BATCH_DURATION } else { BATCH_DURATION };
         let size = cases_per_second * target.min(time_left).as_secs_f64();
-        (size as usize).max(self.jobs.current_num_threads())
+        (size as usize).max(self.thread_pool.current_num_threads())
     }
 
     /// Runs the test cases of `seeds` without recording them.
-    pub(super) fn run_batch(&self, seeds: Vec<Seed>) -> CampaignResult<Tally> {
-        let tally = match &self.server {
+    pub(super) fn run_batch(&self, seeds: Vec<Seed>) -> CampaignResult<CampaignStats> {
+        let stats = match &self.server {
             Some(server) => {
-                self.token.apply_in(&self.jobs, || server.run_cases(&self.campaign, seeds))
+                self.token.apply_in(&self.thread_pool, || server.run_cases(&self.campaign, seeds))
             }
             // A batch on the model is short, so it is finished and kept even after a cancellation.
-            None => self.jobs.install(|| self.campaign.run(seeds)),
+            None => self.thread_pool.install(|| self.campaign.run(seeds)),
         };
         self.check_host()?;
-        tally.map_err(CampaignError::Rejected)
+        stats.map_err(CampaignError::Rejected)
     }
 
     pub(super) fn check_host(&self) -> CampaignResult<()> {
@@ -414,16 +424,16 @@ impl CampaignRun {
         }
     }
 
-    /// Returns the progress of a search that began on `watch`, when `cases_before` test cases had run.
-    fn progress(&self, limits: &Limits, watch: Stopwatch, cases_before: u64) -> SearchProgress {
-        let finished = self.state.tally.plans - cases_before;
+    /// Returns the progress of a search that began on `stopwatch`, when `cases_before` test cases had run.
+    fn progress(&self, limits: &Limits, stopwatch: Stopwatch, cases_before: u64) -> SearchProgress {
+        let finished = self.state.stats.case_count - cases_before;
         SearchProgress {
-            watch,
+            stopwatch,
             time_limit: limits.time,
-            total_cases: self.state.remaining(limits.last).saturating_add(finished),
+            total_cases: self.state.remaining(limits.last_seed).saturating_add(finished),
             finished_cases: AtomicU64::new(finished),
-            violations: AtomicU64::new(self.state.tally.broken.len() as u64),
-            is_on_server: self.server.is_some(),
+            violations: AtomicU64::new(self.state.stats.violations.len() as u64),
+            uses_real_server: self.server.is_some(),
         }
     }
 
@@ -431,14 +441,14 @@ impl CampaignRun {
         if let Some(left) = time_left(limits.time, watch) {
             return UnfinishedWork::Time(left);
         }
-        let next_seed = self.state.next_seeds(1, limits.last).pop().unwrap_or(Seed(0));
-        UnfinishedWork::Cases { count: self.state.remaining(limits.last), next_seed }
+        let next_seed = self.state.next_seeds(1, limits.last_seed).pop().unwrap_or(Seed(0));
+        UnfinishedWork::Cases { count: self.state.remaining(limits.last_seed), next_seed }
     }
 
     /// Stores the state, and whether `outcome` leaves any work.
     pub(super) fn save_outcome(&mut self, outcome: &CampaignOutcome) -> CampaignResult<()> {
         // The work that an earlier version has left is never finished.
-        if !self.state.is_of_earlier_checker() {
+        if !self.state.has_outdated_results() {
             self.state.was_interrupted = !outcome.unfinished.is_empty();
         }
         self.save_progress()

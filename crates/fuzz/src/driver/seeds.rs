@@ -10,14 +10,16 @@ use sim_scenario::units::plural;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeedShard {
     /// The zero-based shard index.
-    pub number: u64,
+    #[serde(rename = "number")]
+    pub index: u64,
     /// The total number of shards.
-    pub of: u64,
+    #[serde(rename = "of")]
+    pub total: u64,
 }
 
 impl SeedShard {
     /// The only shard of a campaign that is not split.
-    pub const WHOLE: SeedShard = SeedShard { number: 0, of: 1 };
+    pub const UNSHARDED: SeedShard = SeedShard { index: 0, total: 1 };
 }
 
 /// The seed range of one shard and its progress through that range.
@@ -26,7 +28,8 @@ pub(super) struct TriedSeeds {
     /// The first seed of the whole campaign.
     pub(super) first: u64,
     /// The shard that this process runs.
-    pub(super) part: SeedShard,
+    #[serde(rename = "part")]
+    pub(super) shard: SeedShard,
     /// The number of seeds that this shard has tried.
     pub(super) count: u64,
     /// The last seed of the whole campaign. `None` if the campaign has only a time limit or was
@@ -37,18 +40,18 @@ pub(super) struct TriedSeeds {
 
 impl TriedSeeds {
     pub(super) fn seed(self, index: u64) -> Option<u64> {
-        let steps = index.checked_mul(self.part.of)?.checked_add(self.part.number)?;
+        let steps = index.checked_mul(self.shard.total)?.checked_add(self.shard.index)?;
         self.first.checked_add(steps)
     }
 
     /// Returns the distance from this shard's first seed, or `None` if `seed` precedes it.
     fn offset_of(self, seed: u64) -> Option<u64> {
-        seed.checked_sub(self.first)?.checked_sub(self.part.number)
+        seed.checked_sub(self.first)?.checked_sub(self.shard.index)
     }
 
     fn includes(self, seed: u64) -> bool {
         let Some(offset) = self.offset_of(seed) else { return false };
-        offset % self.part.of == 0 && offset / self.part.of < self.count
+        offset % self.shard.total == 0 && offset / self.shard.total < self.count
     }
 
     /// Returns this shard's first seed that none of the `shards` has tried.
@@ -67,31 +70,31 @@ impl TriedSeeds {
     }
 
     /// Returns the number of seeds in this shard up to and including `last`.
-    pub(super) fn all(self, last: u64) -> u64 {
-        self.offset_of(last).map_or(0, |offset| (offset / self.part.of).saturating_add(1))
+    pub(super) fn count_up_to(self, last: u64) -> u64 {
+        self.offset_of(last).map_or(0, |offset| (offset / self.shard.total).saturating_add(1))
     }
 }
 
 /// A range of seeds that no shard has tried.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Gap {
-    part: SeedShard,
+pub struct SeedGap {
+    shard: SeedShard,
     /// The first missing seed.
-    from: u64,
+    first_seed: u64,
     /// The number of missing seeds, or `None` if the campaign has only a time limit.
     count: Option<u64>,
 }
 
-impl std::fmt::Display for Gap {
+impl std::fmt::Display for SeedGap {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let SeedShard { number, of } = self.part;
+        let SeedShard { index, total } = self.shard;
         match self.count {
             Some(count) => {
-                write!(f, "{} starting at {}", plural(count as usize, "seed"), self.from)?
+                write!(f, "{} starting at {}", plural(count as usize, "seed"), self.first_seed)?
             }
             None => write!(f, "all seeds")?,
         }
-        if of > 1 { write!(f, " in shard {number}/{of}") } else { Ok(()) }
+        if total > 1 { write!(f, " in shard {index}/{total}") } else { Ok(()) }
     }
 }
 
@@ -99,10 +102,10 @@ impl std::fmt::Display for Gap {
 pub const GAPS_MAX: usize = 20;
 
 /// Returns the seed ranges that none of the given shards has tried.
-pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
+pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<SeedGap> {
     // Shards belong to the same campaign if they have the same first seed and shard count.
     let campaigns: BTreeSet<(u64, u64)> =
-        tried.iter().map(|shard| (shard.first, shard.part.of)).collect();
+        tried.iter().map(|shard| (shard.first, shard.shard.total)).collect();
     let mut gaps = Vec::new();
     for (first, shard_count) in campaigns {
         add_campaign_gaps(tried, first, shard_count, &mut gaps);
@@ -114,9 +117,9 @@ pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
 ///
 /// Shard `n` is responsible for every `shard_count`th seed from `first + n` on. A gap describes
 /// those of its seeds that no entry of `tried` covers.
-fn add_campaign_gaps(tried: &[TriedSeeds], first: u64, shard_count: u64, gaps: &mut Vec<Gap>) {
+fn add_campaign_gaps(tried: &[TriedSeeds], first: u64, shard_count: u64, gaps: &mut Vec<SeedGap>) {
     let (campaign_shards, other_shards): (Vec<TriedSeeds>, Vec<TriedSeeds>) =
-        tried.iter().partition(|shard| shard.first == first && shard.part.of == shard_count);
+        tried.iter().partition(|shard| shard.first == first && shard.shard.total == shard_count);
     let last = campaign_shards.iter().filter_map(|shard| shard.last).max();
 
     // For each shard, count the seeds that other campaigns have tried in its place.
@@ -127,18 +130,18 @@ fn add_campaign_gaps(tried: &[TriedSeeds], first: u64, shard_count: u64, gaps: &
         }
     }
 
-    for number in 0..shard_count {
+    for index in 0..shard_count {
         if gaps.len() == GAPS_MAX {
             return;
         }
-        let part = SeedShard { number, of: shard_count };
-        let stored = campaign_shards.iter().find(|shard| shard.part == part);
-        let shard = stored.copied().unwrap_or(TriedSeeds { first, part, count: 0, last });
+        let part = SeedShard { index, total: shard_count };
+        let stored = campaign_shards.iter().find(|shard| shard.shard == part);
+        let shard = stored.copied().unwrap_or(TriedSeeds { first, shard: part, count: 0, last });
 
-        let elsewhere = tried_elsewhere.get(&number).copied().unwrap_or(0);
+        let tried_by_others = tried_elsewhere.get(&index).copied().unwrap_or(0);
         let missing = last.map(|last| {
-            let assigned = shard.all(last);
-            assigned.saturating_sub(shard.count).saturating_sub(elsewhere)
+            let assigned = shard.count_up_to(last);
+            assigned.saturating_sub(shard.count).saturating_sub(tried_by_others)
         });
         let has_gap = match missing {
             Some(count) => count > 0,
@@ -146,8 +149,8 @@ fn add_campaign_gaps(tried: &[TriedSeeds], first: u64, shard_count: u64, gaps: &
             None => stored.is_none(),
         };
         if has_gap {
-            let from = shard.first_missing(tried).unwrap_or(first);
-            gaps.push(Gap { part, from, count: missing });
+            let first_seed = shard.first_missing(tried).unwrap_or(first);
+            gaps.push(SeedGap { shard: part, first_seed, count: missing });
         }
     }
 }
@@ -156,12 +159,12 @@ fn add_campaign_gaps(tried: &[TriedSeeds], first: u64, shard_count: u64, gaps: &
 mod tests {
     use super::*;
 
-    fn tried(first: u64, (number, of): (u64, u64), count: u64, last: Option<u64>) -> TriedSeeds {
-        TriedSeeds { first, part: SeedShard { number, of }, count, last }
+    fn tried(first: u64, (index, total): (u64, u64), count: u64, last: Option<u64>) -> TriedSeeds {
+        TriedSeeds { first, shard: SeedShard { index, total }, count, last }
     }
 
     fn describe_gaps(all: &[TriedSeeds]) -> Vec<String> {
-        gaps(all).iter().map(Gap::to_string).collect()
+        gaps(all).iter().map(SeedGap::to_string).collect()
     }
 
     #[test]

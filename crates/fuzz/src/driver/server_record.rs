@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::tally::Tally;
+use crate::campaign::tally::CampaignStats;
 use crate::driver::error::{CampaignError, CampaignResult};
 use crate::faults::kind::FaultKind;
 use crate::on_server::{FuzzedServer, ServerIdentity};
@@ -33,11 +33,11 @@ impl ServerRecord {
     }
 
     /// Describes the server, the faults that were left out, and the runs without a result.
-    pub fn notes(&self, tally: &Tally) -> Vec<String> {
-        let faults = FuzzedServer::UNSUPPORTED.map(FaultKind::name).join(", ");
+    pub fn notes(&self, stats: &CampaignStats) -> Vec<String> {
+        let faults = FuzzedServer::UNSUPPORTED_FAULTS.map(FaultKind::name).join(", ");
         let mut notes = vec![format!("on {}, without the faults {faults}", self.identity)];
-        if let Some((seed, error)) = tally.incomplete.first_key_value() {
-            let count = plural(tally.incomplete.len(), "test case");
+        if let Some((seed, error)) = stats.incomplete_cases.first_key_value() {
+            let count = plural(stats.incomplete_cases.len(), "test case");
             notes.push(format!("{count} could not be completed, first seed {seed}: {error}"));
         }
         notes
@@ -56,7 +56,7 @@ pub fn check_same_server(
         return Ok(());
     }
 
-    Err(CampaignError::OtherServer {
+    Err(CampaignError::ServerMismatch {
         path: dir.to_owned(),
         stored: target_name(stored),
         expected: target_name(expected),

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::Signature;
-use crate::campaign::dedup::{self, unless_cancelled};
+use crate::campaign::dedup::{self, discard_if_cancelled};
 use crate::campaign::verdict::FailOn;
-use crate::campaign::{Finding, Hit, ShrinkProgress};
+use crate::campaign::{FailingCase, Finding, ShrinkProgress};
 
 use crate::driver::directory::FindingsUpdate;
 use crate::driver::error::{CampaignError, CampaignResult};
@@ -52,7 +52,7 @@ impl CampaignRun {
         let CampaignOutcome { mut findings, unfinished: unfinished_shrinking } =
             self.shrink_within(FailureScope::All, left.map(shrinking_share), left, observer)?;
         let depth = self.evidence_depth();
-        self.examine(&mut findings, depth, time_left(limit, watch), observer)?;
+        self.run_experiments(&mut findings, depth, time_left(limit, watch), observer)?;
 
         let mut unfinished = Vec::from_iter(self.remaining_script_run());
         unfinished.extend(unfinished_script);
@@ -73,20 +73,21 @@ impl CampaignRun {
         findings: &[Finding],
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<()> {
-        let broken = self.state.verdict(&self.campaign, self.fail_on).broken;
-        let has_promises = self.campaign.ground.iter().any(|base| base.has_promises());
-        for finding in report::by_urgency(findings, &broken) {
-            let breaks_promise = broken.contains(&finding.signature);
+        let promise_violations =
+            self.state.verdict(&self.campaign, self.fail_on).promise_violations;
+        let has_promises = self.campaign.base.iter().any(|base| base.has_promises());
+        for finding in report::sort_by_urgency(findings, &promise_violations) {
+            let breaks_promise = promise_violations.contains(&finding.signature);
             let is_repeat =
-                self.reported.iter().any(|earlier| earlier.signature == finding.signature);
+                self.reported_findings.iter().any(|earlier| earlier.signature == finding.signature);
             let is_worst = !has_promises
                 && finding.harms_clients()
-                && self.reported.iter().all(|earlier| earlier.harm() < finding.harm());
+                && self.reported_findings.iter().all(|earlier| earlier.harm() < finding.harm());
             if !is_repeat && (breaks_promise || finding.cause.is_new() || is_worst) {
                 observer
-                    .finding(finding, breaks_promise, &self.replays)
+                    .on_finding(finding, breaks_promise, &self.replays)
                     .map_err(CampaignError::Output)?;
-                self.reported.push(finding.clone());
+                self.reported_findings.push(finding.clone());
             }
         }
         Ok(())
@@ -103,18 +104,18 @@ impl CampaignRun {
     ) -> CampaignResult<CampaignOutcome> {
         let hard_token = self.token.with_timeout(hard_limit);
         let phase = Arc::new(ShrinkPhase::new(hard_token.with_timeout(soft_limit)));
-        let activity = observer.begin(CampaignActivity::Shrinking(Arc::clone(&phase)));
+        let activity = observer.begin_activity(CampaignActivity::Shrinking(Arc::clone(&phase)));
         let pass_length = if self.dir.is_some() { Some(SAVE_INTERVAL) } else { None };
 
         // Work in passes, so that the results can be saved in between. The gate ends a pass by
         // refusing the next test case.
         let (findings, is_complete) = loop {
-            let gate = PassGate::new(Arc::clone(&phase), pass_length);
-            let mut findings = self.shrink_pass(scope, &hard_token, &gate);
+            let limiter = ShrinkPassLimiter::new(Arc::clone(&phase), pass_length);
+            let mut findings = self.shrink_pass(scope, &hard_token, &limiter);
             if let Some(first) =
-                self.state.script_finding().or_else(|| self.answer.counterexample.clone())
+                self.state.script_finding().or_else(|| self.promise_report.counterexample.clone())
             {
-                findings.retain(|finding| finding.hit() != first.hit());
+                findings.retain(|finding| finding.failing_case() != first.failing_case());
                 findings.insert(0, first);
             }
             self.state.attach_evidence(&mut findings, &self.replays);
@@ -124,7 +125,7 @@ impl CampaignRun {
             // Write new findings immediately. They are rewritten at the end with the final counts.
             self.write_findings(&findings, FindingsUpdate::AddNew)?;
 
-            let is_complete = gate.has_admitted_all();
+            let is_complete = limiter.has_admitted_all();
             if is_complete || phase.token.is_cancelled() {
                 break (findings, is_complete);
             }
@@ -139,7 +140,7 @@ impl CampaignRun {
     }
 
     fn remaining_shrinking(&self, findings: &[Finding]) -> UnfinishedWork {
-        let violations = &self.state.tally.broken;
+        let violations = &self.state.stats.violations;
         let uncovered = violations
             .keys()
             .filter(|violation| !findings.iter().any(|finding| finding.covers(violation)))
@@ -152,7 +153,7 @@ impl CampaignRun {
         &mut self,
         scope: FailureScope,
         token: &CancellationToken,
-        gate: &PassGate,
+        limiter: &ShrinkPassLimiter,
     ) -> Vec<Finding> {
         // Results of an earlier version of the checker are reported as they were stored.
         if let Some(stored) = migrate::findings(&self.state) {
@@ -161,21 +162,21 @@ impl CampaignRun {
         self.state.begin_shrinking();
 
         let campaign = &self.campaign;
-        let CampaignState { tally, shrink_cache, .. } = &mut self.state;
+        let CampaignState { stats, shrink_cache, .. } = &mut self.state;
         let only_promises = scope == FailureScope::Promises || self.fail_on == FailOn::Promises;
-        let is_wanted = |(signature, seed): &Hit| {
-            let is_first = tally.broken[signature].first == Some(*seed);
+        let is_wanted = |(signature, seed): &FailingCase| {
+            let is_first = stats.violations[signature].first_seed == Some(*seed);
             (is_first || scope != FailureScope::First)
-                && (campaign.promises(signature) || !only_promises)
+                && (campaign.is_promise_violation(signature) || !only_promises)
         };
         let shrink = |seed, target: &Signature| match &self.server {
             // A test case may have waited in its batch until after the soft limit.
-            _ if gate.phase.token.is_cancelled() => Err(dedup::Postponed),
-            Some(server) => server.try_shrink(&campaign.plan(seed), target),
-            None => unless_cancelled(campaign.shrink_and_name(seed, target)),
+            _ if limiter.phase.token.is_cancelled() => Err(dedup::Postponed),
+            Some(server) => server.try_shrink(&campaign.generate_case(seed), target),
+            None => discard_if_cancelled(campaign.shrink_and_classify(seed, target)),
         };
-        token.apply_in(&self.jobs, || {
-            dedup::findings(tally, shrink_cache, &is_wanted, &shrink, &|next| gate.admit(next))
+        token.apply_in(&self.thread_pool, || {
+            dedup::findings(stats, shrink_cache, &is_wanted, &shrink, &|next| limiter.admit(next))
         })
     }
 
@@ -192,7 +193,7 @@ pub(super) fn shrinking_share(left: Duration) -> Duration {
 
 /// A period of shrinking, which its passes share with the observer.
 pub struct ShrinkPhase {
-    pub watch: Stopwatch,
+    pub stopwatch: Stopwatch,
     token: CancellationToken,
     current_failure: AtomicUsize,
     total_failures: AtomicUsize,
@@ -201,7 +202,7 @@ pub struct ShrinkPhase {
 impl ShrinkPhase {
     fn new(token: CancellationToken) -> ShrinkPhase {
         ShrinkPhase {
-            watch: Stopwatch::start(),
+            stopwatch: Stopwatch::start(),
             token,
             current_failure: AtomicUsize::new(0),
             total_failures: AtomicUsize::new(0),
@@ -211,40 +212,40 @@ impl ShrinkPhase {
     #[must_use]
     pub fn progress(&self) -> ShrinkProgress {
         ShrinkProgress {
-            number: self.current_failure.load(Ordering::Relaxed),
-            of: self.total_failures.load(Ordering::Relaxed),
+            position: self.current_failure.load(Ordering::Relaxed),
+            total: self.total_failures.load(Ordering::Relaxed),
         }
     }
 }
 
 /// Decides whether a shrinking pass may start on another failure.
-struct PassGate {
+struct ShrinkPassLimiter {
     phase: Arc<ShrinkPhase>,
-    watch: Stopwatch,
-    length: Option<Duration>,
-    has_begun: AtomicBool,
+    stopwatch: Stopwatch,
+    time_limit: Option<Duration>,
+    has_started: AtomicBool,
     has_refused: AtomicBool,
 }
 
-impl PassGate {
-    fn new(phase: Arc<ShrinkPhase>, length: Option<Duration>) -> PassGate {
-        PassGate {
+impl ShrinkPassLimiter {
+    fn new(phase: Arc<ShrinkPhase>, time_limit: Option<Duration>) -> ShrinkPassLimiter {
+        ShrinkPassLimiter {
             phase,
-            watch: Stopwatch::start(),
-            length,
-            has_begun: AtomicBool::new(false),
+            stopwatch: Stopwatch::start(),
+            time_limit,
+            has_started: AtomicBool::new(false),
             has_refused: AtomicBool::new(false),
         }
     }
 
     /// Updates the progress, and returns true if the `next` failure may be shrunk.
     fn admit(&self, next: ShrinkProgress) -> bool {
-        self.phase.current_failure.store(next.number, Ordering::Relaxed);
-        self.phase.total_failures.store(next.of, Ordering::Relaxed);
+        self.phase.current_failure.store(next.position, Ordering::Relaxed);
+        self.phase.total_failures.store(next.total, Ordering::Relaxed);
 
         // The first failure is exempt from the pass's length, so that every pass makes progress.
-        let had_begun = self.has_begun.swap(true, Ordering::Relaxed);
-        let is_overdue = self.length.is_some_and(|length| self.watch.elapsed() > length);
+        let had_begun = self.has_started.swap(true, Ordering::Relaxed);
+        let is_overdue = self.time_limit.is_some_and(|length| self.stopwatch.elapsed() > length);
         if self.phase.token.is_cancelled() || (had_begun && is_overdue) {
             self.has_refused.store(true, Ordering::Relaxed);
             return false;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use crate::BaseScenario;
 use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
-use crate::campaign::tally::Tally;
+use crate::campaign::tally::CampaignStats;
 use crate::campaign::verdict::{CampaignVerdict, FailOn};
-use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, dedup, selection};
-use crate::causes::Evidence;
+use crate::campaign::{Campaign, FailingCase, Finding, ShrinkCache, dedup, selection};
+use crate::causes::ExperimentResults;
 use crate::driver::format::VERSION;
 use crate::driver::migrate::{self, RetiredCases};
-use crate::driver::seeds::{self, Gap, SeedShard, TriedSeeds};
+use crate::driver::seeds::{self, SeedGap, SeedShard, TriedSeeds};
 use crate::driver::server_record::ServerRecord;
 use crate::exhaustive::SearchBounds;
 use crate::report::ReplayCache;
@@ -25,11 +25,11 @@ pub struct CampaignState {
     pub(super) retired_cases: Option<RetiredCases>,
     /// The bounds of an exhaustive search, whose test cases are numbered like seeds.
     pub(super) exhaustive: Option<SearchBounds>,
-    pub(super) tried: Vec<TriedSeeds>,
-    pub tally: Tally,
+    pub(super) tried_seeds: Vec<TriedSeeds>,
+    pub stats: CampaignStats,
     pub shrink_cache: ShrinkCache,
     /// The experiments on each finding. `None` means that the model does not reproduce it.
-    pub(super) evidence: BTreeMap<Hit, Option<Evidence>>,
+    pub(super) evidence: BTreeMap<FailingCase, Option<ExperimentResults>>,
     /// The result of the base scenario's own script, once it has run.
     pub(super) script: Option<ScriptResult>,
     /// The number of each line of that script in the user's file, which the stored copy lacks.
@@ -47,17 +47,17 @@ impl CampaignState {
     /// only a time limit.
     pub fn new(
         campaign: &Campaign,
-        part: SeedShard,
+        shard: SeedShard,
         first: u64,
         last: Option<u64>,
     ) -> CampaignState {
-        let tried = vec![TriedSeeds { first, part, count: 0, last }];
+        let tried_seeds = vec![TriedSeeds { first, shard, count: 0, last }];
         CampaignState {
             version: VERSION,
             retired_cases: None,
             exhaustive: campaign.profile.exhaustive.as_ref().map(|space| space.bounds().clone()),
-            tried,
-            tally: Tally::default(),
+            tried_seeds,
+            stats: CampaignStats::default(),
             shrink_cache: ShrinkCache::new(),
             evidence: BTreeMap::new(),
             script: None,
@@ -72,13 +72,13 @@ impl CampaignState {
     }
 
     /// Returns a value that is equal for comparable results, and greater for newer ones.
-    pub(super) fn generation(&self) -> (u32, bool) {
+    pub(super) fn results_revision(&self) -> (u32, bool) {
         (migrate::generation(self.version), self.retired_cases.is_none())
     }
 
     /// Returns true if the results come from an earlier version of the simulator, its checker or its
     /// generator.
-    pub fn is_of_earlier_checker(&self) -> bool {
+    pub fn has_outdated_results(&self) -> bool {
         self.has_older_format() || self.retired_cases.is_some()
     }
 
@@ -92,35 +92,38 @@ impl CampaignState {
 
     /// Returns true if the campaign has a fixed range of seeds.
     pub(super) fn is_bounded(&self) -> bool {
-        self.tried.iter().all(|tried| tried.last.is_some())
+        self.tried_seeds.iter().all(|tried| tried.last.is_some())
     }
 
     /// Returns up to `count` untried seeds of this shard, none greater than `last`.
     pub fn next_seeds(&self, count: usize, last: u64) -> Vec<Seed> {
-        let [tried] = self.tried[..] else { return Vec::new() };
+        let [tried] = self.tried_seeds[..] else { return Vec::new() };
         let seeds = (tried.count..).map_while(|index| tried.seed(index));
         seeds.take_while(|&seed| seed <= last).take(count).map(Seed).collect()
     }
 
     /// Returns the number of untried seeds in this shard, up to and including `last`.
     pub fn remaining(&self, last: u64) -> u64 {
-        self.tried.first().map_or(0, |tried| tried.all(last).saturating_sub(tried.count))
+        self.tried_seeds
+            .first()
+            .map_or(0, |tried| tried.count_up_to(last).saturating_sub(tried.count))
     }
 
     /// Returns true if the seeds are split across several processes.
     pub(super) fn is_sharded(&self) -> bool {
-        self.tried.iter().any(|tried| tried.part.of > 1)
+        self.tried_seeds.iter().any(|tried| tried.shard.total > 1)
     }
 
     /// Returns the seed after the last one that any shard has tried.
     pub(super) fn first_unused_seed(&self) -> Seed {
-        let last = self.tried.iter().filter_map(|tried| tried.seed(tried.count.checked_sub(1)?));
+        let last =
+            self.tried_seeds.iter().filter_map(|tried| tried.seed(tried.count.checked_sub(1)?));
         Seed(last.max().map_or(0, |last| last.wrapping_add(1)))
     }
 
     /// Returns the seed ranges that no shard has tried.
-    pub fn gaps(&self) -> Vec<Gap> {
-        seeds::gaps(&self.tried)
+    pub fn gaps(&self) -> Vec<SeedGap> {
+        seeds::gaps(&self.tried_seeds)
     }
 
     /// Prepares for a pass over the failing test cases.
@@ -129,7 +132,7 @@ impl CampaignState {
     /// from the cached results, so that an interruption does not change the outcome.
     pub(super) fn begin_shrinking(&mut self) {
         if self.is_bounded() {
-            self.shrink_cache.found.clear();
+            self.shrink_cache.findings.clear();
         }
     }
 
@@ -139,7 +142,7 @@ impl CampaignState {
             Some(findings) => (findings, true),
             None => {
                 self.begin_shrinking();
-                dedup::cached_findings(&self.tally, &mut self.shrink_cache)
+                dedup::cached_findings(&self.stats, &mut self.shrink_cache)
             }
         };
         findings.splice(..0, self.script_finding());
@@ -158,25 +161,26 @@ impl CampaignState {
     /// Passes the stored experiments on to the reports.
     pub(super) fn attach_evidence(&self, findings: &mut [Finding], replays: &ReplayCache) {
         for finding in findings {
-            if let Some(Some(evidence)) = self.evidence.get(&finding.hit()) {
-                replays.attach(finding, evidence.clone());
+            if let Some(Some(results)) = self.evidence.get(&finding.failing_case()) {
+                replays.attach_evidence(finding, results.clone());
             }
         }
     }
 
     #[must_use]
     pub fn verdict(&self, campaign: &Campaign, fail_on: FailOn) -> CampaignVerdict {
-        let mut verdict = CampaignVerdict::of(campaign, &self.tally, self.script.clone());
+        let mut verdict = CampaignVerdict::of(campaign, &self.stats, self.script.clone());
         verdict.fail_on = fail_on;
-        verdict.lacks_cases =
-            self.was_interrupted || !self.gaps().is_empty() || !self.tally.incomplete.is_empty();
-        let sample = selection::sample(&self.tally, &self.shrink_cache);
+        verdict.has_missing_cases = self.was_interrupted
+            || !self.gaps().is_empty()
+            || !self.stats.incomplete_cases.is_empty();
+        let sample = selection::sample(&self.stats, &self.shrink_cache);
         let attempts = self.shrink_cache.shrunk.iter().filter(|(_, shrunk)| shrunk.is_none());
-        verdict.dismissed = attempts
+        verdict.dismissed_violations = attempts
             .map(|((signature, _), _)| signature.clone())
             .filter(|signature| sample.iter().all(|(other, _)| other != signature))
             .collect();
-        if self.is_of_earlier_checker() {
+        if self.has_outdated_results() {
             migrate::restore_promises(self, &mut verdict);
         }
         verdict
@@ -185,42 +189,44 @@ impl CampaignState {
     /// Returns the lowest and the highest seed that have run.
     #[must_use]
     pub fn seed_range(&self) -> Option<(u64, u64)> {
-        let started = self.tried.iter().filter(|tried| tried.count > 0);
+        let started = self.tried_seeds.iter().filter(|tried| tried.count > 0);
         let first = started.filter_map(|tried| tried.seed(0)).min()?;
         Some((first, self.first_unused_seed().0.wrapping_sub(1)))
     }
 
     /// Sets the last seed, or `None` for a campaign with only a time limit.
     pub fn set_last_seed(&mut self, last: Option<u64>) {
-        for tried in &mut self.tried {
+        for tried in &mut self.tried_seeds {
             tried.last = last;
         }
     }
 
     /// Records the results of the next `count` seeds.
-    pub(super) fn record_batch(&mut self, count: usize, tally: &Tally) {
-        self.tried[0].count += count as u64;
-        self.tally.merge(tally);
+    pub(super) fn record_batch(&mut self, count: usize, stats: &CampaignStats) {
+        self.tried_seeds[0].count += count as u64;
+        self.stats.merge(stats);
     }
 
     /// Returns true if both campaigns have tried the same seed.
     pub(super) fn overlaps(&self, other: &CampaignState) -> bool {
-        self.tried.iter().any(|left| other.tried.iter().any(|right| left.overlaps(*right)))
+        self.tried_seeds
+            .iter()
+            .any(|left| other.tried_seeds.iter().any(|right| left.overlaps(*right)))
     }
 
     /// Adds the results of another shard of the same campaign.
     pub(super) fn merge(&mut self, shard: CampaignState) {
-        self.tried.extend(shard.tried);
-        self.tally.merge(&shard.tally);
+        self.tried_seeds.extend(shard.tried_seeds);
+        self.stats.merge(&shard.stats);
         self.shrink_cache.shrunk.extend(shard.shrink_cache.shrunk);
         self.evidence.extend(shard.evidence);
         self.case_texts.extend(shard.case_texts);
         self.was_interrupted |= shard.was_interrupted;
         self.script = self.script.take().or(shard.script);
 
-        if self.is_of_earlier_checker() {
+        if self.has_outdated_results() {
             // These findings cannot be rebuilt, because that would run the current checker.
-            self.shrink_cache.found.extend(shard.shrink_cache.found);
+            self.shrink_cache.findings.extend(shard.shrink_cache.findings);
         } else {
             self.shrink_cache.reset_findings();
         }

@@ -13,19 +13,23 @@ pub(super) struct ScheduleBlock {
     pub(super) timings: Timings,
     /// Indices into [`SplitSequences`], in the order in which they run.
     pub(super) sequences: Vec<u64>,
-    runs: u32,
+    runs_per_schedule: u32,
 }
 
 impl ScheduleBlock {
     /// Returns all schedules with these timings, in the order of their enumeration.
-    pub(super) fn new(timings: Timings, all: &SplitSequences, runs: u32) -> ScheduleBlock {
-        let sequences = (0..all.count(timings.length())).collect();
-        ScheduleBlock { timings, sequences, runs }
+    pub(super) fn new(
+        timings: Timings,
+        all: &SplitSequences,
+        runs_per_schedule: u32,
+    ) -> ScheduleBlock {
+        let sequences = (0..all.count(timings.partition_count())).collect();
+        ScheduleBlock { timings, sequences, runs_per_schedule }
     }
 
     pub(super) fn sort_likeliest_first(&mut self, all: &SplitSequences, risks: &RiskModel) {
         self.timings.sort_likeliest_first();
-        let length = self.timings.length();
+        let length = self.timings.partition_count();
         self.sequences.shared_sort_by_cached_key(|&index| {
             let splits = all.get(length, index).into_iter();
             Reverse(splits.map(|split| risks.of(split) as u8).sum::<u8>())
@@ -37,15 +41,15 @@ impl ScheduleBlock {
     pub(super) fn split_off_overlapping(&mut self, all: &SplitSequences) -> Option<ScheduleBlock> {
         let timings = self.timings.split_off_overlapping()?;
         let mut sequences = self.sequences.clone();
-        sequences.retain(|&index| !all.repeats_overlap(timings.length(), index));
-        Some(ScheduleBlock { timings, sequences, runs: self.runs })
+        sequences.retain(|&index| !all.is_duplicate_overlap(timings.partition_count(), index));
+        Some(ScheduleBlock { timings, sequences, runs_per_schedule: self.runs_per_schedule })
     }
 
-    pub(super) fn schedules(&self) -> u64 {
+    pub(super) fn schedule_count(&self) -> u64 {
         self.timings.count().saturating_mul(self.sequences.len() as u64)
     }
 
-    pub(super) fn cases(&self) -> u64 {
-        self.schedules().saturating_mul(self.runs.into())
+    pub(super) fn case_count(&self) -> u64 {
+        self.schedule_count().saturating_mul(self.runs_per_schedule.into())
     }
 }

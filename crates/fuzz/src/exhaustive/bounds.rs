@@ -22,7 +22,8 @@ pub struct SearchBounds {
     /// The kinds of failure domain to lose. Unless this is empty, `shapes` are the cuts during which
     /// an outage counts, and `grids` gives the number of seeds.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub survive: BTreeSet<PartitionUnit>,
+    #[serde(rename = "survive")]
+    pub survival_units: BTreeSet<PartitionUnit>,
     /// Whether a search of failure domains fails for a fatal fault during the script.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fails_on_exposure: bool,
@@ -33,7 +34,8 @@ pub struct SearchBounds {
 pub struct DurationGrid {
     pub durations: BTreeSet<PartitionDuration>,
     /// The number of seeds per schedule.
-    pub runs: u32,
+    #[serde(rename = "runs")]
+    pub runs_per_schedule: u32,
 }
 
 impl DurationGrid {
@@ -45,9 +47,12 @@ impl DurationGrid {
     }
 
     /// Returns a grid of these `thousandths` of the node timeout, plus a permanent partition.
-    fn new(thousandths: &[u32], runs: u32) -> DurationGrid {
-        let finite = thousandths.iter().copied().map(NodeTimeouts).map(PartitionDuration::For);
-        DurationGrid { durations: finite.chain([PartitionDuration::Forever]).collect(), runs }
+    fn new(thousandths: &[u32], runs_per_schedule: u32) -> DurationGrid {
+        let finite = thousandths.iter().copied().map(TimeoutMultiple).map(PartitionDuration::For);
+        DurationGrid {
+            durations: finite.chain([PartitionDuration::Forever]).collect(),
+            runs_per_schedule,
+        }
     }
 }
 
@@ -62,21 +67,21 @@ impl SearchBounds {
         SearchBounds {
             grids: (1..=partitions).map(DurationGrid::default_for).collect(),
             shapes: PartitionShape::ALL.into(),
-            gaps: [PartitionGap::Healed(NodeTimeouts(0)), PartitionGap::Overlap].into(),
+            gaps: [PartitionGap::Healed(TimeoutMultiple(0)), PartitionGap::Overlap].into(),
             unit: PartitionUnit::Node,
-            survive: BTreeSet::new(),
+            survival_units: BTreeSet::new(),
             fails_on_exposure: false,
         }
     }
 
     /// Returns the bounds of a search that loses each failure domain of these kinds.
     #[must_use]
-    pub fn surviving(survive: BTreeSet<PartitionUnit>) -> SearchBounds {
-        let durations = [PartitionDuration::For(NodeTimeouts(5_000))].into();
+    pub fn for_survival(survival_units: BTreeSet<PartitionUnit>) -> SearchBounds {
+        let durations = [PartitionDuration::For(TimeoutMultiple(5_000))].into();
         SearchBounds {
-            grids: vec![DurationGrid { durations, runs: 3 }],
+            grids: vec![DurationGrid { durations, runs_per_schedule: 3 }],
             shapes: [PartitionShape::TwoWay].into(),
-            survive,
+            survival_units,
             ..SearchBounds::up_to(1)
         }
     }
@@ -89,12 +94,12 @@ pub struct InvalidBound(&'static str);
 
 /// A multiple of the node timeout, in thousandths. It is written as `1.5T` or `1.5`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct NodeTimeouts(u32);
+pub struct TimeoutMultiple(u32);
 
-impl NodeTimeouts {
+impl TimeoutMultiple {
     const MAX: u32 = 1_000_000;
 
-    fn parse(text: &str) -> Option<NodeTimeouts> {
+    fn parse(text: &str) -> Option<TimeoutMultiple> {
         let number = text.strip_suffix(['T', 't']).unwrap_or(text);
         let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
         let is_number =
@@ -103,16 +108,16 @@ impl NodeTimeouts {
             return None;
         }
         let thousandths = format!("{whole}{fraction:0<3}").parse().ok()?;
-        (thousandths <= NodeTimeouts::MAX).then_some(NodeTimeouts(thousandths))
+        (thousandths <= TimeoutMultiple::MAX).then_some(TimeoutMultiple(thousandths))
     }
 
     /// Returns the duration, rounded up to whole milliseconds.
-    pub(super) fn of(self, timeout: Span) -> Span {
+    pub(super) fn to_span(self, timeout: Span) -> Span {
         Span::millis((timeout.as_millis() * u64::from(self.0)).div_ceil(1_000))
     }
 }
 
-impl fmt::Display for NodeTimeouts {
+impl fmt::Display for TimeoutMultiple {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}T", f64::from(self.0) / 1_000.0)
     }
@@ -122,7 +127,7 @@ impl fmt::Display for NodeTimeouts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionDuration {
-    For(NodeTimeouts),
+    For(TimeoutMultiple),
     Forever,
 }
 
@@ -130,7 +135,7 @@ impl FromStr for PartitionDuration {
     type Err = InvalidBound;
 
     fn from_str(text: &str) -> Result<PartitionDuration, InvalidBound> {
-        match NodeTimeouts::parse(text) {
+        match TimeoutMultiple::parse(text) {
             Some(time) if time.0 > 0 => Ok(PartitionDuration::For(time)),
             _ if text == "forever" => Ok(PartitionDuration::Forever),
             _ => Err(InvalidBound(
@@ -154,7 +159,7 @@ impl fmt::Display for PartitionDuration {
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionGap {
     /// The network heals, and the next partition starts after this time.
-    Healed(NodeTimeouts),
+    Healed(TimeoutMultiple),
     /// The next partition is added to the current one, and both heal together.
     Overlap,
 }
@@ -163,7 +168,7 @@ impl FromStr for PartitionGap {
     type Err = InvalidBound;
 
     fn from_str(text: &str) -> Result<PartitionGap, InvalidBound> {
-        match NodeTimeouts::parse(text) {
+        match TimeoutMultiple::parse(text) {
             Some(time) => Ok(PartitionGap::Healed(time)),
             None if text == "overlap" => Ok(PartitionGap::Overlap),
             None => Err(InvalidBound(
@@ -229,7 +234,7 @@ pub enum PartitionUnit {
 
 impl PartitionUnit {
     #[must_use]
-    pub fn singular(self) -> &'static str {
+    pub fn singular_name(self) -> &'static str {
         match self {
             PartitionUnit::Node => "node",
             PartitionUnit::Host => "host",
@@ -243,14 +248,15 @@ impl FromStr for PartitionUnit {
 
     fn from_str(text: &str) -> Result<PartitionUnit, InvalidBound> {
         let all = [PartitionUnit::Node, PartitionUnit::Host, PartitionUnit::Zone];
-        let unit = all.into_iter().find(|unit| unit.to_string() == text || unit.singular() == text);
+        let unit =
+            all.into_iter().find(|unit| unit.to_string() == text || unit.singular_name() == text);
         unit.ok_or(InvalidBound("`nodes`, `hosts` or `zones`"))
     }
 }
 
 impl fmt::Display for PartitionUnit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}s", self.singular())
+        write!(f, "{}s", self.singular_name())
     }
 }
 
@@ -267,7 +273,7 @@ mod tests {
         for wrong in ["", "T", "0", "-1", "+1", "1.", "9s", "0.0001", "1000.001", "99999999999"] {
             assert_eq!(parse(wrong), None, "{wrong}");
         }
-        assert_eq!(NodeTimeouts(1_500).of(Span::secs(2)), Span::secs(3));
-        assert_eq!(NodeTimeouts(1).of(Span::millis(100)), Span::millis(1));
+        assert_eq!(TimeoutMultiple(1_500).to_span(Span::secs(2)), Span::secs(3));
+        assert_eq!(TimeoutMultiple(1).to_span(Span::millis(100)), Span::millis(1));
     }
 }

@@ -20,22 +20,22 @@ pub(crate) struct FailureDomain {
     pub(crate) name: String,
     pub(crate) nodes: Vec<NodeNo>,
     /// Only explains a failure. The verdict always comes from the runs.
-    pub(crate) shortage: Option<Shortage>,
+    pub(crate) outage_reason: Option<OutageReason>,
 }
 
 /// The reason why the remaining nodes cannot serve all slots.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Shortage {
+pub(crate) enum OutageReason {
     NoCopy(SlotSet),
     NoMajority {
         lost: usize,
         masters: usize,
     },
     /// All remaining replicas of the slots have `cluster-replica-no-failover`.
-    NoCandidate(SlotSet),
+    NoEligibleReplica(SlotSet),
     TooFewReplicas {
         slots: SlotSet,
-        left: usize,
+        remaining: usize,
         needed: usize,
     },
 }
@@ -43,15 +43,15 @@ pub(crate) enum Shortage {
 impl FailureDomain {
     /// Returns the domains of one kind. They are the groups that a step such as `kill zone a` names.
     pub(crate) fn all(unit: PartitionUnit, topology: &Topology, plan: &Plan) -> Vec<FailureDomain> {
-        let mut domains = FailureDomain::among(&topology.nodes(), unit, plan);
+        let mut domains = FailureDomain::from_nodes(&topology.nodes(), unit, plan);
         for domain in &mut domains {
-            domain.shortage = Shortage::without(&domain.nodes, topology, plan);
+            domain.outage_reason = OutageReason::after_losing(&domain.nodes, topology, plan);
         }
         domains
     }
 
     /// Like [`FailureDomain::all`], but for nodes that need not form a cluster.
-    pub(crate) fn among(
+    pub(crate) fn from_nodes(
         members: &[NodeNo],
         unit: PartitionUnit,
         plan: &Plan,
@@ -70,7 +70,7 @@ impl FailureDomain {
             nodes.sort_unstable();
             // Two names can stand for the same nodes.
             if !nodes.is_empty() && domains.iter().all(|other| other.nodes != nodes) {
-                domains.push(FailureDomain { unit, name, nodes, shortage: None });
+                domains.push(FailureDomain { unit, name, nodes, outage_reason: None });
             }
         }
         domains
@@ -78,17 +78,17 @@ impl FailureDomain {
 
     /// Returns the name with its kind, such as `zone a`.
     pub(crate) fn label(&self) -> String {
-        format!("{} {}", self.unit.singular(), self.name)
+        format!("{} {}", self.unit.singular_name(), self.name)
     }
 
     /// Returns the words by which a step refers to the domain, such as `7000` or `zone a`.
-    pub(crate) fn words(&self) -> String {
+    pub(crate) fn selector(&self) -> String {
         if self.unit == PartitionUnit::Node { self.name.clone() } else { self.label() }
     }
 
     /// Rewrites the faults of a test case to name this domain instead of its nodes, so that they
     /// follow a change of the placement. Returns `None` unless the steps stay the same.
-    pub(crate) fn named_in(
+    pub(crate) fn rewrite_faults(
         &self,
         file: &ScenarioFile,
         is_fault: impl Fn(usize, &str) -> bool,
@@ -96,7 +96,7 @@ impl FailureDomain {
         let plan = trial::load(file).ok()?;
         let names = Vec::from_iter(self.nodes.iter().map(|&node| plan.name(node)));
         let list = format!(" {} ", names.join(" "));
-        let name = format!(" {} ", self.words());
+        let name = format!(" {} ", self.selector());
 
         let mut named = file.clone();
         for (index, entry) in named.script.value.steps.iter_mut().enumerate() {
@@ -120,22 +120,22 @@ pub(super) fn named_groups(plan: &Plan, kind: GroupKind) -> Vec<(String, Vec<Nod
 /// The kinds of name by which a step can refer to the host of a node, best first. The order is that
 /// of `ListedNode::machine`.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum HostName {
+enum HostNameKind {
     Worker,
     Address,
     Other,
     PlaceholderAddress,
 }
 
-impl HostName {
-    fn of(name: &str, node: NodeNo, plan: &Plan) -> HostName {
+impl HostNameKind {
+    fn of(name: &str, node: NodeNo, plan: &Plan) -> HostNameKind {
         if plan.roster.machine(node) == Some(name) {
-            return HostName::Worker;
+            return HostNameKind::Worker;
         }
         match name.parse() {
-            Ok(ip) if is_synthetic(ip) => HostName::PlaceholderAddress,
-            Ok(_) => HostName::Address,
-            Err(_) => HostName::Other,
+            Ok(ip) if is_synthetic(ip) => HostNameKind::PlaceholderAddress,
+            Ok(_) => HostNameKind::Address,
+            Err(_) => HostNameKind::Other,
         }
     }
 }
@@ -145,14 +145,15 @@ impl HostName {
 pub(super) fn named_hosts(plan: &Plan) -> Vec<(String, Vec<NodeNo>)> {
     let mut hosts = named_groups(plan, GroupKind::Host);
 
-    let mut kinds: BTreeMap<NodeNo, Vec<HostName>> = BTreeMap::new();
+    let mut kinds: BTreeMap<NodeNo, Vec<HostNameKind>> = BTreeMap::new();
     for (name, nodes) in &hosts {
         for &node in nodes {
-            kinds.entry(node).or_default().push(HostName::of(name, node, plan));
+            kinds.entry(node).or_default().push(HostNameKind::of(name, node, plan));
         }
     }
     for (name, nodes) in &mut hosts {
-        nodes.retain(|&node| kinds[&node].iter().min() == Some(&HostName::of(name, node, plan)));
+        nodes
+            .retain(|&node| kinds[&node].iter().min() == Some(&HostNameKind::of(name, node, plan)));
     }
     hosts.retain(|(_, nodes)| !nodes.is_empty());
     hosts
@@ -169,22 +170,26 @@ fn hosts(plan: &Plan, members: &[NodeNo]) -> Vec<(String, Vec<NodeNo>)> {
     named.into_iter().chain(by_address).collect()
 }
 
-impl Shortage {
+impl OutageReason {
     /// Returns what the nodes of `topology` lack once `lost` are gone, if anything.
-    pub(crate) fn without(lost: &[NodeNo], topology: &Topology, plan: &Plan) -> Option<Shortage> {
+    pub(crate) fn after_losing(
+        lost: &[NodeNo],
+        topology: &Topology,
+        plan: &Plan,
+    ) -> Option<OutageReason> {
         let shards = Vec::from_iter(topology.shards.iter().filter(|shard| !shard.slots.is_empty()));
         let survivors = |shard: &TopologyShard| {
             let nodes = shard.nodes.iter().filter(|node| !lost.contains(node));
             Vec::from_iter(nodes.map(|node| &plan.nodes[node.index()].config))
         };
         if let Some(shard) = shards.iter().find(|shard| survivors(shard).is_empty()) {
-            return Some(Shortage::NoCopy(shard.slots.clone()));
+            return Some(OutageReason::NoCopy(shard.slots.clone()));
         }
 
         let masters = shards.len();
         let lost_masters = shards.iter().filter(|shard| lost.contains(&shard.nodes[0])).count();
         if masters - lost_masters < majority(masters) {
-            return Some(Shortage::NoMajority { lost: lost_masters, masters });
+            return Some(OutageReason::NoMajority { lost: lost_masters, masters });
         }
 
         for shard in shards {
@@ -193,12 +198,12 @@ impl Shortage {
             if lost.contains(&shard.nodes[0])
                 && configs.iter().all(|config| config.replica_no_failover)
             {
-                return Some(Shortage::NoCandidate(slots));
+                return Some(OutageReason::NoEligibleReplica(slots));
             }
-            let left = configs.len() - 1;
+            let remaining = configs.len() - 1;
             let needed = configs[0].min_replicas_to_write as usize;
-            if left < needed {
-                return Some(Shortage::TooFewReplicas { slots, left, needed });
+            if remaining < needed {
+                return Some(OutageReason::TooFewReplicas { slots, remaining, needed });
             }
         }
         None

@@ -1,10 +1,10 @@
 //! Decides which nodes and shards a scenario can tell apart, other than by their settings.
 
 use crate::base::BaseScenario;
-use crate::base::promises::{concerns_data, tests_for_zero};
+use crate::base::promises::{concerns_data, is_zero_check};
 use crate::base::script::LineRole;
 use crate::exhaustive::partial_cuts::NodeClass;
-use crate::exhaustive::symmetry::first_equal;
+use crate::exhaustive::symmetry::first_occurrence_indices;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{ClientLibrary, WorkloadSettings};
 use sim_node::config::Config;
@@ -23,15 +23,15 @@ pub const KEY_SKEW_PERCENT: u64 = 50;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ShardClass {
     /// The master, if the shard is like no other.
-    identity: Option<NodeNo>,
+    unique_master: Option<NodeNo>,
     has_slots: bool,
     /// For each workload, a number that is equal for shards with about as many keys.
-    loads: Vec<u64>,
+    key_count_bands: Vec<u64>,
 }
 
 /// Returns true if every node may behave differently, regardless of its settings and role.
 pub(super) fn distinguishes_nodes(plan: &Plan) -> bool {
-    if names_nodes(plan) {
+    if distinguishes_by_step(plan) {
         return true;
     }
 
@@ -47,12 +47,12 @@ pub(super) fn distinguishes_nodes(plan: &Plan) -> bool {
 }
 
 /// Returns true if a step can tell one node or shard from another.
-pub(super) fn names_nodes(plan: &Plan) -> bool {
+pub(super) fn distinguishes_by_step(plan: &Plan) -> bool {
     plan.steps.iter().any(names_node)
 }
 
 fn names_node(planned: &PlannedStep) -> bool {
-    planned.has_runtime_placeholders || !is_anonymous(&planned.step)
+    planned.has_runtime_placeholders || !is_node_agnostic(&planned.step)
 }
 
 /// Returns the settings of a node in a form that can be compared with those of other nodes.
@@ -69,11 +69,11 @@ pub(super) fn shard_classes(plan: &Plan) -> Vec<ShardClass> {
 
     let mut classes = Vec::new();
     for shard in &plan.masters {
-        let identity = is_size_decisive.then_some(shard.node);
+        let unique_master = is_size_decisive.then_some(shard.node);
         classes.push(ShardClass {
-            identity,
+            unique_master,
             has_slots: !shard.slots.is_empty(),
-            loads: Vec::new(),
+            key_count_bands: Vec::new(),
         });
     }
 
@@ -81,7 +81,7 @@ pub(super) fn shard_classes(plan: &Plan) -> Vec<ShardClass> {
     for workload in &plan.workloads {
         let counts = key_counts(&workload.settings, plan.masters.iter().map(|shard| &shard.slots));
         for (class, &count) in classes.iter_mut().zip(&counts) {
-            class.loads.push(band_start(count, &counts));
+            class.key_count_bands.push(band_start(count, &counts));
         }
     }
     classes
@@ -91,20 +91,21 @@ pub(super) fn shard_classes(plan: &Plan) -> Vec<ShardClass> {
 pub(super) fn node_classes(base: &BaseScenario, plan: &Plan, may_merge: bool) -> Vec<NodeClass> {
     let shards = &base.topology().shards;
     let configs = Vec::from_iter(plan.nodes.iter().map(comparable_config));
-    let settings = first_equal(&configs);
+    let settings = first_occurrence_indices(&configs);
 
     // The size of a shard affects how many writes it loses, but not whether it fails over.
     let is_size_decisive =
-        base.promised_steps().any(|step| concerns_data(step) && checks_threshold(step));
+        base.promise_steps().any(|step| concerns_data(step) && checks_threshold(step));
     // The effects of a procedure are known: they are in the topology and the settings.
-    let tells_nodes_apart = match (&base.procedure, &base.script) {
+    let is_node_specific = match (&base.procedure, &base.script) {
         (Some(procedure), Some(script)) => {
             let promises = script.lines.iter().filter(|line| line.role == LineRole::Promise);
-            promises.flat_map(|line| &line.step).any(names_node) || procedure.end().has_open_slots
+            promises.flat_map(|line| &line.step).any(names_node)
+                || procedure.final_cluster().has_open_slots
         }
-        _ => names_nodes(plan),
+        _ => distinguishes_by_step(plan),
     };
-    let all_differ = tells_nodes_apart || is_size_decisive || !may_merge;
+    let all_differ = is_node_specific || is_size_decisive || !may_merge;
     let slots = shards.iter().map(|shard| &shard.slots);
     let counts = Vec::from_iter(
         plan.workloads.iter().map(|workload| key_counts(&workload.settings, slots.clone())),
@@ -113,14 +114,14 @@ pub(super) fn node_classes(base: &BaseScenario, plan: &Plan, may_merge: bool) ->
     let mut traits = Vec::new();
     for (index, shard) in shards.iter().enumerate() {
         traits.push(ShardClass {
-            identity: all_differ.then_some(shard.nodes[0]),
+            unique_master: all_differ.then_some(shard.nodes[0]),
             has_slots: !shard.slots.is_empty(),
-            loads: counts.iter().map(|counts| counts[index].min(1)).collect(),
+            key_count_bands: counts.iter().map(|counts| counts[index].min(1)).collect(),
         });
     }
 
     let mut classes = vec![NodeClass { shard: 0, settings: 0 }; plan.nodes.len()];
-    for (shard, class) in shards.iter().zip(first_equal(&traits)) {
+    for (shard, class) in shards.iter().zip(first_occurrence_indices(&traits)) {
         for node in &shard.nodes {
             classes[node.index()] = NodeClass { shard: class, settings: settings[node.index()] };
         }
@@ -129,7 +130,7 @@ pub(super) fn node_classes(base: &BaseScenario, plan: &Plan, may_merge: bool) ->
 }
 
 fn checks_threshold(step: &Step) -> bool {
-    matches!(step, Step::ExpectWorkload(_, assertion) if !tests_for_zero(assertion))
+    matches!(step, Step::ExpectWorkload(_, assertion) if !is_zero_check(assertion))
 }
 
 /// Returns the number of a workload's keys in each shard.
@@ -163,7 +164,7 @@ fn band_start(count: u64, counts: &[u64]) -> u64 {
 }
 
 /// Returns true if a step cannot tell one node or shard from another.
-fn is_anonymous(step: &Step) -> bool {
+fn is_node_agnostic(step: &Step) -> bool {
     match step {
         Step::Expect(condition) | Step::ExpectAlways(condition) | Step::WaitUntil(condition, _) => {
             is_cluster_wide(condition)

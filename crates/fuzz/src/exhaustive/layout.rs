@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::exhaustive::bounds::PartitionUnit;
 use crate::exhaustive::domains::{named_groups, named_hosts};
 use crate::exhaustive::identity::ShardClass;
-use crate::exhaustive::symmetry::{LabelledGraph, first_equal};
+use crate::exhaustive::symmetry::{LabelledGraph, first_occurrence_indices};
 use crate::exhaustive::{Equivalence, identity};
 use sim_engine::network::{NodeNo, Site};
 use sim_node::config::Config;
@@ -35,7 +35,7 @@ impl ClusterLayout {
         members: &[NodeNo],
         unit: PartitionUnit,
     ) -> Option<ClusterLayout> {
-        let units = units(plan, members, unit)?;
+        let units = group_by_unit(plan, members, unit)?;
 
         // Listing the nodes shard by shard lets the search for symmetries reject candidates early.
         let mut vertices = Vec::new();
@@ -46,7 +46,7 @@ impl ClusterLayout {
             }
         }
 
-        let colours = colours(plan, &vertices, members);
+        let colours = vertex_colours(plan, &vertices, members);
         Some(ClusterLayout {
             units,
             unit_of: vertices.iter().map(|vertex| vertex.unit).collect(),
@@ -68,7 +68,7 @@ impl ClusterLayout {
         }
 
         if !moves_unit {
-            return Equivalence::Nothing;
+            return Equivalence::None;
         }
         if !moves_shard {
             return Equivalence::Replicas;
@@ -89,7 +89,7 @@ struct Vertex {
 #[derive(PartialEq)]
 struct NodeTraits<'a> {
     /// The node itself, if no two nodes are alike.
-    identity: Option<NodeNo>,
+    unique_node: Option<NodeNo>,
     is_master: bool,
     is_running: bool,
     shard_class: &'a ShardClass,
@@ -103,7 +103,7 @@ struct NodeTraits<'a> {
 
 /// Colours the vertices for the symmetry search. A colour is the index of the first vertex whose
 /// node has the same traits, and only nodes of one colour can be swapped.
-fn colours(plan: &Plan, vertices: &[Vertex], members: &[NodeNo]) -> Vec<usize> {
+fn vertex_colours(plan: &Plan, vertices: &[Vertex], members: &[NodeNo]) -> Vec<usize> {
     // A member that joins during the setup has no vertex, so no symmetry can be trusted.
     let running = vertices.iter().filter(|vertex| vertex.unit.is_some()).count();
     let all_differ = identity::distinguishes_nodes(plan) || running != members.len();
@@ -116,7 +116,7 @@ fn colours(plan: &Plan, vertices: &[Vertex], members: &[NodeNo]) -> Vec<usize> {
         let planned = &plan.nodes[node.index()];
         let client_sites = plan.workloads.iter().map(|workload| workload.settings.site);
         traits.push(NodeTraits {
-            identity: all_differ.then_some(node),
+            unique_node: all_differ.then_some(node),
             is_master: node == master,
             is_running: members.contains(&node),
             shard_class: &classes[&master],
@@ -129,7 +129,7 @@ fn colours(plan: &Plan, vertices: &[Vertex], members: &[NodeNo]) -> Vec<usize> {
                 .collect(),
         });
     }
-    first_equal(&traits)
+    first_occurrence_indices(&traits)
 }
 
 /// Builds the graph whose edges record which nodes share a shard, IP address, unit, host or zone.
@@ -148,25 +148,26 @@ fn placement_graph(plan: &Plan, vertices: &[Vertex], colours: &[usize]) -> Label
 
     // Each `with` adds one more relation to the edge labels.
     let ip = |vertex: usize| plan.nodes[vertices[vertex].node.index()].address.ip();
-    graph = graph.with(|from, to| ip(from) == ip(to));
-    graph = graph.with(|from, to| vertices[from].unit == vertices[to].unit);
+    graph = graph.with_relation(|from, to| ip(from) == ip(to));
+    graph = graph.with_relation(|from, to| vertices[from].unit == vertices[to].unit);
     for (_, kind) in GroupKind::ALL {
-        graph =
-            graph.with(|from, to| share_group(plan, kind, vertices[from].node, vertices[to].node));
+        graph = graph.with_relation(|from, to| {
+            share_group(plan, kind, vertices[from].node, vertices[to].node)
+        });
     }
     graph
 }
 
 fn share_group(plan: &Plan, kind: GroupKind, node: NodeNo, peer: NodeNo) -> bool {
-    groups(plan, kind).any(|group| group.contains(&node) && group.contains(&peer))
+    node_groups(plan, kind).any(|group| group.contains(&node) && group.contains(&peer))
 }
 
-fn groups(plan: &Plan, kind: GroupKind) -> impl Iterator<Item = &[NodeNo]> {
+fn node_groups(plan: &Plan, kind: GroupKind) -> impl Iterator<Item = &[NodeNo]> {
     plan.roster.group_names(kind).map(move |name| plan.roster.group(kind, name))
 }
 
 /// Groups `members` by `unit`. Returns `None` if one of them has no such host or zone.
-fn units(plan: &Plan, members: &[NodeNo], unit: PartitionUnit) -> Option<Vec<Vec<NodeNo>>> {
+fn group_by_unit(plan: &Plan, members: &[NodeNo], unit: PartitionUnit) -> Option<Vec<Vec<NodeNo>>> {
     let groups = match unit {
         PartitionUnit::Node => return Some(members.iter().map(|&node| vec![node]).collect()),
         PartitionUnit::Host => named_hosts(plan),
@@ -180,7 +181,7 @@ fn units(plan: &Plan, members: &[NodeNo], unit: PartitionUnit) -> Option<Vec<Vec
 
     // Collect each group at the index of its first member, which keeps the members' order.
     let mut units = vec![Vec::new(); members.len()];
-    for (&node, first_member) in members.iter().zip(first_equal(&group_indices)) {
+    for (&node, first_member) in members.iter().zip(first_occurrence_indices(&group_indices)) {
         units[first_member].push(node);
     }
     units.retain(|unit| !unit.is_empty());

@@ -27,8 +27,8 @@ mod timing;
 use std::ops::RangeInclusive;
 
 pub use bounds::{
-    DurationGrid, InvalidBound, NodeTimeouts, PARTITIONS_MAX, PartitionDuration, PartitionGap,
-    PartitionShape, PartitionUnit, SearchBounds,
+    DurationGrid, InvalidBound, PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape,
+    PartitionUnit, SearchBounds, TimeoutMultiple,
 };
 pub use identity::KEY_SKEW_PERCENT;
 pub use survival::SurvivalOptions;
@@ -38,7 +38,7 @@ use crate::exhaustive::block::ScheduleBlock;
 use crate::exhaustive::layout::ClusterLayout;
 use crate::exhaustive::risk::RiskModel;
 use crate::exhaustive::splits::{SplitSequences, UnitSplit};
-use crate::exhaustive::survival::Survival;
+use crate::exhaustive::survival::SurvivalSearch;
 use crate::exhaustive::timing::Timings;
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
@@ -53,13 +53,13 @@ const CASES_MAX: u64 = 1_000_000_000;
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidSearch {
     #[error("a schedule must have 1 to {PARTITIONS_MAX} partitions")]
-    Length,
+    InvalidLength,
     #[error("the bounds allow no schedule of {0} partitions")]
-    NoTiming(usize),
+    NoValidTiming(usize),
     #[error("the cluster has too few {0} for partitions of these shapes")]
     NoPartition(PartitionUnit),
     #[error("some nodes are not assigned to any of the cluster's {0}")]
-    Unassigned(PartitionUnit),
+    UnassignedNodes(PartitionUnit),
     #[error("there are too many ways to partition {units} {unit} up to {length} times")]
     TooManyPartitions { units: usize, unit: PartitionUnit, length: usize },
     #[error("the cluster is not spread over several {0}")]
@@ -67,7 +67,7 @@ pub enum InvalidSearch {
     #[error("the search has more than a billion test cases")]
     TooManyCases,
     #[error(transparent)]
-    Base(#[from] InvalidBaseScenario),
+    InvalidBase(#[from] InvalidBaseScenario),
     #[error("the test cases are invalid")]
     Rejected(Box<Rejected>),
 }
@@ -75,7 +75,7 @@ pub enum InvalidSearch {
 /// The nodes that a search treats as interchangeable, given equal settings and placement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Equivalence {
-    Nothing,
+    None,
     /// The replicas of one master.
     Replicas,
     /// Also shards whose key counts are within [`KEY_SKEW_PERCENT`] of each other.
@@ -92,20 +92,20 @@ pub struct ScheduleSpace {
     blocks: Vec<ScheduleBlock>,
     equivalence: Equivalence,
     /// The faults that replace the blocks in a search of failure domains.
-    pub(crate) survival: Option<Survival>,
+    pub(crate) survival: Option<SurvivalSearch>,
 }
 
 impl SearchBounds {
     /// Checks that there is a schedule of each length, given the cluster's node timeout.
     pub(crate) fn validate(&self, timeout: Span) -> Result<(), InvalidSearch> {
         if !(1..=usize::from(PARTITIONS_MAX)).contains(&self.grids.len()) {
-            return Err(InvalidSearch::Length);
+            return Err(InvalidSearch::InvalidLength);
         }
 
         for (length, grid) in (1..).zip(&self.grids) {
             let timings = Timings::new(length, &grid.durations, &self.gaps, timeout);
-            if timings.count() == 0 || grid.runs == 0 {
-                return Err(InvalidSearch::NoTiming(length));
+            if timings.count() == 0 || grid.runs_per_schedule == 0 {
+                return Err(InvalidSearch::NoValidTiming(length));
             }
         }
         Ok(())
@@ -122,7 +122,7 @@ impl ScheduleSpace {
     ) -> Result<ScheduleSpace, InvalidSearch> {
         let unit = bounds.unit;
         let layout = ClusterLayout::of(plan, &base.topology().nodes(), unit)
-            .ok_or(InvalidSearch::Unassigned(unit))?;
+            .ok_or(InvalidSearch::UnassignedNodes(unit))?;
         let units = layout.units.len();
         if UnitSplit::count(&bounds.shapes, units) == 0 {
             return Err(InvalidSearch::NoPartition(unit));
@@ -137,7 +137,7 @@ impl ScheduleSpace {
         let mut blocks = Vec::new();
         for (length, grid) in (1..).zip(&bounds.grids) {
             let timings = Timings::new(length, &grid.durations, &bounds.gaps, base.timeout());
-            let mut block = ScheduleBlock::new(timings, &sequences, grid.runs);
+            let mut block = ScheduleBlock::new(timings, &sequences, grid.runs_per_schedule);
             block.sort_likeliest_first(&sequences, &risks);
             let overlapping = block.split_off_overlapping(&sequences);
             blocks.push(block);
@@ -154,7 +154,7 @@ impl ScheduleSpace {
             equivalence,
             survival: None,
         };
-        if space.cases() > CASES_MAX {
+        if space.case_count() > CASES_MAX {
             return Err(InvalidSearch::TooManyCases);
         }
         Ok(space)
@@ -184,48 +184,48 @@ impl ScheduleSpace {
 
     /// Returns the number of schedules, counting equivalent ones once.
     #[must_use]
-    pub fn schedules(&self) -> u64 {
+    pub fn schedule_count(&self) -> u64 {
         if let Some(survival) = &self.survival {
             return survival.losses.len() as u64;
         }
-        self.blocks.iter().map(ScheduleBlock::schedules).sum()
+        self.blocks.iter().map(ScheduleBlock::schedule_count).sum()
     }
 
     /// Returns the numbers of the test cases.
     #[must_use]
-    pub fn numbers(&self) -> RangeInclusive<u64> {
+    pub fn case_numbers(&self) -> RangeInclusive<u64> {
         let first = self.survival.as_ref().map_or(0, |survival| survival.first_case);
-        first..=first + self.cases() - 1
+        first..=first + self.case_count() - 1
     }
 
     /// Returns the number of test cases, which is one for each schedule and seed.
     #[must_use]
-    pub fn cases(&self) -> u64 {
+    pub fn case_count(&self) -> u64 {
         if self.survival.is_some() {
-            return self.schedules() * u64::from(self.bounds.grids[0].runs);
+            return self.schedule_count() * u64::from(self.bounds.grids[0].runs_per_schedule);
         }
-        self.blocks.iter().map(ScheduleBlock::cases).fold(0, u64::saturating_add)
+        self.blocks.iter().map(ScheduleBlock::case_count).fold(0, u64::saturating_add)
     }
 
     /// Returns the faults of the test case with this number, and the end of its schedule. Numbers
     /// past the last test case repeat the schedules.
     pub(crate) fn schedule(&self, number: u64) -> (Vec<TimedStep>, Span) {
         // Find the block, and the offset of the test case within it.
-        let mut offset = number % self.cases();
+        let mut offset = number % self.case_count();
         let mut block_index = 0;
-        while offset >= self.blocks[block_index].cases() {
-            offset -= self.blocks[block_index].cases();
+        while offset >= self.blocks[block_index].case_count() {
+            offset -= self.blocks[block_index].case_count();
             block_index += 1;
         }
         let block = &self.blocks[block_index];
 
         // Within a block, the sequence varies fastest, then the timing, and then the run.
-        let schedule = offset % block.schedules();
+        let schedule = offset % block.schedule_count();
         let sequence_count = block.sequences.len() as u64;
         let sequence = block.sequences[(schedule % sequence_count) as usize];
         let timing = schedule / sequence_count;
 
-        let splits = self.sequences.get(block.timings.length(), sequence);
+        let splits = self.sequences.get(block.timings.partition_count(), sequence);
         let faults = splits.into_iter().map(|split| split.fault(&self.units)).collect();
         block.timings.steps(timing, faults)
     }

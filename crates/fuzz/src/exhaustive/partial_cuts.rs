@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::topology::Topology;
 use crate::exhaustive::domains::FailureDomain;
-use crate::exhaustive::survival::{Loss, LossKind};
+use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
 use sim_engine::network::NodeNo;
 use sim_store::rules::majority;
 
@@ -24,49 +24,49 @@ pub(super) struct NodeClass {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Side {
+enum CutSide {
     Near,
     Bridge,
     Far,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct PlacedNode {
+struct CutNode {
     is_master: bool,
     class: NodeClass,
-    side: Side,
+    side: CutSide,
 }
 
 /// The properties that equivalent cuts share.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct CutClass {
-    kind: LossKind,
+    kind: SurvivalFaultKind,
     far_masters: usize,
     /// The shards that have a node in the domain.
-    shards: Vec<Vec<PlacedNode>>,
+    shards: Vec<Vec<CutNode>>,
 }
 
 /// Returns one cut of each class. `classes` is indexed by node number.
-pub(super) fn distinct(
+pub(super) fn distinct_cuts(
     domains: &[FailureDomain],
     topology: &Topology,
     classes: &[NodeClass],
-) -> Vec<Loss> {
+) -> Vec<SurvivalFault> {
     let with_slots = topology.shards.iter().filter(|shard| !shard.slots.is_empty());
     let mut cuts = CutList {
         topology,
         classes,
         members: topology.nodes(),
         masters: with_slots.map(|shard| shard.nodes[0]).collect(),
-        seen: BTreeSet::new(),
-        kept: Vec::new(),
+        seen_classes: BTreeSet::new(),
+        cuts: Vec::new(),
     };
     for peers in domains.chunk_by(|one, other| one.unit == other.unit) {
         for domain in peers {
             cuts.add_cuts_of(domain, peers);
         }
     }
-    cuts.kept
+    cuts.cuts
 }
 
 struct CutList<'a> {
@@ -75,8 +75,8 @@ struct CutList<'a> {
     members: Vec<NodeNo>,
     /// The masters that have slots.
     masters: BTreeSet<NodeNo>,
-    seen: BTreeSet<CutClass>,
-    kept: Vec<Loss>,
+    seen_classes: BTreeSet<CutClass>,
+    cuts: Vec<SurvivalFault>,
 }
 
 /// A domain, with the shards that have a node in it.
@@ -92,8 +92,8 @@ impl CutList<'_> {
         shards.retain(|shard| shard.iter().any(|node| domain.nodes.contains(node)));
         let near = CutDomain { nodes: &domain.nodes, shards };
 
-        self.add(LossKind::Outbound, &near, &[]);
-        self.add(LossKind::Inbound, &near, &[]);
+        self.add(SurvivalFaultKind::Outbound, &near, &[]);
+        self.add(SurvivalFaultKind::Inbound, &near, &[]);
 
         let others = Vec::from_iter(peers.iter().filter(|peer| peer.nodes != domain.nodes));
         for bridge in &others {
@@ -101,7 +101,7 @@ impl CutList<'_> {
             let mut related = near.shards.iter().copied().flatten();
             let shares_shard = related.any(|node| bridge.nodes.contains(node));
             if shares_shard || self.masters_in(&bridge.nodes) > 0 {
-                self.add(LossKind::Bridged, &near, &bridge.nodes);
+                self.add(SurvivalFaultKind::Bridged, &near, &bridge.nodes);
             }
         }
 
@@ -111,7 +111,7 @@ impl CutList<'_> {
             let mut bridge = self.members.clone();
             bridge.retain(|node| !far.contains(node) && !near.nodes.contains(node));
             if !bridge.is_empty() {
-                self.add(LossKind::Bridged, &near, &bridge);
+                self.add(SurvivalFaultKind::Bridged, &near, &bridge);
             }
         }
     }
@@ -143,14 +143,14 @@ impl CutList<'_> {
     }
 
     /// Adds the cut between `near` and all nodes outside `bridge`, which must be sorted.
-    fn add(&mut self, kind: LossKind, near: &CutDomain<'_>, bridge: &[NodeNo]) {
+    fn add(&mut self, kind: SurvivalFaultKind, near: &CutDomain<'_>, bridge: &[NodeNo]) {
         let side_of = |node: &NodeNo| {
             if near.nodes.binary_search(node).is_ok() {
-                Side::Near
+                CutSide::Near
             } else if bridge.binary_search(node).is_ok() {
-                Side::Bridge
+                CutSide::Bridge
             } else {
-                Side::Far
+                CutSide::Far
             }
         };
 
@@ -159,7 +159,7 @@ impl CutList<'_> {
             let mut placed = Vec::new();
             for (position, node) in shard.iter().enumerate() {
                 let class = self.classes[node.index()];
-                placed.push(PlacedNode { is_master: position == 0, class, side: side_of(node) });
+                placed.push(CutNode { is_master: position == 0, class, side: side_of(node) });
             }
             placed.sort_unstable();
             shards.push(placed);
@@ -169,18 +169,19 @@ impl CutList<'_> {
         let other_masters = self.masters.len() - self.masters_in(near.nodes);
         let far_masters = other_masters.saturating_sub(self.masters_in(bridge));
         let class = CutClass { kind, far_masters, shards };
-        if self.seen.contains(&class) {
+        if self.seen_classes.contains(&class) {
             return;
         }
 
-        let far = self.members.iter().copied().filter(|node| side_of(node) == Side::Far).collect();
-        let cut = Loss { kind, nodes: near.nodes.to_vec(), far };
-        if cut.far.is_empty() {
+        let far_side =
+            self.members.iter().copied().filter(|node| side_of(node) == CutSide::Far).collect();
+        let cut = SurvivalFault { kind, nodes: near.nodes.to_vec(), far_side };
+        if cut.far_side.is_empty() {
             return;
         }
-        self.seen.insert(class);
-        if !self.kept.iter().any(|earlier| mirrors(earlier, &cut)) {
-            self.kept.push(cut);
+        self.seen_classes.insert(class);
+        if !self.cuts.iter().any(|earlier| are_mirror_images(earlier, &cut)) {
+            self.cuts.push(cut);
         }
     }
 
@@ -190,14 +191,14 @@ impl CutList<'_> {
 }
 
 /// Returns true if two cuts have the same paths, seen from opposite sides.
-fn mirrors(one: &Loss, other: &Loss) -> bool {
-    use LossKind::{Bridged, Inbound, Outbound};
+fn are_mirror_images(one: &SurvivalFault, other: &SurvivalFault) -> bool {
+    use SurvivalFaultKind::{Bridged, Inbound, Outbound};
 
     let is_reverse = matches!(
         (one.kind, other.kind),
         (Outbound, Inbound) | (Inbound, Outbound) | (Bridged, Bridged)
     );
-    is_reverse && one.nodes == other.far && one.far == other.nodes
+    is_reverse && one.nodes == other.far_side && one.far_side == other.nodes
 }
 
 #[cfg(test)]
@@ -206,17 +207,17 @@ mod tests {
     use crate::exhaustive::PartitionUnit;
 
     /// Returns the cuts of single nodes as `(kind, node, size of the far side)`.
-    fn cuts(masters: u32, classes: &[NodeClass]) -> Vec<(LossKind, u32, usize)> {
-        let topology = Topology::even(masters, 1);
+    fn cuts(masters: u32, classes: &[NodeClass]) -> Vec<(SurvivalFaultKind, u32, usize)> {
+        let topology = Topology::uniform(masters, 1);
         let domain = |node| FailureDomain {
             unit: PartitionUnit::Node,
             name: String::new(),
             nodes: vec![node],
-            shortage: None,
+            outage_reason: None,
         };
         let domains = Vec::from_iter(topology.nodes().into_iter().map(domain));
-        let cuts = distinct(&domains, &topology, classes);
-        cuts.iter().map(|cut| (cut.kind, cut.nodes[0].0, cut.far.len())).collect()
+        let cuts = distinct_cuts(&domains, &topology, classes);
+        cuts.iter().map(|cut| (cut.kind, cut.nodes[0].0, cut.far_side.len())).collect()
     }
 
     const ALIKE: NodeClass = NodeClass { shard: 0, settings: 0 };
@@ -229,14 +230,14 @@ mod tests {
 
     #[test]
     fn a_master_loses_its_links_to_half_of_the_masters() {
-        assert!(cuts(6, &[ALIKE; 12]).contains(&(LossKind::Bridged, 0, 3)));
+        assert!(cuts(6, &[ALIKE; 12]).contains(&(SurvivalFaultKind::Bridged, 0, 3)));
     }
 
     #[test]
     fn a_shard_with_other_settings_gets_its_own_cuts() {
         let mut classes = [ALIKE; 8];
-        assert!(!cuts(4, &classes).contains(&(LossKind::Outbound, 2, 7)));
+        assert!(!cuts(4, &classes).contains(&(SurvivalFaultKind::Outbound, 2, 7)));
         classes[6].settings = 1;
-        assert!(cuts(4, &classes).contains(&(LossKind::Outbound, 2, 7)));
+        assert!(cuts(4, &classes).contains(&(SurvivalFaultKind::Outbound, 2, 7)));
     }
 }

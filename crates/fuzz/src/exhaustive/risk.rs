@@ -49,7 +49,7 @@ impl RiskModel {
     fn of_shard(&self, shard: &ShardUnits, split: UnitSplit) -> Risk {
         let Some(master) = shard.master else { return Risk::Unaffected };
         let linked =
-            shard.replicas.iter().filter(|&&replica| connects(split, master, replica)).count();
+            shard.replicas.iter().filter(|&&replica| are_connected(split, master, replica)).count();
 
         if self.reaches_quorum(master, split) {
             if linked < shard.replicas.len() { Risk::StaleReplica } else { Risk::Unaffected }
@@ -64,11 +64,11 @@ impl RiskModel {
 
     fn reaches_quorum(&self, unit: usize, split: UnitSplit) -> bool {
         let masters = self.shards.iter().filter_map(|shard| shard.master);
-        masters.filter(|&master| connects(split, unit, master)).count()
+        masters.filter(|&master| are_connected(split, unit, master)).count()
             >= majority(self.shards.len())
     }
 }
 
-fn connects(split: UnitSplit, one: usize, other: usize) -> bool {
-    !split.cuts(one, other) && !split.cuts(other, one)
+fn are_connected(split: UnitSplit, one: usize, other: usize) -> bool {
+    !split.cuts_path(one, other) && !split.cuts_path(other, one)
 }

@@ -62,7 +62,7 @@ fn random_scenario(seed: u64) -> String {
 }
 
 fn failures(case: &TestCase) -> BTreeSet<Signature> {
-    trial::judge_with_promises(&case.plan().unwrap()).broken
+    trial::run_case_with_promises(&case.plan().unwrap()).violations
 }
 
 /// Returns the failures that some two-way partition causes with every seed. Any search can miss the
@@ -96,7 +96,7 @@ fn missed_by(
     expected: &BTreeSet<Signature>,
 ) -> BTreeSet<Signature> {
     let mut missed = expected.clone();
-    for number in 0..space.cases() {
+    for number in 0..space.case_count() {
         if missed.is_empty() {
             break;
         }
@@ -125,10 +125,11 @@ fn space_without_sizes(
 #[ignore = "slow"]
 fn reduced_search_finds_the_failures_of_the_unreduced_one() {
     let mut profile = Profile::default();
-    profile.rest = Span::secs(1);
+    profile.quiet_period = Span::secs(1);
     let mut bounds = SearchBounds::up_to(1);
     bounds.shapes = [PartitionShape::TwoWay].into();
-    bounds.grids[0] = DurationGrid { durations: ["5T".parse().unwrap()].into(), runs: RUNS };
+    bounds.grids[0] =
+        DurationGrid { durations: ["5T".parse().unwrap()].into(), runs_per_schedule: RUNS };
 
     let mut reduced_and_failing = 0;
     let mut missed_without_sizes = 0;
@@ -136,7 +137,7 @@ fn reduced_search_finds_the_failures_of_the_unreduced_one() {
         let text = random_scenario(seed);
         let base = BaseScenario::of(trial::parse(&text).unwrap()).unwrap();
         let current = ScheduleSpace::new(base.clone(), &profile, bounds.clone()).unwrap();
-        let is_reduced = current.equivalence() != Equivalence::Nothing;
+        let is_reduced = current.equivalence() != Equivalence::None;
         if !is_reduced && seed != UNEVEN_SHARDS {
             continue;
         }

@@ -93,17 +93,17 @@ impl UnitSplit {
         block << units | self.near as usize
     }
 
-    pub(super) fn cuts(self, from: usize, to: usize) -> bool {
-        has_unit(self.cut_from(from), to)
+    pub(super) fn cuts_path(self, from: usize, to: usize) -> bool {
+        has_unit(self.unreachable_from(from), to)
     }
 
     /// Returns, for each unit, the set of units that it cannot send to while both partitions last.
     fn combined_with(self, other: UnitSplit, units: usize) -> Vec<u32> {
-        (0..units).map(|from| self.cut_from(from) | other.cut_from(from)).collect()
+        (0..units).map(|from| self.unreachable_from(from) | other.unreachable_from(from)).collect()
     }
 
     /// Returns the set of units that `from` cannot send to.
-    fn cut_from(self, from: usize) -> u32 {
+    fn unreachable_from(self, from: usize) -> u32 {
         if has_unit(self.near, from) {
             self.far
         } else if has_unit(self.far, from) && self.shape != PartitionShape::OneWay {
@@ -113,7 +113,7 @@ impl UnitSplit {
         }
     }
 
-    fn renamed(self, images: &[usize]) -> UnitSplit {
+    fn permuted(self, images: &[usize]) -> UnitSplit {
         let rename = |side: u32| {
             images.iter().enumerate().map(|(unit, image)| (side >> unit & 1) << image).sum()
         };
@@ -156,7 +156,7 @@ fn nodes_on(side: u32, units: &[Vec<NodeNo>]) -> Vec<NodeNo> {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct SplitSequences {
     /// The sequences of each length.
-    lists: Vec<Vec<SequenceEntry>>,
+    by_length: Vec<Vec<SequenceEntry>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -166,7 +166,7 @@ struct SequenceEntry {
     last: UnitSplit,
     /// Whether the last two partitions together cut the same paths as in an earlier sequence with
     /// this prefix, up to symmetry.
-    repeats_overlap: bool,
+    is_duplicate_overlap: bool,
 }
 
 impl SplitSequences {
@@ -179,19 +179,19 @@ impl SplitSequences {
     ) -> Option<SplitSequences> {
         // Refuse early if even a lower bound on the work for the longest sequences is too large.
         let split_count = UnitSplit::count(shapes, layout.units.len());
-        let prefixes_min = classes_min(layout, split_count, length_max as u32 - 1);
+        let prefixes_min = min_class_count(layout, split_count, length_max as u32 - 1);
         if prefixes_min.saturating_mul(split_count) > CANDIDATES_MAX {
             return None;
         }
 
         let splits = UnitSplit::all(shapes, layout.units.len());
-        let mut sequences = SplitSequences { lists: Vec::new() };
+        let mut sequences = SplitSequences { by_length: Vec::new() };
         for length in 0..length_max {
             if sequences.count(length) * split_count > CANDIDATES_MAX {
                 return None;
             }
             let longer = sequences.extensions(length, layout, &splits);
-            sequences.lists.push(longer);
+            sequences.by_length.push(longer);
         }
         Some(sequences)
     }
@@ -215,32 +215,36 @@ impl SplitSequences {
                 let last = orbit[0];
 
                 // Different partitions can cut the same paths when added to the previous one.
-                let mut repeats_overlap = false;
+                let mut is_duplicate_overlap = false;
                 if let Some(previous) = prefix_splits.last() {
                     let is_new = seen_overlaps.insert(previous.combined_with(last, units));
-                    repeats_overlap = !is_new;
+                    is_duplicate_overlap = !is_new;
                     for &symmetric in &orbit[1..] {
                         seen_overlaps.insert(previous.combined_with(symmetric, units));
                     }
                 }
-                entries.push(SequenceEntry { prefix: prefix_index as u32, last, repeats_overlap });
+                entries.push(SequenceEntry {
+                    prefix: prefix_index as u32,
+                    last,
+                    is_duplicate_overlap,
+                });
             }
         }
         entries
     }
 
     pub(super) fn count(&self, length: usize) -> u64 {
-        length.checked_sub(1).map_or(1, |list| self.lists[list].len() as u64)
+        length.checked_sub(1).map_or(1, |list| self.by_length[list].len() as u64)
     }
 
     /// Returns true if a sequence adds nothing to the search when its last two partitions overlap.
-    pub(super) fn repeats_overlap(&self, length: usize, index: u64) -> bool {
-        self.lists[length - 1][index as usize].repeats_overlap
+    pub(super) fn is_duplicate_overlap(&self, length: usize, index: u64) -> bool {
+        self.by_length[length - 1][index as usize].is_duplicate_overlap
     }
 
     pub(super) fn get(&self, length: usize, index: u64) -> Vec<UnitSplit> {
         let Some(shorter) = length.checked_sub(1) else { return Vec::new() };
-        let SequenceEntry { prefix, last, .. } = self.lists[shorter][index as usize];
+        let SequenceEntry { prefix, last, .. } = self.by_length[shorter][index as usize];
         let mut sequence = self.get(shorter, prefix.into());
         sequence.push(last);
         sequence
@@ -257,8 +261,8 @@ fn stabiliser(layout: &ClusterLayout, sequence: &[UnitSplit]) -> Vec<Vec<usize>>
     // Label the edges that each partition cuts, so that automorphisms must preserve them.
     let mut graph = graph.clone();
     for split in sequence {
-        graph = graph.with(|from, to| match (unit_of[from], unit_of[to]) {
-            (Some(from_unit), Some(to_unit)) => split.cuts(from_unit, to_unit),
+        graph = graph.with_relation(|from, to| match (unit_of[from], unit_of[to]) {
+            (Some(from_unit), Some(to_unit)) => split.cuts_path(from_unit, to_unit),
             _ => false,
         });
     }
@@ -280,7 +284,7 @@ fn stabiliser(layout: &ClusterLayout, sequence: &[UnitSplit]) -> Vec<Vec<usize>>
 }
 
 /// Returns a lower bound on the number of symmetry classes among the sequences of `length`.
-fn classes_min(layout: &ClusterLayout, split_count: u64, length: u32) -> u64 {
+fn min_class_count(layout: &ClusterLayout, split_count: u64, length: u32) -> u64 {
     // No class is larger than the group of symmetries.
     let by_group_order = split_count.saturating_pow(length) / layout.graph.automorphisms().order;
 
@@ -310,7 +314,7 @@ fn orbits(
         let mut next = 0;
         while let Some(&split) = orbit.get(next) {
             for symmetry in symmetries {
-                let image = split.renamed(symmetry);
+                let image = split.permuted(symmetry);
                 let index = image.index(unit_count);
                 if !is_seen[index] {
                     is_seen[index] = true;

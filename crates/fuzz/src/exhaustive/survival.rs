@@ -19,46 +19,46 @@ use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::Span;
 
 /// Two-way partitions are sampled in a cluster that has more nodes or more distinct partitions.
-pub(crate) const SMALL_CLUSTER: usize = 12;
+pub(crate) const SMALL_CLUSTER_NODES_MAX: usize = 12;
 const PARTITIONS_MAX: u64 = 128;
 const RANDOM_PARTITIONS: usize = 20;
 const LARGE_CLUSTER_RUNS: u32 = 2;
 /// The time until a supervisor restarts a crashed server, as in systemd's default `RestartSec`.
 const RESTART_DELAY: Span = Span::millis(100);
 /// The least time that clients run after a restart. It covers the delay of a diskless sync.
-const RESTART_RECOVERY: Span = Span::secs(10);
+const RESTART_RECOVERY_TIME: Span = Span::secs(10);
 /// The lag of a replica is counted in whole seconds, and checked once a second.
 const LAG_MARGIN: Span = Span::secs(5);
 /// The most network latencies in a first write: a handshake, a read, the write and its WAIT.
 const LATENCIES_PER_WRITE: u64 = 8;
 /// The number of a procedure's first test case. Retired generators gave the lower numbers to other
 /// test cases, so `--show` refuses them.
-const FIRST_AFTER_PROCEDURE: u64 = 100_000;
+const FIRST_PROCEDURE_CASE: u64 = 100_000;
 
 /// The one-way and bridged cuts of a search.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PartialCuts {
     Distinct,
-    OfEachShard,
+    PerShard,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Survival {
+pub(crate) struct SurvivalSearch {
     pub(crate) domains: Vec<FailureDomain>,
     /// The domains that are left out because they hold the whole cluster.
-    pub(crate) whole: Vec<FailureDomain>,
+    pub(crate) cluster_wide_domains: Vec<FailureDomain>,
     /// The schedules. Domains with the same nodes share theirs.
-    pub(crate) losses: Vec<Loss>,
+    pub(crate) losses: Vec<SurvivalFault>,
     /// The number of the first test case.
     pub(crate) first_case: u64,
     pub(crate) has_all_partitions: bool,
-    pub(crate) keyless: Vec<KeylessShards>,
-    pub(crate) cut_length: Span,
+    pub(crate) keyless_shards: Vec<KeylessShards>,
+    pub(crate) cut_duration: Span,
     /// The shapes of the cuts during which an outage breaks a promise.
     shapes: BTreeSet<PartitionShape>,
     masters: Vec<NodeNo>,
     /// The least length of a partial cut.
-    partial_cut_length: Span,
+    partial_cut_duration: Span,
     /// The time before the earliest fault, in which the clients write to every shard.
     warm_up: Span,
     timeout: Span,
@@ -72,15 +72,15 @@ pub(crate) struct KeylessShards {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Loss {
-    pub(crate) kind: LossKind,
+pub(crate) struct SurvivalFault {
+    pub(crate) kind: SurvivalFaultKind,
     pub(crate) nodes: Vec<NodeNo>,
     /// The other side of a one-way or bridged cut. It is empty for the other kinds.
-    pub(crate) far: Vec<NodeNo>,
+    pub(crate) far_side: Vec<NodeNo>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum LossKind {
+pub(crate) enum SurvivalFaultKind {
     Kill,
     /// A domain is cut off from the other nodes and from the clients.
     CutOff,
@@ -112,16 +112,16 @@ pub struct SurvivalOptions {
 
 impl SurvivalOptions {
     pub(crate) fn bounds(&self, base: &BaseScenario) -> SearchBounds {
-        let mut bounds = SearchBounds::surviving(self.units.clone());
+        let mut bounds = SearchBounds::for_survival(self.units.clone());
         bounds.shapes.extend(&self.shapes);
         bounds.fails_on_exposure = self.fails_on_exposure;
 
         // A large cluster repeats each kind of failure in many shards, which adds ping phases.
         let grid = &mut bounds.grids[0];
-        if base.topology().nodes().len() > SMALL_CLUSTER {
-            grid.runs = LARGE_CLUSTER_RUNS;
+        if base.topology().nodes().len() > SMALL_CLUSTER_NODES_MAX {
+            grid.runs_per_schedule = LARGE_CLUSTER_RUNS;
         }
-        grid.runs = self.runs.unwrap_or(grid.runs);
+        grid.runs_per_schedule = self.runs.unwrap_or(grid.runs_per_schedule);
         bounds
     }
 }
@@ -136,10 +136,12 @@ impl ScheduleSpace {
     ) -> Result<ScheduleSpace, InvalidSearch> {
         let topology = base.topology();
         let size = topology.nodes().len();
-        let all = bounds.survive.iter().flat_map(|&unit| FailureDomain::all(unit, topology, plan));
-        let (whole, domains): (Vec<_>, Vec<_>) = all.partition(|domain| domain.nodes.len() == size);
+        let all =
+            bounds.survival_units.iter().flat_map(|&unit| FailureDomain::all(unit, topology, plan));
+        let (cluster_wide_domains, domains): (Vec<_>, Vec<_>) =
+            all.partition(|domain| domain.nodes.len() == size);
         if domains.is_empty()
-            && let Some(&unit) = bounds.survive.first()
+            && let Some(&unit) = bounds.survival_units.first()
         {
             return Err(InvalidSearch::NoDomain(unit));
         }
@@ -147,42 +149,46 @@ impl ScheduleSpace {
         // The nodes without a zone may well share one.
         let zones = domains.iter().filter(|domain| domain.unit == PartitionUnit::Zone);
         if (1..size).contains(&zones.map(|zone| zone.nodes.len()).sum()) {
-            return Err(InvalidSearch::Unassigned(PartitionUnit::Zone));
+            return Err(InvalidSearch::UnassignedNodes(PartitionUnit::Zone));
         }
 
         // An election has fixed delays, which outweigh a very short node timeout.
         let timeout = base.timeout();
-        let cut_length = timeout.times(5).max(Span::secs(5));
-        let mut survival = Survival {
+        let cut_duration = timeout.times(5).max(Span::secs(5));
+        let mut survival = SurvivalSearch {
             domains,
-            whole,
+            cluster_wide_domains,
             losses: Vec::new(),
-            first_case: if base.procedure.is_some() { FIRST_AFTER_PROCEDURE } else { 0 },
+            first_case: if base.procedure.is_some() { FIRST_PROCEDURE_CASE } else { 0 },
             has_all_partitions: false,
-            keyless: keyless_shards(topology, plan),
-            cut_length,
+            keyless_shards: keyless_shards(topology, plan),
+            cut_duration,
             shapes: bounds.shapes.clone(),
             masters: topology.shards.iter().map(|shard| shard.nodes[0]).collect(),
-            partial_cut_length: cut_length.max(time_to_refuse_writes(plan)),
+            partial_cut_duration: cut_duration.max(time_to_refuse_writes(plan)),
             warm_up: Span::secs(1),
             timeout,
         };
-        survival.lose_each_domain(LossKind::Kill);
-        survival.lose_each_domain(LossKind::CutOff);
+        survival.add_domain_losses(SurvivalFaultKind::Kill);
+        survival.add_domain_losses(SurvivalFaultKind::CutOff);
 
         if base.promise_list().iter().any(|promise| promise.concerns_data) {
-            survival.lose_each_domain(LossKind::Split);
+            survival.add_domain_losses(SurvivalFaultKind::Split);
             let all_sides = all_partitions(&base, plan, &bounds);
             survival.has_all_partitions = all_sides.is_some();
             for nodes in all_sides.unwrap_or_else(|| sampled_partitions(topology)) {
-                survival.add(Loss { kind: LossKind::Partition, nodes, far: Vec::new() });
+                survival.add(SurvivalFault {
+                    kind: SurvivalFaultKind::Partition,
+                    nodes,
+                    far_side: Vec::new(),
+                });
             }
         }
 
         // The first counterexample is the one with the lowest number, so the rarer faults come last.
-        survival.lose_each_domain(LossKind::Restart);
+        survival.add_domain_losses(SurvivalFaultKind::Restart);
         let classes = identity::node_classes(&base, plan, cuts == PartialCuts::Distinct);
-        survival.losses.extend(partial_cuts::distinct(&survival.domains, topology, &classes));
+        survival.losses.extend(partial_cuts::distinct_cuts(&survival.domains, topology, &classes));
 
         // A client fetches the slot map, and then writes to one shard after another.
         let requests = 1 + topology.shards.len() as u64;
@@ -195,31 +201,35 @@ impl ScheduleSpace {
             units: Vec::new(),
             sequences: SplitSequences::default(),
             blocks: Vec::new(),
-            equivalence: Equivalence::Nothing,
+            equivalence: Equivalence::None,
             survival: Some(survival),
         };
-        if space.cases() > CASES_MAX {
+        if space.case_count() > CASES_MAX {
             return Err(InvalidSearch::TooManyCases);
         }
         Ok(space)
     }
 }
 
-impl Survival {
-    fn lose_each_domain(&mut self, kind: LossKind) {
+impl SurvivalSearch {
+    fn add_domain_losses(&mut self, kind: SurvivalFaultKind) {
         for index in 0..self.domains.len() {
-            self.add(Loss { kind, nodes: self.domains[index].nodes.clone(), far: Vec::new() });
+            self.add(SurvivalFault {
+                kind,
+                nodes: self.domains[index].nodes.clone(),
+                far_side: Vec::new(),
+            });
         }
     }
 
-    fn add(&mut self, loss: Loss) {
-        if !self.losses.contains(&loss) {
-            self.losses.push(loss);
+    fn add(&mut self, fault: SurvivalFault) {
+        if !self.losses.contains(&fault) {
+            self.losses.push(fault);
         }
     }
 
     /// Returns the loss in a test case. Every loss runs once before any gets its second seed.
-    pub(crate) fn loss(&self, seed: Seed) -> &Loss {
+    pub(crate) fn loss(&self, seed: Seed) -> &SurvivalFault {
         &self.losses[(seed.0.saturating_sub(self.first_case) % self.losses.len() as u64) as usize]
     }
 
@@ -228,43 +238,43 @@ impl Survival {
         seed.0.saturating_sub(self.first_case) / self.losses.len() as u64
     }
 
-    pub(crate) fn of_kind(&self, kind: LossKind) -> impl Iterator<Item = &Loss> {
-        self.losses.iter().filter(move |loss| loss.kind == kind)
+    pub(crate) fn of_kind(&self, kind: SurvivalFaultKind) -> impl Iterator<Item = &SurvivalFault> {
+        self.losses.iter().filter(move |fault| fault.kind == kind)
     }
 
-    pub(crate) fn has(&self, kind: LossKind) -> bool {
+    pub(crate) fn has_kind(&self, kind: SurvivalFaultKind) -> bool {
         self.of_kind(kind).next().is_some()
     }
 
-    pub(crate) fn partial_cuts(&self) -> impl Iterator<Item = &Loss> {
-        self.losses.iter().filter(|loss| loss.kind.partial_shape().is_some())
+    pub(crate) fn partial_cuts(&self) -> impl Iterator<Item = &SurvivalFault> {
+        self.losses.iter().filter(|fault| fault.kind.partial_shape().is_some())
     }
 
     /// Returns the domain that a loss affects, unless it is an arbitrary partition.
-    pub(crate) fn domain(&self, loss: &Loss) -> Option<&FailureDomain> {
-        if loss.kind == LossKind::Partition {
+    pub(crate) fn domain(&self, fault: &SurvivalFault) -> Option<&FailureDomain> {
+        if fault.kind == SurvivalFaultKind::Partition {
             return None;
         }
-        self.domains.iter().find(|domain| domain.nodes == loss.nodes)
+        self.domains.iter().find(|domain| domain.nodes == fault.nodes)
     }
 
     /// Returns false if the test cases of a loss check only the promises about data.
-    pub(crate) fn counts_outage(&self, loss: &Loss) -> bool {
-        match loss.kind.partial_shape() {
+    pub(crate) fn counts_outage(&self, fault: &SurvivalFault) -> bool {
+        match fault.kind.partial_shape() {
             Some(shape) => self.shapes.contains(&shape),
-            None => !loss.kind.strands_clients(),
+            None => !fault.kind.isolates_clients(),
         }
     }
 
     /// Returns the faults of a test case, and the end of its schedule. The clients run for
-    /// `client_tail` after that end.
-    pub(crate) fn schedule(&self, seed: Seed, client_tail: Span) -> (Vec<TimedStep>, Span) {
+    /// `cooldown` after that end.
+    pub(crate) fn schedule(&self, seed: Seed, cooldown: Span) -> (Vec<TimedStep>, Span) {
         // Nodes ping each other at least every half timeout, so this covers all phases.
         let phase =
             seed.small_stream(RngPurpose::TestCase, 0, 0).span(Span::ZERO, self.timeout.half());
         let start = self.warm_up + Span::millis(phase.as_millis());
 
-        let (mut steps, length) = self.faults(self.loss(seed), client_tail);
+        let (mut steps, length) = self.faults(self.loss(seed), cooldown);
         for step in &mut steps {
             step.after = Some(start);
         }
@@ -272,35 +282,35 @@ impl Survival {
     }
 
     /// Returns the steps that inject a loss at once, and the time that the cluster gets to recover.
-    pub(crate) fn faults(&self, loss: &Loss, client_tail: Span) -> (Vec<TimedStep>, Span) {
-        let length = self.length(loss);
-        let duration = match loss.kind {
-            LossKind::Kill => None,
-            LossKind::Restart => Some(RESTART_DELAY),
+    pub(crate) fn faults(&self, fault: &SurvivalFault, cooldown: Span) -> (Vec<TimedStep>, Span) {
+        let length = self.recovery_time(fault);
+        let duration = match fault.kind {
+            SurvivalFaultKind::Kill => None,
+            SurvivalFaultKind::Restart => Some(RESTART_DELAY),
             // The cut outlasts the clients, so that healing cannot keep a promise.
-            kind if kind.partial_shape().is_some() && self.counts_outage(loss) => {
-                Some(length + client_tail + Span::secs(1))
+            kind if kind.partial_shape().is_some() && self.counts_outage(fault) => {
+                Some(length + cooldown + Span::secs(1))
             }
             _ => Some(length),
         };
-        let steps = loss.steps().into_iter().map(|step| TimedStep { after: None, duration, step });
+        let steps = fault.steps().into_iter().map(|step| TimedStep { after: None, duration, step });
         (steps.collect(), length)
     }
 
     /// Returns the time that the cluster gets to recover from a loss.
-    fn length(&self, loss: &Loss) -> Span {
-        if loss.kind == LossKind::Restart {
-            return self.cut_length.max(RESTART_RECOVERY);
+    fn recovery_time(&self, fault: &SurvivalFault) -> Span {
+        if fault.kind == SurvivalFaultKind::Restart {
+            return self.cut_duration.max(RESTART_RECOVERY_TIME);
         }
 
-        if loss.kind.partial_shape().is_none() {
-            return self.cut_length;
+        if fault.kind.partial_shape().is_none() {
+            return self.cut_duration;
         }
 
         // Concurrent elections can split the vote. The retry comes after four node timeouts
         // (§8.2.4), and must not be mistaken for an outage that lasts until the cut heals.
-        let masters = loss.nodes.iter().filter(|node| self.masters.contains(node)).count();
-        if masters > 1 { self.partial_cut_length.times(2) } else { self.partial_cut_length }
+        let masters = fault.nodes.iter().filter(|node| self.masters.contains(node)).count();
+        if masters > 1 { self.partial_cut_duration.times(2) } else { self.partial_cut_duration }
     }
 }
 
@@ -313,51 +323,58 @@ fn time_to_refuse_writes(plan: &Plan) -> Span {
     longest.map_or(Span::ZERO, |lag| Span::secs(lag).min(TIMEOUT_MAX) + LAG_MARGIN)
 }
 
-impl Loss {
+impl SurvivalFault {
     fn steps(&self) -> Vec<Step> {
         let isolation = || Step::from(Fault::Partition(vec![self.nodes.clone()]));
-        let (from, to) = self.ends();
+        let (from, to) = self.senders_and_receivers();
         match self.kind {
-            LossKind::Kill | LossKind::Restart => {
+            SurvivalFaultKind::Kill | SurvivalFaultKind::Restart => {
                 vec![Step::Process(ProcessAction::Kill, self.nodes.clone())]
             }
-            LossKind::CutOff => {
+            SurvivalFaultKind::CutOff => {
                 let sites = self.nodes.iter().map(|&node| Site::Node(node));
                 let paths = sites.flat_map(|site| [(Site::Clients, site), (site, Site::Clients)]);
                 vec![isolation(), Fault::Cut(paths.collect()).into()]
             }
-            LossKind::Split | LossKind::Partition => vec![isolation()],
-            LossKind::Outbound | LossKind::Inbound => vec![Fault::Cut(paths(from, to)).into()],
-            LossKind::Bridged => vec![two_way_cut(from, to).into()],
+            SurvivalFaultKind::Split | SurvivalFaultKind::Partition => vec![isolation()],
+            SurvivalFaultKind::Outbound | SurvivalFaultKind::Inbound => {
+                vec![Fault::Cut(paths(from, to)).into()]
+            }
+            SurvivalFaultKind::Bridged => vec![two_way_cut(from, to).into()],
         }
     }
 
     /// Returns the senders and the receivers of a partial cut.
-    pub(crate) fn ends(&self) -> (&[NodeNo], &[NodeNo]) {
-        if self.kind == LossKind::Inbound {
-            (&self.far, &self.nodes)
+    pub(crate) fn senders_and_receivers(&self) -> (&[NodeNo], &[NodeNo]) {
+        if self.kind == SurvivalFaultKind::Inbound {
+            (&self.far_side, &self.nodes)
         } else {
-            (&self.nodes, &self.far)
+            (&self.nodes, &self.far_side)
         }
     }
 }
 
-impl LossKind {
+impl SurvivalFaultKind {
     /// Returns true if the other nodes have to do without a whole domain.
     pub(crate) fn loses_domain(self) -> bool {
-        matches!(self, LossKind::Kill | LossKind::CutOff | LossKind::Split)
+        matches!(
+            self,
+            SurvivalFaultKind::Kill | SurvivalFaultKind::CutOff | SurvivalFaultKind::Split
+        )
     }
 
     /// Returns true if clients stay with the nodes that are cut off, so that their outage says nothing
     /// about the surviving side.
-    pub(crate) fn strands_clients(self) -> bool {
-        matches!(self, LossKind::Split | LossKind::Partition)
+    pub(crate) fn isolates_clients(self) -> bool {
+        matches!(self, SurvivalFaultKind::Split | SurvivalFaultKind::Partition)
     }
 
     pub(crate) fn partial_shape(self) -> Option<PartitionShape> {
         match self {
-            LossKind::Outbound | LossKind::Inbound => Some(PartitionShape::OneWay),
-            LossKind::Bridged => Some(PartitionShape::Bridged),
+            SurvivalFaultKind::Outbound | SurvivalFaultKind::Inbound => {
+                Some(PartitionShape::OneWay)
+            }
+            SurvivalFaultKind::Bridged => Some(PartitionShape::Bridged),
             _ => None,
         }
     }
@@ -382,17 +399,17 @@ fn all_partitions(
     plan: &Plan,
     bounds: &SearchBounds,
 ) -> Option<Vec<Vec<NodeNo>>> {
-    if base.topology().nodes().len() > SMALL_CLUSTER {
+    if base.topology().nodes().len() > SMALL_CLUSTER_NODES_MAX {
         return None;
     }
     let two_way = SearchBounds { shapes: [PartitionShape::TwoWay].into(), ..bounds.clone() };
     let space = ScheduleSpace::enumerate(base.clone(), plan, two_way).ok()?;
-    if space.schedules() > PARTITIONS_MAX {
+    if space.schedule_count() > PARTITIONS_MAX {
         return None;
     }
 
     let mut sides = Vec::new();
-    for number in 0..space.schedules() {
+    for number in 0..space.schedule_count() {
         let (steps, _) = space.schedule(number);
         let [Fault::Partition(groups)] = &steps[0].step.faults()[..] else {
             unreachable!("the bounds only allow two-way partitions");

@@ -32,7 +32,7 @@ impl LabelledGraph {
     }
 
     /// Returns a copy whose automorphisms must also preserve `relation`.
-    pub(super) fn with(&self, relation: impl Fn(usize, usize) -> bool) -> LabelledGraph {
+    pub(super) fn with_relation(&self, relation: impl Fn(usize, usize) -> bool) -> LabelledGraph {
         let label = |from, to| self.label(from, to) << 1 | u32::from(relation(from, to));
         LabelledGraph::new(self.size, label)
     }
@@ -51,7 +51,7 @@ impl LabelledGraph {
             return group;
         }
 
-        let classes = self.classes();
+        let classes = self.vertex_classes();
         for vertex in (0..self.size).rev() {
             // A new generator is only needed for an image that the earlier ones do not reach.
             let mut reached = orbit(vertex, &group.generators);
@@ -80,12 +80,12 @@ impl LabelledGraph {
     ) -> Option<Vec<usize>> {
         let mut images = (0..vertex).collect();
         let mut steps_left = STEPS_MAX;
-        let is_complete = self.extend(&mut images, image, classes, &mut steps_left);
+        let is_complete = self.extend_mapping(&mut images, image, classes, &mut steps_left);
         is_complete.then_some(images)
     }
 
     /// Classifies the vertices by their edges. An automorphism keeps each vertex in its class.
-    fn classes(&self) -> Vec<usize> {
+    fn vertex_classes(&self) -> Vec<usize> {
         let mut profiles = Vec::with_capacity(self.size);
         for vertex in 0..self.size {
             let mut edges: Vec<_> = (0..self.size)
@@ -94,7 +94,7 @@ impl LabelledGraph {
             edges.sort_unstable();
             profiles.push((self.colour(vertex), edges));
         }
-        first_equal(&profiles)
+        first_occurrence_indices(&profiles)
     }
 
     fn colour(&self, vertex: usize) -> u32 {
@@ -104,7 +104,7 @@ impl LabelledGraph {
     /// Maps the next vertex to `image`, and tries to complete `images` to an automorphism. This is
     /// a backtracking search, which returns false and leaves `images` unchanged if there is no
     /// solution within `steps_left`.
-    fn extend(
+    fn extend_mapping(
         &self,
         images: &mut Vec<usize>,
         image: usize,
@@ -125,7 +125,7 @@ impl LabelledGraph {
             return true;
         }
         for next_image in 0..self.size {
-            if self.extend(images, next_image, classes, steps_left) {
+            if self.extend_mapping(images, next_image, classes, steps_left) {
                 return true;
             }
         }
@@ -162,7 +162,7 @@ fn orbit(vertex: usize, generators: &[Vec<usize>]) -> Vec<usize> {
 }
 
 /// Returns the index of the first equal value for each value.
-pub(super) fn first_equal<T: PartialEq>(values: &[T]) -> Vec<usize> {
+pub(super) fn first_occurrence_indices<T: PartialEq>(values: &[T]) -> Vec<usize> {
     let first = |value| values.iter().take_while(|other| *other != value).count();
     values.iter().map(first).collect()
 }
@@ -176,10 +176,10 @@ mod tests {
         let complete = LabelledGraph::new(5, |_, _| 0);
         assert_eq!(complete.automorphisms().order, 120);
 
-        let ring = complete.with(|from, to| matches!(from.abs_diff(to), 1 | 4));
+        let ring = complete.with_relation(|from, to| matches!(from.abs_diff(to), 1 | 4));
         assert_eq!(ring.automorphisms().order, 10);
 
-        let directed_ring = ring.with(|from, to| (from + 1) % 5 == to);
+        let directed_ring = ring.with_relation(|from, to| (from + 1) % 5 == to);
         assert_eq!(directed_ring.automorphisms().order, 5);
     }
 }

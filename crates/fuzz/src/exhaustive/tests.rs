@@ -43,7 +43,7 @@ fn search(
 ) -> Result<Campaign, InvalidSearch> {
     let mut profile = Profile::default();
     (profile.masters, profile.replicas) = ((masters, masters), (replicas, replicas));
-    Campaign { profile, ground: None }.exhaustive(bounds)
+    Campaign { profile, base: None }.with_exhaustive_search(bounds)
 }
 
 #[test]
@@ -176,7 +176,8 @@ fn overlaps_that_cut_the_same_paths_run_once() {
     let swapped = |paths: CutPaths| cut_paths(4, |a, b| paths >> (8 * (a ^ 1) + (b ^ 1)) & 1 == 1);
 
     let mut covered = BTreeSet::new();
-    for index in (0..sequences.count(2)).filter(|&index| !sequences.repeats_overlap(2, index)) {
+    for index in (0..sequences.count(2)).filter(|&index| !sequences.is_duplicate_overlap(2, index))
+    {
         let splits = sequences.get(2, index);
         let first = paths_of(&splits[0].fault(&layout.units), 4);
         let both = first | paths_of(&splits[1].fault(&layout.units), 4);
@@ -192,7 +193,7 @@ fn overlaps_that_cut_the_same_paths_run_once() {
 #[test]
 fn first_schedule_separates_a_master_and_one_of_its_replicas() {
     let campaign = search(SearchBounds::up_to(1), (3, 2)).unwrap();
-    let text = trial::text(&campaign.plan(Seed(0)));
+    let text = trial::text(&campaign.generate_case(Seed(0)));
     assert!(text.contains("after 1s partition 7000 7003 | rest for 10s"), "{text}");
 }
 
@@ -228,12 +229,12 @@ fn case_numbers_cover_each_schedule_once_per_seed() {
     let campaign = search(bounds, (3, 0)).unwrap();
     let space = campaign.profile.exhaustive.as_ref().unwrap();
     // One master is cut off, and then the same or another one.
-    assert_eq!((space.schedules(), space.cases()), (7 + 2 * 12, 7 * 3 + 2 * 12));
+    assert_eq!((space.schedule_count(), space.case_count()), (7 + 2 * 12, 7 * 3 + 2 * 12));
     let faults = |number| -> Vec<TimedStep> {
         let steps = campaign.case(Seed(number)).steps.into_iter();
         steps.filter(|step| matches!(step.step, Step::Faults(_))).collect()
     };
-    let all: Vec<_> = (0..space.cases()).map(faults).collect();
+    let all: Vec<_> = (0..space.case_count()).map(faults).collect();
     for schedule in &all {
         let runs = all.iter().filter(|other| *other == schedule).count();
         assert_eq!(runs, if schedule.len() == 1 { 3 } else { 1 }, "{schedule:?}");
@@ -247,6 +248,6 @@ fn absurd_searches_are_refused() {
         assert!(matches!(refused, Err(InvalidSearch::TooManyPartitions { .. })), "{refused:?}");
     }
     let mut bounds = SearchBounds::up_to(1);
-    bounds.grids[0].runs = u32::MAX;
+    bounds.grids[0].runs_per_schedule = u32::MAX;
     assert!(matches!(search(bounds, (3, 1)), Err(InvalidSearch::TooManyCases)));
 }

@@ -9,19 +9,19 @@ use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// The start of the first partition. By then, the workloads have written some data.
-const START: Span = Span::secs(1);
+const FIRST_PARTITION_AT: Span = Span::secs(1);
 /// How many node timeouts the workloads keep running after a permanent partition has started, so
 /// that they write both before and after the failover.
-const TIMEOUTS_OF_WRITES: u64 = 5;
+const WORKLOAD_TIMEOUTS: u64 = 5;
 /// The number of node timeouts that reliably outlasts a failover.
-const TIMEOUTS_OF_FAILOVER: u64 = 3;
+const FAILOVER_TIMEOUTS: u64 = 3;
 
 /// All ways to time a sequence of partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Timings {
     /// The choices for each partition but the last: its duration, and the gap that follows it.
-    earlier: Vec<Vec<(Span, PartitionGap)>>,
-    last: Vec<PartitionDuration>,
+    leading_choices: Vec<Vec<(Span, PartitionGap)>>,
+    last_durations: Vec<PartitionDuration>,
     timeout: Span,
 }
 
@@ -36,58 +36,58 @@ impl Timings {
         let mut choices = Vec::new();
         for duration in durations {
             if let PartitionDuration::For(time) = duration {
-                choices.extend(gaps.iter().map(|&gap| (time.of(timeout), gap)));
+                choices.extend(gaps.iter().map(|&gap| (time.to_span(timeout), gap)));
             }
         }
 
-        let earlier = vec![choices; length - 1];
-        Timings { earlier, last: durations.iter().copied().collect(), timeout }
+        let leading_choices = vec![choices; length - 1];
+        Timings { leading_choices, last_durations: durations.iter().copied().collect(), timeout }
     }
 
     /// Puts the durations that outlast a failover first, starting with the cheapest. The others
     /// follow from the longest to the shortest.
     pub(super) fn sort_likeliest_first(&mut self) {
         let timeout = self.timeout;
-        let failover = timeout.times(TIMEOUTS_OF_FAILOVER);
+        let failover = timeout.times(FAILOVER_TIMEOUTS);
         let rank = |span: Span| (span < failover, span.0.abs_diff(failover.0));
-        for choices in &mut self.earlier {
+        for choices in &mut self.leading_choices {
             choices.shared_sort_by_key(|&(span, _)| rank(span));
         }
-        self.last.shared_sort_by_key(|duration| match duration {
-            PartitionDuration::For(time) => rank(time.of(timeout)),
-            PartitionDuration::Forever => rank(timeout.times(TIMEOUTS_OF_WRITES)),
+        self.last_durations.shared_sort_by_key(|duration| match duration {
+            PartitionDuration::For(time) => rank(time.to_span(timeout)),
+            PartitionDuration::Forever => rank(timeout.times(WORKLOAD_TIMEOUTS)),
         });
     }
 
     /// Removes and returns the timings in which the last two partitions overlap.
     pub(super) fn split_off_overlapping(&mut self) -> Option<Timings> {
         let mut overlapping = self.clone();
-        overlapping.earlier.last_mut()?.retain(|&(_, gap)| gap == PartitionGap::Overlap);
-        self.earlier.last_mut()?.retain(|&(_, gap)| gap != PartitionGap::Overlap);
+        overlapping.leading_choices.last_mut()?.retain(|&(_, gap)| gap == PartitionGap::Overlap);
+        self.leading_choices.last_mut()?.retain(|&(_, gap)| gap != PartitionGap::Overlap);
         Some(overlapping)
     }
 
     /// Returns the number of partitions.
-    pub(super) fn length(&self) -> usize {
-        self.earlier.len() + 1
+    pub(super) fn partition_count(&self) -> usize {
+        self.leading_choices.len() + 1
     }
 
     /// Returns the number of timings, saturating at `u64::MAX`.
     pub(super) fn count(&self) -> u64 {
-        let earlier = self.earlier.iter().map(|choices| choices.len() as u64);
-        earlier.fold(self.last.len() as u64, u64::saturating_mul)
+        let earlier = self.leading_choices.iter().map(|choices| choices.len() as u64);
+        earlier.fold(self.last_durations.len() as u64, u64::saturating_mul)
     }
 
     /// Returns the steps that inject `faults` with the timing `index`, and the end of the schedule.
     pub(super) fn steps(&self, mut index: u64, faults: Vec<Fault>) -> (Vec<TimedStep>, Span) {
         let mut steps = Vec::new();
-        let mut now = START;
+        let mut now = FIRST_PARTITION_AT;
         let mut first_unhealed = 0;
 
         for (position, fault) in faults.into_iter().enumerate() {
             steps.push(TimedStep { after: Some(now), ..Step::from(fault).into() });
             // The last partition has no gap after it, and is timed below.
-            let Some(choices) = self.earlier.get(position) else { break };
+            let Some(choices) = self.leading_choices.get(position) else { break };
 
             // The index is a mixed-radix number with one digit per partition.
             let radix = choices.len() as u64;
@@ -98,17 +98,17 @@ impl Timings {
             if let PartitionGap::Healed(pause) = gap {
                 heal_at(now, &mut steps[first_unhealed..]);
                 first_unhealed = steps.len();
-                now = now + pause.of(self.timeout);
+                now = now + pause.to_span(self.timeout);
             }
         }
 
         // The remaining digit selects the duration of the last partition.
-        match self.last[index as usize] {
+        match self.last_durations[index as usize] {
             PartitionDuration::For(duration) => {
-                now = now + duration.of(self.timeout);
+                now = now + duration.to_span(self.timeout);
                 heal_at(now, &mut steps[first_unhealed..]);
             }
-            PartitionDuration::Forever => now = now + self.timeout.times(TIMEOUTS_OF_WRITES),
+            PartitionDuration::Forever => now = now + self.timeout.times(WORKLOAD_TIMEOUTS),
         }
         (steps, now)
     }

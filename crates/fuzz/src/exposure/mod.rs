@@ -20,51 +20,56 @@ mod windows;
 use rayon::prelude::*;
 
 use crate::campaign::Campaign;
-use crate::campaign::exposure::{Exposure, ScriptCaseId};
-use crate::campaign::tally::Tally;
+use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
+use crate::campaign::tally::CampaignStats;
 use crate::trial::PhaseProgress;
 use procedure::Procedure;
-use search::Search;
+use search::ExposureSearch;
 use sim_runner::runner::cancellation;
 use sim_scenario::file::ScenarioFile;
 
 impl Campaign {
-    /// Injects the faults on the current rayon pool. `tally` has the results of the other test cases,
+    /// Injects the faults on the current rayon pool. `stats` has the results of the other test cases,
     /// and `lines` the number of each line of the script. Returns `None` if its run cannot be forked.
     pub(crate) fn search_exposure(
         &self,
-        tally: &Tally,
+        stats: &CampaignStats,
         lines: &[usize],
         progress: &PhaseProgress,
-    ) -> Option<Exposure> {
+    ) -> Option<ExposureResults> {
         let own = Procedure::of(self, None)?;
         let variations = seeds::variations(&own);
-        let survey = points::survey(&own);
-        let survey_of = |variation: &seeds::Variation| {
+        let survey = points::scan_script(&own);
+        let scan_of = |variation: &seeds::SeedVariation| {
             let procedure = Procedure::of(self, Some(variation.seed))?;
-            let mut survey = points::survey(&procedure)?;
-            variation.narrow(&procedure, &mut survey);
+            let mut survey = points::scan_script(&procedure)?;
+            variation.restrict_targets(&procedure, &mut survey);
             Some((procedure, survey))
         };
-        let others: Vec<_> = variations.par_iter().filter_map(survey_of).collect();
+        let others: Vec<_> = variations.par_iter().filter_map(scan_of).collect();
         if cancellation::is_cancelled() {
-            let promises = own.promises.iter().filter(|promise| !promise.is_unpromised);
+            let promises = own.promises.iter().filter(|promise| !promise.is_implicit);
             let promises = promises.map(|promise| promise.text.clone()).collect();
-            return Some(Exposure { promises, is_cut_short: true, ..Exposure::default() });
+            return Some(ExposureResults {
+                promises,
+                timed_out: true,
+                ..ExposureResults::default()
+            });
         }
 
         // All searches are set up first, so that the progress knows the whole work.
         let survey = survey?;
-        let first = Search::new(&own, &survey, tally, progress);
-        let searches =
-            others.iter().map(|(other, survey)| Search::new(other, survey, tally, progress));
+        let first = ExposureSearch::new(&own, &survey, stats, progress);
+        let searches = others
+            .iter()
+            .map(|(other, survey)| ExposureSearch::new(other, survey, stats, progress));
         let searches = Vec::from_iter(searches);
 
         let mut exposure = windows::summarise(&own, &survey, first.run(), lines);
         for ((procedure, survey), search) in others.iter().zip(searches) {
             exposure.merge(windows::summarise(procedure, survey, search.run(), lines));
         }
-        exposure.mark_repetitions(&own);
+        exposure.mark_duplicates(&own);
         Some(exposure)
     }
 
@@ -75,14 +80,15 @@ impl Campaign {
         ScriptCaseId { seed, number }: ScriptCaseId,
     ) -> Option<ScenarioFile> {
         let procedure = Procedure::of(self, Some(seed?))?;
-        let survey = points::survey(&procedure)?;
+        let survey = points::scan_script(&procedure)?;
         let point = survey.points.get(number / procedure.losses.len())?;
         let loss = &procedure.losses[number % procedure.losses.len()];
 
-        let nodes = point.state.layout.victims(&loss.domain.nodes)?;
-        let case = procedure.case(&survey.stops[point.stop], point, Some((loss.fault, &nodes)));
+        let nodes = point.state.layout.affected_members(&loss.domain.nodes)?;
+        let case =
+            procedure.case(&survey.prefixes[point.prefix], point, Some((loss.fault, &nodes)));
         let is_fault = |index, _: &str| index >= case.first_fault_line;
-        let named = loss.domain.named_in(&case.file, is_fault);
+        let named = loss.domain.rewrite_faults(&case.file, is_fault);
         Some(named.unwrap_or(case.file))
     }
 }

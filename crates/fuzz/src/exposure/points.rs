@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use crate::base::layout::{ClusterState, Layout};
-use crate::exhaustive::survival::SMALL_CLUSTER;
+use crate::base::layout::{Layout, LayoutSnapshot};
+use crate::exhaustive::survival::SMALL_CLUSTER_NODES_MAX;
 use crate::exposure::procedure::Procedure;
-use crate::exposure::requests::{self, Request};
+use crate::exposure::requests::{self, CliRequestInfo};
 use crate::trial::checkpoint::Checkpoint;
 use sim_engine::admin::tools::CliId;
 use sim_engine::network::NodeNo;
@@ -19,34 +19,34 @@ use sim_scenario::step::{CliRunMode, Command, Operation, Step, StepKind};
 use sim_store::time::{Span, Time};
 
 /// How long the survey goes on after the last step. It covers the delay of a diskless sync.
-pub(super) const AFTER_SCRIPT: Span = Span::secs(15);
-/// The time from a point to its first [recheck](Targets::Exposed), and the factor for the next.
-const FIRST_RECHECK: Span = Span::millis(50);
+pub(super) const POST_SCRIPT_TIME: Span = Span::secs(15);
+/// The time from a point to its first [recheck](FaultTargets::PreviouslyFatal), and the factor for the next.
+const FIRST_RECHECK_DELAY: Span = Span::millis(50);
 const RECHECK_FACTOR: u64 = 4;
 
 #[derive(Default)]
-pub(super) struct Survey {
-    pub(super) stops: Vec<Stop>,
+pub(super) struct ScriptScan {
+    pub(super) prefixes: Vec<ScriptPrefix>,
     /// In the order of the script.
-    pub(super) points: Vec<Point>,
+    pub(super) points: Vec<InjectionPoint>,
     /// The step that has failed, and so has ended the survey.
     pub(super) failed_step: Option<usize>,
     /// The steps that should have points within them, but could not be run in a form that allows it.
-    pub(super) closed_steps: Vec<usize>,
+    pub(super) uninjectable_steps: Vec<usize>,
 }
 
 /// A way to end the script early.
-pub(super) struct Stop {
+pub(super) struct ScriptPrefix {
     /// The number of steps that run as written.
-    pub(super) steps: usize,
+    pub(super) step_count: usize,
     /// The lines that begin the next step without waiting for its end. They may be none.
-    pub(super) launch: Vec<String>,
+    pub(super) launch_lines: Vec<String>,
     /// Whether the step that these lines begin goes on after them.
     is_running: bool,
 }
 
-pub(super) struct Point {
-    pub(super) stop: usize,
+pub(super) struct InjectionPoint {
+    pub(super) prefix: usize,
     /// The step during or after which the point lies.
     pub(super) step: usize,
     pub(super) at: Time,
@@ -54,120 +54,133 @@ pub(super) struct Point {
     pub(super) delay: Span,
     /// The time that the running command still needs without a fault.
     pub(super) remaining: Span,
-    pub(super) state: ClusterState,
-    pub(super) targets: Targets,
+    pub(super) state: LayoutSnapshot,
+    pub(super) targets: FaultTargets,
     /// The nodes whose loss may have another result here than at the point before.
-    concerned: Targets,
+    affected: FaultTargets,
 }
 
 /// The domains to lose at a point, besides those whose loss was fatal at the one before.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) enum Targets {
+pub(super) enum FaultTargets {
     All,
     /// The domains that have any of these nodes.
     Nodes(Vec<NodeNo>),
     /// No others. The point finds the end of a window that gossip or a timer closes.
-    Exposed,
+    PreviouslyFatal,
 }
 
-impl Point {
-    pub(super) fn concerns(&self, domain: &[NodeNo]) -> bool {
-        self.concerned.includes(domain)
+impl InjectionPoint {
+    pub(super) fn affects(&self, domain: &[NodeNo]) -> bool {
+        self.affected.includes(domain)
     }
 
     /// Takes a run from the point's stop, or from an earlier point of that stop, to this one.
-    pub(super) fn reach(&self, plan: &Plan, run: Checkpoint) -> Option<Checkpoint> {
+    pub(super) fn advance_run(&self, plan: &Plan, run: Checkpoint) -> Option<Checkpoint> {
         // Even a wait of no length would run the events that are due now.
         if self.delay == Span::ZERO { Some(run) } else { run.wait_until(plan, self.at, None) }
     }
 }
 
-impl Targets {
+impl FaultTargets {
     /// Returns true if a domain with these nodes is a target.
     pub(super) fn includes(&self, domain: &[NodeNo]) -> bool {
         match self {
-            Targets::All => true,
-            Targets::Nodes(nodes) => nodes.iter().any(|node| domain.contains(node)),
-            Targets::Exposed => false,
+            FaultTargets::All => true,
+            FaultTargets::Nodes(nodes) => nodes.iter().any(|node| domain.contains(node)),
+            FaultTargets::PreviouslyFatal => false,
         }
     }
 
-    fn union(self, other: Targets) -> Targets {
+    fn union(self, other: FaultTargets) -> FaultTargets {
         match (self, other) {
-            (Targets::Nodes(some), Targets::Nodes(others)) => {
-                Targets::Nodes([some, others].concat())
+            (FaultTargets::Nodes(some), FaultTargets::Nodes(others)) => {
+                FaultTargets::Nodes([some, others].concat())
             }
-            (Targets::Exposed, targets) | (targets, Targets::Exposed) => targets,
-            _ => Targets::All,
+            (FaultTargets::PreviouslyFatal, targets) | (targets, FaultTargets::PreviouslyFatal) => {
+                targets
+            }
+            _ => FaultTargets::All,
         }
     }
 }
 
-impl Stop {
-    fn after(steps: usize) -> Stop {
-        Stop { steps, launch: Vec::new(), is_running: false }
+impl ScriptPrefix {
+    fn after_steps(step_count: usize) -> ScriptPrefix {
+        ScriptPrefix { step_count, launch_lines: Vec::new(), is_running: false }
     }
 
     pub(super) fn planned_steps(&self) -> usize {
-        self.steps + usize::from(!self.launch.is_empty())
+        self.step_count + usize::from(!self.launch_lines.is_empty())
     }
 
     /// Forks a run that has executed the steps before this stop, and takes it to the stop.
-    pub(super) fn reach(
+    pub(super) fn fork_and_run(
         &self,
         procedure: &Procedure<'_>,
-        trunk: &Checkpoint,
+        base_run: &Checkpoint,
     ) -> Option<Checkpoint> {
-        if self.launch.is_empty() {
-            return Some(trunk.fork());
+        if self.launch_lines.is_empty() {
+            return Some(base_run.fork());
         }
         let plan = procedure.plan_until(self)?;
-        trunk.fork().run_to(&plan, self.planned_steps())
+        base_run.fork().run_to(&plan, self.planned_steps())
     }
 }
 
 /// Returns `None` if the run of the script cannot be forked.
-pub(super) fn survey(procedure: &Procedure<'_>) -> Option<Survey> {
+pub(super) fn scan_script(procedure: &Procedure<'_>) -> Option<ScriptScan> {
     let plan = &procedure.plan;
     let first = plan.steps.iter().position(|planned| planned.step.kind().changes_cluster())?;
-    let mut trunk = Checkpoint::start(plan)?.run_to(plan, first)?;
-    let layout = Layout::of(trunk.world(), &plan.roster);
-    let mut surveyor = Surveyor { procedure, survey: Survey::default(), layout, recheck: None };
+    let mut base_run = Checkpoint::start(plan)?.run_to(plan, first)?;
+    let layout = Layout::of(base_run.world(), &plan.roster);
+    let mut scanner =
+        ScriptScanner { procedure, scan: ScriptScan::default(), layout, next_recheck: None };
 
     for index in first..plan.steps.len() {
-        let before = trunk.fork();
-        let Some(after) = trunk.run_to(plan, index + 1) else {
-            surveyor.survey.failed_step = Some(index);
-            return Some(surveyor.survey);
+        let before = base_run.fork();
+        let Some(after) = base_run.run_to(plan, index + 1) else {
+            scanner.scan.failed_step = Some(index);
+            return Some(scanner.scan);
         };
-        trunk = after;
-        surveyor.look_into_step(index, &before, trunk.world().now());
-        surveyor.look_after_step(index, &trunk);
+        base_run = after;
+        scanner.add_points_during_step(index, &before, base_run.world().now());
+        scanner.add_points_after_step(index, &base_run);
     }
 
-    let end = trunk.world().now() + AFTER_SCRIPT;
-    surveyor.watch(Stop::after(plan.steps.len()), plan.steps.len() - 1, &trunk, end);
-    Some(surveyor.survey)
+    let end = base_run.world().now() + POST_SCRIPT_TIME;
+    scanner.add_points_until(
+        ScriptPrefix::after_steps(plan.steps.len()),
+        plan.steps.len() - 1,
+        &base_run,
+        end,
+    );
+    Some(scanner.scan)
 }
 
-struct Surveyor<'a> {
+struct ScriptScanner<'a> {
     procedure: &'a Procedure<'a>,
-    survey: Survey,
+    scan: ScriptScan,
     /// The layout at the last point.
     layout: Layout,
     /// The time of the last change, and the delay from there to the next recheck.
-    recheck: Option<(Time, Span)>,
+    next_recheck: Option<(Time, Span)>,
 }
 
-impl Surveyor<'_> {
+impl ScriptScanner<'_> {
     /// Adds the points within the step at `index`, which runs from `before` until `end`.
-    fn look_into_step(&mut self, index: usize, before: &Checkpoint, end: Time) {
+    fn add_points_during_step(&mut self, index: usize, before: &Checkpoint, end: Time) {
         let planned = &self.procedure.plan.steps[index];
         if planned.is_waiting_step() && !planned.step.kind().changes_cluster() {
-            return self.watch(Stop::after(index), index, before, end);
+            return self.add_points_until(ScriptPrefix::after_steps(index), index, before, end);
         }
         if let Some(launch) = launch_lines(planned) {
-            return self.watch(Stop { steps: index, launch, is_running: true }, index, before, end);
+            return self.add_points_until(
+                ScriptPrefix { step_count: index, launch_lines: launch, is_running: true },
+                index,
+                before,
+                end,
+            );
         }
 
         // The operator can stop after any line of a session.
@@ -175,93 +188,103 @@ impl Surveyor<'_> {
         if !cli.is_session() || planned.after.is_some() {
             return;
         }
-        let stop_after = |count| Stop {
-            steps: index,
-            launch: with_first_inputs(planned, count).unrolled_lines(),
+        let stop_after = |count| ScriptPrefix {
+            step_count: index,
+            launch_lines: truncate_session(planned, count).unrolled_lines(),
             is_running: false,
         };
         for (count, line) in (1..cli.stdin.len()).zip(&cli.stdin) {
             if StepKind::of_command(&line.words()).changes_cluster() {
-                match stop_after(count).reach(self.procedure, before) {
-                    Some(run) => self.add_stop_with_point(stop_after(count), index, &run),
-                    None => self.survey.closed_steps.push(index),
+                match stop_after(count).fork_and_run(self.procedure, before) {
+                    Some(run) => self.add_prefix_with_point(stop_after(count), index, &run),
+                    None => self.scan.uninjectable_steps.push(index),
                 }
             }
             if cli.stdin[count].follows_auto_wait
-                && let Some(next) = stop_after(count + 1).reach(self.procedure, before)
+                && let Some(next) = stop_after(count + 1).fork_and_run(self.procedure, before)
             {
-                self.watch(stop_after(count), index, before, next.world().now());
+                self.add_points_until(stop_after(count), index, before, next.world().now());
             }
         }
     }
 
-    fn look_after_step(&mut self, index: usize, after: &Checkpoint) {
+    fn add_points_after_step(&mut self, index: usize, after: &Checkpoint) {
         let Plan { steps, roster: directory, .. } = &self.procedure.plan;
         let has_changed = Layout::of(after.world(), directory) != self.layout;
         if has_changed || steps[index].step.kind().changes_cluster() {
-            self.add_stop_with_point(Stop::after(index + 1), index, after);
+            self.add_prefix_with_point(ScriptPrefix::after_steps(index + 1), index, after);
         }
     }
 
-    fn add_stop_with_point(&mut self, stop: Stop, step: usize, run: &Checkpoint) {
-        let sighting = Sighting::of(run.world(), &self.procedure.plan.roster, Cause::Step);
-        self.recheck = Some((sighting.at, FIRST_RECHECK));
-        self.survey.stops.push(stop);
-        self.add_point(step, sighting.at, Span::ZERO, sighting, Targets::All);
+    fn add_prefix_with_point(&mut self, prefix: ScriptPrefix, step: usize, run: &Checkpoint) {
+        let candidate =
+            CandidatePoint::of(run.world(), &self.procedure.plan.roster, PointTrigger::Step);
+        self.next_recheck = Some((candidate.at, FIRST_RECHECK_DELAY));
+        self.scan.prefixes.push(prefix);
+        self.add_point(step, candidate.at, Span::ZERO, candidate, FaultTargets::All);
     }
 
     /// Adds a stop, and the points from there until `end`.
-    fn watch(&mut self, stop: Stop, step: usize, trunk: &Checkpoint, end: Time) {
+    fn add_points_until(
+        &mut self,
+        prefix: ScriptPrefix,
+        step: usize,
+        base_run: &Checkpoint,
+        end: Time,
+    ) {
         let plan = &self.procedure.plan;
-        let Some(run) = stop.reach(self.procedure, trunk) else {
-            return self.survey.closed_steps.push(step);
+        let Some(run) = prefix.fork_and_run(self.procedure, base_run) else {
+            return self.scan.uninjectable_steps.push(step);
         };
         let start = run.world().now();
         if start >= end {
             return;
         }
 
-        let is_busy = stop.is_running || run.has_running_redis_cli();
-        let mut watcher = Watcher {
+        let is_busy = prefix.is_running || run.has_running_redis_cli();
+        let mut sampler = PointSampler {
             roster: &plan.roster,
             layout: self.layout.clone(),
-            recheck: self.recheck,
+            next_recheck: self.next_recheck,
             last_request: None,
-            sightings: Vec::new(),
+            candidates: Vec::new(),
             requests: Vec::new(),
         };
-        if run.wait_until(plan, end, Some(&mut watcher)).is_none() {
-            return self.survey.closed_steps.push(step);
+        if run.wait_until(plan, end, Some(&mut sampler)).is_none() {
+            return self.scan.uninjectable_steps.push(step);
         }
 
-        self.survey.stops.push(stop);
-        self.recheck = watcher.recheck;
-        let mut chosen = requests::choose(&watcher.requests);
-        let changing = self.changing_shards(&watcher.sightings);
-        for sighting in watcher.sightings {
-            let targets = match sighting.cause {
-                Cause::Step | Cause::Change => Some(Targets::All),
-                Cause::Recheck => Some(Targets::Exposed),
-                Cause::Request(index) => chosen.remove(&index),
+        self.scan.prefixes.push(prefix);
+        self.next_recheck = sampler.next_recheck;
+        let mut chosen = requests::select_requests(&sampler.requests);
+        let changing = self.changing_shards(&sampler.candidates);
+        for candidate in sampler.candidates {
+            let targets = match candidate.trigger {
+                PointTrigger::Step | PointTrigger::Change => Some(FaultTargets::All),
+                PointTrigger::Recheck => Some(FaultTargets::PreviouslyFatal),
+                PointTrigger::Request(index) => chosen.remove(&index),
             };
             let Some(mut targets) = targets else { continue };
             // A request comes before its effects, so in a large cluster no shard has changed yet.
-            let is_request = matches!(sighting.cause, Cause::Request(_));
-            if is_request && targets == Targets::All && sighting.state.layout.size() > SMALL_CLUSTER
+            let is_request = matches!(candidate.trigger, PointTrigger::Request(_));
+            if is_request
+                && targets == FaultTargets::All
+                && candidate.state.layout.size() > SMALL_CLUSTER_NODES_MAX
             {
-                targets = Targets::Nodes(changing.clone());
+                targets = FaultTargets::Nodes(changing.clone());
             }
-            let remaining = if is_busy { end.since(sighting.at) } else { Span::ZERO };
-            self.add_point(step, start, remaining, sighting, targets);
+            let remaining = if is_busy { end.since(candidate.at) } else { Span::ZERO };
+            self.add_point(step, start, remaining, candidate, targets);
         }
     }
 
     /// Returns the nodes of the shards that differ from the last point at any of the sightings.
-    fn changing_shards(&self, sightings: &[Sighting]) -> Vec<NodeNo> {
+    fn changing_shards(&self, points: &[CandidatePoint]) -> Vec<NodeNo> {
         let mut nodes = BTreeSet::new();
-        for sighting in sightings.iter().filter(|sighting| matches!(sighting.cause, Cause::Change))
+        for candidate in
+            points.iter().filter(|candidate| matches!(candidate.trigger, PointTrigger::Change))
         {
-            nodes.extend(sighting.state.layout.changed_shards(&self.layout));
+            nodes.extend(candidate.state.layout.nodes_of_changed_shards(&self.layout));
         }
         nodes.into_iter().collect()
     }
@@ -272,26 +295,27 @@ impl Surveyor<'_> {
         step: usize,
         start: Time,
         remaining: Span,
-        Sighting { at, state, cause }: Sighting,
-        mut targets: Targets,
+        CandidatePoint { at, state: snapshot, trigger }: CandidatePoint,
+        mut targets: FaultTargets,
     ) {
-        let layout = &state.layout;
-        if targets == Targets::All && layout.size() > SMALL_CLUSTER {
+        let layout = &snapshot.layout;
+        if targets == FaultTargets::All && layout.size() > SMALL_CLUSTER_NODES_MAX {
             // The number of masters matters to every shard.
-            let has_same_masters = layout.owners().count() == self.layout.owners().count();
+            let has_same_masters =
+                layout.slot_owners().count() == self.layout.slot_owners().count();
             if has_same_masters {
-                targets = Targets::Nodes(layout.changed_shards(&self.layout));
+                targets = FaultTargets::Nodes(layout.nodes_of_changed_shards(&self.layout));
             }
         }
-        let mut concerned = match cause {
-            Cause::Step | Cause::Request(_) => Targets::All,
-            Cause::Change => Targets::Nodes(layout.affected_since(&self.layout)),
-            Cause::Recheck => Targets::Exposed,
+        let mut affected = match trigger {
+            PointTrigger::Step | PointTrigger::Request(_) => FaultTargets::All,
+            PointTrigger::Change => FaultTargets::Nodes(layout.nodes_affected_since(&self.layout)),
+            PointTrigger::Recheck => FaultTargets::PreviouslyFatal,
         };
-        if !self.procedure.takes_shortcuts() {
-            concerned = Targets::All;
-            if targets != Targets::Exposed {
-                targets = Targets::All;
+        if !self.procedure.prunes_search() {
+            affected = FaultTargets::All;
+            if targets != FaultTargets::PreviouslyFatal {
+                targets = FaultTargets::All;
             }
         }
         self.layout = layout.clone();
@@ -300,19 +324,28 @@ impl Surveyor<'_> {
         }
 
         // A fault follows all events of its instant, so only the last sighting there counts.
-        let stop = self.survey.stops.len() - 1;
-        let points = &mut self.survey.points;
-        if let Some(last) = points.pop_if(|last| last.stop == stop && last.at == at) {
+        let prefix = self.scan.prefixes.len() - 1;
+        let points = &mut self.scan.points;
+        if let Some(last) = points.pop_if(|last| last.prefix == prefix && last.at == at) {
             targets = last.targets.union(targets);
-            concerned = last.concerned.union(concerned);
+            affected = last.affected.union(affected);
         }
         let delay = at.since(start);
-        points.push(Point { stop, step, at, delay, remaining, state, targets, concerned });
+        points.push(InjectionPoint {
+            prefix,
+            step,
+            at,
+            delay,
+            remaining,
+            state: snapshot,
+            targets,
+            affected,
+        });
     }
 }
 
 /// Returns a session that ends after `count` of its lines.
-fn with_first_inputs(session: &PlannedStep, count: usize) -> PlannedStep {
+fn truncate_session(session: &PlannedStep, count: usize) -> PlannedStep {
     let mut session = session.clone();
     if let Step::Command(Command::RedisCli(cli)) = &mut session.step {
         cli.stdin.truncate(count);
@@ -342,14 +375,14 @@ fn launch_lines(planned: &PlannedStep) -> Option<Vec<String>> {
 }
 
 /// A moment that may become a point.
-struct Sighting {
+struct CandidatePoint {
     at: Time,
-    state: ClusterState,
-    cause: Cause,
+    state: LayoutSnapshot,
+    trigger: PointTrigger,
 }
 
 #[derive(Clone, Copy)]
-enum Cause {
+enum PointTrigger {
     /// A step has ended, or a line of a session.
     Step,
     Change,
@@ -358,34 +391,35 @@ enum Cause {
     Request(usize),
 }
 
-impl Sighting {
-    fn of(world: &World, directory: &NodeDirectory, cause: Cause) -> Sighting {
-        Sighting { at: world.now(), state: ClusterState::of(world, directory), cause }
+impl CandidatePoint {
+    fn of(world: &World, directory: &NodeDirectory, trigger: PointTrigger) -> CandidatePoint {
+        CandidatePoint { at: world.now(), state: LayoutSnapshot::of(world, directory), trigger }
     }
 }
 
 /// Looks at a run after each event.
-struct Watcher<'a> {
+struct PointSampler<'a> {
     roster: &'a NodeDirectory,
     layout: Layout,
-    recheck: Option<(Time, Span)>,
+    next_recheck: Option<(Time, Span)>,
     /// The latest redis-cli, and the number of its requests.
     last_request: Option<(CliId, u32)>,
-    sightings: Vec<Sighting>,
-    requests: Vec<Request>,
+    candidates: Vec<CandidatePoint>,
+    requests: Vec<CliRequestInfo>,
 }
 
-impl Watcher<'_> {
+impl PointSampler<'_> {
     /// Returns the request that redis-cli has sent since the last call. Queries count only until the
     /// first change.
-    fn take_request(&mut self, simulation: &Simulation) -> Option<Request> {
+    fn take_request(&mut self, simulation: &Simulation) -> Option<CliRequestInfo> {
         let &tool = simulation.cli.running().last()?;
         let latest = Some((tool, simulation.cli.requests(tool)));
         if latest == self.last_request {
             return None;
         }
         self.last_request = latest;
-        let request = Request::of(simulation.cli.last_sent(tool)?, &simulation.world, self.roster);
+        let request =
+            CliRequestInfo::of(simulation.cli.last_sent(tool)?, &simulation.world, self.roster);
         let has_made_a_change = self.requests.last().is_some_and(|last| !last.is_query());
         if request.is_query() && has_made_a_change {
             return None;
@@ -393,16 +427,18 @@ impl Watcher<'_> {
         Some(request)
     }
 
-    fn note(&mut self, world: &World, cause: Cause) {
-        self.recheck = match (cause, self.recheck) {
-            (Cause::Recheck, Some((since, delay))) => Some((since, delay.times(RECHECK_FACTOR))),
-            _ => Some((world.now(), FIRST_RECHECK)),
+    fn add_candidate(&mut self, world: &World, trigger: PointTrigger) {
+        self.next_recheck = match (trigger, self.next_recheck) {
+            (PointTrigger::Recheck, Some((since, delay))) => {
+                Some((since, delay.times(RECHECK_FACTOR)))
+            }
+            _ => Some((world.now(), FIRST_RECHECK_DELAY)),
         };
-        self.sightings.push(Sighting::of(world, self.roster, cause));
+        self.candidates.push(CandidatePoint::of(world, self.roster, trigger));
     }
 }
 
-impl Sampler for Watcher<'_> {
+impl Sampler for PointSampler<'_> {
     fn interval(&self) -> Span {
         Span::ZERO
     }
@@ -411,17 +447,17 @@ impl Sampler for Watcher<'_> {
         let layout = Layout::of(&simulation.world, self.roster);
         if layout != self.layout {
             self.layout = layout;
-            self.note(&simulation.world, Cause::Change);
+            self.add_candidate(&simulation.world, PointTrigger::Change);
         }
 
         let request = self.take_request(simulation);
         if let Some(request) = request {
-            self.note(&simulation.world, Cause::Request(self.requests.len()));
+            self.add_candidate(&simulation.world, PointTrigger::Request(self.requests.len()));
             self.requests.push(request);
         }
 
-        if self.recheck.is_some_and(|(since, delay)| simulation.now() >= since + delay) {
-            self.note(&simulation.world, Cause::Recheck);
+        if self.next_recheck.is_some_and(|(since, delay)| simulation.now() >= since + delay) {
+            self.add_candidate(&simulation.world, PointTrigger::Recheck);
         }
         ControlFlow::Continue(())
     }

@@ -2,14 +2,16 @@
 
 use crate::base::BaseScenario;
 use crate::base::procedure::replayed_lines;
-use crate::base::promises::{ClientTail, PROMISE_OF_SERVICE, concerns_data, concerns_service};
+use crate::base::promises::{
+    AVAILABILITY_PROMISE, ClientCooldown, concerns_availability, concerns_data,
+};
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, ScriptLine};
 use crate::campaign::Campaign;
 use crate::campaign::exposure::ScriptFault;
 use crate::exhaustive::domains::FailureDomain;
-use crate::exhaustive::survival::{Loss, Survival};
-use crate::exposure::points::{Point, Stop};
+use crate::exhaustive::survival::{SurvivalFault, SurvivalSearch};
+use crate::exposure::points::{InjectionPoint, ScriptPrefix};
 use crate::generate::{quiet_period, time_limit};
 use crate::trial;
 use sim_engine::network::NodeNo;
@@ -21,7 +23,7 @@ use sim_store::time::Span;
 
 pub(super) struct Procedure<'a> {
     pub(super) campaign: &'a Campaign,
-    pub(super) survival: &'a Survival,
+    pub(super) survival: &'a SurvivalSearch,
     settings: ScenarioFile,
     /// The script without its checks. Each step has a line of its own.
     pub(super) plan: Plan,
@@ -29,7 +31,7 @@ pub(super) struct Procedure<'a> {
     pub(super) line_indices: Vec<usize>,
     pub(super) promises: Vec<ScriptPromise>,
     pub(super) losses: Vec<ScriptLoss>,
-    tail: ClientTail,
+    cooldown: ClientCooldown,
     quiet_period: Span,
 }
 
@@ -37,7 +39,7 @@ pub(super) struct ScriptPromise {
     pub(super) text: String,
     pub(super) concerns_data: bool,
     /// Whether the check only finds the outages that the scenario's promises would hide.
-    pub(super) is_unpromised: bool,
+    pub(super) is_implicit: bool,
     workload: Option<String>,
 }
 
@@ -71,7 +73,7 @@ impl<'a> Procedure<'a> {
 
         let mut line_indices = Vec::new();
         let mut lines = Vec::new();
-        for (line, planned) in &script.executed {
+        for (line, planned) in &script.executed_steps {
             let own_lines = replayed_lines(planned);
             if !own_lines.is_empty() {
                 line_indices.push(*line);
@@ -80,18 +82,19 @@ impl<'a> Procedure<'a> {
         }
 
         // As in the other test cases, the script does not have to start its workloads.
-        let tail = base.client_tail(true);
+        let cooldown = base.client_cooldown(true);
         let mut settings = base.procedure_settings(profile);
         if let Some(seed) = seed {
             settings.seed = Some(Located::new(seed));
         }
         for Located { value: workload, .. } in &mut settings.workload {
             let start = Step::StartWorkload(workload.name.value.clone());
-            if script.executed.iter().all(|(_, planned)| planned.step != start) {
+            if script.executed_steps.iter().all(|(_, planned)| planned.step != start) {
                 workload.started = Some(Located::new(true));
             }
             workload.beside = None;
-            workload.endless_after = tail.endless_after.map(|time| Located::new(time.to_string()));
+            workload.endless_after =
+                cooldown.permanent_outage_after.map(|time| Located::new(time.to_string()));
         }
 
         // The survey goes on for a while after the last step.
@@ -110,49 +113,49 @@ impl<'a> Procedure<'a> {
             settings,
             plan,
             line_indices,
-            tail,
+            cooldown,
             quiet_period,
         })
     }
 
-    fn lines_until(&self, stop: &Stop) -> Vec<String> {
-        let steps = &self.plan.steps[..stop.steps];
+    fn lines_until(&self, prefix: &ScriptPrefix) -> Vec<String> {
+        let steps = &self.plan.steps[..prefix.step_count];
         let lines = steps.iter().flat_map(PlannedStep::unrolled_lines);
-        lines.chain(stop.launch.iter().cloned()).collect()
+        lines.chain(prefix.launch_lines.iter().cloned()).collect()
     }
 
     /// Returns the number of faults and operations up to and including a step.
-    pub(super) fn operations_by(&self, step: usize) -> usize {
+    pub(super) fn operation_count_at(&self, step: usize) -> usize {
         let steps = &self.plan.steps[..=step];
         steps.iter().filter(|planned| planned.step.kind().changes_cluster()).count()
     }
 
     /// Returns the index of the last loss that includes the given one, such as that of its zone.
-    pub(super) fn group_of(&self, loss: usize) -> usize {
+    pub(super) fn enclosing_loss(&self, loss: usize) -> usize {
         self.losses.iter().rposition(|whole| whole.includes(&self.losses[loss])).unwrap_or(loss)
     }
 
-    pub(super) fn takes_shortcuts(&self) -> bool {
-        self.campaign.profile.takes_shortcuts
+    pub(super) fn prunes_search(&self) -> bool {
+        self.campaign.profile.prunes_search
     }
 
     /// Returns the plan that ends at a stop.
-    pub(super) fn plan_until(&self, stop: &Stop) -> Option<Plan> {
+    pub(super) fn plan_until(&self, prefix: &ScriptPrefix) -> Option<Plan> {
         // The loader rejects a script that ends with a delayed step, or leaves a workload unused.
-        let mut lines = self.lines_until(stop);
-        lines.extend(self.ending(stop));
-        trial::load(&self.file_until(stop, lines)).ok()
+        let mut lines = self.lines_until(prefix);
+        lines.extend(self.final_lines(prefix));
+        trial::load(&self.file_until(prefix, lines)).ok()
     }
 
     /// Returns the scenario that injects a fault at a point, or only ends the script there.
     pub(super) fn case(
         &self,
-        stop: &Stop,
-        point: &Point,
+        prefix: &ScriptPrefix,
+        point: &InjectionPoint,
         fault: Option<(ScriptFault, &[NodeNo])>,
     ) -> ScriptCase {
-        let mut lines = self.lines_until(stop);
-        let mut first_fault_step = stop.planned_steps();
+        let mut lines = self.lines_until(prefix);
+        let mut first_fault_step = prefix.planned_steps();
         if point.delay > Span::ZERO {
             lines.push(self.line(&Step::wait(point.delay).into()));
             first_fault_step += 1;
@@ -160,19 +163,23 @@ impl<'a> Procedure<'a> {
         let first_fault_line = lines.len();
 
         // The fault, and the time for the cluster and the running command to get over it.
-        let mut recovery = self.survival.cut_length;
+        let mut recovery = self.survival.cut_duration;
         if let Some((fault, nodes)) = fault {
-            let loss = Loss { kind: fault.loss_kind(), nodes: nodes.to_vec(), far: Vec::new() };
-            let (steps, length) = self.survival.faults(&loss, self.tail.length);
+            let loss = SurvivalFault {
+                kind: fault.loss_kind(),
+                nodes: nodes.to_vec(),
+                far_side: Vec::new(),
+            };
+            let (steps, length) = self.survival.faults(&loss, self.cooldown.duration);
             lines.extend(steps.iter().map(|step| self.line(step)));
             recovery = length;
         }
         let remaining = Span::secs(point.remaining.as_millis().div_ceil(1_000));
-        let clients_end = recovery + remaining + self.tail.length;
+        let clients_end = recovery + remaining + self.cooldown.duration;
         lines.push(self.line(&Step::wait(clients_end).into()));
-        lines.extend(self.ending(stop));
+        lines.extend(self.final_lines(prefix));
 
-        let mut file = self.file_until(stop, lines);
+        let mut file = self.file_until(prefix, lines);
         extend_limit(&mut file, clients_end + self.quiet_period);
         if matches!(fault, Some((ScriptFault::Kill, _))) {
             for workload in &mut file.workload {
@@ -183,11 +190,11 @@ impl<'a> Procedure<'a> {
     }
 
     /// Returns a scenario with these lines. It ends by starting the workloads that the script has not
-    /// started before `stop`, because the loader rejects a workload that never starts.
-    fn file_until(&self, stop: &Stop, mut lines: Vec<String>) -> ScenarioFile {
+    /// started before `prefix`, because the loader rejects a workload that never starts.
+    fn file_until(&self, prefix: &ScriptPrefix, mut lines: Vec<String>) -> ScenarioFile {
         for workload in &self.plan.workloads {
             let name = &workload.settings.name;
-            if self.is_running_at(stop, name).is_none() {
+            if self.is_running_at(prefix, name).is_none() {
                 lines.push(self.line(&Step::StartWorkload(name.clone()).into()));
             }
         }
@@ -195,18 +202,18 @@ impl<'a> Procedure<'a> {
     }
 
     /// Returns the lines that stop the clients, let the cluster converge, and check the promises.
-    fn ending(&self, stop: &Stop) -> Vec<String> {
+    fn final_lines(&self, prefix: &ScriptPrefix) -> Vec<String> {
         let mut lines = Vec::new();
         for workload in &self.plan.workloads {
             let name = &workload.settings.name;
-            if self.is_running_at(stop, name) == Some(true) {
+            if self.is_running_at(prefix, name) == Some(true) {
                 lines.push(self.line(&Step::StopWorkload(name.clone()).into()));
             }
         }
 
         lines.push(self.line(&Step::wait(self.quiet_period).into()));
         for ScriptPromise { text, workload, .. } in &self.promises {
-            if workload.as_ref().is_none_or(|name| self.is_running_at(stop, name).is_some()) {
+            if workload.as_ref().is_none_or(|name| self.is_running_at(prefix, name).is_some()) {
                 lines.push(text.clone());
             }
         }
@@ -214,8 +221,8 @@ impl<'a> Procedure<'a> {
     }
 
     /// Returns whether a workload runs at a stop, or `None` if it has not started yet.
-    fn is_running_at(&self, stop: &Stop, name: &str) -> Option<bool> {
-        for planned in self.plan.steps[..stop.steps].iter().rev() {
+    fn is_running_at(&self, prefix: &ScriptPrefix, name: &str) -> Option<bool> {
+        for planned in self.plan.steps[..prefix.step_count].iter().rev() {
             match &planned.step {
                 Step::StartWorkload(other) if other == name => return Some(true),
                 Step::StopWorkload(other) if other == name => return Some(false),
@@ -245,8 +252,9 @@ fn extend_limit(file: &mut ScenarioFile, by: Span) {
 fn losses(campaign: &Campaign, plan: &Plan) -> Vec<ScriptLoss> {
     let members = Vec::from_iter(plan.roster.members());
     let mut domains: Vec<FailureDomain> = Vec::new();
-    for &unit in campaign.profile.exhaustive.iter().flat_map(|space| &space.bounds().survive) {
-        for domain in FailureDomain::among(&members, unit, plan) {
+    for &unit in campaign.profile.exhaustive.iter().flat_map(|space| &space.bounds().survival_units)
+    {
+        for domain in FailureDomain::from_nodes(&members, unit, plan) {
             if domains.iter().all(|other| other.nodes != domain.nodes) {
                 domains.push(domain);
             }
@@ -262,15 +270,16 @@ fn losses(campaign: &Campaign, plan: &Plan) -> Vec<ScriptLoss> {
 
 /// Returns the promises about service and data. The others only say that the procedure has finished.
 fn promises(base: &BaseScenario) -> Vec<ScriptPromise> {
-    let after_kill = PromiseScope { dead: base.topology.nodes(), ..PromiseScope::default() };
+    let after_kill =
+        PromiseScope { killed_nodes: base.topology.nodes(), ..PromiseScope::default() };
     let is_final_check =
-        |line: &&ScriptLine| line.role == LineRole::Promise && !line.is_standing_promise();
+        |line: &&ScriptLine| line.role == LineRole::Promise && !line.is_always_promise();
 
     let mut promises: Vec<ScriptPromise> = Vec::new();
     for line in base.script.iter().flat_map(|script| &script.lines).filter(is_final_check) {
         let Some(planned) = &line.step else { continue };
-        let is_wanted = (concerns_service(&planned.step) || concerns_data(&planned.step))
-            && after_kill.admits(line)
+        let is_wanted = (concerns_availability(&planned.step) || concerns_data(&planned.step))
+            && after_kill.includes(line)
             && !planned.has_runtime_placeholders;
         if !is_wanted || promises.iter().any(|earlier| earlier.text == planned.text) {
             continue;
@@ -282,18 +291,18 @@ fn promises(base: &BaseScenario) -> Vec<ScriptPromise> {
         promises.push(ScriptPromise {
             text: planned.text.clone(),
             concerns_data: concerns_data(&planned.step),
-            is_unpromised: false,
+            is_implicit: false,
             workload,
         });
     }
 
-    let is_unpromised = !promises.is_empty();
-    let is_blind = promises.iter().all(|promise| promise.concerns_data);
-    if promises.is_empty() || is_blind {
+    let is_implicit = !promises.is_empty();
+    let lacks_outage_promise = promises.iter().all(|promise| promise.concerns_data);
+    if promises.is_empty() || lacks_outage_promise {
         promises.push(ScriptPromise {
-            text: PROMISE_OF_SERVICE.to_owned(),
+            text: AVAILABILITY_PROMISE.to_owned(),
             concerns_data: false,
-            is_unpromised,
+            is_implicit,
             workload: None,
         });
     }

@@ -11,13 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use rayon::prelude::*;
 
 use crate::campaign::exposure::ScriptFault;
-use crate::campaign::tally::{CaseOutcome, Tally};
+use crate::campaign::tally::{CampaignStats, SurvivalCaseResult};
 use crate::exhaustive::PartitionUnit;
-use crate::exposure::points::{Point, Stop, Survey};
+use crate::exposure::points::{InjectionPoint, ScriptPrefix, ScriptScan};
 use crate::exposure::procedure::{Procedure, ScriptLoss};
 use crate::trial::checkpoint::Checkpoint;
 use crate::trial::signature::Signature;
-use crate::trial::{self, ClientFigures, LoggedTrial, PhaseProgress};
+use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::cancellation;
 use sim_store::rng::Seed;
@@ -26,17 +26,17 @@ use sim_store::time::Time;
 
 /// The result of one loss at one point.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Outcome {
+pub(super) struct InjectionResult {
     pub(super) point: usize,
     pub(super) loss: usize,
     /// The indices of the promises that the fault is to blame for.
-    pub(super) broken: BTreeSet<usize>,
+    pub(super) violated_promises: BTreeSet<usize>,
     /// Whether a promise fails that also does without the fault.
-    pub(super) is_unjudged: bool,
+    pub(super) is_inconclusive: bool,
     /// Whether the test case has not run, because those before and after it agree.
     pub(super) is_inferred: bool,
     pub(super) is_aborted: bool,
-    pub(super) redis_cli_hangs: bool,
+    pub(super) has_cli_hang: bool,
     pub(super) is_down: bool,
     /// The number of lost writes, or zero if no promise about data is broken.
     pub(super) lost_writes: u64,
@@ -44,76 +44,82 @@ pub(super) struct Outcome {
 
 pub(super) struct SearchResults {
     /// In the order of the points, and then of the losses.
-    pub(super) outcomes: Vec<Outcome>,
+    pub(super) outcomes: Vec<InjectionResult>,
     /// For each loss, the number of points that it has passed before the time ran out.
-    pub(super) reached: Vec<usize>,
+    pub(super) points_completed: Vec<usize>,
     pub(super) omits_fatal_losses: bool,
 }
 
 /// The state of one loss during the search.
-struct Track {
+struct LossProgress {
     loss: usize,
     /// The promises that the loss also breaks in the other rows.
-    known: BTreeSet<usize>,
+    known_violations: BTreeSet<usize>,
     /// The result at the last point that the loss has passed.
-    broken: BTreeSet<usize>,
+    last_violations: BTreeSet<usize>,
     /// The number of points that the loss has passed. It is postponed at any later ones so far.
-    reached: usize,
+    points_completed: usize,
 }
 
-impl Track {
+impl LossProgress {
     fn was_fatal(&self) -> bool {
-        !self.broken.is_empty()
+        !self.last_violations.is_empty()
     }
 }
 
 /// One thread's tests at the points of one stop.
-struct StopWalk<'a> {
-    search: &'a Search<'a>,
-    control: Control<'a>,
+struct PrefixWorker<'a> {
+    search: &'a ExposureSearch<'a>,
+    control: ControlRun<'a>,
     /// The run at the current point, and at each earlier one at which a loss is postponed.
     runs: BTreeMap<usize, Checkpoint>,
-    outcomes: &'a mut Vec<Outcome>,
+    outcomes: &'a mut Vec<InjectionResult>,
 }
 
 /// The faults to inject at the points of one survey.
-pub(super) struct Search<'a> {
+pub(super) struct ExposureSearch<'a> {
     procedure: &'a Procedure<'a>,
-    survey: &'a Survey,
+    scan: &'a ScriptScan,
     progress: &'a PhaseProgress,
-    tracks: Vec<Track>,
+    loss_progress: Vec<LossProgress>,
     omits_fatal_losses: bool,
 }
 
-impl<'a> Search<'a> {
-    /// Adds the faults to the work in `progress`. `tally` has the results of the other rows.
+impl<'a> ExposureSearch<'a> {
+    /// Adds the faults to the work in `progress`. `stats` has the results of the other rows.
     pub(super) fn new(
         procedure: &'a Procedure<'a>,
-        survey: &'a Survey,
-        tally: &Tally,
+        scan: &'a ScriptScan,
+        stats: &CampaignStats,
         progress: &'a PhaseProgress,
-    ) -> Search<'a> {
-        let mut tracks = Vec::new();
+    ) -> ExposureSearch<'a> {
+        let mut loss_progress = Vec::new();
         for (index, loss) in procedure.losses.iter().enumerate() {
-            let known = broken_in_other_rows(procedure, loss, tally);
-            tracks.push(Track { loss: index, known, broken: BTreeSet::new(), reached: 0 });
+            let known_violations = violated_in_other_cases(procedure, loss, stats);
+            loss_progress.push(LossProgress {
+                loss: index,
+                known_violations,
+                last_violations: BTreeSet::new(),
+                points_completed: 0,
+            });
         }
-        let omits_fatal_losses = tracks.iter().any(|track| !track.known.is_empty());
-        tracks.retain(|track| track.known.len() < procedure.promises.len());
+        let omits_fatal_losses =
+            loss_progress.iter().any(|track| !track.known_violations.is_empty());
+        loss_progress.retain(|track| track.known_violations.len() < procedure.promises.len());
 
-        for track in &tracks {
+        for track in &loss_progress {
             let loss = &procedure.losses[track.loss];
-            let points = survey.points.iter().filter(|point| is_planned(loss, point));
+            let points = scan.points.iter().filter(|point| is_planned(loss, point));
             progress.add_work(points.count());
         }
-        Search { procedure, survey, progress, tracks, omits_fatal_losses }
+        ExposureSearch { procedure, scan, progress, loss_progress, omits_fatal_losses }
     }
 
     pub(super) fn run(mut self) -> SearchResults {
         // A domain stays with its parts, whose results can stand for its own.
-        let mut groups: BTreeMap<usize, Vec<Track>> = BTreeMap::new();
-        for track in std::mem::take(&mut self.tracks) {
-            groups.entry(self.procedure.group_of(track.loss)).or_default().push(track);
+        let mut groups: BTreeMap<usize, Vec<LossProgress>> = BTreeMap::new();
+        for progress in std::mem::take(&mut self.loss_progress) {
+            groups.entry(self.procedure.enclosing_loss(progress.loss)).or_default().push(progress);
         }
         let threads = rayon::current_num_threads().min(groups.len());
         let mut shares = Vec::from_iter((0..threads).map(|_| Vec::new()));
@@ -121,157 +127,175 @@ impl<'a> Search<'a> {
             shares[index % threads].extend(group);
         }
 
-        let walk_share = |share: &mut Vec<Track>| {
-            let mut outcomes = Vec::new();
+        let walk_share = |share: &mut Vec<LossProgress>| {
+            let mut results = Vec::new();
             // Only a cancellation ends the walk early, because the survey has made the same runs.
-            self.walk(share, &mut outcomes);
-            outcomes
+            self.test_all_points(share, &mut results);
+            results
         };
-        let mut outcomes: Vec<Outcome> = shares.par_iter_mut().flat_map_iter(walk_share).collect();
-        outcomes.shared_sort_by_key(|outcome| (outcome.point, outcome.loss));
+        let mut results: Vec<InjectionResult> =
+            shares.par_iter_mut().flat_map_iter(walk_share).collect();
+        results.shared_sort_by_key(|result| (result.point, result.loss));
 
-        let mut reached = vec![self.survey.points.len(); self.procedure.losses.len()];
-        for track in shares.iter().flatten() {
-            reached[track.loss] = track.reached;
+        let mut points_completed = vec![self.scan.points.len(); self.procedure.losses.len()];
+        for progress in shares.iter().flatten() {
+            points_completed[progress.loss] = progress.points_completed;
         }
-        SearchResults { outcomes, reached, omits_fatal_losses: self.omits_fatal_losses }
+        SearchResults {
+            outcomes: results,
+            points_completed,
+            omits_fatal_losses: self.omits_fatal_losses,
+        }
     }
 
-    /// Runs the script, and tests the losses of `tracks` at each point.
-    fn walk(&self, tracks: &mut [Track], outcomes: &mut Vec<Outcome>) -> Option<()> {
-        let Search { procedure, survey, .. } = *self;
+    /// Runs the script, and tests the losses of `progress` at each point.
+    fn test_all_points(
+        &self,
+        progress: &mut [LossProgress],
+        results: &mut Vec<InjectionResult>,
+    ) -> Option<()> {
+        let ExposureSearch { procedure, scan, .. } = *self;
         let plan = &procedure.plan;
-        let numbered = Vec::from_iter(survey.points.iter().enumerate());
-        let mut trunk = Checkpoint::start(plan)?;
-        for points in numbered.chunk_by(|(_, one), (_, other)| one.stop == other.stop) {
+        let numbered = Vec::from_iter(scan.points.iter().enumerate());
+        let mut base_run = Checkpoint::start(plan)?;
+        for points in numbered.chunk_by(|(_, one), (_, other)| one.prefix == other.prefix) {
             let first = points[0].1;
-            let stop = &survey.stops[first.stop];
-            trunk = trunk.run_to(plan, stop.steps)?;
-            let mut run = first.reach(plan, stop.reach(procedure, &trunk)?)?;
-            let control = Control { start: run.fork(), stop, point: first, outcome: None };
-            let outcomes = &mut *outcomes;
-            let mut walk = StopWalk { search: self, control, runs: BTreeMap::new(), outcomes };
+            let prefix = &scan.prefixes[first.prefix];
+            base_run = base_run.run_to(plan, prefix.step_count)?;
+            let mut run = first.advance_run(plan, prefix.fork_and_run(procedure, &base_run)?)?;
+            let control = ControlRun { start: run.fork(), prefix, point: first, outcome: None };
+            let results = &mut *results;
+            let mut worker =
+                PrefixWorker { search: self, control, runs: BTreeMap::new(), outcomes: results };
 
             for &(index, point) in points {
-                walk.runs.insert(index, point.reach(plan, run)?);
+                worker.runs.insert(index, point.advance_run(plan, run)?);
                 let is_last = index == points[points.len() - 1].0;
-                for track in tracks.iter_mut() {
-                    walk.visit(track, index, is_last)?;
+                for track in progress.iter_mut() {
+                    worker.test_or_postpone(track, index, is_last)?;
                 }
 
-                let oldest = tracks.iter().map(|track| track.reached).min()?;
+                let oldest = progress.iter().map(|track| track.points_completed).min()?;
                 run = if oldest <= index {
-                    walk.runs[&index].fork()
+                    worker.runs[&index].fork()
                 } else {
-                    walk.runs.remove(&index)?
+                    worker.runs.remove(&index)?
                 };
-                walk.runs.retain(|&kept, _| kept >= oldest);
+                worker.runs.retain(|&kept, _| kept >= oldest);
             }
         }
         Some(())
     }
 }
 
-impl StopWalk<'_> {
+impl PrefixWorker<'_> {
     /// Tests a loss at a point, or postpones it. Returns `None` if the search is cancelled.
-    fn visit(&mut self, track: &mut Track, index: usize, is_last: bool) -> Option<()> {
-        let points = &self.search.survey.points;
-        let loss = &self.search.procedure.losses[track.loss];
-        let is_due = |index: usize| victims(loss, &points[index], track.was_fatal()).is_some();
-        let concerns_loss = points[index].concerns(&loss.domain.nodes);
+    fn test_or_postpone(
+        &mut self,
+        progress: &mut LossProgress,
+        index: usize,
+        is_last: bool,
+    ) -> Option<()> {
+        let points = &self.search.scan.points;
+        let loss = &self.search.procedure.losses[progress.loss];
+        let is_due =
+            |index: usize| affected_nodes(loss, &points[index], progress.was_fatal()).is_some();
+        let concerns_loss = points[index].affects(&loss.domain.nodes);
 
         // The last of the due points is tested, unless a later one can stand for them.
-        let Some(last_due) = (track.reached..=index).rfind(|&index| is_due(index)) else {
-            return self.pass(track, index + 1);
+        let Some(last_due) = (progress.points_completed..=index).rfind(|&index| is_due(index))
+        else {
+            return self.test_due_points(progress, index + 1);
         };
         if !concerns_loss && !is_last {
             return Some(());
         }
 
-        let outcome = self.test(track, last_due)?;
-        if outcome.broken == track.broken && !outcome.is_aborted {
-            for point in (track.reached..last_due).filter(|&index| is_due(index)) {
-                self.outcomes.push(Outcome { point, is_inferred: true, ..outcome.clone() });
+        let result = self.test(progress, last_due)?;
+        if result.violated_promises == progress.last_violations && !result.is_aborted {
+            for point in (progress.points_completed..last_due).filter(|&index| is_due(index)) {
+                self.outcomes.push(InjectionResult { point, is_inferred: true, ..result.clone() });
             }
         } else {
-            self.pass(track, last_due)?;
+            self.test_due_points(progress, last_due)?;
         }
-        track.broken.clone_from(&outcome.broken);
-        track.reached = last_due + 1;
-        self.outcomes.push(outcome);
-        self.pass(track, index + 1)
+        progress.last_violations.clone_from(&result.violated_promises);
+        progress.points_completed = last_due + 1;
+        self.outcomes.push(result);
+        self.test_due_points(progress, index + 1)
     }
 
     /// Tests a loss at each point before `end` at which it is due.
-    fn pass(&mut self, track: &mut Track, end: usize) -> Option<()> {
-        let loss = &self.search.procedure.losses[track.loss];
-        for index in track.reached..end {
-            let mut broken = BTreeSet::new();
-            if victims(loss, &self.search.survey.points[index], track.was_fatal()).is_some() {
-                let outcome = self.test(track, index)?;
-                broken.clone_from(&outcome.broken);
-                self.outcomes.push(outcome);
+    fn test_due_points(&mut self, progress: &mut LossProgress, end: usize) -> Option<()> {
+        let loss = &self.search.procedure.losses[progress.loss];
+        for index in progress.points_completed..end {
+            let mut violated = BTreeSet::new();
+            if affected_nodes(loss, &self.search.scan.points[index], progress.was_fatal()).is_some()
+            {
+                let result = self.test(progress, index)?;
+                violated.clone_from(&result.violated_promises);
+                self.outcomes.push(result);
             }
-            track.broken = broken;
-            track.reached = index + 1;
+            progress.last_violations = violated;
+            progress.points_completed = index + 1;
         }
         Some(())
     }
 
-    fn test(&mut self, track: &Track, index: usize) -> Option<Outcome> {
-        let Search { procedure, survey, progress, .. } = *self.search;
+    fn test(&mut self, track: &LossProgress, index: usize) -> Option<InjectionResult> {
+        let ExposureSearch { procedure, scan, progress, .. } = *self.search;
         let loss = &procedure.losses[track.loss];
-        let point = &survey.points[index];
-        let nodes = point.state.layout.victims(&loss.domain.nodes)?;
+        let point = &scan.points[index];
+        let nodes = point.state.layout.affected_members(&loss.domain.nodes)?;
         progress.add_work(usize::from(!is_planned(loss, point)));
-        if let Some(part) = self.fatal_part(track, index) {
+        if let Some(part) = self.fatal_subdomain(track, index) {
             progress.advance();
-            return Some(Outcome { loss: track.loss, is_inferred: true, ..part.clone() });
+            return Some(InjectionResult { loss: track.loss, is_inferred: true, ..part.clone() });
         }
 
         let fault = Some((loss.fault, &nodes[..]));
-        let mut outcome = test(procedure, &self.runs[&index], self.control.stop, point, fault);
-        outcome.broken.retain(|promise| !track.known.contains(promise));
-        self.control.discount(procedure, &mut outcome);
+        let mut result = run_case(procedure, &self.runs[&index], self.control.prefix, point, fault);
+        result.violated_promises.retain(|promise| !track.known_violations.contains(promise));
+        self.control.subtract_baseline_harm(procedure, &mut result);
         if cancellation::is_cancelled() {
             return None;
         }
 
         progress.advance();
-        Some(Outcome { point: index, loss: track.loss, ..outcome })
+        Some(InjectionResult { point: index, loss: track.loss, ..result })
     }
 
     /// Returns the outcome of a part of a domain, if that breaks every promise at a point. A window
     /// only names the smallest domains, so the whole one need not be tested.
-    fn fatal_part(&self, track: &Track, index: usize) -> Option<&Outcome> {
+    fn fatal_subdomain(&self, progress: &LossProgress, index: usize) -> Option<&InjectionResult> {
         let procedure = self.search.procedure;
-        let whole = &procedure.losses[track.loss];
-        let is_fatal_part = |outcome: &&Outcome| {
-            let part = &procedure.losses[outcome.loss];
-            outcome.point == index
-                && outcome.broken.len() == procedure.promises.len()
-                && track.known.is_empty()
+        let whole = &procedure.losses[progress.loss];
+        let is_fatal_part = |result: &&InjectionResult| {
+            let part = &procedure.losses[result.loss];
+            result.point == index
+                && result.violated_promises.len() == procedure.promises.len()
+                && progress.known_violations.is_empty()
                 && whole.includes(part)
-                && procedure.group_of(outcome.loss) == procedure.group_of(track.loss)
+                && procedure.enclosing_loss(result.loss) == procedure.enclosing_loss(progress.loss)
         };
-        self.outcomes.iter().rfind(is_fatal_part).filter(|_| procedure.takes_shortcuts())
+        self.outcomes.iter().rfind(is_fatal_part).filter(|_| procedure.prunes_search())
     }
 }
 
 /// Returns true if a loss is tested at a point, whatever its earlier results.
-fn is_planned(loss: &ScriptLoss, point: &Point) -> bool {
-    point.concerns(&loss.domain.nodes) && victims(loss, point, false).is_some()
+fn is_planned(loss: &ScriptLoss, point: &InjectionPoint) -> bool {
+    point.affects(&loss.domain.nodes) && affected_nodes(loss, point, false).is_some()
 }
 
 /// Returns the promises that the other test cases have broken with this loss. The script can make
 /// any node a master, so a fault that is fatal for each master counts for every node.
-fn broken_in_other_rows(
+fn violated_in_other_cases(
     procedure: &Procedure<'_>,
     loss: &ScriptLoss,
-    tally: &Tally,
+    stats: &CampaignStats,
 ) -> BTreeSet<usize> {
     let survival = procedure.survival;
-    let shards = procedure.campaign.ground.iter().flat_map(|base| &base.topology.shards);
+    let shards = procedure.campaign.base.iter().flat_map(|base| &base.topology.shards);
     let masters =
         Vec::from_iter(shards.filter(|shard| !shard.slots.is_empty()).map(|shard| shard.nodes[0]));
     let same_domain = survival
@@ -279,14 +303,14 @@ fn broken_in_other_rows(
         .iter()
         .find(|domain| domain.unit == loss.domain.unit && domain.name == loss.domain.name);
 
-    let mut broken = BTreeSet::new();
+    let mut violated = BTreeSet::new();
     for (index, promise) in procedure.promises.iter().enumerate() {
-        let has_failed = |case: &CaseOutcome| {
+        let has_failed = |case: &SurvivalCaseResult| {
             let count = case.promises.get(&promise.text);
-            count.is_some_and(|count| count.failed > 0) || (promise.is_unpromised && case.is_down)
+            count.is_some_and(|count| count.failed > 0) || (promise.is_implicit && case.is_down)
         };
         let is_fatal = |nodes: &[NodeNo]| {
-            tally.cases.iter().any(|(&seed, case)| {
+            stats.case_results.iter().any(|(&seed, case)| {
                 let other = survival.loss(Seed(seed));
                 other.kind == loss.fault.loss_kind() && other.nodes == nodes && has_failed(case)
             })
@@ -295,77 +319,82 @@ fn broken_in_other_rows(
             && !masters.is_empty()
             && masters.iter().all(|&master| is_fatal(&[master]));
         if is_fatal_for_masters || same_domain.is_some_and(|domain| is_fatal(&domain.nodes)) {
-            broken.insert(index);
+            violated.insert(index);
         }
     }
-    broken
+    violated
 }
 
 /// Returns the nodes that a loss affects at a point, if it is tested there.
-fn victims(loss: &ScriptLoss, point: &Point, was_fatal: bool) -> Option<Vec<NodeNo>> {
+fn affected_nodes(
+    loss: &ScriptLoss,
+    point: &InjectionPoint,
+    was_fatal: bool,
+) -> Option<Vec<NodeNo>> {
     let nodes = &loss.domain.nodes;
     if was_fatal || point.targets.includes(nodes) {
-        point.state.layout.victims(nodes)
+        point.state.layout.affected_members(nodes)
     } else {
         None
     }
 }
 
 /// The test case that only ends the script at a stop. It runs once a fault seems to do harm there.
-struct Control<'a> {
+struct ControlRun<'a> {
     start: Checkpoint,
-    stop: &'a Stop,
-    point: &'a Point,
-    outcome: Option<Outcome>,
+    prefix: &'a ScriptPrefix,
+    point: &'a InjectionPoint,
+    outcome: Option<InjectionResult>,
 }
 
-impl Control<'_> {
+impl ControlRun<'_> {
     /// Removes the harm that also occurs without the fault.
-    fn discount(&mut self, procedure: &Procedure<'_>, outcome: &mut Outcome) {
-        if outcome.broken.is_empty() && !outcome.redis_cli_hangs {
+    fn subtract_baseline_harm(&mut self, procedure: &Procedure<'_>, result: &mut InjectionResult) {
+        if result.violated_promises.is_empty() && !result.has_cli_hang {
             return;
         }
         let control = self
             .outcome
-            .get_or_insert_with(|| test(procedure, &self.start, self.stop, self.point, None));
-        outcome.is_unjudged = !outcome.broken.is_disjoint(&control.broken);
-        outcome.broken.retain(|promise| !control.broken.contains(promise));
-        outcome.redis_cli_hangs &= !control.redis_cli_hangs;
+            .get_or_insert_with(|| run_case(procedure, &self.start, self.prefix, self.point, None));
+        result.is_inconclusive = !result.violated_promises.is_disjoint(&control.violated_promises);
+        result.violated_promises.retain(|promise| !control.violated_promises.contains(promise));
+        result.has_cli_hang &= !control.has_cli_hang;
     }
 }
 
 /// Runs a test case from `run`, which is at the point.
-fn test(
+fn run_case(
     procedure: &Procedure<'_>,
     run: &Checkpoint,
-    stop: &Stop,
-    point: &Point,
+    prefix: &ScriptPrefix,
+    point: &InjectionPoint,
     fault: Option<(ScriptFault, &[NodeNo])>,
-) -> Outcome {
-    let case = procedure.case(stop, point, fault);
+) -> InjectionResult {
+    let case = procedure.case(prefix, point, fault);
     let Ok(mut plan) = trial::load(&case.file) else {
-        return Outcome { is_aborted: true, ..Outcome::default() };
+        return InjectionResult { is_aborted: true, ..InjectionResult::default() };
     };
     procedure.campaign.allow_early_end(&mut plan);
-    let LoggedTrial { result, workloads, redis_cli_hangs, .. } =
-        run.judge(&plan, case.first_fault_step);
+    let LoggedTrial { result, workloads, has_cli_hang, .. } =
+        run.run_and_audit(&plan, case.first_fault_step);
 
-    let mut broken = BTreeSet::new();
+    let mut violated_promises = BTreeSet::new();
     for (index, promise) in procedure.promises.iter().enumerate() {
-        if result.broken.contains(&Signature::of_promise(&promise.text)) {
-            broken.insert(index);
+        if result.violations.contains(&Signature::of_promise(&promise.text)) {
+            violated_promises.insert(index);
         }
     }
 
     // The script can lose writes itself, so a loss only explains a broken promise about data.
-    let breaks_data = broken.iter().any(|&index| procedure.promises[index].concerns_data);
-    let clients = ClientFigures::since(Time::ZERO, &workloads, &plan).filter(|_| breaks_data);
-    Outcome {
-        broken,
-        is_aborted: result.is_cut_short(),
-        redis_cli_hangs,
+    let breaks_data =
+        violated_promises.iter().any(|&index| procedure.promises[index].concerns_data);
+    let clients = ClientImpact::since(Time::ZERO, &workloads, &plan).filter(|_| breaks_data);
+    InjectionResult {
+        violated_promises,
+        is_aborted: result.is_aborted(),
+        has_cli_hang,
         is_down: result.report.harm().is_down,
         lost_writes: clients.map_or(0, |clients| clients.lost_writes),
-        ..Outcome::default()
+        ..InjectionResult::default()
     }
 }

@@ -5,16 +5,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::layout::ClusterState;
-use crate::base::rehearsal::Rehearsal;
+use crate::base::layout::LayoutSnapshot;
+use crate::base::rehearsal::ProcedureDryRun;
 use crate::campaign::exposure::ScriptFault;
-use crate::exposure::points::{Survey, Targets};
+use crate::exposure::points::{FaultTargets, ScriptScan};
 use crate::exposure::procedure::Procedure;
 use sim_engine::network::NodeNo;
 
 /// A part of a layout on which the result of a loss depends.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Feature {
+enum LayoutFeature {
     /// A master, followed by its synced replicas.
     Shard(Vec<NodeNo>),
     /// A domain without which no majority of the masters is left.
@@ -23,17 +23,17 @@ enum Feature {
 
 /// The features that a seed has, but no earlier one. Each comes with the number of operations that
 /// have begun.
-pub(super) struct Variation {
+pub(super) struct SeedVariation {
     pub(super) seed: u64,
-    features: BTreeSet<(usize, Feature)>,
+    features: BTreeSet<(usize, LayoutFeature)>,
 }
 
-pub(super) fn variations(procedure: &Procedure<'_>) -> Vec<Variation> {
+pub(super) fn variations(procedure: &Procedure<'_>) -> Vec<SeedVariation> {
     let mut seen = BTreeSet::new();
     let mut variations = Vec::new();
-    for (index, rehearsal) in rehearsals(procedure).enumerate() {
+    for (index, dry_run) in completed_dry_runs(procedure).enumerate() {
         let mut features = BTreeSet::new();
-        for lasting in &rehearsal.states {
+        for lasting in &dry_run.layouts {
             for feature in features_of(&lasting.state, procedure) {
                 features.extend(lasting.operations.clone().map(|count| (count, feature.clone())));
             }
@@ -42,46 +42,52 @@ pub(super) fn variations(procedure: &Procedure<'_>) -> Vec<Variation> {
         features.retain(|feature| !seen.contains(feature));
         seen.extend(features.iter().cloned());
         if index > 0 && !features.is_empty() {
-            variations.push(Variation { seed: rehearsal.seed, features });
+            variations.push(SeedVariation { seed: dry_run.seed, features });
         }
     }
     variations
 }
 
 /// Returns the runs as written that have reached the end of the script.
-pub(super) fn rehearsals<'a>(procedure: &Procedure<'a>) -> impl Iterator<Item = &'a Rehearsal> {
-    let rehearsed = procedure.campaign.ground.iter().flat_map(|base| &base.procedure);
-    rehearsed.flat_map(|rehearsed| rehearsed.finished())
+pub(super) fn completed_dry_runs<'a>(
+    procedure: &Procedure<'a>,
+) -> impl Iterator<Item = &'a ProcedureDryRun> {
+    let dry_runs = procedure.campaign.base.iter().flat_map(|base| &base.procedure);
+    dry_runs.flat_map(|dry_runs| dry_runs.completed_runs())
 }
 
-impl Variation {
+impl SeedVariation {
     /// Limits the faults at each point to the nodes of the new features.
-    pub(super) fn narrow(&self, procedure: &Procedure<'_>, survey: &mut Survey) {
-        for point in &mut survey.points {
-            let operations = procedure.operations_by(point.step);
+    pub(super) fn restrict_targets(&self, procedure: &Procedure<'_>, scan: &mut ScriptScan) {
+        for point in &mut scan.points {
+            let operations = procedure.operation_count_at(point.step);
             let mut nodes = Vec::new();
             for feature in features_of(&point.state, procedure) {
                 if self.features.contains(&(operations, feature.clone())) {
-                    let (Feature::Shard(own) | Feature::NoMajority(own)) = feature;
+                    let (LayoutFeature::Shard(own) | LayoutFeature::NoMajority(own)) = feature;
                     nodes.extend(own);
                 }
             }
 
             nodes.retain(|node| point.targets.includes(&[*node]));
-            point.targets = if nodes.is_empty() { Targets::Exposed } else { Targets::Nodes(nodes) };
+            point.targets = if nodes.is_empty() {
+                FaultTargets::PreviouslyFatal
+            } else {
+                FaultTargets::Nodes(nodes)
+            };
         }
     }
 }
 
-fn features_of(state: &ClusterState, procedure: &Procedure<'_>) -> Vec<Feature> {
+fn features_of(snapshot: &LayoutSnapshot, procedure: &Procedure<'_>) -> Vec<LayoutFeature> {
     let mut features = Vec::new();
-    for master in state.layout.owners() {
-        let nodes = std::iter::once(master).chain(state.layout.synced_replicas(master));
-        features.push(Feature::Shard(nodes.collect()));
+    for master in snapshot.layout.slot_owners() {
+        let nodes = std::iter::once(master).chain(snapshot.layout.synced_replicas(master));
+        features.push(LayoutFeature::Shard(nodes.collect()));
     }
     for loss in procedure.losses.iter().filter(|loss| loss.fault == ScriptFault::Kill) {
-        if state.lacks_majority_without(&loss.domain.nodes) {
-            features.push(Feature::NoMajority(loss.domain.nodes.clone()));
+        if snapshot.lacks_majority_without(&loss.domain.nodes) {
+            features.push(LayoutFeature::NoMajority(loss.domain.nodes.clone()));
         }
     }
     features

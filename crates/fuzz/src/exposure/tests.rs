@@ -25,7 +25,9 @@ fn campaign(version: &str, steps: &[&str]) -> Campaign {
 fn search_of(text: &str) -> Campaign {
     let base = BaseScenario::of(trial::parse(text).unwrap()).unwrap();
     let options = SurvivalOptions { units: [PartitionUnit::Node].into(), ..Default::default() };
-    Campaign { profile: Profile::default(), ground: Some(base) }.surviving(&options).unwrap()
+    Campaign { profile: Profile::default(), base: Some(base) }
+        .with_survival_search(&options)
+        .unwrap()
 }
 
 #[track_caller]
@@ -38,27 +40,30 @@ fn assert_same(forked: &LoggedTrial, replayed: &LoggedTrial) {
 /// Compares every `stride`th test case with its run from the start.
 fn compare_forks(campaign: &Campaign, stride: usize) {
     let procedure = Procedure::of(campaign, None).unwrap();
-    let survey = points::survey(&procedure).unwrap();
+    let survey = points::scan_script(&procedure).unwrap();
     let losses = procedure.losses.len();
 
     let mut compared = 0;
     for number in (0..survey.points.len() * losses).step_by(stride) {
         let (point, loss) = (&survey.points[number / losses], &procedure.losses[number % losses]);
-        let Some(nodes) = point.state.layout.victims(&loss.domain.nodes) else { continue };
-        let stop = &survey.stops[point.stop];
+        let Some(nodes) = point.state.layout.affected_members(&loss.domain.nodes) else { continue };
+        let stop = &survey.prefixes[point.prefix];
         let case = procedure.case(stop, point, Some((loss.fault, &nodes)));
         let plan = trial::load(&case.file).unwrap();
 
         // Pause at each earlier point too, as the search does.
         let start = Checkpoint::start(&procedure.plan).unwrap();
-        let trunk = start.run_to(&procedure.plan, stop.steps).unwrap();
-        let mut run = stop.reach(&procedure, &trunk).unwrap();
+        let trunk = start.run_to(&procedure.plan, stop.step_count).unwrap();
+        let mut run = stop.fork_and_run(&procedure, &trunk).unwrap();
         for earlier in
-            survey.points[..=number / losses].iter().filter(|other| other.stop == point.stop)
+            survey.points[..=number / losses].iter().filter(|other| other.prefix == point.prefix)
         {
-            run = earlier.reach(&procedure.plan, run).unwrap();
+            run = earlier.advance_run(&procedure.plan, run).unwrap();
         }
-        assert_same(&run.judge(&plan, case.first_fault_step), &trial::judge_and_audit(&plan));
+        assert_same(
+            &run.run_and_audit(&plan, case.first_fault_step),
+            &trial::run_case_with_audit(&plan),
+        );
         compared += 1;
     }
     assert!(compared > 2, "{compared}");
@@ -86,10 +91,10 @@ fn forks_equal_their_replays_in_any_procedure() {
 fn a_fork_at_the_end_of_the_setup_equals_its_replay() {
     let campaign = campaign("redis-7.2", &[RESHARD, "wait 1s"]);
     for seed in [100_000, 100_007, 100_013].map(Seed) {
-        let mut plan = trial::load(&campaign.plan(seed)).unwrap();
+        let mut plan = trial::load(&campaign.generate_case(seed)).unwrap();
         let forked = campaign.run_single_fault(seed, &plan);
         campaign.allow_early_end(&mut plan);
-        assert_same(&forked, &trial::judge_and_audit(&plan));
+        assert_same(&forked, &trial::run_case_with_audit(&plan));
     }
 }
 
@@ -110,7 +115,7 @@ fn the_run_without_faults_is_that_of_sim_run() {
     assert_eq!(fingerprint(&Procedure::of(&campaign, None).unwrap().plan), expected);
 
     // A test case of the other rows goes on with the wait for the cluster to settle.
-    let mut plan = trial::load(&campaign.plan(Seed(100_000))).unwrap();
+    let mut plan = trial::load(&campaign.generate_case(Seed(100_000))).unwrap();
     let end = plan.steps.iter().rposition(|planned| planned.text == auto_wait::WAIT).unwrap();
     plan.steps.truncate(end);
     assert_eq!(fingerprint(&plan), expected);

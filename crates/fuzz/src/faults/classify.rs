@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::faults::kind::{FaultKind, Kinds};
+use crate::faults::kind::{FaultKind, FaultKindSet};
 use sim_engine::world::Fault;
 use sim_engine::world::interception::Interception;
 use sim_node::effect::notice::AdminCommand;
@@ -29,14 +29,14 @@ impl FaultKind {
     }
 }
 
-impl Kinds {
+impl FaultKindSet {
     /// Returns the fault kinds used in a scenario's script.
     #[must_use]
-    pub fn of(file: &ScenarioFile) -> Kinds {
-        crate::trial::load(file).map(|plan| Kinds::of_plan(&plan)).unwrap_or_default()
+    pub fn of(file: &ScenarioFile) -> FaultKindSet {
+        crate::trial::load(file).map(|plan| FaultKindSet::of_plan(&plan)).unwrap_or_default()
     }
 
-    pub(crate) fn of_plan(plan: &Plan) -> Kinds {
+    pub(crate) fn of_plan(plan: &Plan) -> FaultKindSet {
         plan.steps.iter().filter_map(FaultKind::of_planned).collect()
     }
 }

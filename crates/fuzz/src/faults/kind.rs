@@ -95,7 +95,7 @@ const LAST_ORIGINAL_KIND: FaultKind = FaultKind::Reset;
 impl FaultKind {
     /// Returns the fault kinds that existed in the first release. If a profile has a weight for
     /// each of these kinds, it is assumed to have been written by `sim fuzz --out`.
-    pub(crate) fn original() -> impl Iterator<Item = FaultKind> {
+    pub(crate) fn first_release_kinds() -> impl Iterator<Item = FaultKind> {
         FaultKind::all().take_while(|&kind| kind <= LAST_ORIGINAL_KIND)
     }
 
@@ -146,7 +146,7 @@ impl FaultKind {
     /// Returns the kind that `FaultKind::of` would report for this fault. All partition kinds
     /// generate the same step, so they cannot be told apart.
     #[must_use]
-    pub fn in_a_script(self) -> FaultKind {
+    pub fn as_classified(self) -> FaultKind {
         match self {
             FaultKind::Split | FaultKind::Isolate => FaultKind::Partition,
             other => other,
@@ -182,9 +182,9 @@ impl fmt::Display for FaultKind {
 
 /// A set of fault kinds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Kinds(u64);
+pub struct FaultKindSet(u64);
 
-impl Kinds {
+impl FaultKindSet {
     #[must_use]
     pub fn len(self) -> u32 {
         self.0.count_ones()
@@ -197,15 +197,17 @@ impl Kinds {
 
     /// Returns true if this set is a superset of `others`.
     #[must_use]
-    pub fn include(self, others: Kinds) -> bool {
+    pub fn is_superset(self, others: FaultKindSet) -> bool {
         others.0 & !self.0 == 0
     }
 
     /// Like `include`, but treats similar kinds as equal.
     #[must_use]
-    pub fn resemble(self, others: Kinds) -> bool {
-        let alike = |kinds: Kinds| kinds.iter().map(FaultKind::representative).collect::<Kinds>();
-        alike(self).include(alike(others))
+    pub fn includes_similar(self, others: FaultKindSet) -> bool {
+        let representatives = |kinds: FaultKindSet| {
+            kinds.iter().map(FaultKind::representative).collect::<FaultKindSet>()
+        };
+        representatives(self).is_superset(representatives(others))
     }
 
     pub fn iter(self) -> impl Iterator<Item = FaultKind> {
@@ -213,13 +215,13 @@ impl Kinds {
     }
 }
 
-impl FromIterator<FaultKind> for Kinds {
-    fn from_iter<T: IntoIterator<Item = FaultKind>>(kinds: T) -> Kinds {
-        Kinds(kinds.into_iter().fold(0, |all, kind| all | 1 << kind as u64))
+impl FromIterator<FaultKind> for FaultKindSet {
+    fn from_iter<T: IntoIterator<Item = FaultKind>>(kinds: T) -> FaultKindSet {
+        FaultKindSet(kinds.into_iter().fold(0, |all, kind| all | 1 << kind as u64))
     }
 }
 
-impl fmt::Display for Kinds {
+impl fmt::Display for FaultKindSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, kind) in self.iter().enumerate() {
             write!(f, "{}{kind}", if index == 0 { "" } else { ", " })?;
@@ -229,9 +231,9 @@ impl fmt::Display for Kinds {
 }
 
 serde_by_name!(FaultKind, FaultKind::named);
-serde_by_name!(Kinds, parse_kinds);
+serde_by_name!(FaultKindSet, parse_kinds);
 
-fn parse_kinds(names: &str) -> Option<Kinds> {
+fn parse_kinds(names: &str) -> Option<FaultKindSet> {
     names.split(", ").filter(|name| !name.is_empty()).map(FaultKind::named).collect()
 }
 
@@ -241,12 +243,16 @@ mod tests {
 
     #[test]
     fn similar_kinds_resemble_each_other() {
-        let kinds = |all: &[FaultKind]| all.iter().copied().collect::<Kinds>();
-        assert!(kinds(&[FaultKind::Power, FaultKind::Force]).resemble(kinds(&[FaultKind::Kill])));
-        assert!(kinds(&[FaultKind::Swizzle]).resemble(kinds(&[FaultKind::OneWay])));
-        assert!(!kinds(&[FaultKind::Takeover]).resemble(kinds(&[FaultKind::Failover])));
+        let kinds = |all: &[FaultKind]| all.iter().copied().collect::<FaultKindSet>();
         assert!(
-            !kinds(&[FaultKind::Kill]).resemble(kinds(&[FaultKind::Kill, FaultKind::LoseDisk]))
+            kinds(&[FaultKind::Power, FaultKind::Force])
+                .includes_similar(kinds(&[FaultKind::Kill]))
+        );
+        assert!(kinds(&[FaultKind::Swizzle]).includes_similar(kinds(&[FaultKind::OneWay])));
+        assert!(!kinds(&[FaultKind::Takeover]).includes_similar(kinds(&[FaultKind::Failover])));
+        assert!(
+            !kinds(&[FaultKind::Kill])
+                .includes_similar(kinds(&[FaultKind::Kill, FaultKind::LoseDisk]))
         );
     }
 
@@ -265,7 +271,7 @@ mod tests {
             vec![FaultKind::Kill],
             vec![FaultKind::Kill, FaultKind::Reshard, FaultKind::Partition],
         ] {
-            let all: Kinds = all.into_iter().collect();
+            let all: FaultKindSet = all.into_iter().collect();
             assert_eq!(parse_kinds(&all.to_string()), Some(all));
         }
         assert_eq!(parse_kinds("kill, foo"), None);

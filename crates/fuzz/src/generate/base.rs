@@ -3,12 +3,12 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::base::promises::{PROMISE_OF_SERVICE, is_about_clients, is_promise_of_service};
+use crate::base::promises::{AVAILABILITY_PROMISE, is_availability_promise, is_client_visible};
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, UserScript};
 use crate::base::topology::Topology;
 use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX};
-use crate::generate::{TIMEOUT, between, choose, default_workload, one_in};
+use crate::generate::{NODE_TIMEOUT_DIRECTIVE, choose, default_workload, one_in, random_in_range};
 use crate::profile::Profile;
 use crate::trial;
 use crate::trial::change::with_version;
@@ -37,7 +37,8 @@ impl BaseScenario {
     /// # Errors
     /// Fails if the scenario has no running cluster, or if its size or node timeout is out of range.
     pub fn of(file: ScenarioFile) -> Result<BaseScenario, InvalidBaseScenario> {
-        let (loadable_file, plan) = loadable(&file).ok_or(InvalidBaseScenario::Invalid)?;
+        let (loadable_file, plan) =
+            load_valid_settings(&file).ok_or(InvalidBaseScenario::Invalid)?;
         if !file.script.value.steps.is_empty() {
             // Test cases select and move lines, so no line may depend on another.
             let as_written = trial::load(&with_started_workloads(&loadable_file))
@@ -56,21 +57,21 @@ impl BaseScenario {
         let configs: Vec<_> =
             plan.roster.members().map(|node| &plan.nodes[node.index()].config).collect();
         if configs.len() > NODES_MAX {
-            return Err(InvalidBaseScenario::Crowded);
+            return Err(InvalidBaseScenario::TooManyNodes);
         }
         let Some(timeout) = configs.iter().map(|config| config.node_timeout.span()).max() else {
             return Err(InvalidBaseScenario::NotFormed);
         };
         if timeout > TIMEOUT_MAX {
-            return Err(InvalidBaseScenario::Patient);
+            return Err(InvalidBaseScenario::TimeoutTooLong);
         }
 
         // The script runs on the loadable copy, which may name another version than the original.
         let mut base = BaseScenario {
             file: loadable_file,
-            topology: Arc::new(Topology::formed(&plan)),
+            topology: Arc::new(Topology::initial(&plan)),
             timeout,
-            is_mixed: configs.windows(2).any(|pair| pair[0].version != pair[1].version),
+            has_mixed_versions: configs.windows(2).any(|pair| pair[0].version != pair[1].version),
             script: None,
             procedure: None,
             source: None,
@@ -81,7 +82,7 @@ impl BaseScenario {
         match base.topology.nodes().len() {
             0 if base.script.is_none() => Err(InvalidBaseScenario::Invalid),
             0 => Err(InvalidBaseScenario::NotFormed),
-            1 => Err(InvalidBaseScenario::Alone),
+            1 => Err(InvalidBaseScenario::TooFewNodes),
             _ => Ok(base),
         }
     }
@@ -97,22 +98,24 @@ impl BaseScenario {
     /// # Errors
     /// Fails if the extended script is invalid.
     pub fn with_default_promise(self) -> Result<BaseScenario, InvalidBaseScenario> {
-        if self.needs_default_promise() { self.with_promise_of_service() } else { Ok(self) }
+        if self.needs_default_promise() { self.with_availability_promise() } else { Ok(self) }
     }
 
     pub(crate) fn needs_default_promise(&self) -> bool {
-        let after_kill = PromiseScope { dead: self.topology.nodes(), ..PromiseScope::default() };
+        let after_kill =
+            PromiseScope { killed_nodes: self.topology.nodes(), ..PromiseScope::default() };
         let lines = self.script.iter().flat_map(|script| &script.lines);
         let mut promises = lines.filter(|line| line.role == LineRole::Promise);
-        !self.has_line(LineRole::Promise) || !promises.all(|line| after_kill.admits(line))
+        !self.has_line_with_role(LineRole::Promise)
+            || !promises.all(|line| after_kill.includes(line))
     }
 
     /// Returns true if a promise fails for an outage that lasts as long as a cut.
     pub(crate) fn has_outage_promise(&self) -> bool {
-        self.limits_outages() || self.promised_steps().any(is_promise_of_service)
+        self.has_outage_limit() || self.promise_steps().any(is_availability_promise)
     }
 
-    pub(crate) fn with_promise_of_service(self) -> Result<BaseScenario, InvalidBaseScenario> {
+    pub(crate) fn with_availability_promise(self) -> Result<BaseScenario, InvalidBaseScenario> {
         // At the end, the step would also judge the outcome of the script's own faults.
         let mut file = self.file.clone();
         let lines = self.script.iter().flat_map(|script| &script.lines);
@@ -120,7 +123,7 @@ impl BaseScenario {
         let first_fault = faults.next().map_or(usize::MAX, |line| line.span.start);
         let steps = &mut file.script.value.steps;
         let index = steps.iter().take_while(|entry| entry.span.end <= first_fault).count();
-        steps.insert(index, Located::new(ScriptStep::Line(PROMISE_OF_SERVICE.to_owned())));
+        steps.insert(index, Located::new(ScriptStep::Line(AVAILABILITY_PROMISE.to_owned())));
         Ok(BaseScenario::of(file)?.derived_from(&self))
     }
 
@@ -133,12 +136,13 @@ impl BaseScenario {
         }
         let Some((mut script, as_written)) = self.parse_script() else { return };
 
-        let mut join = JoinTimer::of(&script);
-        let setup = script.entries(|line| matches!(line.role, LineRole::Setup | LineRole::Join));
+        let mut join = CliWaitTimer::of(&script);
+        let setup =
+            script.entries(|line| matches!(line.role, LineRole::Setup | LineRole::BackgroundWait));
         if let Some(topology) = self.topology_after(setup, &mut join) {
             self.topology = Arc::new(topology);
         }
-        script.background_time = join.took;
+        script.background_time = join.elapsed;
 
         // Marking runs a test case, which is built from the preliminary roles in `self.script`.
         self.script = Some(Arc::new(script.clone()));
@@ -170,14 +174,14 @@ impl BaseScenario {
         let plan = trial::load(&file).ok()?;
         let options = Options { without_logs: true, ..Options::default() };
         let world = runner::run(&plan, &options, sink).world;
-        Some(Topology::observed(&WorldView(&world), &plan.roster))
+        Some(Topology::from_running_cluster(&WorldView(&world), &plan.roster))
     }
 
     /// Finds the expectations that hold only where they stand, such as `expect slot 0 owner 7003`
     /// after `kill 7000`, or `expect 7000 is master` before a failover. They cannot be promises.
     pub(super) fn mark_script_only_checks(&self, script: &mut UserScript, as_written: &Plan) {
         let is_action = |step: &Step| !matches!(step.kind(), StepKind::Assertion | StepKind::Query);
-        let last_action = script.lines.iter().rposition(|line| line.is(is_action));
+        let last_action = script.lines.iter().rposition(|line| line.step_matches(is_action));
         let mut candidates = Vec::new();
         for (index, line) in script.lines.iter_mut().enumerate() {
             let is_in_the_middle = line.follows_fault || Some(index) < last_action;
@@ -191,17 +195,17 @@ impl BaseScenario {
 
         let Ok(without_faults) = self.without_faults(&Profile::default()) else {
             // A check names a node that only the replaced steps start.
-            candidates.retain(|line| line.follows_fault && !line.is(is_about_clients));
+            candidates.retain(|line| line.follows_fault && !line.step_matches(is_client_visible));
             for line in candidates {
                 line.role = LineRole::ScriptOnly;
             }
             return;
         };
-        let broken_without_faults = promise::broken_in_model(&without_faults);
+        let broken_without_faults = promise::broken_promises_in_model(&without_faults);
         if broken_without_faults.is_empty() {
             return;
         }
-        let broken_as_written = promise::broken_in_model(as_written);
+        let broken_as_written = promise::broken_promises_in_model(as_written);
 
         for line in candidates {
             let Some(step) = &line.step else { continue };
@@ -220,14 +224,17 @@ impl BaseScenario {
 
     /// Generates a random cluster within the ranges of `profile`.
     pub(super) fn generate(profile: &Profile, rng: &mut SmallRngStream) -> BaseScenario {
-        let masters = between(rng, profile.masters);
-        let replicas = between(rng, profile.replicas);
+        let masters = random_in_range(rng, profile.masters);
+        let replicas = random_in_range(rng, profile.replicas);
         let timeout = choose(rng, &profile.node_timeouts);
         let (min_latency, max_latency) = choose(rng, &profile.latencies);
         let is_cold = one_in(rng, 3);
 
         let file = ScenarioFile {
-            config: Directives(vec![Directive::new(TIMEOUT, timeout.as_millis().to_string())]),
+            config: Directives(vec![Directive::new(
+                NODE_TIMEOUT_DIRECTIVE,
+                timeout.as_millis().to_string(),
+            )]),
             network: Some(NetworkTable {
                 latency: Some(Located::new(format!("{min_latency}..{max_latency}"))),
                 ..NetworkTable::default()
@@ -245,9 +252,9 @@ impl BaseScenario {
 
         BaseScenario {
             file,
-            topology: Arc::new(Topology::even(masters, replicas)),
+            topology: Arc::new(Topology::uniform(masters, replicas)),
             timeout,
-            is_mixed: false,
+            has_mixed_versions: false,
             script: None,
             procedure: None,
             source: None,
@@ -255,25 +262,28 @@ impl BaseScenario {
     }
 }
 
-/// A sink that measures how long a script's [`LineRole::Join`] step waits.
-struct JoinTimer {
+/// A sink that measures how long a script's [`LineRole::BackgroundWait`] step waits.
+struct CliWaitTimer {
     text: Option<String>,
-    took: Option<Span>,
+    elapsed: Option<Span>,
 }
 
-impl JoinTimer {
-    fn of(script: &UserScript) -> JoinTimer {
-        let join = script.lines.iter().find(|line| line.role == LineRole::Join);
-        JoinTimer { text: join.and_then(|line| Some(line.step.as_ref()?.text.clone())), took: None }
+impl CliWaitTimer {
+    fn of(script: &UserScript) -> CliWaitTimer {
+        let join = script.lines.iter().find(|line| line.role == LineRole::BackgroundWait);
+        CliWaitTimer {
+            text: join.and_then(|line| Some(line.step.as_ref()?.text.clone())),
+            elapsed: None,
+        }
     }
 }
 
-impl Sink for JoinTimer {
+impl Sink for CliWaitTimer {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let RecordEvent::Step(text, duration) = &record.what
             && self.text.as_ref() == Some(text)
         {
-            self.took = Some(duration.time);
+            self.elapsed = Some(duration.time);
         }
         ControlFlow::Continue(())
     }
@@ -290,7 +300,7 @@ pub(super) fn with_started_workloads(file: &ScenarioFile) -> ScenarioFile {
 
 /// Returns a copy of `file` whose settings are valid, and the plan of those settings. The settings
 /// may require a version that only the profile names, so other versions are tried as well.
-fn loadable(file: &ScenarioFile) -> Option<(ScenarioFile, Plan)> {
+fn load_valid_settings(file: &ScenarioFile) -> Option<(ScenarioFile, Plan)> {
     if let Some(plan) = trial::load_nodes(file) {
         return Some((file.clone(), plan));
     }

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::base::promises::{ClientTail, is_promise_of_service};
+use crate::base::promises::{ClientCooldown, is_availability_promise};
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
-use crate::base::{BaseScenario, OLDEST};
+use crate::base::{BaseScenario, DEFAULT_VERSION};
 use crate::generate::base::with_started_workloads;
-use crate::generate::{Stream, default_workload};
+use crate::generate::{GeneratorStream, default_workload};
 use crate::profile::Profile;
 use crate::trial;
 use crate::trial::change::with_version;
@@ -22,12 +22,12 @@ use sim_store::rng::Seed;
 use sim_store::time::Span;
 
 /// How long a forgotten node may take to reappear: the 60 s ban, plus a handshake.
-const FORGET_BAN: Span = Span::secs(62);
+const FORGET_BLACKLIST_TIME: Span = Span::secs(62);
 
 /// The interval at which clients that measure outages write to each shard.
-pub(crate) const SHARD_INTERVAL: Span = Span::secs(1);
+pub(crate) const SHARD_WRITE_INTERVAL: Span = Span::secs(1);
 /// An interval that leaves only the writes at the start.
-const FIRST_ROUND_ONLY: Span = Span::secs(24 * 3_600);
+const WRITE_ONCE_INTERVAL: Span = Span::secs(24 * 3_600);
 
 /// A generated test case.
 pub(crate) struct TestCase {
@@ -39,7 +39,7 @@ pub(crate) struct TestCase {
     script: Option<Arc<UserScript>>,
     pub(crate) scope: PromiseScope,
     /// Whether paths are written in their shortest form.
-    pub(super) has_short_lines: bool,
+    pub(super) uses_short_paths: bool,
 }
 
 impl TestCase {
@@ -61,19 +61,19 @@ impl TestCase {
             steps: self.steps.clone(),
             script: self.script.clone(),
             scope: self.scope.clone(),
-            has_short_lines: self.has_short_lines,
+            uses_short_paths: self.uses_short_paths,
         }
     }
 
     /// Returns the scenario to print or save. If the test case is invalid, the error is reported
     /// when the scenario is loaded.
     pub(crate) fn into_file(self) -> ScenarioFile {
-        let TestCase { mut settings, steps, script, scope, has_short_lines } = self;
+        let TestCase { mut settings, steps, script, scope, uses_short_paths } = self;
         let Some(Plan { roster: directory, .. }) = trial::load_nodes(&settings) else {
             return settings;
         };
 
-        let write = if has_short_lines { TimedStep::short_line } else { TimedStep::line };
+        let write = if uses_short_paths { TimedStep::short_line } else { TimedStep::line };
         let lines = steps
             .iter()
             .map(|step| write(step, &directory).unwrap_or_else(UnwritableStep::into_line));
@@ -85,21 +85,21 @@ impl TestCase {
             let first_stop = last - 1 - settings.workload.len();
             steps.splice(
                 last..last,
-                script.entries(|line| is_final_check(line) && scope.admits(line)),
+                script.entries(|line| is_final_check(line) && scope.includes(line)),
             );
-            if scope.is_cut_until_clients_stop {
+            if scope.has_unhealed_cut {
                 let checks = script.entries(|line| {
-                    line.role == LineRole::Promise && line.is(is_promise_of_service)
+                    line.role == LineRole::Promise && line.step_matches(is_availability_promise)
                 });
                 steps.splice(first_stop..first_stop, checks);
             }
-            if !scope.skips_join {
-                let join = script.entries(|line| line.role == LineRole::Join);
+            if !scope.skips_cli_wait {
+                let join = script.entries(|line| line.role == LineRole::BackgroundWait);
                 steps.splice(first_stop..first_stop, join);
             }
             steps.splice(
                 0..0,
-                script.entries(|line| line.is_standing_promise() && scope.admits(line)),
+                script.entries(|line| line.is_always_promise() && scope.includes(line)),
             );
             steps.splice(0..0, script.setup());
         }
@@ -109,7 +109,7 @@ impl TestCase {
 }
 
 fn is_final_check(line: &ScriptLine) -> bool {
-    matches!(line.role, LineRole::Probe | LineRole::Promise) && !line.is_standing_promise()
+    matches!(line.role, LineRole::Probe | LineRole::Promise) && !line.is_always_promise()
 }
 
 impl BaseScenario {
@@ -125,7 +125,7 @@ impl BaseScenario {
         };
         add_defects(&mut file, profile);
         add_rules(&mut file, profile);
-        if let Some(failed) = self.failed_rehearsals().first() {
+        if let Some(failed) = self.failed_dry_runs().first() {
             file.seed = Some(Located::new(failed.seed));
         }
         if trial::load(&file).is_ok() {
@@ -155,7 +155,8 @@ impl BaseScenario {
 
     /// Returns the shortest time between the end of the faults and the final checks.
     pub(crate) fn recovery_period(&self, profile: &Profile) -> Span {
-        self.client_tail(profile.is_survival()).length + quiet_period(profile, self.timeout, &[])
+        self.client_cooldown(profile.is_survival()).duration
+            + quiet_period(profile, self.timeout, &[])
     }
 
     /// Builds the test case for a schedule. The `faults` must be delayed with `after`, and all but
@@ -171,18 +172,18 @@ impl BaseScenario {
         end: Span,
     ) -> TestCase {
         let base = self.for_profile(profile);
-        let tail = base.client_tail(profile.is_survival());
-        base.into_case(profile, profile.version, seed, faults, end, tail)
+        let cooldown = base.client_cooldown(profile.is_survival());
+        base.into_case(profile, profile.version, seed, faults, end, cooldown)
     }
 
     /// Returns true if the results depend on the outages that the workloads see.
     pub(crate) fn measures_outages(&self, profile: &Profile) -> bool {
-        profile.is_survival() || self.limits_outages()
+        profile.is_survival() || self.has_outage_limit()
     }
 
     /// Returns true if, in a search of failure domains, one run of the setup serves every failure.
     pub(crate) fn shares_setup(&self) -> bool {
-        self.has_line(LineRole::Setup)
+        self.has_line_with_role(LineRole::Setup)
     }
 
     /// Returns the base with the changes that `profile` requires.
@@ -201,7 +202,11 @@ impl BaseScenario {
         if self.measures_outages(profile) {
             // The length of an outage must not depend on the write rate, or on a client's random
             // choice of nodes. A count of writes, however, is only valid at the user's rate.
-            let interval = if self.depends_on_rate() { FIRST_ROUND_ONLY } else { SHARD_INTERVAL };
+            let interval = if self.depends_on_request_rate() {
+                WRITE_ONCE_INTERVAL
+            } else {
+                SHARD_WRITE_INTERVAL
+            };
             for Located { value: workload, .. } in &mut base.file.workload {
                 workload.write_each_shard.get_or_insert(Located::new(interval.to_string()));
                 workload.reuse_connections.get_or_insert(Located::new(true));
@@ -223,29 +228,31 @@ impl BaseScenario {
         seed: Seed,
         mut faults: Vec<TimedStep>,
         mut faults_end: Span,
-        tail: ClientTail,
+        cooldown: ClientCooldown,
     ) -> TestCase {
         if let Some(background_time) =
             self.script.as_ref().and_then(|script| script.background_time)
         {
-            let start = Stream::Overlap.of(seed).span(Span::ZERO, background_time);
-            faults_end = start_at(Span::millis(start.as_millis().max(1)), &mut faults, faults_end);
+            let start = GeneratorStream::Overlap.rng(seed).span(Span::ZERO, background_time);
+            faults_end =
+                shift_schedule(Span::millis(start.as_millis().max(1)), &mut faults, faults_end);
         }
 
-        if let Some(endless_after) = tail.endless_after {
+        if let Some(permanent_outage_after) = cooldown.permanent_outage_after {
             for workload in &mut self.file.workload {
-                workload.value.endless_after = Some(Located::new(endless_after.to_string()));
+                workload.value.endless_after =
+                    Some(Located::new(permanent_outage_after.to_string()));
             }
         }
 
         let scope = PromiseScope::of(&faults);
-        if !scope.dead.is_empty() && self.has_promises() {
+        if !scope.killed_nodes.is_empty() && self.has_promises() {
             for workload in &mut self.file.workload {
                 workload.value.counts_stopped_copies_as_lost = Some(Located::new(true));
             }
         }
 
-        let clients_end = faults_end + tail.length;
+        let clients_end = faults_end + cooldown.duration;
         let quiet_period = quiet_period(profile, self.timeout, &faults);
         self.raise_time_limit(clients_end, quiet_period);
 
@@ -271,15 +278,15 @@ impl BaseScenario {
         add_defects(&mut settings, profile);
         add_rules(&mut settings, profile);
 
-        TestCase { settings, steps, script, scope, has_short_lines: false }
+        TestCase { settings, steps, script, scope, uses_short_paths: false }
     }
 
     /// Makes the scenario's time limit cover a schedule that is over at `end`.
     fn raise_time_limit(&mut self, end: Span, quiet_period: Span) {
         // Setup steps and promises fit into the scenario's own limit.
         let limit = time_limit(&self.file);
-        let script_takes_time = self.has_line(LineRole::Setup)
-            || self.script.as_deref().is_some_and(UserScript::has_lasting_promise);
+        let script_takes_time = self.has_line_with_role(LineRole::Setup)
+            || self.script.as_deref().is_some_and(UserScript::has_timed_promise);
         let script_time = if script_takes_time { limit } else { Span::ZERO };
 
         // Reserve a second quiet period to cover the time that the run spends outside the script,
@@ -292,7 +299,7 @@ impl BaseScenario {
 
     /// Marks the workloads as started, and returns steps for those that must wait for the setup.
     fn start_workloads(&mut self) -> Vec<TimedStep> {
-        let has_setup = self.has_line(LineRole::Setup);
+        let has_setup = self.has_line_with_role(LineRole::Setup);
         let mut steps = Vec::new();
         for Located { value: workload, .. } in &mut self.file.workload {
             let is_started = workload.started.as_ref().is_some_and(|started| started.value);
@@ -313,7 +320,7 @@ fn lenient_script() -> Located<ScriptTable> {
 }
 
 /// Moves a schedule so that its first fault occurs at `start`, and returns its new `end`.
-fn start_at(start: Span, faults: &mut [TimedStep], end: Span) -> Span {
+fn shift_schedule(start: Span, faults: &mut [TimedStep], end: Span) -> Span {
     let Some(first) = faults.iter().filter_map(|fault| fault.after).min() else { return end };
     let moved = |time: Span| start + Span(time.0 - first.0);
     for fault in faults {
@@ -325,8 +332,8 @@ fn start_at(start: Span, faults: &mut [TimedStep], end: Span) -> Span {
 /// Returns the time to wait after the last fault, which lets the checker decide every liveness
 /// property. A run may end as soon as they are decided.
 pub(crate) fn quiet_period(profile: &Profile, timeout: Span, faults: &[TimedStep]) -> Span {
-    let minimum = profile.rest.max(timeout.times(8));
-    let ban = if faults.iter().any(forgets_node) { FORGET_BAN } else { Span::ZERO };
+    let minimum = profile.quiet_period.max(timeout.times(8));
+    let ban = if faults.iter().any(forgets_node) { FORGET_BLACKLIST_TIME } else { Span::ZERO };
     minimum.max(settling_bound(timeout) + ban)
 }
 
@@ -345,7 +352,7 @@ fn add_defects(file: &mut ScenarioFile, profile: &Profile) {
         return;
     }
     // A `[cluster]` table without nodes is only valid if it sets a version.
-    let version = Some(Located::new(OLDEST.to_owned()));
+    let version = Some(Located::new(DEFAULT_VERSION.to_owned()));
     let table = Located::new(ClusterTable { version, ..ClusterTable::default() });
     let cluster = file.cluster.get_or_insert(table);
     let names = &mut cluster.value.defects.get_or_insert_with(|| Located::new(Vec::new())).value;

@@ -10,12 +10,12 @@ use sim_store::time::Span;
 
 /// Returns the number of requests that `redis-cli` sends before a reshard opens its first slot: one
 /// INFO to the entry node, and two CLUSTER NODES to every node.
-pub(crate) fn requests_before_a_move(nodes: u32) -> u32 {
+pub(crate) fn reshard_setup_requests(nodes: u32) -> u32 {
     1 + 2 * nodes
 }
 
 impl ScheduleBuilder<'_> {
-    pub(super) fn take_over(&mut self) {
+    pub(super) fn takeover(&mut self) {
         let replica = self.pick_replica();
         self.emit(self.command(replica, argv!["cluster", "failover", "takeover"]));
     }
@@ -26,9 +26,12 @@ impl ScheduleBuilder<'_> {
         self.emit(self.command(replica, argv!["cluster", "replicate", self.nodes.id_of(master)]));
     }
 
-    pub(super) fn election(&mut self, command: Vec<String>) {
+    pub(super) fn manual_failover(&mut self, command: Vec<String>) {
         let replica = self.pick_replica();
-        let rival = self.rivals.as_mut().and_then(|rivals| rivals.pick(&self.nodes, self.shard));
+        let rival = self
+            .concurrent_replicas
+            .as_mut()
+            .and_then(|rivals| rivals.pick(&self.nodes, self.shard));
         for node in std::iter::once(replica).chain(rival) {
             self.emit(self.command(node, command.clone()));
         }
@@ -59,7 +62,7 @@ impl ScheduleBuilder<'_> {
         // Moving a slot takes two SETSLOT requests to open it, one GETKEYSINSLOT, and one SETSLOT
         // NODE per master.
         let move_requests = slots * (3 + self.nodes.masters);
-        let setup_requests = requests_before_a_move(self.nodes.members().len() as u32);
+        let setup_requests = reshard_setup_requests(self.nodes.members().len() as u32);
         let completed_requests = setup_requests + self.rng.below(move_requests);
 
         let mut reshard = self.reshard_from_to(self.shard, target, slots);
@@ -92,7 +95,7 @@ impl ScheduleBuilder<'_> {
         self.kill_permanently(node);
 
         // If the cluster cannot spare `node`, forget the node that died last instead.
-        let Some(last_death) = self.dead.last() else { return };
+        let Some(last_death) = self.permanent_kills.last() else { return };
         let victim = if self.is_dead(node) { node } else { last_death.node };
         for other in self.nodes.members().into_iter().filter(|&other| other != victim) {
             let forget = argv!["cluster", "forget", self.nodes.id_of(victim)];

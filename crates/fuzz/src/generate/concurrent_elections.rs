@@ -1,19 +1,19 @@
 //! Generates concurrent elections in two shards.
 
 use crate::generate::nodes::CaseNodes;
-use crate::generate::{Stream, chance, choose};
+use crate::generate::{GeneratorStream, chance, choose};
 use sim_store::rng::{Seed, SmallRngStream};
 
 /// Picks the replica for a concurrent election. It uses a separate random stream so that enabling
 /// this feature does not change the rest of the test case.
-pub(super) struct RivalPicker {
+pub(super) struct ConcurrentReplicaPicker {
     rng: SmallRngStream,
     percent: u32,
 }
 
-impl RivalPicker {
-    pub(super) fn new(seed: Seed, percent: u32) -> RivalPicker {
-        RivalPicker { rng: Stream::Rivals.of(seed), percent }
+impl ConcurrentReplicaPicker {
+    pub(super) fn new(seed: Seed, percent: u32) -> ConcurrentReplicaPicker {
+        ConcurrentReplicaPicker { rng: GeneratorStream::ConcurrentFailovers.rng(seed), percent }
     }
 
     /// Picks one of the original replicas outside `shard`, with the configured probability.
@@ -39,8 +39,8 @@ mod tests {
     #[test]
     fn rival_is_a_replica_of_another_shard() {
         let drawn = |masters, percent| {
-            let mut rivals = RivalPicker::new(Seed(1), percent);
-            let nodes = CaseNodes::of(&Topology::even(masters, 1).into());
+            let mut rivals = ConcurrentReplicaPicker::new(Seed(1), percent);
+            let nodes = CaseNodes::of(&Topology::uniform(masters, 1).into());
             let all = (0..50).filter_map(|_| rivals.pick(&nodes, 0));
             Vec::from_iter(all.collect::<std::collections::BTreeSet<u32>>())
         };

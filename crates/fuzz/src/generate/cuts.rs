@@ -5,7 +5,7 @@
 use crate::faults::cut::{paths, two_way_cut};
 use crate::generate::schedule::{ACTION_GAP, ScheduleBuilder};
 use crate::generate::{chance, one_in, pick};
-use crate::profile::ORDINARY_TIMEOUTS;
+use crate::profile::NORMAL_FAULT_TIMEOUTS_MAX;
 use sim_engine::world::Fault;
 use sim_scenario::argv;
 use sim_scenario::step::{Step, TimedStep};
@@ -14,7 +14,7 @@ use sim_store::rules::majority;
 use sim_store::time::Span;
 
 /// Returns the only fault of a step.
-pub(super) fn sole_fault(timed: &mut TimedStep) -> Option<&mut Fault> {
+pub(super) fn single_fault(timed: &mut TimedStep) -> Option<&mut Fault> {
     let Step::Faults(faults) = &mut timed.step else { return None };
     let [fault] = faults.as_mut_slice() else { return None };
     Some(fault)
@@ -38,7 +38,7 @@ impl ScheduleBuilder<'_> {
     /// Turns `percent` of the two-sided partitions into cuts that one node bridges.
     pub(super) fn bridge_cuts(&mut self, percent: u32, mut rng: SmallRngStream) {
         let members = self.nodes.numbers(&self.nodes.members());
-        for fault in self.steps.iter_mut().filter_map(sole_fault) {
+        for fault in self.steps.iter_mut().filter_map(single_fault) {
             let Fault::Partition(groups) = fault else { continue };
             let [side] = groups.as_slice() else { continue };
             let mut others = members.clone();
@@ -61,7 +61,7 @@ impl ScheduleBuilder<'_> {
                 continue;
             }
 
-            let low = self.timeout.times(ORDINARY_TIMEOUTS.into());
+            let low = self.timeout.times(NORMAL_FAULT_TIMEOUTS_MAX.into());
             let high = self.timeout.times(longest.into());
             let new_duration = whole_millis(rng.span(low, high)).max(old_duration);
 
@@ -95,8 +95,8 @@ impl ScheduleBuilder<'_> {
         if !chance(&mut rng, percent) {
             return;
         }
-        let Some(outside) = self.pick_outside_core(&mut rng) else { return };
-        let fault = self.pick_cut_from_core(&outside, &mut rng);
+        let Some(outside) = self.pick_expendable_nodes(&mut rng) else { return };
+        let fault = self.pick_permanent_cut(&outside, &mut rng);
 
         let mut start = whole_millis(rng.span(Span::ZERO, self.end)) + Span::millis(1);
         // Sometimes leave the replicas of a master with a stale epoch before it is cut off.
@@ -105,7 +105,7 @@ impl ScheduleBuilder<'_> {
             && may_bump_epoch
             && one_in(&mut rng, 3)
         {
-            start = self.bump_epoch_unseen(master, start);
+            start = self.bump_epoch_during_cut(master, start);
         }
         self.steps.push(TimedStep { after: Some(start), ..fault.into() });
 
@@ -114,7 +114,7 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Picks a complete, one-way or bridged cut between `outside` and the other live nodes.
-    fn pick_cut_from_core(&self, outside: &[u32], rng: &mut SmallRngStream) -> Fault {
+    fn pick_permanent_cut(&self, outside: &[u32], rng: &mut SmallRngStream) -> Fault {
         let mut core = self.nodes.members();
         core.retain(|node| !outside.contains(node) && !self.is_dead(*node));
         let mut core = self.nodes.numbers(&core);
@@ -137,7 +137,7 @@ impl ScheduleBuilder<'_> {
 
     /// Makes a master bump its epoch while its replicas cannot hear it, so that they later stand for
     /// election with a stale configuration. Returns the time by which the other nodes have the news.
-    fn bump_epoch_unseen(&mut self, master: u32, start: Span) -> Span {
+    fn bump_epoch_during_cut(&mut self, master: u32, start: Span) -> Span {
         let mut replicas = self.nodes.shard(self.nodes.shard_of(master));
         replicas.retain(|&node| node != master);
         if replicas.is_empty() {
@@ -152,7 +152,7 @@ impl ScheduleBuilder<'_> {
 
     /// Picks nodes without which the cluster can still recover: a host, a zone, or a few random
     /// nodes. Returns `None` if the cluster cannot spare any.
-    fn pick_outside_core(&self, rng: &mut SmallRngStream) -> Option<Vec<u32>> {
+    fn pick_expendable_nodes(&self, rng: &mut SmallRngStream) -> Option<Vec<u32>> {
         // A failure domain usually holds nodes of most shards, so it can only be judged by the
         // initial roles.
         let mut domains = self.nodes.domains();

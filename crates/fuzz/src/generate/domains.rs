@@ -1,6 +1,6 @@
 //! Extends the faults of a finished schedule to whole hosts and zones.
 
-use crate::generate::cuts::sole_fault;
+use crate::generate::cuts::single_fault;
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{chance, choose};
 use sim_engine::network::NodeNo;
@@ -13,7 +13,7 @@ use sim_store::time::Span;
 impl ScheduleBuilder<'_> {
     /// Extends `percent` of the kills, power failures and partitions to a host or zone of
     /// the affected node.
-    pub(super) fn fail_domains(&mut self, percent: u32, mut rng: SmallRngStream) {
+    pub(super) fn extend_faults_to_domains(&mut self, percent: u32, mut rng: SmallRngStream) {
         let domains: Vec<Vec<NodeNo>> =
             self.nodes.domains().iter().map(|domain| self.nodes.numbers(domain)).collect();
 
@@ -32,16 +32,21 @@ impl ScheduleBuilder<'_> {
             self.steps[index] = extended;
         }
 
-        self.lose_domain(&domains, percent, &mut rng);
+        self.extend_kill_to_domain(&domains, percent, &mut rng);
     }
 
     /// Extends a permanent kill to a host or zone of its node, in `percent` of the schedules that
     /// have exactly one. A further death could defeat even a well-placed cluster.
-    fn lose_domain(&mut self, domains: &[Vec<NodeNo>], percent: u32, rng: &mut SmallRngStream) {
-        let [death] = self.dead.as_slice() else { return };
-        let kill = self.process(Kill, death.node);
-        let is_death = |timed: &TimedStep| timed.step == kill && timed.duration.is_none();
-        let Some(index) = self.steps.iter().position(is_death) else { return };
+    fn extend_kill_to_domain(
+        &mut self,
+        domains: &[Vec<NodeNo>],
+        percent: u32,
+        rng: &mut SmallRngStream,
+    ) {
+        let [death] = self.permanent_kills.as_slice() else { return };
+        let kill = self.process_step(Kill, death.node);
+        let is_permanent_kill = |timed: &TimedStep| timed.step == kill && timed.duration.is_none();
+        let Some(index) = self.steps.iter().position(is_permanent_kill) else { return };
 
         let node = self.nodes.number(death.node);
         let Some(domain) = pick_domain(domains, node, percent, rng) else { return };
@@ -57,16 +62,18 @@ impl ScheduleBuilder<'_> {
             .iter()
             .enumerate()
             .filter(|&(other_index, other)| other_index != index && other.after <= start)
-            .any(|(_, earlier)| self.may_keep_down(earlier, nodes, start))
+            .any(|(_, earlier)| self.may_still_be_down(earlier, nodes, start))
     }
 
     /// Returns true if one of `nodes` may still be down at `time` because of the `earlier` step.
-    fn may_keep_down(&self, earlier: &TimedStep, nodes: &[NodeNo], time: Option<Span>) -> bool {
+    fn may_still_be_down(&self, earlier: &TimedStep, nodes: &[NodeNo], time: Option<Span>) -> bool {
         match &earlier.step {
             Step::Process(_, stopped) => {
                 // Allow extra time, because a process restarts only after writing its crash report.
                 let is_over = match (earlier.after, earlier.duration, time) {
-                    (Some(start), Some(lasts), Some(time)) => start + lasts + self.timeout < time,
+                    (Some(start), Some(duration), Some(time)) => {
+                        start + duration + self.timeout < time
+                    }
                     _ => false,
                 };
                 !is_over && stopped.iter().any(|node| nodes.contains(node))
@@ -99,7 +106,7 @@ fn pick_domain<'a>(
 fn affected_nodes(timed: &mut TimedStep) -> Option<&mut Vec<NodeNo>> {
     timed.duration?;
     if matches!(timed.step, Step::Faults(_)) {
-        let Fault::Partition(groups) = sole_fault(timed)? else { return None };
+        let Fault::Partition(groups) = single_fault(timed)? else { return None };
         let [side] = groups.as_mut_slice() else { return None };
         return Some(side);
     }

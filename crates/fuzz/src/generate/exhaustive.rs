@@ -3,7 +3,7 @@
 use crate::base::{BaseScenario, InvalidBaseScenario};
 use crate::exhaustive::survival::PartialCuts;
 use crate::exhaustive::{InvalidSearch, ScheduleSpace, SearchBounds};
-use crate::generate::{TIMEOUT, TestCase, settings};
+use crate::generate::{NODE_TIMEOUT_DIRECTIVE, TestCase, settings};
 use crate::profile::Profile;
 use sim_scenario::file::{ClusterTable, Directive, Directives, ScenarioFile};
 use sim_scenario::located::Located;
@@ -25,12 +25,9 @@ impl ScheduleSpace {
         if let Some(procedure) = &base.procedure {
             procedure.update_configs(&mut plan);
         }
-        if !bounds.survive.is_empty() {
-            let cuts = if profile.takes_shortcuts {
-                PartialCuts::Distinct
-            } else {
-                PartialCuts::OfEachShard
-            };
+        if !bounds.survival_units.is_empty() {
+            let cuts =
+                if profile.prunes_search { PartialCuts::Distinct } else { PartialCuts::PerShard };
             return ScheduleSpace::of_domains(base, &plan, bounds, cuts);
         }
         ScheduleSpace::enumerate(base, &plan, bounds)
@@ -47,13 +44,14 @@ impl ScheduleSpace {
         let is_partial = loss.kind.partial_shape().is_some();
         let is_data_only = !survival.counts_outage(loss);
         let base = self.base().for_profile(profile);
-        let tail = if is_data_only { base.data_only_tail() } else { base.client_tail(true) };
+        let cooldown =
+            if is_data_only { base.data_only_cooldown() } else { base.client_cooldown(true) };
 
-        let (steps, end) = survival.schedule(seed, tail.length);
-        let mut case = base.into_case(profile, profile.version, seed, steps, end, tail);
+        let (steps, end) = survival.schedule(seed, cooldown.duration);
+        let mut case = base.into_case(profile, profile.version, seed, steps, end, cooldown);
         case.scope.is_data_only = is_data_only;
-        case.scope.is_cut_until_clients_stop = is_partial && !is_data_only;
-        case.has_short_lines = true;
+        case.scope.has_unhealed_cut = is_partial && !is_data_only;
+        case.uses_short_paths = true;
         if self.base().shares_setup() {
             let round = survival.round(seed);
             let procedure = self.base().procedure.as_ref();
@@ -78,7 +76,8 @@ pub(crate) fn smallest_cluster(profile: &Profile) -> Result<BaseScenario, Invali
     let mut timeouts = profile.node_timeouts.clone();
     timeouts.sort_unstable();
     let timeout = timeouts.get(timeouts.len() / 2);
-    let timeout = timeout.map(|timeout| Directive::new(TIMEOUT, timeout.as_millis().to_string()));
+    let timeout = timeout
+        .map(|timeout| Directive::new(NODE_TIMEOUT_DIRECTIVE, timeout.as_millis().to_string()));
 
     // A setting with a single value is the same for every seed.
     let mut fixed = profile.settings.clone();

@@ -1,6 +1,6 @@
 //! Generates process, disk and clock faults.
 
-use crate::generate::schedule::{ACTION_GAP, Death, ScheduleBuilder};
+use crate::generate::schedule::{ACTION_GAP, PermanentKill, ScheduleBuilder};
 use crate::generate::{choose, one_in};
 use sim_engine::world::Fault;
 use sim_engine::world::points::{Armed, DeathKind, Point};
@@ -10,50 +10,56 @@ use sim_store::rules::majority;
 use sim_store::time::Span;
 
 impl ScheduleBuilder<'_> {
-    pub(super) fn slow_disk(&mut self, node: u32, lasts: Span) {
+    pub(super) fn slow_disk(&mut self, node: u32, duration: Span) {
         let fsync_time = Span::millis(choose(self.rng, &[20, 40, 80, 160, 320, 640]));
-        self.emit_for(lasts, Fault::SlowDisk(self.nodes.number(node), fsync_time));
+        self.emit_for(duration, Fault::SlowDisk(self.nodes.number(node), fsync_time));
     }
 
     /// Kills `node`, and applies `damage` before it restarts.
-    pub(super) fn damage_while_down(&mut self, node: u32, lasts: Span, damage: Fault) {
-        self.emit_for(lasts + ACTION_GAP.times(2), self.process(Kill, node));
+    pub(super) fn corrupt_while_down(&mut self, node: u32, duration: Span, damage: Fault) {
+        self.emit_for(duration + ACTION_GAP.times(2), self.process_step(Kill, node));
         self.emit_later(ACTION_GAP, damage);
     }
 
     /// Moves a clock forwards or backwards by 1 to 512 seconds.
-    pub(super) fn jump_clock(&mut self, node: u32, lasts: Span) {
+    pub(super) fn jump_clock(&mut self, node: u32, duration: Span) {
         let sign = choose(self.rng, &[1, -1]);
         let distance = Span::secs(1 << self.rng.below(10));
-        self.emit_for(lasts, Fault::ClockJump(self.nodes.number(node), sign * distance.0 as i64));
+        self.emit_for(
+            duration,
+            Fault::ClockJump(self.nodes.number(node), sign * distance.0 as i64),
+        );
     }
 
     pub(super) fn kill_permanently(&mut self, node: u32) {
-        if !self.may_die(node) {
+        if !self.can_kill_permanently(node) {
             return;
         }
-        self.dead.push(Death { node, at: self.now });
-        self.emit(self.process(Kill, node));
+        self.permanent_kills.push(PermanentKill { node, at: self.now });
+        self.emit(self.process_step(Kill, node));
 
         // A rolling restart must not bring the node back.
-        let restart = self.process(Restart, node);
+        let restart = self.process_step(Restart, node);
         self.steps.retain(|timed| timed.after < Some(self.now) || timed.step != restart);
     }
 
     /// Returns true if `node` may be killed permanently. As a rule, the cluster must be able to
     /// recover from that, or checking its liveness would be pointless.
-    fn may_die(&self, node: u32) -> bool {
-        if self.dead.len() >= self.dead_max as usize || self.is_dead(node) {
+    fn can_kill_permanently(&self, node: u32) -> bool {
+        if self.permanent_kills.len() >= self.max_permanent_kills as usize || self.is_dead(node) {
             return false;
         }
 
-        if self.must_kill && self.dead.is_empty() {
+        if self.forces_first_kill && self.permanent_kills.is_empty() {
             return true;
         }
 
         // Where it is allowed, the first death may be fatal, which tests failure detection.
         let shard = self.nodes.shard_of(node);
-        if self.may_lose_core && self.dead.is_empty() && self.nodes.is_complete(shard) {
+        if self.allows_fatal_kill
+            && self.permanent_kills.is_empty()
+            && self.nodes.is_shard_complete(shard)
+        {
             return true;
         }
 
@@ -73,12 +79,13 @@ impl ScheduleBuilder<'_> {
     /// Returns the number of masters that died too recently for a failover to have completed.
     fn unreplaced_masters(&self) -> usize {
         let failover_time = self.timeout.times(3) + Span::secs(2);
-        let masters = self.dead.iter().filter(|death| self.nodes.is_original_master(death.node));
-        masters.filter(|death| self.now < death.at + failover_time).count()
+        let masters =
+            self.permanent_kills.iter().filter(|kill| self.nodes.is_original_master(kill.node));
+        masters.filter(|kill| self.now < kill.at + failover_time).count()
     }
 
     pub(super) fn is_dead(&self, node: u32) -> bool {
-        self.dead.iter().any(|death| death.node == node)
+        self.permanent_kills.iter().any(|kill| kill.node == node)
     }
 
     /// Returns the first member of `shard` other than `node` that has not been killed permanently.
@@ -87,13 +94,13 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Returns the time for which a crash point stays armed.
-    pub(super) fn armed_time(&self) -> Span {
+    pub(super) fn crash_point_lifetime(&self) -> Span {
         self.timeout.times(4)
     }
 
     /// Arms a crash point. Most crash points are only reached during a failover, so this also kills
     /// the shard's master. The crash point is disarmed later in case it is never reached.
-    pub(super) fn crash_point(&mut self, node: u32, lasts: Span) {
+    pub(super) fn crash_point(&mut self, node: u32, duration: Span) {
         let (node, point) = match self.rng.below(7) {
             0 => (self.pick_other_master(), Point::AfterVote),
             1 => (self.pick_other_master(), Point::BeforeSend(Some(AuthAck))),
@@ -104,46 +111,46 @@ impl ScheduleBuilder<'_> {
             _ => (node, Point::BeforeFsync),
         };
         let number = self.nodes.number(node);
-        let blow = choose(self.rng, &[DeathKind::Kill, DeathKind::PowerOff]);
-        self.emit_for(lasts, Fault::Arm(number, Armed { point, blow }));
+        let crash_kind = choose(self.rng, &[DeathKind::Kill, DeathKind::PowerOff]);
+        self.emit_for(duration, Fault::Arm(number, Armed { point, blow: crash_kind }));
 
         // A shard has the same index as its original master.
         let master = self.shard;
-        let armed_for = self.armed_time();
+        let armed_for = self.crash_point_lifetime();
         if node != master {
-            self.emit_for(armed_for, self.process(Kill, master));
+            self.emit_for(armed_for, self.process_step(Kill, master));
         }
         self.emit_later(armed_for, Fault::Disarm(number));
-        self.extend_by(armed_for + lasts);
+        self.extend_by(armed_for + duration);
     }
 
     /// Corrupts nodes.conf, which prevents the node from starting. The file is then deleted and the
     /// node rejoins with CLUSTER MEET.
-    pub(super) fn tear_config(&mut self, node: u32, lasts: Span) {
+    pub(super) fn corrupt_nodes_conf(&mut self, node: u32, duration: Span) {
         let number = self.nodes.number(node);
-        self.emit_for(lasts + ACTION_GAP.times(2), self.process(PowerOff, node));
+        self.emit_for(duration + ACTION_GAP.times(2), self.process_step(PowerOff, node));
         self.emit_later(ACTION_GAP, Fault::TearConfig(number));
 
         let peer = self.pick_other(node);
-        let repair_delay = lasts + self.pick_duration();
+        let repair_delay = duration + self.pick_duration();
         self.emit_later(repair_delay, Fault::LoseConfig(number));
-        self.emit_later(repair_delay + ACTION_GAP, self.process(Start, node));
+        self.emit_later(repair_delay + ACTION_GAP, self.process_step(Start, node));
         self.emit_later(repair_delay + Span::secs(1), self.meet(node, peer));
     }
 
     /// Restarts another node at the address of `node`. Meanwhile, `node` either moves to the other
     /// node's old address or stays down.
-    pub(super) fn reuse_address(&mut self, node: u32, lasts: Span) {
+    pub(super) fn reuse_address(&mut self, node: u32, duration: Span) {
         let other = self.pick_other(node);
-        let stays_down = self.may_die(node) && one_in(self.rng, 2);
+        let stays_down = self.can_kill_permanently(node) && one_in(self.rng, 2);
 
-        let downtime = lasts + ACTION_GAP.times(2);
+        let downtime = duration + ACTION_GAP.times(2);
         if stays_down {
             self.kill_permanently(node);
         } else {
-            self.emit_for(downtime, self.process(Kill, node));
+            self.emit_for(downtime, self.process_step(Kill, node));
         }
-        self.emit_for(downtime, self.process(Kill, other));
+        self.emit_for(downtime, self.process_step(Kill, other));
 
         self.move_to_address_of(other, node);
         if !stays_down {

@@ -7,7 +7,7 @@ use sim_scenario::step::{ProcessAction, RedisCli};
 use sim_store::time::Span;
 
 /// An upper bound on the time until a new server accepts connections.
-const STARTED: Span = Span::millis(100);
+const STARTUP_TIME: Span = Span::millis(100);
 /// The time allowed for `add-node` to finish and for all nodes to learn about the new node.
 const JOIN_TIME: Span = Span::secs(2);
 /// The timeout for `del-node`, which sends several requests to every node.
@@ -29,7 +29,7 @@ impl ScheduleBuilder<'_> {
 
         let slots = choose(self.rng, &[1, 5, 20]);
         let reshard_delay = JOIN_TIME + self.pick_duration();
-        self.nodes.give_slots(node, slots);
+        self.nodes.assign_slots(node, slots);
         self.emit_later(reshard_delay, self.reshard_from_to(self.shard, node, slots));
         self.start_maintenance(reshard_delay + JOIN_TIME);
     }
@@ -40,17 +40,17 @@ impl ScheduleBuilder<'_> {
         }
         let node = self.nodes.add(self.shard)?;
         let entry_node = self.pick_other_master();
-        self.emit(self.process(ProcessAction::Start, node));
+        self.emit(self.process_step(ProcessAction::Start, node));
         let add = argv!["add-node", self.nodes.address(node), self.nodes.address(entry_node)];
-        self.emit_later(STARTED, RedisCli::cluster_manager([add, options].concat()));
-        self.start_maintenance(STARTED + JOIN_TIME);
+        self.emit_later(STARTUP_TIME, RedisCli::cluster_manager([add, options].concat()));
+        self.start_maintenance(STARTUP_TIME + JOIN_TIME);
         self.joining.insert(node);
         Some(node)
     }
 
     /// Sends CLUSTER MEET to each joining node once all faults are over, as an operator would after a
     /// failed join. A node that stays outside the cluster would break a promise about all nodes.
-    pub(super) fn repeat_joins(&mut self) {
+    pub(super) fn retry_joins(&mut self) {
         let joining = std::mem::take(&mut self.joining);
         let Some(member) = (0..self.nodes.count()).find(|node| !joining.contains(node)) else {
             return;
@@ -76,7 +76,7 @@ impl ScheduleBuilder<'_> {
             return;
         }
 
-        let slots = self.nodes.given_slots(node);
+        let slots = self.nodes.assigned_slots(node);
         let mut delay = Span::ZERO;
         if slots > 0 {
             self.emit(self.reshard_from_to(node, master, slots));

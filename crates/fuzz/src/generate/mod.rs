@@ -24,17 +24,17 @@ mod review;
 mod schedule;
 pub(crate) mod settings;
 
-pub(crate) use crate::base::{FIRST_PORT, OLDEST};
-pub(crate) use crate::generate::case::{SHARD_INTERVAL, TestCase, quiet_period, time_limit};
-pub(crate) use crate::generate::commands::requests_before_a_move;
+pub(crate) use crate::base::{DEFAULT_VERSION, FIRST_PORT};
+pub(crate) use crate::generate::case::{SHARD_WRITE_INTERVAL, TestCase, quiet_period, time_limit};
+pub(crate) use crate::generate::commands::reshard_setup_requests;
 pub(crate) use crate::generate::exhaustive::smallest_cluster;
 pub use crate::generate::imports::embed_files;
-pub(crate) use crate::generate::nodes::{id as id_of_added, is_outsider};
+pub(crate) use crate::generate::nodes::{added_node_id, is_extra_node};
 
 use crate::base::BaseScenario;
 use crate::faults::kind::FaultKind;
-use crate::generate::concurrent_elections::RivalPicker;
-use crate::generate::moves::MoveCommand;
+use crate::generate::concurrent_elections::ConcurrentReplicaPicker;
+use crate::generate::moves::MigrationCommand;
 use crate::generate::nodes::CaseNodes;
 use crate::generate::restarts::Upgrade;
 use crate::generate::schedule::ScheduleBuilder;
@@ -46,21 +46,21 @@ use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::rules::Version;
 use sim_store::shared_sort::SharedSort;
 
-pub(crate) const TIMEOUT: &str = "cluster-node-timeout";
+pub(crate) const NODE_TIMEOUT_DIRECTIVE: &str = "cluster-node-timeout";
 
 /// The number of workload keys. It is chosen so that every shard holds some keys and each key is
 /// written repeatedly.
-const KEYS: u32 = 100;
+const WORKLOAD_KEYS: u32 = 100;
 
-const CLIENTS: &str = "writers";
+const WORKLOAD_NAME: &str = "writers";
 
 /// The independent random streams of a test case. Renumbering one changes the test cases of stored
 /// campaigns.
 #[derive(Clone, Copy)]
-enum Stream {
+enum GeneratorStream {
     Schedule = 0,
     Settings = 1,
-    Rivals = 2,
+    ConcurrentFailovers = 2,
     Domains = 3,
     BridgedCuts = 4,
     LongCuts = 5,
@@ -68,15 +68,15 @@ enum Stream {
     Overlap = 7,
 }
 
-impl Stream {
-    fn of(self, seed: Seed) -> SmallRngStream {
+impl GeneratorStream {
+    fn rng(self, seed: Seed) -> SmallRngStream {
         seed.small_stream(RngPurpose::TestCase, self as u64, 0)
     }
 }
 
 /// Generates the test case for `seed`. Also generates the cluster if no base scenario is given.
 pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -> TestCase {
-    let mut rng = Stream::Schedule.of(seed);
+    let mut rng = GeneratorStream::Schedule.rng(seed);
     let is_generated = base.is_none();
     let mut base = match base {
         Some(base) => base.for_profile(profile),
@@ -84,20 +84,25 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     };
 
     let mut schedule = random_schedule(seed, profile, &base, is_generated, &mut rng);
-    schedule.fail_domains(profile.domain_faults, Stream::Domains.of(seed));
-    schedule.bridge_cuts(profile.bridged_cuts, Stream::BridgedCuts.of(seed));
-    schedule.lengthen_cuts(profile.long_cuts, profile.longest_cut, Stream::LongCuts.of(seed));
+    schedule
+        .extend_faults_to_domains(profile.domain_fault_percent, GeneratorStream::Domains.rng(seed));
+    schedule.bridge_cuts(profile.bridged_cut_percent, GeneratorStream::BridgedCuts.rng(seed));
+    schedule.lengthen_cuts(
+        profile.long_cut_percent,
+        profile.longest_cut,
+        GeneratorStream::LongCuts.rng(seed),
+    );
     let may_bump_epoch = profile.weight(FaultKind::BumpEpoch) > 0;
     schedule.add_permanent_cut(
-        profile.permanent_cuts,
+        profile.permanent_cut_percent,
         may_bump_epoch,
-        Stream::PermanentCut.of(seed),
+        GeneratorStream::PermanentCut.rng(seed),
     );
     if base.needs_all_nodes() {
-        schedule.repeat_joins();
+        schedule.retry_joins();
     }
 
-    let ScheduleBuilder { mut steps, end, nodes, upgrade, added, .. } = schedule;
+    let ScheduleBuilder { mut steps, end, nodes, upgrade, added_kinds, .. } = schedule;
     steps.shared_sort_by_key(|step| step.after);
 
     // An upgrade is installed first, and takes effect as each node restarts.
@@ -112,11 +117,12 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     if is_generated {
         base.file.config.0.extend(settings::generate(seed, &profile.settings, initial_version));
     }
-    base.file.node.extend(nodes.tables());
-    let tail = base.client_tail(false);
-    let mut case = base.into_case(profile, initial_version, seed, steps, end, tail);
-    case.scope.leaves_outsiders |= added.iter().any(|kind| REMOVE_NODES.contains(kind));
-    case.scope.adds_nodes = added.iter().any(|kind| ADD_NODES.contains(kind));
+    base.file.node.extend(nodes.node_tables());
+    let cooldown = base.client_cooldown(false);
+    let mut case = base.into_case(profile, initial_version, seed, steps, end, cooldown);
+    case.scope.may_exclude_nodes |=
+        added_kinds.iter().any(|kind| NODE_REMOVING_KINDS.contains(kind));
+    case.scope.adds_nodes = added_kinds.iter().any(|kind| NODE_ADDING_KINDS.contains(kind));
     case
 }
 
@@ -129,21 +135,25 @@ fn random_schedule<'a>(
     is_generated: bool,
     rng: &'a mut SmallRngStream,
 ) -> ScheduleBuilder<'a> {
-    let move_command =
-        if base.is_mixed { None } else { MoveCommand::of(base.version(profile.version)) };
+    let move_command = if base.has_mixed_versions {
+        None
+    } else {
+        MigrationCommand::of(base.version(profile.version))
+    };
     let kinds =
         pick_kinds(profile, rng, |kind| kind != FaultKind::MoveSlots || move_command.is_some());
-    let fault_count = between(rng, profile.steps);
+    let fault_count = random_in_range(rng, profile.faults_per_case);
 
     let nodes = CaseNodes::of(&base.topology);
     let upgrades = upgrades(base, profile, is_generated);
     let mut schedule =
-        ScheduleBuilder::new(nodes, base.timeout, profile.dead_for_good, upgrades, rng);
-    schedule.moves = move_command;
+        ScheduleBuilder::new(nodes, base.timeout, profile.max_permanent_kills, upgrades, rng);
+    schedule.migration_command = move_command;
     schedule.has_crash_points = profile.weight(FaultKind::CrashPoint) > 0;
-    schedule.rivals = Some(RivalPicker::new(seed, profile.failovers_together));
-    schedule.may_lose_core = is_generated;
-    schedule.must_kill = profile.listed_faults().any(|kind| kind == FaultKind::KillForGood);
+    schedule.concurrent_replicas =
+        Some(ConcurrentReplicaPicker::new(seed, profile.concurrent_failover_percent));
+    schedule.allows_fatal_kill = is_generated;
+    schedule.forces_first_kill = profile.listed_faults().any(|kind| kind == FaultKind::KillForGood);
 
     for _ in 0..fault_count {
         schedule.add(&kinds);
@@ -158,12 +168,12 @@ fn upgrades(base: &BaseScenario, profile: &Profile, is_generated: bool) -> Vec<U
     let version = base.version(profile.version);
     let mut upgrades = Upgrade::of(version);
     if !is_generated {
-        upgrades.retain(|upgrade| upgrade.from == version && !base.is_mixed);
+        upgrades.retain(|upgrade| upgrade.from == version && !base.has_mixed_versions);
     }
     upgrades
 }
 
-fn between(rng: &mut SmallRngStream, (low, high): (u32, u32)) -> u32 {
+fn random_in_range(rng: &mut SmallRngStream, (low, high): (u32, u32)) -> u32 {
     low + rng.below(high - low + 1)
 }
 
@@ -186,10 +196,11 @@ fn chance(rng: &mut SmallRngStream, percent: u32) -> bool {
 }
 
 /// The kinds of fault that make a blank node join the cluster.
-const ADD_NODES: [FaultKind; 3] = [FaultKind::AddReplica, FaultKind::AddMaster, FaultKind::Reset];
+const NODE_ADDING_KINDS: [FaultKind; 3] =
+    [FaultKind::AddReplica, FaultKind::AddMaster, FaultKind::Reset];
 
 /// The kinds of fault that take a node out of the cluster for good.
-const REMOVE_NODES: [FaultKind; 6] = [
+const NODE_REMOVING_KINDS: [FaultKind; 6] = [
     FaultKind::LoseDisk,
     FaultKind::LoseConfig,
     FaultKind::TearConfig,
@@ -229,10 +240,10 @@ fn pick_kinds(
 
 fn default_workload(clients: u32) -> Vec<Located<WorkloadTable>> {
     let workload = WorkloadTable {
-        name: Located::new(CLIENTS.to_owned()),
+        name: Located::new(WORKLOAD_NAME.to_owned()),
         clients: Some(Located::new(clients)),
         rate: Some(Located::new(10)),
-        keys: Some(Located::new(KEYS)),
+        keys: Some(Located::new(WORKLOAD_KEYS)),
         started: Some(Located::new(true)),
         ..WorkloadTable::default()
     };
@@ -242,7 +253,7 @@ fn default_workload(clients: u32) -> Vec<Located<WorkloadTable>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::faults::kind::Kinds;
+    use crate::faults::kind::FaultKindSet;
     use crate::trial;
     use sim_scenario::file::ScriptStep;
     use sim_scenario::plan::Plan;
@@ -284,10 +295,10 @@ mod tests {
             let mut profile = Profile::default();
             profile.version = (kind == FaultKind::MoveSlots).then_some("redis-8.10");
             FaultKind::all().for_each(|other| profile.set_weight(other, u32::from(other == kind)));
-            let mut seen = Kinds::default();
-            let expected: Kinds = [kind.in_a_script()].into_iter().collect();
+            let mut seen = FaultKindSet::default();
+            let expected: FaultKindSet = [kind.as_classified()].into_iter().collect();
             for seed in (0..20).map(Seed) {
-                if seed.0 >= min_seeds && seen.include(expected) {
+                if seed.0 >= min_seeds && seen.is_superset(expected) {
                     break;
                 }
                 let file = case(seed, &profile, None).into_file();
@@ -298,10 +309,10 @@ mod tests {
                     ScriptStep::Line(line) => FaultKind::of(line),
                     ScriptStep::Repeat(_) => None,
                 });
-                assert_eq!(by_line.collect::<Kinds>(), Kinds::of(&file), "{kind}");
-                seen = seen.iter().chain(Kinds::of(&file).iter()).collect();
+                assert_eq!(by_line.collect::<FaultKindSet>(), FaultKindSet::of(&file), "{kind}");
+                seen = seen.iter().chain(FaultKindSet::of(&file).iter()).collect();
             }
-            assert!(seen.include(expected), "{kind}: {seen}");
+            assert!(seen.is_superset(expected), "{kind}: {seen}");
         }
     }
 

@@ -14,15 +14,16 @@ use sim_scenario::step::{Pattern, Step};
 use sim_store::time::Span;
 
 /// The message types that can be dropped or held. PONG is listed twice because it matters most.
-const TYPES: [MessageType; 8] = [Ping, Pong, Pong, Fail, AuthRequest, AuthAck, Update, MfStart];
+const INTERCEPTED_MESSAGE_TYPES: [MessageType; 8] =
+    [Ping, Pong, Pong, Fail, AuthRequest, AuthAck, Update, MfStart];
 
 impl ScheduleBuilder<'_> {
-    pub(super) fn partition(&mut self, node: u32, lasts: Span) {
+    pub(super) fn partition(&mut self, node: u32, duration: Span) {
         let side = self.pick_subset(node);
-        self.emit_for(lasts, Fault::Partition(vec![self.nodes.numbers(&side)]));
+        self.emit_for(duration, Fault::Partition(vec![self.nodes.numbers(&side)]));
     }
 
-    pub(super) fn cut_one_way(&mut self, node: u32, lasts: Span) {
+    pub(super) fn cut_one_way(&mut self, node: u32, duration: Span) {
         let mut receivers = self.pick_subset(node);
         receivers.retain(|&other| other != node);
         if receivers.is_empty() {
@@ -30,7 +31,7 @@ impl ScheduleBuilder<'_> {
         }
 
         let paths = paths(&[self.nodes.number(node)], &self.nodes.numbers(&receivers));
-        self.emit_for(lasts, Fault::Cut(paths));
+        self.emit_for(duration, Fault::Cut(paths));
     }
 
     pub(super) fn flap(&mut self, node: u32, duration: Span) {
@@ -43,57 +44,60 @@ impl ScheduleBuilder<'_> {
         }));
     }
 
-    pub(super) fn lose_messages(&mut self, node: u32) {
+    pub(super) fn drop_messages(&mut self, node: u32) {
         let count = 1 + self.rng.below(3);
-        let trap = self.pick_trap(node, Interception::Lose(count));
+        let trap = self.pick_interception(node, Interception::Lose(count));
         self.emit(trap);
     }
 
-    pub(super) fn hold_message(&mut self, node: u32, lasts: Span) {
-        let trap = self.pick_trap(node, Interception::Hold);
-        self.emit_for(lasts, trap);
+    pub(super) fn hold_message(&mut self, node: u32, duration: Span) {
+        let trap = self.pick_interception(node, Interception::Hold);
+        self.emit_for(duration, trap);
     }
 
     /// Returns a fault that intercepts one type of message from `node` to a random peer.
-    fn pick_trap(&mut self, node: u32, interception: Interception) -> Fault {
-        let message_type = choose(self.rng, &TYPES);
+    fn pick_interception(&mut self, node: u32, interception: Interception) -> Fault {
+        let message_type = choose(self.rng, &INTERCEPTED_MESSAGE_TYPES);
         let peer = self.pick_peer(node);
         Fault::Trap((self.nodes.number(node), peer, message_type.into()), interception)
     }
 
-    pub(super) fn slow_path(&mut self, node: u32, lasts: Span) {
+    pub(super) fn slow_path(&mut self, node: u32, duration: Span) {
         let peer = self.pick_peer(node);
         let latency = Span::millis(choose(self.rng, &[20, 40, 80, 160, 320]));
         let delay = Delay { low: latency, high: latency };
-        self.emit_for(lasts, Fault::Delay(self.nodes.number(node).into(), peer.into(), delay));
+        self.emit_for(duration, Fault::Delay(self.nodes.number(node).into(), peer.into(), delay));
     }
 
-    pub(super) fn lossy_path(&mut self, node: u32, lasts: Span) {
+    pub(super) fn lossy_path(&mut self, node: u32, duration: Span) {
         let peer = self.pick_peer(node);
         let percent = 10 + self.rng.below(40) as u16;
         let per_mille = 10 * percent;
-        self.emit_for(lasts, Fault::Loss(self.nodes.number(node).into(), peer.into(), per_mille));
+        self.emit_for(
+            duration,
+            Fault::Loss(self.nodes.number(node).into(), peer.into(), per_mille),
+        );
     }
 
-    pub(super) fn split(&mut self, lasts: Span) {
+    pub(super) fn split_three_ways(&mut self, duration: Span) {
         let mut groups = vec![Vec::new(); 3];
         for node in self.nodes.members() {
             groups[pick(self.rng, 3)].push(self.nodes.number(node));
         }
         groups.retain(|group| !group.is_empty());
         if groups.len() > 1 {
-            self.emit_for(lasts, Fault::Partition(groups));
+            self.emit_for(duration, Fault::Partition(groups));
         }
     }
 
-    pub(super) fn swizzle(&mut self, node: u32, lasts: Span) {
+    pub(super) fn staggered_disconnect(&mut self, node: u32, duration: Span) {
         let mut subset = self.pick_subset(node);
         if subset.len() < 2 {
             subset.push(self.pick_other(node));
         }
 
         // Each node takes one interval to disconnect and one to reconnect.
-        let interval = pattern_interval(lasts);
+        let interval = pattern_interval(duration);
         self.extend_by(interval.times(2 * subset.len() as u64));
         self.emit(Step::Pattern(Pattern::Swizzle { nodes: self.nodes.numbers(&subset), interval }));
     }
@@ -104,20 +108,20 @@ impl ScheduleBuilder<'_> {
         self.nodes.number(other)
     }
 
-    /// Picks a random proper subset of the nodes. The subset always contains `with`.
-    fn pick_subset(&mut self, with: u32) -> Vec<u32> {
+    /// Picks a random proper subset of the nodes. The subset always contains `required_node`.
+    fn pick_subset(&mut self, required_node: u32) -> Vec<u32> {
         let members = self.nodes.members();
         let mut subset = Vec::new();
         for &node in &members {
-            if node == with || one_in(self.rng, 3) {
+            if node == required_node || one_in(self.rng, 3) {
                 subset.push(node);
             }
         }
-        if subset.len() == members.len() { vec![with] } else { subset }
+        if subset.len() == members.len() { vec![required_node] } else { subset }
     }
 }
 
-/// Returns the time between the changes of a pattern: a quarter of `lasts`, but at least 50 ms.
-fn pattern_interval(lasts: Span) -> Span {
-    Span::millis((lasts.as_micros() / 4_000).max(50))
+/// Returns the time between the changes of a pattern: a quarter of `duration`, but at least 50 ms.
+fn pattern_interval(duration: Span) -> Span {
+    Span::millis((duration.as_micros() / 4_000).max(50))
 }

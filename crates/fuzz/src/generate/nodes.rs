@@ -10,8 +10,8 @@ use sim_scenario::located::Located;
 use sim_scenario::roster::DEFAULT_IP;
 
 /// The highest client port that leaves room for the bus port, which is 10,000 higher.
-const LAST_PORT: u32 = u16::MAX as u32 - BUS_PORT;
-const BUS_PORT: u32 = 10_000;
+const LAST_PORT: u32 = u16::MAX as u32 - BUS_PORT_OFFSET;
+const BUS_PORT_OFFSET: u32 = 10_000;
 
 /// The nodes of a test case, indexed in this order: the masters, the first replica of each master,
 /// any further replicas, and then the nodes that the test case adds.
@@ -117,7 +117,7 @@ impl CaseNodes {
     }
 
     /// Returns true if a shard has at least as many nodes as it had initially.
-    pub(super) fn is_complete(&self, shard: u32) -> bool {
+    pub(super) fn is_shard_complete(&self, shard: u32) -> bool {
         self.shard(shard).len() >= self.topology.shards[shard as usize].nodes.len()
     }
 
@@ -167,26 +167,27 @@ impl CaseNodes {
     /// Adds a node to `shard`. Returns `None` if no port is available.
     pub(super) fn add(&mut self, shard: u32) -> Option<u32> {
         let highest_port = self.all().into_iter().map(|node| self.address(node).port()).max()?;
-        let port = (u32::from(highest_port) + 1..=LAST_PORT).find(|&port| !self.is_taken(port))?;
+        let port =
+            (u32::from(highest_port) + 1..=LAST_PORT).find(|&port| !self.is_port_taken(port))?;
 
         let node = self.count() + self.added.len() as u32;
         self.added.push(AddedNode { port, shard, slots: 0 });
         Some(node)
     }
 
-    fn is_taken(&self, port: u32) -> bool {
+    fn is_port_taken(&self, port: u32) -> bool {
         self.topology.roster.iter().any(|(_, address)| ports_collide(address.port().into(), port))
     }
 
     /// Records the number of slots assigned to a newly added master.
-    pub(super) fn give_slots(&mut self, node: u32, slots: u32) {
+    pub(super) fn assign_slots(&mut self, node: u32, slots: u32) {
         let index = node.checked_sub(self.count()).map(|index| index as usize);
         if let Some(added) = index.and_then(|place| self.added.get_mut(place)) {
             added.slots = slots;
         }
     }
 
-    pub(super) fn given_slots(&self, node: u32) -> u32 {
+    pub(super) fn assigned_slots(&self, node: u32) -> u32 {
         self.added(node).map_or(0, |added| added.slots)
     }
 
@@ -200,13 +201,13 @@ impl CaseNodes {
 
     /// Returns a `[[node]]` table for each added node. The IDs are fixed so that steps can refer to
     /// a node that was never started.
-    pub(super) fn tables(&self) -> impl Iterator<Item = Located<NodeTable>> {
+    pub(super) fn node_tables(&self) -> impl Iterator<Item = Located<NodeTable>> {
         let table = |node| {
             let address = self.address(node);
             NodeTable {
                 port: Located::new(address.port()),
                 ip: (address.ip() != DEFAULT_IP).then(|| Located::new(address.ip().to_string())),
-                id: Some(Located::new(id(address.port().into()))),
+                id: Some(Located::new(added_node_id(address.port().into()))),
                 ..NodeTable::default()
             }
         };
@@ -216,19 +217,19 @@ impl CaseNodes {
 
 /// Returns true if a `[[node]]` table adds a separate node instead of configuring a member of
 /// `[cluster]`.
-pub(crate) fn is_outsider(node: &Located<NodeTable>) -> bool {
+pub(crate) fn is_extra_node(node: &Located<NodeTable>) -> bool {
     !node.value.member.as_ref().is_some_and(|is| is.value)
 }
 
 /// Returns the ID for a node added at `port`. The ID starts with the port number so that it is easy
 /// to spot in logs.
-pub(crate) fn id(port: u32) -> String {
+pub(crate) fn added_node_id(port: u32) -> String {
     format!("{port:0<40}")
 }
 
 /// Returns true if the client or bus ports of two nodes collide.
 fn ports_collide(one: u32, other: u32) -> bool {
-    matches!(one.abs_diff(other), 0 | BUS_PORT)
+    matches!(one.abs_diff(other), 0 | BUS_PORT_OFFSET)
 }
 
 #[cfg(test)]
@@ -237,7 +238,7 @@ mod tests {
 
     #[test]
     fn added_node_gets_a_free_port() {
-        let mut topology = Topology::even(3, 1);
+        let mut topology = Topology::uniform(3, 1);
         let outsider = |port: u16| (port.to_string(), SocketAddr::new(DEFAULT_IP, port));
         topology.roster.extend([7006, 17_007].map(outsider));
         let mut nodes = CaseNodes::of(&Arc::new(topology));

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use rayon::prelude::*;
 
-use crate::base::procedure::RehearsedProcedure;
-use crate::base::promises::PROMISE_OF_SERVICE;
-use crate::base::rehearsal::Rehearsal;
+use crate::base::procedure::ProcedureDryRuns;
+use crate::base::promises::AVAILABILITY_PROMISE;
+use crate::base::rehearsal::ProcedureDryRun;
 use crate::base::script::UserScript;
-use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX, longest_recovery};
+use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX, max_recovery_time};
 use crate::generate::time_limit;
 use crate::profile::Profile;
 use crate::trial::{self, PhaseProgress};
@@ -17,7 +17,7 @@ use sim_scenario::located::Located;
 use sim_scenario::plan::auto_wait;
 
 /// The number of seeds with which a procedure runs as written.
-const REHEARSALS: u64 = 12;
+const DRY_RUN_SEEDS: u64 = 12;
 
 impl BaseScenario {
     /// Returns true if `--survive` runs the whole script before each fault.
@@ -32,14 +32,14 @@ impl BaseScenario {
         let steps = &mut file.script.value.steps;
         let last = steps.last().cloned().ok_or(InvalidBaseScenario::Invalid)?;
         let is_settled = last.value == ScriptStep::Line(auto_wait::WAIT.to_owned());
-        for line in [auto_wait::WAIT, PROMISE_OF_SERVICE].into_iter().skip(is_settled.into()) {
+        for line in [auto_wait::WAIT, AVAILABILITY_PROMISE].into_iter().skip(is_settled.into()) {
             steps.push(Located {
                 value: ScriptStep::Line(line.to_owned()),
                 span: last.span.clone(),
             });
         }
         if !is_settled {
-            let limit = time_limit(&file) + longest_recovery(self.timeout).times(2);
+            let limit = time_limit(&file) + max_recovery_time(self.timeout).times(2);
             file.limit = Some(Located::new(limit.to_string()));
         }
         Ok(BaseScenario::of(file)?.derived_from(self))
@@ -47,27 +47,27 @@ impl BaseScenario {
 
     /// Runs the procedure with several seeds, and returns a base whose test cases start after it.
     /// If the procedure passes but leaves fewer than two members, the base is returned unchanged.
-    pub(crate) fn rehearsed(self, profile: &Profile, progress: &PhaseProgress) -> BaseScenario {
-        let mut base = self.with_whole_setup();
+    pub(crate) fn with_dry_runs(self, profile: &Profile, progress: &PhaseProgress) -> BaseScenario {
+        let mut base = self.with_procedure_roles();
         let Some(Ok(plan)) = base.as_written(profile).as_ref().map(trial::load) else {
             return self;
         };
 
         let own_seed = plan.header.seed.0;
         let others =
-            (1..=REHEARSALS).filter(|&seed| seed != own_seed).take(REHEARSALS as usize - 1);
+            (1..=DRY_RUN_SEEDS).filter(|&seed| seed != own_seed).take(DRY_RUN_SEEDS as usize - 1);
         let seeds = Vec::from_iter(std::iter::once(own_seed).chain(others));
         progress.add_work(seeds.len());
-        let rehearse = |seed| {
-            let rehearsal = Rehearsal::run(&plan, seed);
+        let run_with_seed = |seed| {
+            let dry_run = ProcedureDryRun::run(&plan, seed);
             progress.advance();
-            rehearsal
+            dry_run
         };
         let procedure =
-            RehearsedProcedure { rehearsals: seeds.into_par_iter().map(rehearse).collect() };
+            ProcedureDryRuns { runs: seeds.into_par_iter().map(run_with_seed).collect() };
 
-        if procedure.rehearsals[0].failed_step.is_none() {
-            let end = procedure.end();
+        if procedure.runs[0].failed_step.is_none() {
+            let end = procedure.final_cluster();
             if end.topology.nodes().len() < 2 {
                 return self;
             }
@@ -80,14 +80,14 @@ impl BaseScenario {
     }
 
     /// Returns the base with the roles that the lines have in a procedure.
-    pub(crate) fn with_whole_setup(&self) -> BaseScenario {
+    pub(crate) fn with_procedure_roles(&self) -> BaseScenario {
         let mut base = self.clone();
         let (Some(script), Some((_, as_written))) = (&self.script, self.parse_script()) else {
             return base;
         };
         let mut script = UserScript { background_time: None, ..UserScript::clone(script) };
         script.assign_procedure_roles();
-        script.confine_checks_of_nodes();
+        script.mark_node_checks_script_only();
 
         // Marking runs a test case, which is built from the preliminary roles.
         base.script = Some(Arc::new(script.clone()));

@@ -16,7 +16,7 @@ pub(super) struct Upgrade {
 }
 
 /// Valkey cannot load RDB files written by Redis 7.4 or later.
-const FILES_DIVERGE_FROM_VALKEY: Since = Since::redis(7, 4);
+const RDB_INCOMPATIBLE_WITH_VALKEY: Since = Since::redis(7, 4);
 
 impl Upgrade {
     /// Returns the possible upgrades from `version`. For the newest version, returns the upgrades
@@ -45,7 +45,7 @@ impl Upgrade {
 
         let is_newer = from.release().series() < to.release().series();
         let can_load_files =
-            from.product() == to.product() || !FILES_DIVERGE_FROM_VALKEY.is_in(from.release());
+            from.product() == to.product() || !RDB_INCOMPATIBLE_WITH_VALKEY.is_in(from.release());
         is_newer && can_load_files
     }
 }
@@ -78,7 +78,7 @@ impl ScheduleBuilder<'_> {
                 self.fail_over(node, delay);
                 delay = delay + pause;
             }
-            self.emit_later(delay, self.process(ProcessAction::Restart, node));
+            self.emit_later(delay, self.process_step(ProcessAction::Restart, node));
             delay = delay + pause;
         }
         self.start_maintenance(delay);
@@ -94,7 +94,7 @@ impl ScheduleBuilder<'_> {
     /// node that restarts for any other reason is also upgraded.
     pub(super) fn upgrade(&mut self) {
         if !self.in_maintenance()
-            && !self.moves_slots
+            && !self.uses_atomic_migration
             && self.upgrade.is_none()
             && !self.upgrades.is_empty()
         {

@@ -12,7 +12,7 @@ use sim_scenario::source::Source;
 use sim_scenario::step::{Step, StepKind};
 
 /// The number of steps that a note quotes.
-const QUOTED_MAX: usize = 5;
+const QUOTED_STEPS_MAX: usize = 5;
 
 impl BaseScenario {
     /// Returns true if the scenario's script is invalid.
@@ -29,7 +29,7 @@ impl BaseScenario {
     pub fn check(&self, profile: &Profile, source: &Source) -> Result<(), Box<Rejected>> {
         let Some(script) = self.script.as_deref() else { return Ok(()) };
         // The report of a procedure starts with a failure that needs no fault.
-        if !self.has_script() || !self.failed_rehearsals().is_empty() {
+        if !self.has_script() || !self.failed_dry_runs().is_empty() {
             return Ok(());
         }
 
@@ -80,7 +80,7 @@ impl BaseScenario {
         for (role, treatment) in [
             (LineRole::Setup, "waited for before the faults, which do not overlap this redis-cli"),
             (
-                LineRole::Join,
+                LineRole::BackgroundWait,
                 "moved behind the faults, so that the first fault occurs while redis-cli runs",
             ),
         ] {
@@ -101,7 +101,7 @@ impl BaseScenario {
 
     /// Returns a note if a master with slots is down from the start, and no setup step changes that.
     fn outage_note(&self) -> Option<String> {
-        if self.has_line(LineRole::Setup) {
+        if self.has_line_with_role(LineRole::Setup) {
             return None;
         }
         let plan = trial::load_nodes(&self.file)?;
@@ -132,9 +132,9 @@ fn quote_steps(script: &UserScript, source: &Source, role: LineRole) -> Vec<Stri
         quotes.push(format!("`{}` (line {number})", planned.text));
     }
 
-    if quotes.len() > QUOTED_MAX {
-        let omitted = quotes.len() - QUOTED_MAX;
-        quotes.truncate(QUOTED_MAX);
+    if quotes.len() > QUOTED_STEPS_MAX {
+        let omitted = quotes.len() - QUOTED_STEPS_MAX;
+        quotes.truncate(QUOTED_STEPS_MAX);
         quotes.push(format!("and {omitted} more"));
     }
     quotes

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::faults::kind::FaultKind;
-use crate::generate::concurrent_elections::RivalPicker;
-use crate::generate::moves::MoveCommand;
+use crate::generate::concurrent_elections::ConcurrentReplicaPicker;
+use crate::generate::moves::MigrationCommand;
 use crate::generate::nodes::CaseNodes;
 use crate::generate::{Upgrade, choose, one_in, pick};
 use sim_engine::world::Fault;
@@ -22,7 +22,7 @@ pub(super) const ACTION_GAP: Span = Span::millis(20);
 const GOSSIP_TIME: Span = Span::secs(4);
 
 /// The permanent kill of a node.
-pub(super) struct Death {
+pub(super) struct PermanentKill {
     pub(super) node: u32,
     pub(super) at: Span,
 }
@@ -40,39 +40,39 @@ pub(super) struct ScheduleBuilder<'a> {
     /// The shard targeted by the most recent fault.
     pub(super) shard: u32,
     /// The nodes that were killed permanently.
-    pub(super) dead: Vec<Death>,
-    pub(super) dead_max: u32,
+    pub(super) permanent_kills: Vec<PermanentKill>,
+    pub(super) max_permanent_kills: u32,
     /// The nodes that were started or reset, and then asked to join the cluster.
     pub(super) joining: BTreeSet<u32>,
     /// Whether the first permanent kill may take a shard's only node or the majority of masters.
     /// This tests failure detection in generated clusters, but would break a user's promises
     /// trivially.
-    pub(super) may_lose_core: bool,
+    pub(super) allows_fatal_kill: bool,
     /// Whether the first permanent kill is injected even if the cluster cannot survive it.
-    pub(super) must_kill: bool,
+    pub(super) forces_first_kill: bool,
     /// The kinds that have been added so far.
-    pub(super) added: Vec<FaultKind>,
+    pub(super) added_kinds: Vec<FaultKind>,
     /// The end of the current maintenance operation (adding, removing or restarting nodes).
-    maintained_until: Span,
+    maintenance_end: Span,
     /// The possible upgrades for this cluster.
     pub(super) upgrades: Vec<Upgrade>,
     /// The selected upgrade. A test case has at most one.
     pub(super) upgrade: Option<Upgrade>,
     /// The command for atomic slot migration, or `None` if the version lacks it.
-    pub(super) moves: Option<MoveCommand>,
+    pub(super) migration_command: Option<MigrationCommand>,
     /// Whether the test case uses atomic slot migration. If so, it cannot also include an upgrade,
     /// since the older version might not support atomic slot migration.
-    pub(super) moves_slots: bool,
+    pub(super) uses_atomic_migration: bool,
     /// Whether a node may crash at a chosen state of an atomic slot migration.
     pub(super) has_crash_points: bool,
-    pub(super) rivals: Option<RivalPicker>,
+    pub(super) concurrent_replicas: Option<ConcurrentReplicaPicker>,
 }
 
 impl ScheduleBuilder<'_> {
     pub(super) fn new(
         nodes: CaseNodes,
         timeout: Span,
-        dead_max: u32,
+        max_permanent_kills: u32,
         upgrades: Vec<Upgrade>,
         rng: &mut SmallRngStream,
     ) -> ScheduleBuilder<'_> {
@@ -84,19 +84,19 @@ impl ScheduleBuilder<'_> {
             steps: Vec::new(),
             now: Span::ZERO,
             end: Span::ZERO,
-            dead: Vec::new(),
+            permanent_kills: Vec::new(),
             joining: BTreeSet::new(),
-            dead_max,
-            may_lose_core: false,
-            must_kill: false,
-            added: Vec::new(),
-            maintained_until: Span::ZERO,
+            max_permanent_kills,
+            allows_fatal_kill: false,
+            forces_first_kill: false,
+            added_kinds: Vec::new(),
+            maintenance_end: Span::ZERO,
             upgrades,
             upgrade: None,
-            moves: None,
-            moves_slots: false,
+            migration_command: None,
+            uses_atomic_migration: false,
             has_crash_points: true,
-            rivals: None,
+            concurrent_replicas: None,
         }
     }
 
@@ -111,10 +111,10 @@ impl ScheduleBuilder<'_> {
         }
 
         let kind = choose(self.rng, kinds);
-        let lasts = self.pick_duration();
-        self.extend_by(lasts);
-        self.emit_fault(kind, lasts);
-        self.added.push(kind);
+        let duration = self.pick_duration();
+        self.extend_by(duration);
+        self.emit_fault(kind, duration);
+        self.added_kinds.push(kind);
     }
 
     /// Returns a random duration, truncated to whole milliseconds for readability.
@@ -162,12 +162,12 @@ impl ScheduleBuilder<'_> {
         self.steps.push(TimedStep { after: Some(at), ..step.into() });
     }
 
-    /// Emits a temporary fault that ends after `lasts`.
-    pub(super) fn emit_for(&mut self, lasts: Span, fault: impl Into<Step>) {
-        self.emit(fault.into().with_duration(lasts));
+    /// Emits a temporary fault that ends after `duration`.
+    pub(super) fn emit_for(&mut self, duration: Span, fault: impl Into<Step>) {
+        self.emit(fault.into().with_duration(duration));
     }
 
-    pub(super) fn process(&self, action: ProcessAction, node: u32) -> Step {
+    pub(super) fn process_step(&self, action: ProcessAction, node: u32) -> Step {
         Step::Process(action, vec![self.nodes.number(node)])
     }
 
@@ -192,51 +192,53 @@ impl ScheduleBuilder<'_> {
 
     /// Returns true if a maintenance operation is in progress. Such operations never overlap.
     pub(super) fn in_maintenance(&self) -> bool {
-        self.now < self.maintained_until
+        self.now < self.maintenance_end
     }
 
     /// Starts a maintenance operation. The next one cannot start until gossip has propagated the
     /// change.
     pub(super) fn start_maintenance(&mut self, time: Span) {
-        self.maintained_until = self.now + time + GOSSIP_TIME;
+        self.maintenance_end = self.now + time + GOSSIP_TIME;
         self.extend_by(time);
     }
 
     /// Emits the steps for one fault in the current shard.
-    fn emit_fault(&mut self, kind: FaultKind, lasts: Span) {
+    fn emit_fault(&mut self, kind: FaultKind, duration: Span) {
         let node = self.pick_member();
         let number = self.nodes.number(node);
         match kind {
             // Network faults.
-            FaultKind::Partition => self.partition(node, lasts),
-            FaultKind::Split => self.split(lasts),
-            FaultKind::Isolate => self.emit_for(lasts, Fault::Partition(vec![vec![number]])),
-            FaultKind::OneWay => self.cut_one_way(node, lasts),
-            FaultKind::Flap => self.flap(node, lasts),
-            FaultKind::Swizzle => self.swizzle(node, lasts),
-            FaultKind::LoseMessage => self.lose_messages(node),
-            FaultKind::HoldMessage => self.hold_message(node, lasts),
-            FaultKind::SlowPath => self.slow_path(node, lasts),
-            FaultKind::LossyPath => self.lossy_path(node, lasts),
+            FaultKind::Partition => self.partition(node, duration),
+            FaultKind::Split => self.split_three_ways(duration),
+            FaultKind::Isolate => self.emit_for(duration, Fault::Partition(vec![vec![number]])),
+            FaultKind::OneWay => self.cut_one_way(node, duration),
+            FaultKind::Flap => self.flap(node, duration),
+            FaultKind::Swizzle => self.staggered_disconnect(node, duration),
+            FaultKind::LoseMessage => self.drop_messages(node),
+            FaultKind::HoldMessage => self.hold_message(node, duration),
+            FaultKind::SlowPath => self.slow_path(node, duration),
+            FaultKind::LossyPath => self.lossy_path(node, duration),
 
             // Process, disk and clock faults.
-            FaultKind::Kill => self.emit_for(lasts, self.process(Kill, node)),
+            FaultKind::Kill => self.emit_for(duration, self.process_step(Kill, node)),
             FaultKind::KillForGood => self.kill_permanently(node),
-            FaultKind::Segfault => self.emit_for(lasts, self.process(Segfault, node)),
-            FaultKind::Power => self.emit_for(lasts, self.process(PowerOff, node)),
-            FaultKind::CrashPoint => self.crash_point(node, lasts),
-            FaultKind::Pause => self.emit_for(lasts, self.process(Pause, node)),
-            FaultKind::SlowDisk => self.slow_disk(node, lasts),
-            FaultKind::LoseDisk => self.damage_while_down(node, lasts, Fault::LoseDisk(number)),
-            FaultKind::LoseConfig => self.damage_while_down(node, lasts, Fault::LoseConfig(number)),
-            FaultKind::TearConfig => self.tear_config(node, lasts),
-            FaultKind::ReuseAddress => self.reuse_address(node, lasts),
-            FaultKind::Clock => self.jump_clock(node, lasts),
+            FaultKind::Segfault => self.emit_for(duration, self.process_step(Segfault, node)),
+            FaultKind::Power => self.emit_for(duration, self.process_step(PowerOff, node)),
+            FaultKind::CrashPoint => self.crash_point(node, duration),
+            FaultKind::Pause => self.emit_for(duration, self.process_step(Pause, node)),
+            FaultKind::SlowDisk => self.slow_disk(node, duration),
+            FaultKind::LoseDisk => self.corrupt_while_down(node, duration, Fault::LoseDisk(number)),
+            FaultKind::LoseConfig => {
+                self.corrupt_while_down(node, duration, Fault::LoseConfig(number))
+            }
+            FaultKind::TearConfig => self.corrupt_nodes_conf(node, duration),
+            FaultKind::ReuseAddress => self.reuse_address(node, duration),
+            FaultKind::Clock => self.jump_clock(node, duration),
 
             // Administrative commands.
-            FaultKind::Failover => self.election(argv!["cluster", "failover"]),
-            FaultKind::Force => self.election(argv!["cluster", "failover", "force"]),
-            FaultKind::Takeover => self.take_over(),
+            FaultKind::Failover => self.manual_failover(argv!["cluster", "failover"]),
+            FaultKind::Force => self.manual_failover(argv!["cluster", "failover", "force"]),
+            FaultKind::Takeover => self.takeover(),
             FaultKind::BumpEpoch => self.emit(self.command(node, argv!["cluster", "bumpepoch"])),
             FaultKind::Reshard => self.reshard(),
             FaultKind::AbortReshard => self.abort_reshard(),
@@ -253,7 +255,7 @@ impl ScheduleBuilder<'_> {
             FaultKind::RemoveNode => self.remove_node(),
             FaultKind::RollingRestart => self.rolling_restart(),
             FaultKind::Upgrade => self.upgrade(),
-            FaultKind::MoveSlots => self.move_slots(lasts),
+            FaultKind::MoveSlots => self.move_slots(duration),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Randomises the server configuration of a test case.
 
-use crate::generate::{OLDEST, Stream, pick};
-use crate::profile::VariedSetting;
+use crate::generate::{DEFAULT_VERSION, GeneratorStream, pick};
+use crate::profile::RandomisedSetting;
 use sim_node::config::Config;
 use sim_scenario::file::Directive;
 use sim_store::rng::Seed;
@@ -13,15 +13,15 @@ use sim_store::rules::Version;
 /// This uses a separate random stream, so the settings do not affect the fault schedule.
 pub(crate) fn generate(
     seed: Seed,
-    settings: &[VariedSetting],
+    settings: &[RandomisedSetting],
     version: Option<&str>,
 ) -> Vec<Directive> {
-    let mut rng = Stream::Settings.of(seed);
+    let mut rng = GeneratorStream::Settings.rng(seed);
     let mut config =
-        Config::for_version(Version::named(version.unwrap_or(OLDEST)).unwrap_or_default());
+        Config::for_version(Version::named(version.unwrap_or(DEFAULT_VERSION)).unwrap_or_default());
 
     let mut directives = Vec::new();
-    for VariedSetting { name, values } in settings {
+    for RandomisedSetting { name, values } in settings {
         let value = &values[pick(&mut rng, values.len())];
         let default = config.get(name);
         let is_supported = config.set(name, value).is_ok();

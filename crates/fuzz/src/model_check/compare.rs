@@ -8,10 +8,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::model_check::outcome::{Aspect, Fact, Moment, Outcome};
-use crate::model_check::sides::{Abort, Sides};
+use crate::model_check::outcome::{Aspect, ObservedOutcome, RunProperty, ScriptPoint};
+use crate::model_check::sides::{ReferenceFailure, ScenarioPair};
 use crate::model_check::timing::TimedEvent;
-use crate::trial::statistics::fisher;
+use crate::trial::statistics::fisher_p_value;
 use sim_scenario::units::human_readable;
 use sim_store::rng::Seed;
 use sim_store::shared_sort::SharedSort;
@@ -34,7 +34,7 @@ pub(super) const QUICK_TEST: SequentialTest =
     SequentialTest { stages: &[(1, 3), (2, 12), (4, 16)], alpha: 0.012 };
 
 /// Frequencies with a lower p-value than this are worth more runs.
-const SUSPICIOUS: f64 = 0.1;
+const SUSPICIOUS_P_VALUE: f64 = 0.1;
 
 /// The result of comparing one scenario.
 #[derive(Debug, Clone, PartialEq)]
@@ -53,7 +53,7 @@ pub enum Verdict {
 impl Verdict {
     /// Returns the name of the variant, as used in reports and file names.
     #[must_use]
-    pub const fn word(&self) -> &'static str {
+    pub const fn name(&self) -> &'static str {
         match self {
             Verdict::Agrees => "agrees",
             Verdict::Undecided(_) => "undecided",
@@ -88,10 +88,10 @@ pub struct RunCounts {
 /// The values of an aspect with the number of runs that produced each, most frequent first. `None`
 /// stands for the runs to which the aspect does not apply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tally(pub Vec<(Option<String>, usize)>);
+pub struct ValueCounts(pub Vec<(Option<String>, usize)>);
 
-impl Tally {
-    fn of(aspect: &Aspect, outcomes: &[Outcome]) -> Tally {
+impl ValueCounts {
+    fn of(aspect: &Aspect, outcomes: &[ObservedOutcome]) -> ValueCounts {
         let mut counts: BTreeMap<Option<&String>, usize> = BTreeMap::new();
         for outcome in outcomes {
             *counts.entry(outcome.values.get(aspect)).or_default() += 1;
@@ -99,11 +99,11 @@ impl Tally {
         let mut counts: Vec<_> =
             counts.into_iter().map(|(value, runs)| (value.cloned(), runs)).collect();
         counts.shared_sort_by_key(|(_, runs)| std::cmp::Reverse(*runs));
-        Tally(counts)
+        ValueCounts(counts)
     }
 
-    fn of_times(event: TimedEvent, limit: Span, outcomes: &[Outcome]) -> Tally {
-        let (early, runs) = count_by(event, limit, outcomes);
+    fn of_times(event: TimedEvent, limit: Span, outcomes: &[ObservedOutcome]) -> ValueCounts {
+        let (early, runs) = count_occurred_by(event, limit, outcomes);
         let limit = human_readable(limit);
         let mut counts = vec![
             (Some(format!("within {limit}")), early),
@@ -111,7 +111,7 @@ impl Tally {
         ];
         counts.retain(|&(_, runs)| runs > 0);
         counts.shared_sort_by_key(|(_, runs)| std::cmp::Reverse(*runs));
-        Tally(counts)
+        ValueCounts(counts)
     }
 
     fn count(&self, value: Option<&String>) -> usize {
@@ -123,11 +123,11 @@ impl Tally {
     }
 }
 
-impl std::fmt::Display for Tally {
+impl std::fmt::Display for ValueCounts {
     /// Formats the tally like `"master" in 3 of 4 runs, none in 1`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        const SHOWN: usize = 3;
-        for (index, (value, runs)) in self.0.iter().take(SHOWN).enumerate() {
+        const SHOWN_VALUES_MAX: usize = 3;
+        for (index, (value, runs)) in self.0.iter().take(SHOWN_VALUES_MAX).enumerate() {
             let value = value.as_ref().map(|value| format!("`{}`", value.replace('\n', "; ")));
             let value = value.as_deref().unwrap_or("none");
             match index {
@@ -135,7 +135,7 @@ impl std::fmt::Display for Tally {
                 _ => write!(f, ", {value} in {runs}")?,
             }
         }
-        if self.0.len() > SHOWN { f.write_str(", …") } else { Ok(()) }
+        if self.0.len() > SHOWN_VALUES_MAX { f.write_str(", …") } else { Ok(()) }
     }
 }
 
@@ -143,22 +143,22 @@ impl std::fmt::Display for Tally {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Difference {
     pub aspect: Aspect,
-    pub reference: Tally,
-    pub model: Tally,
+    pub reference: ValueCounts,
+    pub model: ValueCounts,
     /// The lowest p-value among the values.
     pub p_value: f64,
 }
 
 impl Difference {
-    fn of(aspect: &Aspect, reference: &[Outcome], model: &[Outcome]) -> Difference {
-        let reference = Tally::of(aspect, reference);
-        let model = Tally::of(aspect, model);
+    fn of(aspect: &Aspect, reference: &[ObservedOutcome], model: &[ObservedOutcome]) -> Difference {
+        let reference = ValueCounts::of(aspect, reference);
+        let model = ValueCounts::of(aspect, model);
 
         let mut p_value: f64 = 1.0;
         for (value, _) in reference.0.iter().chain(&model.0) {
             let reference_sample = (reference.count(value.as_ref()), reference.runs());
             let model_sample = (model.count(value.as_ref()), model.runs());
-            p_value = p_value.min(fisher(reference_sample, model_sample));
+            p_value = p_value.min(fisher_p_value(reference_sample, model_sample));
         }
         Difference { aspect: aspect.clone(), reference, model, p_value }
     }
@@ -168,20 +168,20 @@ impl Difference {
     fn of_times(
         event: TimedEvent,
         tolerance: Span,
-        reference: &[Outcome],
-        model: &[Outcome],
+        reference: &[ObservedOutcome],
+        model: &[ObservedOutcome],
     ) -> Option<Difference> {
         let mut best: Option<(f64, Span)> = None;
         for (earlier, later) in [(reference, model), (model, reference)] {
             for time in earlier.iter().filter_map(|outcome| outcome.times.get(&event)) {
                 let limit = Span::millis(time.as_millis() + 1);
-                let (hits, runs) = count_by(event, limit, earlier);
-                let (other_hits, other_runs) = count_by(event, limit + tolerance, later);
+                let (hits, runs) = count_occurred_by(event, limit, earlier);
+                let (other_hits, other_runs) = count_occurred_by(event, limit + tolerance, later);
                 if hits * other_runs <= other_hits * runs {
                     continue;
                 }
 
-                let p_value = fisher((hits, runs), (other_hits, other_runs));
+                let p_value = fisher_p_value((hits, runs), (other_hits, other_runs));
                 if best.is_none_or(|(lowest, _)| p_value < lowest) {
                     best = Some((p_value, limit));
                 }
@@ -191,21 +191,21 @@ impl Difference {
         // Each run of the reference offers a limit, so the best one needs a Bonferroni correction.
         let (p_value, limit) = best?;
         Some(Difference {
-            aspect: Aspect { moment: Moment::End, fact: Fact::Time(event) },
-            reference: Tally::of_times(event, limit, reference),
-            model: Tally::of_times(event, limit, model),
+            aspect: Aspect { point: ScriptPoint::End, fact: RunProperty::Time(event) },
+            reference: ValueCounts::of_times(event, limit, reference),
+            model: ValueCounts::of_times(event, limit, model),
             p_value: (p_value * reference.len() as f64).min(1.0),
         })
     }
 
     /// Returns true if the difference is worth more runs.
     fn is_suspicious(&self) -> bool {
-        self.p_value < SUSPICIOUS || self.has_unmatched_value()
+        self.p_value < SUSPICIOUS_P_VALUE || self.has_unmatched_value()
     }
 
     fn has_unmatched_value(&self) -> bool {
         // The tallies of times do not allow for the tolerance.
-        if matches!(self.aspect.fact, Fact::Time(_)) {
+        if matches!(self.aspect.fact, RunProperty::Time(_)) {
             return false;
         }
         self.reference.0.iter().any(|(value, _)| self.model.count(value.as_ref()) == 0)
@@ -225,18 +225,18 @@ impl Difference {
 /// a sequential test: each stage adds runs, until a difference is significant or none is
 /// suspicious.
 pub(super) fn compare(
-    sides: &Sides<'_>,
+    pair: &ScenarioPair<'_>,
     test: &SequentialTest,
-    is_relevant: &dyn Fn(&Fact) -> bool,
+    is_relevant: &dyn Fn(&RunProperty) -> bool,
 ) -> (Verdict, RunCounts) {
     let mut samples = OutcomeSamples::default();
     let mut suspects = Vec::new();
     for &(reference_runs, model_runs) in test.stages {
-        if let Err(verdict) = samples.grow_to(sides, reference_runs, model_runs) {
+        if let Err(verdict) = samples.grow_to(pair, reference_runs, model_runs) {
             return (verdict, samples.counts());
         }
 
-        suspects = samples.differences(sides.tolerance());
+        suspects = samples.differences(pair.tolerance());
         suspects.retain(|suspect| is_relevant(&suspect.aspect.fact) && suspect.is_suspicious());
         if suspects.is_empty() {
             break;
@@ -256,30 +256,32 @@ pub(super) fn compare(
 /// The outcomes of the runs so far, in the order of their seeds.
 #[derive(Default)]
 struct OutcomeSamples {
-    reference: Vec<Outcome>,
-    model: Vec<Outcome>,
+    reference: Vec<ObservedOutcome>,
+    model: Vec<ObservedOutcome>,
 }
 
 impl OutcomeSamples {
     /// Runs further seeds on each side. Fails with the verdict if a run of the reference aborts.
     fn grow_to(
         &mut self,
-        sides: &Sides<'_>,
+        pair: &ScenarioPair<'_>,
         reference_runs: usize,
         model_runs: usize,
     ) -> Result<(), Verdict> {
         while self.reference.len() < reference_runs {
             let seed = Seed(self.reference.len() as u64 + 1);
-            match sides.reference_outcome(seed) {
+            match pair.reference_outcome(seed) {
                 Ok(outcome) => self.reference.push(outcome),
-                Err(Abort::Crash(crash)) => return Err(Verdict::Crash(seed, crash)),
-                Err(Abort::Error(error)) => return Err(Verdict::Error(seed, error.to_string())),
+                Err(ReferenceFailure::Crash(crash)) => return Err(Verdict::Crash(seed, crash)),
+                Err(ReferenceFailure::Error(error)) => {
+                    return Err(Verdict::Error(seed, error.to_string()));
+                }
             }
         }
 
         while self.model.len() < model_runs {
             let seed = Seed(self.model.len() as u64 + 1);
-            self.model.push(sides.model_outcome(seed));
+            self.model.push(pair.model_outcome(seed));
         }
         Ok(())
     }
@@ -304,7 +306,11 @@ impl OutcomeSamples {
 }
 
 /// Returns the number of runs in which `event` occurred by `limit`, and the number of all runs.
-fn count_by(event: TimedEvent, limit: Span, outcomes: &[Outcome]) -> (usize, usize) {
+fn count_occurred_by(
+    event: TimedEvent,
+    limit: Span,
+    outcomes: &[ObservedOutcome],
+) -> (usize, usize) {
     (outcomes.iter().filter(|outcome| outcome.occurs_by(event, limit)).count(), outcomes.len())
 }
 
@@ -314,10 +320,12 @@ mod tests {
 
     #[test]
     fn times_differ_only_beyond_the_tolerance() {
-        let sample = |runs: u64, first: u64| -> Vec<Outcome> {
+        let sample = |runs: u64, first: u64| -> Vec<ObservedOutcome> {
             let times = (0..runs)
                 .map(|run| [(TimedEvent::FirstFail, Span::millis(first + run * 1_000 / runs))]);
-            times.map(|times| Outcome { times: times.into(), ..Outcome::default() }).collect()
+            times
+                .map(|times| ObservedOutcome { times: times.into(), ..ObservedOutcome::default() })
+                .collect()
         };
         for (first, differs) in [(18_000, true), (19_400, false), (20_600, false), (22_000, true)] {
             let difference = Difference::of_times(
@@ -336,7 +344,7 @@ mod tests {
 
     #[test]
     fn the_full_test_needs_repeated_evidence() {
-        let differs = |reference, model| fisher(reference, model) < FULL_TEST.alpha;
+        let differs = |reference, model| fisher_p_value(reference, model) < FULL_TEST.alpha;
         assert!(differs((4, 4), (0, 48)) && differs((0, 4), (48, 48)));
         assert!(differs((4, 16), (0, 256)) && differs((16, 16), (100, 256)));
         assert!(!differs((2, 2), (0, 24)) && !differs((2, 16), (0, 256)));

@@ -1,29 +1,29 @@
 //! Turns an observed value into scenario steps that assert it.
 
-use crate::model_check::outcome::{Aspect, Fact, MASK, Moment};
-use crate::model_check::probes::{self, cli};
+use crate::model_check::outcome::{Aspect, MASK, RunProperty, ScriptPoint};
+use crate::model_check::probes::{self, cli_step};
 use sim_scenario::file::ScenarioFile;
 
-/// Returns variants of `case` that end by asserting the `right` value of `aspect`, or the absence
-/// of the `wrong` one.
+/// Returns variants of `case` that end by asserting the `expected` value of `aspect`, or the absence
+/// of the `unexpected` one.
 ///
 /// A variant is only a candidate. For example, it names a node ID by the node's current port, which
 /// is wrong after CLUSTER RESET HARD. The caller must run it on both sides.
 pub(crate) fn scenarios(
     case: &ScenarioFile,
     aspect: &Aspect,
-    right: Option<&str>,
-    wrong: Option<&str>,
+    expected: Option<&str>,
+    unexpected: Option<&str>,
 ) -> Vec<ScenarioFile> {
     let mut steps = probes::lines(case);
-    if let Moment::Step(index) = aspect.moment {
+    if let ScriptPoint::Step(index) = aspect.point {
         // An expectation of a reply follows the step. Any other expectation replaces it.
-        let is_reply = aspect.fact == Fact::Reply;
+        let is_reply = aspect.fact == RunProperty::Reply;
         steps.truncate(if is_reply { probes::step_end(&steps, index) } else { index });
     }
 
     let mut endings = Vec::new();
-    for (value, other, negation) in [(right, wrong, ""), (wrong, right, "not ")] {
+    for (value, other, negation) in [(expected, unexpected, ""), (unexpected, expected, "not ")] {
         for line in value.unwrap_or_default().lines() {
             if other.unwrap_or_default().lines().all(|other| other != line) {
                 endings.extend(assertion(&aspect.fact, line, negation));
@@ -32,34 +32,37 @@ pub(crate) fn scenarios(
     }
     endings
         .into_iter()
-        .map(|ending| probes::runnable(case, [steps.clone(), ending].concat()))
+        .map(|ending| probes::runnable_scenario(case, [steps.clone(), ending].concat()))
         .collect()
 }
 
-/// Returns the script steps that assert that `line` is a line of the value of `fact`. `negation` is
+/// Returns the script steps that assert that `line` is a line of the value of `property`. `negation` is
 /// inserted after `expect`, and is empty for a positive assertion.
-fn assertion(fact: &Fact, line: &str, negation: &str) -> Option<Vec<String>> {
+fn assertion(property: &RunProperty, line: &str, negation: &str) -> Option<Vec<String>> {
     let expect_output = |text: &str| format!("expect {negation}output contains {}", quoted(text));
-    let grep_cluster_nodes =
-        |node, pattern: &str| cli(node, &format!("{} | grep -E '{pattern}'", probes::NODES));
-    Some(match *fact {
+    let grep_cluster_nodes = |node, pattern: &str| {
+        cli_step(node, &format!("{} | grep -E '{pattern}'", probes::NODES_COMMAND))
+    };
+    Some(match *property {
         // Masked parts vary between runs, so expect the longest literal part.
-        Fact::Reply => vec![expect_output(line.split(MASK).max_by_key(|piece| piece.len())?)],
-        Fact::Ending => Vec::new(),
-        Fact::Running(node) => {
-            let reply = if line == "up" { "PONG" } else { "Connection refused" };
-            vec![cli(node, "ping"), expect_output(reply)]
+        RunProperty::Reply => {
+            vec![expect_output(line.split(MASK).max_by_key(|piece| piece.len())?)]
         }
-        Fact::Role(node) => {
+        RunProperty::RunEnding => Vec::new(),
+        RunProperty::Running(node) => {
+            let reply = if line == "up" { "PONG" } else { "Connection refused" };
+            vec![cli_step(node, "ping"), expect_output(reply)]
+        }
+        RunProperty::Role(node) => {
             vec![grep_cluster_nodes(node, "myself"), expect_output(&flags_and_master(line))]
         }
-        Fact::Peer(node, peer) => {
+        RunProperty::Peer(node, peer) => {
             vec![
                 grep_cluster_nodes(node, &format!(":{peer}@")),
                 expect_output(&flags_and_master(line)),
             ]
         }
-        Fact::OpenSlots(node) => {
+        RunProperty::OpenSlots(node) => {
             // The line is `[SLOT->-PEER]` or `[SLOT-<-PEER]`, where a server prints the peer's ID.
             let (slot_and_arrow, peer) = line.trim_end_matches(']').rsplit_once('-')?;
             vec![
@@ -67,19 +70,24 @@ fn assertion(fact: &Fact, line: &str, negation: &str) -> Option<Vec<String>> {
                 expect_output(&format!("{slot_and_arrow}-{}", id_of(peer))),
             ]
         }
-        Fact::Slots(node, peer) => {
+        RunProperty::Slots(node, peer) => {
             let pattern = format!(r":{peer}@.*connected {line}( \[.*)?$");
             vec![grep_cluster_nodes(node, &pattern), expect_output(&format!(":{peer}@"))]
         }
-        Fact::Field(node, name) => {
-            let command = if name.starts_with("cluster_") { probes::STATE } else { "info" };
-            let filtered = cli(node, &format!("{command} | grep ^{name}:"));
+        RunProperty::Field(node, name) => {
+            let command =
+                if name.starts_with("cluster_") { probes::CLUSTER_INFO_COMMAND } else { "info" };
+            let filtered = cli_step(node, &format!("{command} | grep ^{name}:"));
             vec![filtered, expect_output(&format!("{name}:{line}"))]
         }
-        Fact::Key(node, ref key) => vec![cli(node, probes::KEYS), expect_output(key)],
-        Fact::Digest(node) => vec![cli(node, probes::DIGEST), expect_output(line)],
-        Fact::SlotMap(..) | Fact::Shards(..) | Fact::Time(_) => return None,
-        Fact::EpochOrder(a, b) => vec![
+        RunProperty::Key(node, ref key) => {
+            vec![cli_step(node, probes::KEYS_COMMAND), expect_output(key)]
+        }
+        RunProperty::Digest(node) => {
+            vec![cli_step(node, probes::DIGEST_COMMAND), expect_output(line)]
+        }
+        RunProperty::SlotMap(..) | RunProperty::Shards(..) | RunProperty::Time(_) => return None,
+        RunProperty::EpochOrder(a, b) => vec![
             format!("let epoch = cluster_my_epoch of {b}"),
             format!("expect {negation}{a} cluster_my_epoch {line} {{epoch}}"),
         ],

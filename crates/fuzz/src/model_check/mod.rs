@@ -1,7 +1,7 @@
 //! Differential testing: runs random scenarios on the model and on a server binary, and reports
 //! the scenarios whose outcomes differ.
 //!
-//! Each scenario of a [`Campaign`] passes through these stages:
+//! Each scenario of a [`DifferentialCampaign`] passes through these stages:
 //!
 //! 1. `generate` builds the scenario from its seed.
 //! 2. `probes` appends commands that read the final state of every node. Both sides run the same
@@ -28,15 +28,15 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
-pub use compare::{Difference, RunCounts, Tally, Verdict};
+pub use compare::{Difference, RunCounts, ValueCounts, Verdict};
 pub use generate::Breadth;
-pub use outcome::{Aspect, Fact, Moment};
+pub use outcome::{Aspect, RunProperty, ScriptPoint};
 pub use reproducer::Reproducer;
 pub use sides::Reference;
 pub use timing::TimedEvent;
 
 use crate::model_check::compare::{FULL_TEST, compare};
-use crate::model_check::sides::Sides;
+use crate::model_check::sides::ScenarioPair;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_servers::virtual_time::RunError;
@@ -44,13 +44,13 @@ use sim_store::rng::Seed;
 
 /// The parameters of a differential test.
 #[derive(Debug, Clone, Copy)]
-pub struct Campaign<'a> {
+pub struct DifferentialCampaign<'a> {
     pub reference: Reference<'a>,
     /// Changes to every scenario, in the syntax of `--set`. Versions, rules and defects only
     /// affect the model.
     pub overrides: &'a [String],
     /// Whether to shrink the scenarios on which the sides disagree.
-    pub shrinks: bool,
+    pub should_shrink: bool,
 }
 
 /// The result for one generated scenario.
@@ -67,7 +67,7 @@ pub struct CaseResult {
 
 /// An error that prevents a campaign from running.
 #[derive(Debug, thiserror::Error)]
-pub enum CampaignError {
+pub enum DifferentialError {
     /// The overrides are invalid, or they make a generated scenario invalid.
     #[error("{}", .0.render())]
     Scenario(Box<Rejected>),
@@ -76,13 +76,13 @@ pub enum CampaignError {
     Server(#[from] RunError),
 }
 
-impl From<Box<Rejected>> for CampaignError {
-    fn from(rejected: Box<Rejected>) -> CampaignError {
-        CampaignError::Scenario(rejected)
+impl From<Box<Rejected>> for DifferentialError {
+    fn from(rejected: Box<Rejected>) -> DifferentialError {
+        DifferentialError::Scenario(rejected)
     }
 }
 
-impl Campaign<'_> {
+impl DifferentialCampaign<'_> {
     /// Tests the scenario of each seed, in parallel. `done` is called after each scenario.
     ///
     /// # Errors
@@ -92,7 +92,7 @@ impl Campaign<'_> {
         breadth: Breadth,
         seeds: Range<u64>,
         done: &(dyn Fn(&CaseResult) + Sync),
-    ) -> Result<Vec<CaseResult>, CampaignError> {
+    ) -> Result<Vec<CaseResult>, DifferentialError> {
         self.validate(breadth, seeds.clone())?;
         // Without this check, an unusable program would be reported once for every scenario.
         self.idle_cluster()?.check_reference()?;
@@ -107,8 +107,9 @@ impl Campaign<'_> {
     /// # Errors
     /// Fails with the errors of the first invalid scenario.
     pub fn validate(&self, breadth: Breadth, seeds: Range<u64>) -> Result<(), Box<Rejected>> {
-        let check =
-            |seed| Sides::of(&self.scenario(breadth, Seed(seed))?, self.reference)?.preflight();
+        let check = |seed| {
+            ScenarioPair::of(&self.scenario(breadth, Seed(seed))?, self.reference)?.preflight()
+        };
         seeds.into_par_iter().find_map_first(|seed| check(seed).err()).map_or(Ok(()), Err)
     }
 
@@ -116,9 +117,9 @@ impl Campaign<'_> {
     ///
     /// # Errors
     /// Fails if an override is invalid.
-    pub fn titles(&self) -> Result<(String, String), Box<Rejected>> {
-        let sides = self.idle_cluster()?;
-        Ok((sides.reference_title(), sides.model_title()))
+    pub fn version_labels(&self) -> Result<(String, String), Box<Rejected>> {
+        let pair = self.idle_cluster()?;
+        Ok((pair.reference_label(), pair.model_label()))
     }
 
     /// Returns the scenario for `seed`, without the commands that read the final state.
@@ -132,17 +133,18 @@ impl Campaign<'_> {
         )
     }
 
-    fn idle_cluster(&self) -> Result<Sides<'_>, Box<Rejected>> {
-        let idle = generate::idle(self.reference.version());
-        Sides::of(&generate::with_overrides(&idle, self.overrides)?, self.reference)
+    fn idle_cluster(&self) -> Result<ScenarioPair<'_>, Box<Rejected>> {
+        let idle = generate::idle_scenario(self.reference.version());
+        ScenarioPair::of(&generate::with_overrides(&idle, self.overrides)?, self.reference)
     }
 
     /// Tests one scenario, whose script must consist of single lines. `seed` only labels the result.
     ///
     /// # Errors
     /// Fails if the scenario is invalid.
-    pub fn test(&self, seed: Seed, case: ScenarioFile) -> Result<CaseResult, CampaignError> {
-        let (verdict, runs) = compare(&Sides::of(&case, self.reference)?, &FULL_TEST, &|_| true);
+    pub fn test(&self, seed: Seed, case: ScenarioFile) -> Result<CaseResult, DifferentialError> {
+        let (verdict, runs) =
+            compare(&ScenarioPair::of(&case, self.reference)?, &FULL_TEST, &|_| true);
         let reproducer =
             (verdict != Verdict::Agrees).then(|| Reproducer::of(self, seed, case, &verdict));
         Ok(CaseResult { seed, verdict, runs, reproducer })

@@ -10,7 +10,7 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::rc::Rc;
 
-use crate::model_check::timing::{EventClock, TimedEvent};
+use crate::model_check::timing::{EventTimeRecorder, TimedEvent};
 use crate::model_check::{probes, slot_maps};
 use sim_node::wire::flags::Flags;
 use sim_runner::report::masking::{is_reply_time, replace_ids};
@@ -27,12 +27,12 @@ use sim_store::time::{Span, Time};
 pub(crate) const MASK: &str = "<*>";
 
 /// The INFO fields that are compared. The others are counters or depend on the host.
-const FIELDS: [&str; 5] =
+const COMPARED_INFO_FIELDS: [&str; 5] =
     ["cluster_state", "role", "master_port", "master_link_status", "connected_slaves"];
 
 /// The point in the script at which a value was observed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Moment {
+pub enum ScriptPoint {
     /// The step with this index.
     Step(usize),
     #[default]
@@ -42,11 +42,11 @@ pub enum Moment {
 /// A property of a run. Nodes are identified by port. Causes are listed before their usual effects,
 /// so the first difference is the most informative.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fact {
+pub enum RunProperty {
     /// The reply to a step.
     Reply,
     /// How the run ended.
-    Ending,
+    RunEnding,
     /// Whether a node accepts connections.
     Running(u16),
     /// A node's own flags and master.
@@ -73,51 +73,55 @@ pub enum Fact {
     Time(TimedEvent),
 }
 
-impl Fact {
+impl RunProperty {
     /// Returns the name of the variant, as used in reports.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
-            Fact::Reply => "reply",
-            Fact::Ending => "ending",
-            Fact::Running(_) => "process",
-            Fact::Role(_) => "role",
-            Fact::OpenSlots(_) => "open-slots",
-            Fact::Slots(..) => "slots",
-            Fact::Peer(..) => "peer",
-            Fact::Field(..) => "info",
-            Fact::Key(..) => "key",
-            Fact::EpochOrder(..) => "epoch-order",
-            Fact::Digest(_) => "digest",
-            Fact::SlotMap(..) => "slot-map",
-            Fact::Shards(..) => "shards",
-            Fact::Time(_) => "time",
+            RunProperty::Reply => "reply",
+            RunProperty::RunEnding => "ending",
+            RunProperty::Running(_) => "process",
+            RunProperty::Role(_) => "role",
+            RunProperty::OpenSlots(_) => "open-slots",
+            RunProperty::Slots(..) => "slots",
+            RunProperty::Peer(..) => "peer",
+            RunProperty::Field(..) => "info",
+            RunProperty::Key(..) => "key",
+            RunProperty::EpochOrder(..) => "epoch-order",
+            RunProperty::Digest(_) => "digest",
+            RunProperty::SlotMap(..) => "slot-map",
+            RunProperty::Shards(..) => "shards",
+            RunProperty::Time(_) => "time",
         }
     }
 }
 
-impl fmt::Display for Fact {
+impl fmt::Display for RunProperty {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Fact::Reply => write!(f, "the reply"),
-            Fact::Ending => write!(f, "the result of the run"),
-            Fact::Running(node) => write!(f, "the process of {node}"),
-            Fact::Role(node) => write!(f, "the role of {node}"),
-            Fact::OpenSlots(node) => write!(f, "the open slots of {node}"),
-            Fact::Slots(node, peer) => write!(f, "the slots of {peer} according to {node}"),
-            Fact::Peer(node, 0) => write!(f, "the nodes without an address according to {node}"),
-            Fact::Peer(node, peer) => write!(f, "the state of {peer} according to {node}"),
-            Fact::Field(node, name) => write!(f, "{name} of {node}"),
-            Fact::Key(node, key) => write!(f, "the key {key} on {node}"),
-            Fact::EpochOrder(a, b) => write!(f, "the config epoch of {a} compared with {b}"),
-            Fact::Digest(node) => write!(f, "the digest of the data on {node}"),
-            Fact::SlotMap(node, range) => {
+            RunProperty::Reply => write!(f, "the reply"),
+            RunProperty::RunEnding => write!(f, "the result of the run"),
+            RunProperty::Running(node) => write!(f, "the process of {node}"),
+            RunProperty::Role(node) => write!(f, "the role of {node}"),
+            RunProperty::OpenSlots(node) => write!(f, "the open slots of {node}"),
+            RunProperty::Slots(node, peer) => write!(f, "the slots of {peer} according to {node}"),
+            RunProperty::Peer(node, 0) => {
+                write!(f, "the nodes without an address according to {node}")
+            }
+            RunProperty::Peer(node, peer) => write!(f, "the state of {peer} according to {node}"),
+            RunProperty::Field(node, name) => write!(f, "{name} of {node}"),
+            RunProperty::Key(node, key) => write!(f, "the key {key} on {node}"),
+            RunProperty::EpochOrder(a, b) => write!(f, "the config epoch of {a} compared with {b}"),
+            RunProperty::Digest(node) => write!(f, "the digest of the data on {node}"),
+            RunProperty::SlotMap(node, range) => {
                 write!(f, "the nodes of {range} in CLUSTER SLOTS on {node}")
             }
-            Fact::Shards(node, port) => {
+            RunProperty::Shards(node, port) => {
                 write!(f, "the shard that starts with {port} in CLUSTER SHARDS on {node}")
             }
-            Fact::Time(event) => write!(f, "the time from the initial random wait to {event}"),
+            RunProperty::Time(event) => {
+                write!(f, "the time from the initial random wait to {event}")
+            }
         }
     }
 }
@@ -125,27 +129,29 @@ impl fmt::Display for Fact {
 /// A fact at a point in the script.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Aspect {
-    pub moment: Moment,
-    pub fact: Fact,
+    pub point: ScriptPoint,
+    pub fact: RunProperty,
 }
 
 impl Aspect {
     /// Describes the aspect of a script, as in `the role of 7003 at the end`.
     pub(crate) fn describe(&self, steps: &[String]) -> String {
-        let fact = &self.fact;
-        let index = match self.moment {
-            Moment::Step(index) => index,
-            Moment::End if matches!(fact, Fact::Time(_)) => return fact.to_string(),
-            Moment::End => return format!("{fact} at the end"),
+        let property = &self.fact;
+        let index = match self.point {
+            ScriptPoint::Step(index) => index,
+            ScriptPoint::End if matches!(property, RunProperty::Time(_)) => {
+                return property.to_string();
+            }
+            ScriptPoint::End => return format!("{property} at the end"),
         };
         let step = steps[index..probes::step_end(steps, index)].join(" ");
-        format!("{fact} {} `{step}`", if *fact == Fact::Reply { "to" } else { "in" })
+        format!("{property} {} `{step}`", if *property == RunProperty::Reply { "to" } else { "in" })
     }
 }
 
 /// The results of one run of an [instrumented](probes::instrument) scenario.
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct ObservedOutcome {
     /// An aspect is missing if it does not apply, for example because the node is down, the key
     /// does not exist or no slot is open.
     pub(crate) values: BTreeMap<Aspect, String>,
@@ -153,10 +159,10 @@ pub(crate) struct Outcome {
     pub(crate) times: BTreeMap<TimedEvent, Span>,
 }
 
-impl Outcome {
-    pub(crate) fn of_model(plan: &Plan, options: &Options) -> Outcome {
-        let mut recorder = Recorder::default();
-        let clock = Rc::new(RefCell::new(EventClock::default()));
+impl ObservedOutcome {
+    pub(crate) fn of_model(plan: &Plan, options: &Options) -> ObservedOutcome {
+        let mut recorder = OutputRecorder::default();
+        let clock = Rc::new(RefCell::new(EventTimeRecorder::default()));
         let finished =
             runner::run_watched(plan, options, &mut recorder, Some(Box::new(Rc::clone(&clock))));
         recorder.into_outcome(finished.summary.ending, &clock.borrow())
@@ -166,10 +172,10 @@ impl Outcome {
         plan: &Plan,
         servers: &Servers,
         options: &Options,
-    ) -> Result<(Outcome, ServerRun), RunError> {
-        let mut recorder = Recorder::default();
+    ) -> Result<(ObservedOutcome, ServerRun), RunError> {
+        let mut recorder = OutputRecorder::default();
         let run = virtual_time::run_unchecked(plan, servers, options, &mut recorder)?;
-        let mut clock = EventClock::default();
+        let mut clock = EventTimeRecorder::default();
         run.trace.replay(plan, &mut clock);
         Ok((recorder.into_outcome(run.summary.ending, &clock), run))
     }
@@ -181,27 +187,29 @@ impl Outcome {
 
 /// A sink that collects the output of the script's commands.
 #[derive(Debug, Default)]
-struct Recorder {
+struct OutputRecorder {
     first_step: Option<Time>,
-    moment: Moment,
+    point: ScriptPoint,
     /// The moment, command line and output of each command.
-    commands: Vec<(Moment, String, String)>,
+    commands: Vec<(ScriptPoint, String, String)>,
 }
 
-impl Sink for Recorder {
+impl Sink for OutputRecorder {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match (&record.what, self.commands.last_mut()) {
             (RecordEvent::Note(note), _) if note == "end" || note.parse::<usize>().is_ok() => {
-                self.moment = probes::moment(note);
+                self.point = probes::parse_script_point(note);
                 self.first_step.get_or_insert(record.at);
             }
             (RecordEvent::Command(line), _) => {
-                self.commands.push((self.moment, line.clone(), String::new()));
+                self.commands.push((self.point, line.clone(), String::new()));
             }
             (RecordEvent::Output(Job::Foreground, _, text), Some((.., output))) => *output += text,
             (RecordEvent::Output(Job::Background, _, text), _) => {
-                let blocked =
-                    self.commands.iter_mut().rfind(|(_, line, _)| line.contains(probes::BLOCKING));
+                let blocked = self
+                    .commands
+                    .iter_mut()
+                    .rfind(|(_, line, _)| line.contains(probes::BLOCKING_COMMAND));
                 if let Some((.., output)) = blocked {
                     *output += text;
                 }
@@ -212,44 +220,51 @@ impl Sink for Recorder {
     }
 }
 
-impl Recorder {
+impl OutputRecorder {
     /// Parses the recorded command outputs into the facts on which two runs are compared.
-    fn into_outcome(self, ending: Ending, clock: &EventClock) -> Outcome {
+    fn into_outcome(self, ending: Ending, recorder: &EventTimeRecorder) -> ObservedOutcome {
         let mut values = BTreeMap::new();
         let mut final_epochs = Vec::new();
-        for (moment, line, output) in self.commands {
-            let facts = match port_and_command(&line) {
-                Some((node, probes::NODES)) => {
-                    let table = NodeTable::parse(node, &output);
-                    if moment == Moment::End {
+        for (point, line, output) in self.commands {
+            let propertys = match port_and_command(&line) {
+                Some((node, probes::NODES_COMMAND)) => {
+                    let table = ClusterNodesOutput::parse(node, &output);
+                    if point == ScriptPoint::End {
                         final_epochs.extend(table.master_epoch());
                     }
                     table.facts()
                 }
-                Some((node, probes::STATE | probes::REPLICATION)) => fields(node, &output),
-                Some((node, probes::KEYS)) => keys(node, &output),
-                Some((node, probes::DIGEST)) => vec![(Fact::Digest(node), digest(&output))],
-                Some((node, probes::SLOTS)) => slot_maps::slots(&output)
+                Some((node, probes::CLUSTER_INFO_COMMAND | probes::REPLICATION_INFO_COMMAND)) => {
+                    info_facts(node, &output)
+                }
+                Some((node, probes::KEYS_COMMAND)) => key_facts(node, &output),
+                Some((node, probes::DIGEST_COMMAND)) => {
+                    vec![(RunProperty::Digest(node), digest(&output))]
+                }
+                Some((node, probes::SLOTS_COMMAND)) => slot_maps::slots(&output)
                     .into_iter()
-                    .map(|(range, ports)| (Fact::SlotMap(node, range), ports))
+                    .map(|(range, ports)| (RunProperty::SlotMap(node, range), ports))
                     .collect(),
-                Some((node, probes::SHARDS)) => slot_maps::shards(&output)
+                Some((node, probes::SHARDS_COMMAND)) => slot_maps::shards(&output)
                     .into_iter()
-                    .map(|(port, shard)| (Fact::Shards(node, port), shard))
+                    .map(|(port, shard)| (RunProperty::Shards(node, port), shard))
                     .collect(),
-                _ => vec![(Fact::Reply, reply(&output))],
+                _ => vec![(RunProperty::Reply, mask_reply(&output))],
             };
-            for (fact, value) in facts {
-                values.insert(Aspect { moment, fact }, value);
+            for (property, value) in propertys {
+                values.insert(Aspect { point, fact: property }, value);
             }
         }
 
         let mut final_facts = epoch_orders(&final_epochs);
-        final_facts.push((Fact::Ending, ending.word().to_owned()));
-        for (fact, value) in final_facts {
-            values.insert(Aspect { moment: Moment::End, fact }, value);
+        final_facts.push((RunProperty::RunEnding, ending.word().to_owned()));
+        for (property, value) in final_facts {
+            values.insert(Aspect { point: ScriptPoint::End, fact: property }, value);
         }
-        Outcome { values, times: clock.since(self.first_step.unwrap_or(Time::ZERO)) }
+        ObservedOutcome {
+            values,
+            times: recorder.times_since(self.first_step.unwrap_or(Time::ZERO)),
+        }
     }
 }
 
@@ -260,8 +275,8 @@ fn port_and_command(line: &str) -> Option<(u16, &str)> {
 }
 
 /// Compares the config epochs of every pair of masters.
-fn epoch_orders(epochs: &[(u16, u64)]) -> Vec<(Fact, String)> {
-    let mut facts = Vec::new();
+fn epoch_orders(epochs: &[(u16, u64)]) -> Vec<(RunProperty, String)> {
+    let mut propertys = Vec::new();
     for (index, &(node, epoch)) in epochs.iter().enumerate() {
         for &(peer, peer_epoch) in &epochs[index + 1..] {
             let order = match epoch.cmp(&peer_epoch) {
@@ -269,14 +284,14 @@ fn epoch_orders(epochs: &[(u16, u64)]) -> Vec<(Fact, String)> {
                 Ordering::Equal => "=",
                 Ordering::Greater => ">",
             };
-            facts.push((Fact::EpochOrder(node, peer), order.to_owned()));
+            propertys.push((RunProperty::EpochOrder(node, peer), order.to_owned()));
         }
     }
-    facts
+    propertys
 }
 
 /// Masks a reply, and removes the prompts of a redis-cli session.
-pub(crate) fn reply(output: &str) -> String {
+pub(crate) fn mask_reply(output: &str) -> String {
     // redis-cli names its own product, which says nothing about the server.
     if output.starts_with("Could not connect to ") {
         return "Connection refused".to_owned();
@@ -309,31 +324,31 @@ fn mask(word: &str, numbers_are_epochs: bool) -> String {
     replace_ids(word, |_| Some(MASK.to_owned()))
 }
 
-fn fields(node: u16, info: &str) -> Vec<(Fact, String)> {
-    let field = |name| Some((Fact::Field(node, name), info_field(info, name)?.to_owned()));
-    FIELDS.into_iter().filter_map(field).collect()
+fn info_facts(node: u16, info: &str) -> Vec<(RunProperty, String)> {
+    let field = |name| Some((RunProperty::Field(node, name), info_field(info, name)?.to_owned()));
+    COMPARED_INFO_FIELDS.into_iter().filter_map(field).collect()
 }
 
 /// Returns a digest, which must not be masked although it looks like a node ID, or else the error.
 fn digest(output: &str) -> String {
-    if output.contains(' ') { reply(output) } else { output.trim().to_owned() }
+    if output.contains(' ') { mask_reply(output) } else { output.trim().to_owned() }
 }
 
-fn keys(node: u16, output: &str) -> Vec<(Fact, String)> {
+fn key_facts(node: u16, output: &str) -> Vec<(RunProperty, String)> {
     let keys = output.lines().filter_map(|line| line.split('"').nth(1));
-    keys.map(|key| (Fact::Key(node, key.to_owned()), "present".to_owned())).collect()
+    keys.map(|key| (RunProperty::Key(node, key.to_owned()), "present".to_owned())).collect()
 }
 
 /// The output of CLUSTER NODES on one node, as parsed and original lines.
-struct NodeTable<'a> {
+struct ClusterNodesOutput<'a> {
     node: u16,
     lines: Vec<(NodeLine, &'a str)>,
 }
 
-impl NodeTable<'_> {
-    fn parse(node: u16, output: &str) -> NodeTable<'_> {
+impl ClusterNodesOutput<'_> {
+    fn parse(node: u16, output: &str) -> ClusterNodesOutput<'_> {
         let lines = output.lines().filter_map(|text| Some((NodeLine::parse(text)?, text)));
-        NodeTable { node, lines: lines.collect() }
+        ClusterNodesOutput { node, lines: lines.collect() }
     }
 
     fn master_epoch(&self) -> Option<(u16, u64)> {
@@ -347,53 +362,53 @@ impl NodeTable<'_> {
         found.map_or_else(|| "?".to_owned(), |(line, _)| line.port.to_string())
     }
 
-    fn facts(&self) -> Vec<(Fact, String)> {
+    fn facts(&self) -> Vec<(RunProperty, String)> {
         // Several entries can share a port, for example after CLUSTER RESET HARD.
-        let mut grouped: BTreeMap<Fact, Vec<String>> = BTreeMap::new();
+        let mut grouped: BTreeMap<RunProperty, Vec<String>> = BTreeMap::new();
         for (line, text) in &self.lines {
-            for (fact, value) in self.line_facts(line, text) {
-                grouped.entry(fact).or_default().push(value);
+            for (property, value) in self.line_facts(line, text) {
+                grouped.entry(property).or_default().push(value);
             }
         }
 
         let status = if self.lines.is_empty() { "down" } else { "up" };
-        let mut facts = vec![(Fact::Running(self.node), status.to_owned())];
-        for (fact, mut values) in grouped {
+        let mut propertys = vec![(RunProperty::Running(self.node), status.to_owned())];
+        for (property, mut values) in grouped {
             values.shared_sort();
-            facts.push((fact, values.join("\n")));
+            propertys.push((property, values.join("\n")));
         }
-        facts
+        propertys
     }
 
     /// Returns the role, the slots and the open slots in one line of CLUSTER NODES.
-    fn line_facts(&self, line: &NodeLine, text: &str) -> Vec<(Fact, String)> {
+    fn line_facts(&self, line: &NodeLine, text: &str) -> Vec<(RunProperty, String)> {
         let columns: Vec<&str> = text.split(' ').collect();
         let flags = columns[2];
         let master_id = columns[3];
         let slots = &columns[8..];
 
         let subject = if line.flags.any(Flags::MYSELF) {
-            Fact::Role(self.node)
+            RunProperty::Role(self.node)
         } else {
-            Fact::Peer(self.node, line.port)
+            RunProperty::Peer(self.node, line.port)
         };
         let state = match line.master {
             Some(_) => format!("{flags} of {}", self.name(master_id)),
             None => flags.to_owned(),
         };
-        let mut facts = vec![(subject, state)];
+        let mut propertys = vec![(subject, state)];
 
         // An open slot is listed as `[SLOT->-ID]` or `[SLOT-<-ID]`.
         let (open, owned): (Vec<&str>, Vec<&str>) =
             slots.iter().partition(|entry| entry.starts_with('['));
         if !owned.is_empty() {
-            facts.push((Fact::Slots(self.node, line.port), owned.join(" ")));
+            propertys.push((RunProperty::Slots(self.node, line.port), owned.join(" ")));
         }
         for (prefix, id) in open.iter().filter_map(|entry| entry.rsplit_once('-')) {
             let peer = self.name(id.trim_end_matches(']'));
-            facts.push((Fact::OpenSlots(self.node), format!("{prefix}-{peer}]")));
+            propertys.push((RunProperty::OpenSlots(self.node), format!("{prefix}-{peer}]")));
         }
-        facts
+        propertys
     }
 }
 
@@ -405,20 +420,20 @@ mod tests {
     fn replies_keep_everything_except_ids_epochs_and_times() {
         let id = "a".repeat(40);
         assert_eq!(
-            reply(&format!("(error) ERR Unknown node {id}\n")),
+            mask_reply(&format!("(error) ERR Unknown node {id}\n")),
             "(error) ERR Unknown node <*>"
         );
-        assert_eq!(reply("BUMPED 7\n"), "BUMPED <*>");
-        assert_eq!(reply("(integer) 0\n(0.52s)\n"), "(integer) 0\n(<*>)");
-        assert_eq!(reply("(integer) 7\n"), "(integer) 7");
+        assert_eq!(mask_reply("BUMPED 7\n"), "BUMPED <*>");
+        assert_eq!(mask_reply("(integer) 0\n(0.52s)\n"), "(integer) 0\n(<*>)");
+        assert_eq!(mask_reply("(integer) 7\n"), "(integer) 7");
         let session = "127.0.0.1:7000> OK\n127.0.0.1:7000> (error) ASK 5 127.0.0.1:7001\n";
-        assert_eq!(reply(session), "OK\n(error) ASK 5 127.0.0.1:7001");
+        assert_eq!(mask_reply(session), "OK\n(error) ASK 5 127.0.0.1:7001");
     }
 
     #[test]
     fn every_pair_of_epochs_is_ordered() {
         let expected = [(1, 2, "<"), (1, 3, "="), (2, 3, ">")]
-            .map(|(node, peer, order)| (Fact::EpochOrder(node, peer), order.to_owned()));
+            .map(|(node, peer, order)| (RunProperty::EpochOrder(node, peer), order.to_owned()));
         assert_eq!(epoch_orders(&[(1, 5), (2, 9), (3, 5)]), expected);
     }
 
@@ -430,17 +445,17 @@ mod tests {
              {b} 127.0.0.1:7001@17001 slave,fail {a} 0 0 4 disconnected\n\
              {c} :0@0 master,noaddr - 0 0 2 disconnected 10\n"
         );
-        let table = NodeTable::parse(7000, &output);
+        let table = ClusterNodesOutput::parse(7000, &output);
         let expected = [
-            (Fact::Running(7000), "up"),
-            (Fact::Role(7000), "myself,master"),
-            (Fact::OpenSlots(7000), "[5->-?]"),
-            (Fact::Slots(7000, 0), "10"),
-            (Fact::Slots(7000, 7000), "0-9 12"),
-            (Fact::Peer(7000, 0), "master,noaddr"),
-            (Fact::Peer(7000, 7001), "slave,fail of 7000"),
+            (RunProperty::Running(7000), "up"),
+            (RunProperty::Role(7000), "myself,master"),
+            (RunProperty::OpenSlots(7000), "[5->-?]"),
+            (RunProperty::Slots(7000, 0), "10"),
+            (RunProperty::Slots(7000, 7000), "0-9 12"),
+            (RunProperty::Peer(7000, 0), "master,noaddr"),
+            (RunProperty::Peer(7000, 7001), "slave,fail of 7000"),
         ];
-        assert_eq!(table.facts(), expected.map(|(fact, value)| (fact, value.to_owned())));
+        assert_eq!(table.facts(), expected.map(|(property, value)| (property, value.to_owned())));
         assert_eq!(table.master_epoch(), Some((7000, 4)));
     }
 }

@@ -2,12 +2,12 @@
 
 use std::fmt::Write as _;
 
-use crate::model_check::Campaign;
+use crate::model_check::DifferentialCampaign;
 use crate::model_check::compare::{
     Difference, FULL_TEST, QUICK_TEST, SequentialTest, Verdict, compare,
 };
-use crate::model_check::outcome::Fact;
-use crate::model_check::sides::{Abort, Reference, Sides};
+use crate::model_check::outcome::RunProperty;
+use crate::model_check::sides::{Reference, ReferenceFailure, ScenarioPair};
 use crate::model_check::{expectation, probes};
 use crate::shrink::{ShrinkScope, shrink_while};
 use sim_runner::runner::record::{Ending, Silence};
@@ -37,13 +37,13 @@ impl Reproducer {
     /// Builds a commented scenario file that reproduces `verdict`, shrinking `case` first if the
     /// campaign requests it. `origin` is the seed that generated `case`.
     pub(super) fn of(
-        campaign: &Campaign<'_>,
+        campaign: &DifferentialCampaign<'_>,
         origin: Seed,
         case: ScenarioFile,
         verdict: &Verdict,
     ) -> Reproducer {
         let reference = campaign.reference;
-        let shrunk = if campaign.shrinks { shrink(&case, verdict, reference) } else { None };
+        let shrunk = if campaign.should_shrink { shrink(&case, verdict, reference) } else { None };
         let (mut case, verdict) = shrunk.unwrap_or((case, verdict.clone()));
         case.title.get_or_insert_with(|| Located::new(format!("Random scenario {}", origin.0)));
         let steps = probes::lines(&case);
@@ -60,16 +60,17 @@ impl Reproducer {
                 file
             }
             Verdict::Crash(seed, _) | Verdict::Error(seed, _) => {
-                Some(aborting(&case, *seed, reference))
+                Some(with_aborting_seed(&case, *seed, reference))
             }
             Verdict::Agrees | Verdict::Undecided(_) => None,
         };
-        let file = failing_file.unwrap_or_else(|| probes::runnable(&case, steps.clone()));
+        let file = failing_file.unwrap_or_else(|| probes::runnable_scenario(&case, steps.clone()));
 
         let mut reproducer = Reproducer { verdict, steps, text: String::new(), has_expectation };
-        let sides = Sides::as_written(&file, reference).expect("the scenario has already run");
+        let pair =
+            ScenarioPair::as_written(&file, reference).expect("the scenario has already run");
         let body = file.to_toml().expect("a scenario that was loaded can be written");
-        reproducer.text = format!("{}\n{body}", reproducer.header(&sides));
+        reproducer.text = format!("{}\n{body}", reproducer.header(&pair));
         reproducer
     }
 
@@ -80,9 +81,9 @@ impl Reproducer {
     }
 
     /// Returns the TOML comment that describes the finding and how to replay it.
-    fn header(&self, sides: &Sides<'_>) -> String {
-        let server = sides.reference_title();
-        let model_title = sides.model_title();
+    fn header(&self, pair: &ScenarioPair<'_>) -> String {
+        let server = pair.reference_label();
+        let model_title = pair.model_label();
         let mut text = format!("Found by `sim verify --random` with {server}.\n");
         if let Verdict::Crash(_, problem) | Verdict::Error(_, problem) = &self.verdict {
             let _ = writeln!(text, "{problem}\nReplay it with `sim run FILE --server PROGRAM`.");
@@ -110,15 +111,15 @@ fn with_seed(file: ScenarioFile, seed: Seed) -> ScenarioFile {
 
 /// Returns `case` with a seed for which `sim run --server` crashes or fails. The commands that read
 /// the final state are only included if the script alone has no such seed.
-fn aborting(case: &ScenarioFile, seed: Seed, reference: Reference<'_>) -> ScenarioFile {
+fn with_aborting_seed(case: &ScenarioFile, seed: Seed, reference: Reference<'_>) -> ScenarioFile {
     let probed = probes::instrument(case).expect("the scenario has already run");
     let with_abort = |file: ScenarioFile| {
-        let sides = Sides::as_written(&file, reference).ok()?;
+        let pair = ScenarioPair::as_written(&file, reference).ok()?;
         let mut seeds = std::iter::once(seed).chain((1..=SEEDS_MAX).map(Seed));
-        let seed = seeds.find(|&seed| sides.run_reference(seed, &mut Silence).is_err())?;
+        let seed = seeds.find(|&seed| pair.run_reference(seed, &mut Silence).is_err())?;
         Some(with_seed(file, seed))
     };
-    let plain = probes::runnable(case, probes::lines(case));
+    let plain = probes::runnable_scenario(case, probes::lines(case));
     with_abort(plain).or_else(|| with_abort(probed.clone())).unwrap_or(with_seed(probed, seed))
 }
 
@@ -145,11 +146,11 @@ fn shrink(
 }
 
 fn reproduce_crash(case: &ScenarioFile, seed: Seed, reference: Reference<'_>) -> Option<Verdict> {
-    let sides = Sides::of(case, reference).ok()?;
+    let pair = ScenarioPair::of(case, reference).ok()?;
     // Removing a step shifts the timing, so a race may need another seed.
     for attempt in 0..2 {
         let seed = Seed(seed.0 + attempt);
-        if let Err(Abort::Crash(crash)) = sides.run_reference(seed, &mut Silence) {
+        if let Err(ReferenceFailure::Crash(crash)) = pair.run_reference(seed, &mut Silence) {
             return Some(Verdict::Crash(seed, crash));
         }
     }
@@ -161,14 +162,14 @@ fn shrink_disagreement(
     target: &Difference,
     reference: Reference<'_>,
 ) -> Option<(ScenarioFile, Verdict)> {
-    let fact = &target.aspect.fact;
+    let property = &target.aspect.fact;
     // The quick test sometimes accepts a difference that is due to chance. In that case, start
     // again with the full test.
     for test in [&QUICK_TEST, &FULL_TEST] {
         let (shrunk, _) = shrink_while(case, ShrinkScope::Script, usize::MAX, &|case| {
-            reproduce_disagreement(case, fact, test, reference).is_some()
+            reproduce_disagreement(case, property, test, reference).is_some()
         });
-        if let Some(verdict) = reproduce_disagreement(&shrunk, fact, &FULL_TEST, reference) {
+        if let Some(verdict) = reproduce_disagreement(&shrunk, property, &FULL_TEST, reference) {
             return Some((shrunk, verdict));
         }
     }
@@ -178,19 +179,19 @@ fn shrink_disagreement(
 /// Returns the verdict if the sides disagree about a fact of the same kind as `target`.
 fn reproduce_disagreement(
     case: &ScenarioFile,
-    target: &Fact,
+    target: &RunProperty,
     test: &SequentialTest,
     reference: Reference<'_>,
 ) -> Option<Verdict> {
-    let sides = Sides::of(case, reference).ok()?;
-    let (verdict, _) = compare(&sides, test, &|fact| fact.kind() == target.kind());
+    let pair = ScenarioPair::of(case, reference).ok()?;
+    let (verdict, _) = compare(&pair, test, &|property| property.kind() == target.kind());
     if !matches!(verdict, Verdict::Disagrees(_)) {
         return None;
     }
 
     // A script that fails on both sides, for example with a pending `after`, cannot be given an
     // expectation.
-    if *target != Fact::Ending && sides.run_model(Seed(1), &mut Silence) != Ending::Done {
+    if *target != RunProperty::RunEnding && pair.run_model(Seed(1), &mut Silence) != Ending::Done {
         return None;
     }
     Some(verdict)
@@ -202,15 +203,15 @@ fn with_expectation(
     difference: &Difference,
     reference: Reference<'_>,
 ) -> Option<ScenarioFile> {
-    let right = difference.typical_value();
+    let expected = difference.typical_value();
     let mut model_values = difference.model.0.iter().filter_map(|(value, _)| value.as_deref());
-    let wrong = model_values.find(|&value| Some(value) != right);
+    let unexpected = model_values.find(|&value| Some(value) != expected);
 
-    for file in expectation::scenarios(case, &difference.aspect, right, wrong) {
-        let Ok(sides) = Sides::as_written(&file, reference) else { continue };
+    for file in expectation::scenarios(case, &difference.aspect, expected, unexpected) {
+        let Ok(pair) = ScenarioPair::as_written(&file, reference) else { continue };
         for seed in (1..=SEEDS_MAX).map(Seed) {
-            let model_fails = sides.run_model(seed, &mut Silence) != Ending::Done;
-            if model_fails && matches!(sides.run_reference(seed, &mut Silence), Ok(Ending::Done)) {
+            let model_fails = pair.run_model(seed, &mut Silence) != Ending::Done;
+            if model_fails && matches!(pair.run_reference(seed, &mut Silence), Ok(Ending::Done)) {
                 return Some(with_seed(file, seed));
             }
         }

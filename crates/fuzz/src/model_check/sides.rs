@@ -1,6 +1,6 @@
 //! Runs one scenario on the model and on the reference.
 
-use crate::model_check::outcome::Outcome;
+use crate::model_check::outcome::ObservedOutcome;
 use crate::model_check::{probes, timing};
 use crate::trial;
 use sim_runner::runner::record::{Ending, Silence, Sink};
@@ -34,14 +34,14 @@ impl Reference<'_> {
 
 /// The reason why a run on the reference has no outcome.
 #[derive(Debug)]
-pub(super) enum Abort {
+pub(super) enum ReferenceFailure {
     /// A server crashed. The text names the node and the failed assertion or the signal.
     Crash(String),
     Error(RunError),
 }
 
 /// A scenario, loaded once for each side.
-pub(super) struct Sides<'a> {
+pub(super) struct ScenarioPair<'a> {
     reference: Reference<'a>,
     model_plan: Plan,
     reference_plan: Plan,
@@ -50,35 +50,35 @@ pub(super) struct Sides<'a> {
     is_replayable: bool,
 }
 
-impl<'a> Sides<'a> {
+impl<'a> ScenarioPair<'a> {
     /// Loads a generated scenario, with the commands that observe it.
     pub(super) fn of(
         case: &ScenarioFile,
         reference: Reference<'a>,
-    ) -> Result<Sides<'a>, Box<Rejected>> {
-        let sides = Sides::as_written(&probes::instrument(case)?, reference)?;
-        Ok(Sides { is_replayable: false, ..sides })
+    ) -> Result<ScenarioPair<'a>, Box<Rejected>> {
+        let pair = ScenarioPair::as_written(&probes::instrument(case)?, reference)?;
+        Ok(ScenarioPair { is_replayable: false, ..pair })
     }
 
     /// Loads a scenario to run it exactly as `sim run` does.
     pub(super) fn as_written(
         file: &ScenarioFile,
         reference: Reference<'a>,
-    ) -> Result<Sides<'a>, Box<Rejected>> {
+    ) -> Result<ScenarioPair<'a>, Box<Rejected>> {
         let mut unmodified = file.clone();
         if let Some(Located { value: cluster, .. }) = &mut unmodified.cluster {
             cluster.version = Some(Located::new(reference.version().to_owned()));
             (cluster.rules, cluster.defects) = (None, None);
         }
         let (model_plan, reference_plan) = (trial::load(file)?, trial::load(&unmodified)?);
-        Ok(Sides { reference, model_plan, reference_plan, is_replayable: true })
+        Ok(ScenarioPair { reference, model_plan, reference_plan, is_replayable: true })
     }
 
-    pub(super) fn model_title(&self) -> String {
+    pub(super) fn model_label(&self) -> String {
         self.model_plan.servers()
     }
 
-    pub(super) fn reference_title(&self) -> String {
+    pub(super) fn reference_label(&self) -> String {
         match self.reference {
             Reference::Binary(servers) => servers.title(&self.reference_plan),
             Reference::Model(_) => self.reference_plan.servers(),
@@ -97,8 +97,8 @@ impl<'a> Sides<'a> {
     /// report.
     pub(super) fn check_reference(&self) -> Result<(), RunError> {
         match self.run_reference(Seed(1), &mut Silence) {
-            Err(Abort::Error(error)) => Err(error),
-            Ok(_) | Err(Abort::Crash(_)) => Ok(()),
+            Err(ReferenceFailure::Error(error)) => Err(error),
+            Ok(_) | Err(ReferenceFailure::Crash(_)) => Ok(()),
         }
     }
 
@@ -106,19 +106,22 @@ impl<'a> Sides<'a> {
         timing::tolerance(&self.model_plan)
     }
 
-    pub(super) fn model_outcome(&self, seed: Seed) -> Outcome {
-        Outcome::of_model(&self.model_plan, &options(seed))
+    pub(super) fn model_outcome(&self, seed: Seed) -> ObservedOutcome {
+        ObservedOutcome::of_model(&self.model_plan, &options(seed))
     }
 
-    pub(super) fn reference_outcome(&self, seed: Seed) -> Result<Outcome, Abort> {
+    pub(super) fn reference_outcome(
+        &self,
+        seed: Seed,
+    ) -> Result<ObservedOutcome, ReferenceFailure> {
         let plan = &self.reference_plan;
         let Reference::Binary(servers) = self.reference else {
-            return Ok(Outcome::of_model(plan, &options(Seed(!seed.0))));
+            return Ok(ObservedOutcome::of_model(plan, &options(Seed(!seed.0))));
         };
-        let (outcome, run) =
-            Outcome::of_servers(plan, servers, &options(seed)).map_err(Abort::Error)?;
-        match crash(plan, &run) {
-            Some(crash) => Err(Abort::Crash(crash)),
+        let (outcome, run) = ObservedOutcome::of_servers(plan, servers, &options(seed))
+            .map_err(ReferenceFailure::Error)?;
+        match first_crash(plan, &run) {
+            Some(crash) => Err(ReferenceFailure::Crash(crash)),
             None => Ok(outcome),
         }
     }
@@ -127,15 +130,19 @@ impl<'a> Sides<'a> {
         runner::run(&self.model_plan, &options(seed), sink).summary.ending
     }
 
-    pub(super) fn run_reference(&self, seed: Seed, sink: &mut dyn Sink) -> Result<Ending, Abort> {
+    pub(super) fn run_reference(
+        &self,
+        seed: Seed,
+        sink: &mut dyn Sink,
+    ) -> Result<Ending, ReferenceFailure> {
         let plan = &self.reference_plan;
         let Reference::Binary(servers) = self.reference else {
             return Ok(runner::run(plan, &options(Seed(!seed.0)), sink).summary.ending);
         };
         let run = if self.is_replayable { virtual_time::run } else { virtual_time::run_unchecked };
-        let finished = run(plan, servers, &options(seed), sink).map_err(Abort::Error)?;
-        match crash(plan, &finished) {
-            Some(crash) => Err(Abort::Crash(crash)),
+        let finished = run(plan, servers, &options(seed), sink).map_err(ReferenceFailure::Error)?;
+        match first_crash(plan, &finished) {
+            Some(crash) => Err(ReferenceFailure::Crash(crash)),
             None => Ok(finished.summary.ending),
         }
     }
@@ -146,7 +153,7 @@ fn options(seed: Seed) -> Options {
 }
 
 /// Describes the first crash of a run. Generated scenarios never crash a server on purpose.
-fn crash(plan: &Plan, run: &ServerRun) -> Option<String> {
+fn first_crash(plan: &Plan, run: &ServerRun) -> Option<String> {
     // The log comes first, because a server can hang in its crash handler and never exit.
     for (_, event) in &run.trace.events {
         if let ServerTraceEvent::Log(node, text) = event
@@ -162,8 +169,8 @@ fn crash(plan: &Plan, run: &ServerRun) -> Option<String> {
 
 /// Returns the failed assertion, the panic or the signal that a log line reports.
 fn crash_cause(text: &str) -> Option<String> {
-    const CAUSES: [&str; 3] = ["' is not true", "Guru Meditation", " crashed by signal"];
-    if !CAUSES.iter().any(|cause| text.contains(cause)) {
+    const CRASH_MARKERS: [&str; 3] = ["' is not true", "Guru Meditation", " crashed by signal"];
+    if !CRASH_MARKERS.iter().any(|cause| text.contains(cause)) {
         return None;
     }
 

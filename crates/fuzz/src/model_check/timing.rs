@@ -38,18 +38,18 @@ pub(crate) fn tolerance(plan: &Plan) -> Span {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct EventClock {
+pub(super) struct EventTimeRecorder {
     times: BTreeMap<TimedEvent, Time>,
     promotions: u32,
 }
 
-impl EventClock {
-    pub(super) fn since(&self, start: Time) -> BTreeMap<TimedEvent, Span> {
+impl EventTimeRecorder {
+    pub(super) fn times_since(&self, start: Time) -> BTreeMap<TimedEvent, Span> {
         self.times.iter().map(|(&event, &time)| (event, time.max(start).since(start))).collect()
     }
 }
 
-impl Observer for EventClock {
+impl Observer for EventTimeRecorder {
     fn subscription(&self) -> Subscription {
         Subscription { notices: true, ..Subscription::default() }
     }

@@ -6,11 +6,11 @@
 
 use crate::campaign::dedup::{self, Postponed, ShrinkAttempt};
 use crate::campaign::script::{self, SCRIPT_SEED};
-use crate::campaign::tally::Tally;
+use crate::campaign::tally::CampaignStats;
 use crate::campaign::{Finding, ShrinkCache};
 use crate::causes::{ViolationCause, ViolationOrigin};
 use crate::on_server::{CaseEnd, FuzzedServer, IncompleteRun, ServerEvidence};
-use crate::shrink::{self, Effort, ShrinkScope, Shrunk, focused_on, shrink_while};
+use crate::shrink::{self, Effort, ShrinkScope, ShrunkCase, focused_on, shrink_while};
 
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
@@ -29,13 +29,13 @@ const CANDIDATES_MAX: usize = 60;
 const SERVER_SEEDS: usize = 4;
 const MODEL_SEEDS: usize = 64;
 /// The number of failing seeds from which a violation is common in the model.
-const COMMON: usize = MODEL_SEEDS / 8;
+const COMMON_FAILURE_THRESHOLD: usize = MODEL_SEEDS / 8;
 
 impl FuzzedServer {
     /// Like [`Self::shrink_case`], but postpones the case on cancellation or a host error.
     pub(crate) fn try_shrink(&self, file: &ScenarioFile, target: &Signature) -> ShrinkAttempt {
-        let shrunk = if self.must_stop() { None } else { self.shrink_case(file, target) };
-        if self.must_stop() { Err(Postponed) } else { Ok(shrunk) }
+        let shrunk = if self.should_stop() { None } else { self.shrink_case(file, target) };
+        if self.should_stop() { Err(Postponed) } else { Ok(shrunk) }
     }
 
     /// Runs a script as `sim run --server` does, and returns its failure.
@@ -54,34 +54,35 @@ impl FuzzedServer {
 
         let evidence = self.evidence(file).ok_or(IncompleteRun::Cancelled)?;
         let ViolationOrigin { cause, versions } = self.origin(file, &signature, |_| false);
-        let shrunk = Shrunk {
+        let shrunk = ShrunkCase {
             cause,
             versions,
-            on_server: Some(evidence),
-            ..script::unshrunk(file, &report)
+            server_evidence: Some(evidence),
+            ..script::unshrunk_case(file, &report)
         };
         Ok(Some(Finding::new(&signature, SCRIPT_SEED, &shrunk)))
     }
 
-    fn must_stop(&self) -> bool {
+    fn should_stop(&self) -> bool {
         cancellation::is_cancelled() || self.host_problem().is_some()
     }
 
     /// Returns the findings that have already been shrunk, and whether they are all. This needs
     /// no server.
-    pub fn stored_findings(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, bool) {
-        dedup::cached_findings(tally, cache)
+    pub fn stored_findings(stats: &CampaignStats, cache: &mut ShrinkCache) -> (Vec<Finding>, bool) {
+        dedup::cached_findings(stats, cache)
     }
 
     /// Shrinks `file` while it violates `target`. Returns `None` if `sim run` would not show that.
-    pub fn shrink_case(&self, file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
+    pub fn shrink_case(&self, file: &ScenarioFile, target: &Signature) -> Option<ShrunkCase> {
         let oracle = ServerOracle { server: self, target };
         let scope = ShrinkScope::of(target);
         if target.is_crash() {
             return oracle.shrink(file, scope, &|_| true);
         }
 
-        let in_model: Vec<_> = model_failures(file, target).take(COMMON).collect();
+        let in_model: Vec<_> =
+            model_failures(file, target).take(COMMON_FAILURE_THRESHOLD).collect();
         let recurs = |file: ScenarioFile| oracle.violates(&file);
         if in_model.is_empty() && with_next_seeds(file, SERVER_SEEDS).any(recurs) {
             return oracle
@@ -90,11 +91,12 @@ impl FuzzedServer {
 
         if target.promise().is_none()
             && let Some(failing) = in_model.first()
-            && (in_model.len() == COMMON || !with_next_seeds(file, SERVER_SEEDS).all(recurs))
-            && !self.must_stop()
-            && let Some(on_model) = shrink::named(failing, target, Effort::Campaign)
+            && (in_model.len() == COMMON_FAILURE_THRESHOLD
+                || !with_next_seeds(file, SERVER_SEEDS).all(recurs))
+            && !self.should_stop()
+            && let Some(on_model) = shrink::shrink_and_classify(failing, target, Effort::Campaign)
         {
-            return oracle.adopt(on_model.analysed(target), file);
+            return oracle.reuse_model_analysis(on_model.with_analysis(target), file);
         }
 
         // This leaves promises, and races that are too rare in the model for a comparison. Keeping
@@ -102,7 +104,7 @@ impl FuzzedServer {
         let shrunk = oracle.shrink(file, ShrinkScope::Faults, &|_| true)?;
         let ViolationOrigin { cause, versions } =
             self.origin(&shrunk.file, target, |file| oracle.violates(file));
-        Some(Shrunk { cause, versions, ..shrunk })
+        Some(ShrunkCase { cause, versions, ..shrunk })
     }
 
     /// Runs a scenario on the real servers, and returns its failure message and its timeline.
@@ -112,9 +114,9 @@ impl FuzzedServer {
         let mut script = ScriptLog::new(&mut sink);
         let ServerRun { summary, started_at, ended, trace, .. } =
             virtual_time::run(&plan, &self.servers, &Options::default(), &mut script)
-                .inspect_err(|error| self.note_error(error))
+                .inspect_err(|error| self.record_host_error(error))
                 .ok()?;
-        if self.must_stop() {
+        if self.should_stop() {
             return None;
         }
         let failure = match &summary.failure {
@@ -133,7 +135,7 @@ impl FuzzedServer {
         report.text(&mut text).ok()?;
 
         Some(ServerEvidence {
-            server: self.identity.title.clone(),
+            server_label: self.identity.label.clone(),
             failure,
             timeline: String::from_utf8_lossy(&text.into_inner()).into_owned(),
         })
@@ -148,13 +150,13 @@ impl FuzzedServer {
         server_violates: impl Fn(&ScenarioFile) -> bool,
     ) -> ViolationOrigin {
         let unknown = ViolationOrigin { cause: ViolationCause::Unknown, versions: Vec::new() };
-        let model_failures = model_failures(file, target).take(COMMON).count();
+        let model_failures = model_failures(file, target).take(COMMON_FAILURE_THRESHOLD).count();
         if model_failures == 0 {
             return unknown;
         }
 
         // A rare race in the model does not explain a violation that the server always has.
-        if model_failures < COMMON
+        if model_failures < COMMON_FAILURE_THRESHOLD
             && with_next_seeds(file, SERVER_SEEDS).all(|file| server_violates(&file))
         {
             return ViolationOrigin { versions: vec![self.servers.version()], ..unknown };
@@ -181,44 +183,48 @@ impl ServerOracle<'_> {
         file: &ScenarioFile,
         scope: ShrinkScope,
         guard: &(dyn Fn(&ScenarioFile) -> bool + Sync),
-    ) -> Option<Shrunk> {
+    ) -> Option<ShrunkCase> {
         let accepts = |file: &ScenarioFile| self.violates(file) && guard(file);
-        let (smaller, proposals) = shrink_while(file, scope, CANDIDATES_MAX, &accepts);
+        let (smaller, candidates_tried) = shrink_while(file, scope, CANDIDATES_MAX, &accepts);
 
         // The candidates ended early, so a complete run may lack the violation.
         let shrunk = self.reproducer(&smaller).or_else(|| self.reproducer(file))?;
-        Some(Shrunk { proposals, ..shrunk })
+        Some(ShrunkCase { candidates_tried, ..shrunk })
     }
 
     /// Takes over the model's analysis of `original`, and its scenario if the server fails that too.
-    fn adopt(&self, on_model: Shrunk, original: &ScenarioFile) -> Option<Shrunk> {
-        let Shrunk { file, proposals, cause, mut versions, .. } = on_model;
+    fn reuse_model_analysis(
+        &self,
+        on_model: ShrunkCase,
+        original: &ScenarioFile,
+    ) -> Option<ShrunkCase> {
+        let ShrunkCase { file, candidates_tried, cause, mut versions, .. } = on_model;
         if versions.is_empty() {
             versions.push(self.server.servers.version());
         }
 
         let failing = with_next_seeds(&file, SERVER_SEEDS).find(|file| self.violates(file));
         let shrunk = failing.iter().chain([original]).find_map(|file| self.reproducer(file))?;
-        Some(Shrunk { proposals, cause, versions, ..shrunk })
+        Some(ShrunkCase { candidates_tried, cause, versions, ..shrunk })
     }
 
     /// Records a complete run of `file`. Returns `None` if it lacks the violation.
-    fn reproducer(&self, file: &ScenarioFile) -> Option<Shrunk> {
+    fn reproducer(&self, file: &ScenarioFile) -> Option<ShrunkCase> {
         let file = focused_on(file, self.target);
         let result = self.confirm(&file)?;
-        Some(Shrunk {
-            proposals: 0,
+        Some(ShrunkCase {
+            candidates_tried: 0,
             cause: ViolationCause::Unknown,
             versions: Vec::new(),
             harm: result.report.harm(),
-            on_server: Some(self.server.evidence(&file)?),
+            server_evidence: Some(self.server.evidence(&file)?),
             file,
         })
     }
 
     /// Runs `file` only until the cluster has settled.
     fn violates(&self, file: &ScenarioFile) -> bool {
-        self.failing_run(file, CaseEnd::AtRest).is_some()
+        self.failing_run(file, CaseEnd::Quiescent).is_some()
     }
 
     /// Runs `file` to its end, and returns the result if it has the violation.
@@ -227,12 +233,12 @@ impl ServerOracle<'_> {
     }
 
     fn failing_run(&self, file: &ScenarioFile, end: CaseEnd) -> Option<TrialResult> {
-        if self.server.must_stop() {
+        if self.server.should_stop() {
             return None;
         }
         let plan = trial::load(file).ok()?;
-        let result = self.server.judge_case(&plan, end).ok()?;
-        result.broken.contains(self.target).then_some(result)
+        let result = self.server.run_case(&plan, end).ok()?;
+        result.violations.contains(self.target).then_some(result)
     }
 }
 

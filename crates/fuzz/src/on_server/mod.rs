@@ -12,11 +12,11 @@ use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::Campaign;
-use crate::campaign::tally::Tally;
-use crate::faults::kind::{FaultKind, Kinds};
-use crate::model_check::outcome::Outcome;
+use crate::campaign::tally::CampaignStats;
+use crate::faults::kind::{FaultKind, FaultKindSet};
+use crate::model_check::outcome::ObservedOutcome;
 use crate::profile::Profile;
-use crate::trial::coverage::Reached;
+use crate::trial::coverage::CoverageCounter;
 use crate::trial::promise::PromiseLog;
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
@@ -32,7 +32,7 @@ use sim_store::rng::Seed;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CaseEnd {
     /// As soon as the cluster has settled.
-    AtRest,
+    Quiescent,
     /// When the whole script has run.
     AfterScript,
 }
@@ -49,14 +49,15 @@ pub struct FuzzedServer {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerIdentity {
     /// The product and its version, such as `Valkey 9.1.2`.
-    pub title: String,
+    #[serde(rename = "title")]
+    pub label: String,
     /// A hash of the program's file and of its output for `--version`.
     pub hash: String,
 }
 
 impl std::fmt::Display for ServerIdentity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} (hash {})", self.title, self.hash)
+        write!(f, "{} (hash {})", self.label, self.hash)
     }
 }
 
@@ -75,7 +76,7 @@ pub enum IncompleteRun {
 impl FuzzedServer {
     /// The faults that are not generated. The first three need the model's internals, an upgrade
     /// needs a second program, and some servers deliberately panic on a corrupt nodes.conf.
-    pub const UNSUPPORTED: [FaultKind; 5] = [
+    pub const UNSUPPORTED_FAULTS: [FaultKind; 5] = [
         FaultKind::LoseMessage,
         FaultKind::HoldMessage,
         FaultKind::CrashPoint,
@@ -94,7 +95,7 @@ impl FuzzedServer {
     #[must_use]
     pub fn new(servers: Servers) -> FuzzedServer {
         let hash = format!("{:016x}", servers.default_hash());
-        let identity = ServerIdentity { title: servers.default_title(), hash };
+        let identity = ServerIdentity { label: servers.default_title(), hash };
         FuzzedServer { servers, identity, host_problem: Arc::default() }
     }
 
@@ -115,7 +116,7 @@ impl FuzzedServer {
         self.host_problem.get().map(String::as_str)
     }
 
-    fn note_error(&self, error: &RunError) {
+    fn record_host_error(&self, error: &RunError) {
         if error.is_host_problem() {
             self.host_problem.get_or_init(|| error.to_string());
         }
@@ -129,7 +130,7 @@ impl FuzzedServer {
     ) -> Result<ServerRun, IncompleteRun> {
         let options = Options { judged: true, ..Options::default() };
         let run = virtual_time::run(plan, &self.servers, &options, sink)
-            .inspect_err(|error| self.note_error(error))?;
+            .inspect_err(|error| self.record_host_error(error))?;
         if run.summary.ending == Ending::CANCELLED {
             return Err(IncompleteRun::Cancelled);
         }
@@ -137,9 +138,12 @@ impl FuzzedServer {
     }
 
     /// Runs a random scenario for its outcome.
-    pub(crate) fn outcome(&self, plan: &Plan) -> Result<(Outcome, ServerRun), IncompleteRun> {
-        let (outcome, run) = Outcome::of_servers(plan, &self.servers, &Options::default())
-            .inspect_err(|error| self.note_error(error))?;
+    pub(crate) fn outcome(
+        &self,
+        plan: &Plan,
+    ) -> Result<(ObservedOutcome, ServerRun), IncompleteRun> {
+        let (outcome, run) = ObservedOutcome::of_servers(plan, &self.servers, &Options::default())
+            .inspect_err(|error| self.record_host_error(error))?;
         if run.summary.ending == Ending::CANCELLED {
             return Err(IncompleteRun::Cancelled);
         }
@@ -147,65 +151,66 @@ impl FuzzedServer {
     }
 
     /// Selects the server's version and disables the unsupported faults.
-    pub fn restrict(&self, profile: &mut Profile) {
+    pub fn restrict_profile(&self, profile: &mut Profile) {
         profile.version = Some(self.servers.version());
-        for kind in FuzzedServer::UNSUPPORTED {
+        for kind in FuzzedServer::UNSUPPORTED_FAULTS {
             profile.set_weight(kind, 0);
         }
     }
 
-    /// Like [`Campaign::run`]. Runs that cannot be completed are listed in [`Tally::incomplete`],
+    /// Like [`Campaign::run`]. Runs that cannot be completed are listed in [`CampaignStats::incomplete_cases`],
     /// and so are those that are cancelled.
     ///
     /// # Errors
     /// Fails if a generated test case is invalid, which indicates a bug in the generator.
-    pub fn run_cases(&self, campaign: &Campaign, seeds: Vec<Seed>) -> Result<Tally, Box<Rejected>> {
-        let tallies =
+    pub fn run_cases(
+        &self,
+        campaign: &Campaign,
+        seeds: Vec<Seed>,
+    ) -> Result<CampaignStats, Box<Rejected>> {
+        let case_stats =
             seeds.into_par_iter().with_max_len(1).map(|seed| self.run_one(campaign, seed));
-        tallies.try_reduce(Tally::default, |mut total, tally| {
-            total.merge(&tally);
+        case_stats.try_reduce(CampaignStats::default, |mut total, stats| {
+            total.merge(&stats);
             Ok(total)
         })
     }
 
-    fn run_one(&self, campaign: &Campaign, seed: Seed) -> Result<Tally, Box<Rejected>> {
+    fn run_one(&self, campaign: &Campaign, seed: Seed) -> Result<CampaignStats, Box<Rejected>> {
         // Load the text, so that the run is exactly that of `sim run`.
-        let file = campaign.plan(seed);
+        let file = campaign.generate_case(seed);
         let plan = trial::load(&file)?;
 
-        let mut tally = Tally::default();
-        match self.judge_case(&plan, CaseEnd::AtRest) {
-            Ok(result) => tally = campaign.tally_of(seed, Kinds::of(&file), &result),
-            Err(error) => tally.add_incomplete(seed, error.to_string()),
+        let mut stats = CampaignStats::default();
+        match self.run_case(&plan, CaseEnd::Quiescent) {
+            Ok(result) => stats = campaign.case_stats(seed, FaultKindSet::of(&file), &result),
+            Err(error) => stats.add_incomplete(seed, error.to_string()),
         }
-        Ok(tally)
+        Ok(stats)
     }
 
     /// Runs a test case.
     ///
     /// # Errors
     /// Fails if a server hangs or does not start, or if the script does not finish.
-    pub(crate) fn judge_case(
-        &self,
-        plan: &Plan,
-        end: CaseEnd,
-    ) -> Result<TrialResult, IncompleteRun> {
+    pub(crate) fn run_case(&self, plan: &Plan, end: CaseEnd) -> Result<TrialResult, IncompleteRun> {
         if cancellation::is_cancelled() {
             return Err(IncompleteRun::Cancelled);
         }
 
         // Promises, which are the user's `expect` steps, must see the same state as in `sim run`,
         // so their runs never end early.
-        let ends_at_rest = end == CaseEnd::AtRest && !trial::has_promises(plan);
-        let options = Options { judged: true, ends_at_rest, ..Options::default() };
+        let ends_when_quiescent = end == CaseEnd::Quiescent && !trial::has_promises(plan);
+        let options =
+            Options { judged: true, ends_at_rest: ends_when_quiescent, ..Options::default() };
 
         // The plan is rerun after each broken promise, so the last run gets furthest.
         let mut last_run = None;
         let mut promises = PromiseLog::new(plan);
-        let mut broken = trial::broken_promises(plan, |variant| {
+        let mut violations = trial::broken_promises(plan, |variant| {
             let run =
                 virtual_time::run_variant(variant, plan, &self.servers, &options, &mut promises)
-                    .inspect_err(|error| self.note_error(error));
+                    .inspect_err(|error| self.record_host_error(error));
             let summary = match &run {
                 Ok(finished) if finished.crash_site.is_none() => finished.summary.clone(),
                 _ => undecided_summary(),
@@ -220,17 +225,17 @@ impl FuzzedServer {
 
         if let Some(site) = crash_site {
             // Any other violation may be a consequence of the crash.
-            broken = BTreeSet::from([Signature::of_crash(&site)]);
+            violations = BTreeSet::from([Signature::of_crash(&site)]);
         } else {
-            check_completed(&summary, &broken)?;
-            broken.extend(report.violations().map(Signature::of));
+            check_completed(&summary, &violations)?;
+            violations.extend(report.violations().map(Signature::of));
         }
         Ok(TrialResult {
             ending: summary.ending,
-            broken,
+            violations,
             report,
-            reached: Reached::of(&decisions),
-            held: promises.held(summary.ending),
+            coverage: CoverageCounter::of(&decisions),
+            passed_expectations: promises.passed_promises(summary.ending),
         })
     }
 
@@ -239,7 +244,7 @@ impl FuzzedServer {
     ///
     /// # Errors
     /// Fails if a run cannot be completed.
-    pub fn checked_reproductions(
+    pub fn try_count_reproductions(
         &self,
         plan: &Plan,
         target: &Signature,
@@ -250,8 +255,8 @@ impl FuzzedServer {
         let mut count = 0;
         let mut has_evidence = false;
         for _ in 0..runs {
-            let result = self.judge_case(&plan, CaseEnd::AtRest)?;
-            let is_reproduced = result.broken.iter().any(|signature| {
+            let result = self.run_case(&plan, CaseEnd::Quiescent)?;
+            let is_reproduced = result.violations.iter().any(|signature| {
                 signature.invariant == target.invariant && signature.promise() == target.promise()
             });
             if is_reproduced {
@@ -263,17 +268,17 @@ impl FuzzedServer {
         Ok(has_evidence.then_some(count))
     }
 
-    /// Like [`Self::checked_reproductions`], but returns 0 if the runs lack evidence.
+    /// Like [`Self::try_count_reproductions`], but returns 0 if the runs lack evidence.
     ///
     /// # Errors
     /// Fails if a run cannot be completed.
-    pub fn reproductions(
+    pub fn count_reproductions(
         &self,
         plan: &Plan,
         target: &Signature,
         runs: usize,
     ) -> Result<usize, IncompleteRun> {
-        Ok(self.checked_reproductions(plan, target, runs)?.unwrap_or(0))
+        Ok(self.try_count_reproductions(plan, target, runs)?.unwrap_or(0))
     }
 }
 
@@ -306,13 +311,14 @@ mod tests {
         for version in ["redis-8.10", "valkey-9.1"] {
             let mut profile = Profile::default();
             profile.version = Some(version);
-            for kind in FuzzedServer::UNSUPPORTED {
+            for kind in FuzzedServer::UNSUPPORTED_FAULTS {
                 profile.set_weight(kind, 0);
             }
-            let campaign = Campaign { profile, ground: None };
+            let campaign = Campaign { profile, base: None };
             for seed in (0..seeds).map(Seed) {
-                let kinds = Kinds::of(&campaign.plan(seed));
-                let unsupported = kinds.iter().find(|it| FuzzedServer::UNSUPPORTED.contains(it));
+                let kinds = FaultKindSet::of(&campaign.generate_case(seed));
+                let unsupported =
+                    kinds.iter().find(|it| FuzzedServer::UNSUPPORTED_FAULTS.contains(it));
                 assert_eq!(unsupported, None, "{version}, {seed:?}");
             }
         }

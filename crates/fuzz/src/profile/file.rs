@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::TIMEOUT_MAX;
 use crate::faults::kind::FaultKind;
 use crate::profile::settings::{self, SettingTable};
-use crate::profile::{GENERATOR, ORDINARY_TIMEOUTS, Profile};
+use crate::profile::{GENERATOR_REVISION, NORMAL_FAULT_TIMEOUTS_MAX, Profile};
 use crate::trial::change::RuleChange;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{Directive, Directives};
@@ -24,11 +24,11 @@ const REPLICAS_MAX: u64 = 5;
 const STEPS_MAX: u64 = 100;
 const CLIENTS_MAX: u64 = 100;
 const WEIGHT_MAX: u64 = 1_000;
-const DEAD_MAX: u64 = 100;
+const PERMANENT_KILLS_MAX: u64 = 100;
 /// The maximum duration of a cut, in node timeouts.
-const CUT_MAX: u64 = 300;
+const CUT_TIMEOUTS_MAX: u64 = 300;
 /// The maximum quiet period, which is far longer than any recovery.
-const REST_MAX: Span = Span::secs(3_600);
+const QUIET_PERIOD_MAX: Span = Span::secs(3_600);
 
 /// A fuzzing profile. Each key overrides the corresponding value of the base profile.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -45,7 +45,8 @@ struct ProfileFile {
     /// The number of replicas per master, such as `1` or `"0..2"`.
     replicas_per_master: Option<Located<CountRange>>,
     /// The number of faults per test case, such as `5` or `"2..7"`.
-    steps: Option<Located<CountRange>>,
+    #[serde(rename = "steps")]
+    faults_per_case: Option<Located<CountRange>>,
     /// The node timeouts to choose from, such as `["1s", "5s"]`.
     node_timeouts: Option<Located<Vec<Located<String>>>>,
     /// The network latency ranges to choose from, such as `["1ms", "20ms..100ms"]`.
@@ -53,11 +54,14 @@ struct ProfileFile {
     /// The number of clients that write during each test case.
     clients: Option<Located<u32>>,
     /// The quiet period after the last fault, such as `"90s"`.
-    rest: Option<Located<String>>,
+    #[serde(rename = "rest")]
+    quiet_period: Option<Located<String>>,
     /// The maximum number of nodes to kill permanently.
-    dead_for_good: Option<Located<u32>>,
+    #[serde(rename = "dead-for-good")]
+    max_permanent_kills: Option<Located<u32>>,
     /// The percentage of manual failovers that run at the same time as a failover in another shard.
-    failovers_together: Option<Located<u32>>,
+    #[serde(rename = "failovers-together")]
+    concurrent_failover_percent: Option<Located<u32>>,
     /// The percentage of cuts that last longer than four node timeouts.
     long_cuts: Option<Located<u32>>,
     /// The maximum duration of a long cut, in node timeouts.
@@ -105,7 +109,7 @@ pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
     let schema = schemars::schema_for!(ProfileFile).into();
     let form = FileKind { schema: &schema, description: "the profile", empty_file_error: None };
     let (file, source, mut errors) = sim_scenario::tables::<ProfileFile>(name, bytes, &[], &form)?;
-    let profile = ProfileReader { source: &source, errors: &mut errors }.profile(&file);
+    let profile = ProfileReader { source: &source, errors: &mut errors }.read_profile(&file);
     if errors.is_empty() { Ok(profile) } else { sim_scenario::reject(source, errors) }
 }
 
@@ -116,26 +120,26 @@ pub(super) fn write(profile: &Profile) -> String {
         FaultKind::all().map(|kind| Directive::new(kind.name(), profile.weight(kind).to_string()));
     let mut file = ProfileFile {
         base: None,
-        faults: profile.lists_faults.then(|| {
+        faults: profile.has_explicit_faults.then(|| {
             Located::new(
                 profile.listed_faults().map(|kind| Located::new(kind.name().to_owned())).collect(),
             )
         }),
         masters: Some(count_range(profile.masters)),
         replicas_per_master: Some(count_range(profile.replicas)),
-        steps: Some(count_range(profile.steps)),
+        faults_per_case: Some(count_range(profile.faults_per_case)),
         node_timeouts: Some(string_list(&profile.node_timeouts)),
         latencies: Some(string_list(latencies)),
         clients: Some(Located::new(profile.clients)),
-        rest: Some(Located::new(profile.rest.to_string())),
-        dead_for_good: Some(Located::new(profile.dead_for_good)),
-        failovers_together: Some(Located::new(profile.failovers_together)),
-        long_cuts: Some(Located::new(profile.long_cuts)),
+        quiet_period: Some(Located::new(profile.quiet_period.to_string())),
+        max_permanent_kills: Some(Located::new(profile.max_permanent_kills)),
+        concurrent_failover_percent: Some(Located::new(profile.concurrent_failover_percent)),
+        long_cuts: Some(Located::new(profile.long_cut_percent)),
         longest_cut: Some(Located::new(profile.longest_cut)),
-        bridged_cuts: Some(Located::new(profile.bridged_cuts)),
-        permanent_cuts: Some(Located::new(profile.permanent_cuts)),
-        domain_faults: Some(Located::new(profile.domain_faults)),
-        generator: Some(Located::new(profile.generator)),
+        bridged_cuts: Some(Located::new(profile.bridged_cut_percent)),
+        permanent_cuts: Some(Located::new(profile.permanent_cut_percent)),
+        domain_faults: Some(Located::new(profile.domain_fault_percent)),
+        generator: Some(Located::new(profile.generator_revision)),
         settings: SettingTable::of(&profile.settings),
         version: profile.version.map(|name| Located::new(name.to_owned())),
         rules: None,
@@ -186,7 +190,7 @@ fn parse_latency(text: &str) -> Result<(Span, Span), InvalidValue> {
 fn is_generated(file: &ProfileFile) -> bool {
     let has_weight =
         |kind: FaultKind| file.weights.0.iter().any(|weight| weight.name.value == kind.name());
-    file.base.is_none() && FaultKind::original().all(has_weight)
+    file.base.is_none() && FaultKind::first_release_kinds().all(has_weight)
 }
 
 struct ProfileReader<'a> {
@@ -196,17 +200,17 @@ struct ProfileReader<'a> {
 
 impl ProfileReader<'_> {
     /// Overrides the base profile with each key that `file` sets, collecting all errors.
-    fn profile(&mut self, file: &ProfileFile) -> Profile {
-        let mut profile = self.base(file.base.as_ref());
+    fn read_profile(&mut self, file: &ProfileFile) -> Profile {
+        let mut profile = self.base_profile(file.base.as_ref());
         self.read_generator(&mut profile, file);
         if let Some(names) = &file.faults {
             self.read_faults(&mut profile, names);
-            profile.lists_faults = true;
+            profile.has_explicit_faults = true;
         }
         self.read_fault_shapes(&mut profile, file);
         self.read_case_parameters(&mut profile, file);
         self.read_server_options(&mut profile, file);
-        self.weights(&mut profile, &file.weights);
+        self.read_weights(&mut profile, &file.weights);
         profile
     }
 
@@ -214,14 +218,19 @@ impl ProfileReader<'_> {
         if is_generated(file) {
             profile.disable_newer_features();
             // Only the first generator wrote profiles without its revision.
-            profile.generator = 1;
+            profile.generator_revision = 1;
         }
-        self.ranged(&mut profile.generator, file.generator.as_ref(), 1, GENERATOR.into());
+        self.read_bounded_number(
+            &mut profile.generator_revision,
+            file.generator.as_ref(),
+            1,
+            GENERATOR_REVISION.into(),
+        );
     }
 
     fn read_faults(&mut self, profile: &mut Profile, names: &Located<Vec<Located<String>>>) {
         let mut kinds = Vec::new();
-        self.list(&mut kinds, Some(names), |name| {
+        self.read_list(&mut kinds, Some(names), |name| {
             FaultKind::named(name).ok_or_else(|| InvalidValue {
                 problem: "expected a fault kind such as `kill` or `partition`".to_owned(),
                 hint: suggest::hint(
@@ -238,36 +247,59 @@ impl ProfileReader<'_> {
             let weight = if kinds.contains(&kind) { kind.default_weight().max(1) } else { 0 };
             profile.set_weight(kind, weight);
         }
-        profile.long_cuts = 0;
-        profile.bridged_cuts = 0;
-        profile.permanent_cuts = 0;
+        profile.long_cut_percent = 0;
+        profile.bridged_cut_percent = 0;
+        profile.permanent_cut_percent = 0;
     }
 
     fn read_fault_shapes(&mut self, profile: &mut Profile, file: &ProfileFile) {
-        let shortest = ORDINARY_TIMEOUTS.into();
-        self.percentage(&mut profile.long_cuts, file.long_cuts.as_ref());
-        self.ranged(&mut profile.longest_cut, file.longest_cut.as_ref(), shortest, CUT_MAX);
-        self.percentage(&mut profile.bridged_cuts, file.bridged_cuts.as_ref());
-        self.percentage(&mut profile.permanent_cuts, file.permanent_cuts.as_ref());
-        self.percentage(&mut profile.domain_faults, file.domain_faults.as_ref());
+        let shortest = NORMAL_FAULT_TIMEOUTS_MAX.into();
+        self.read_percentage(&mut profile.long_cut_percent, file.long_cuts.as_ref());
+        self.read_bounded_number(
+            &mut profile.longest_cut,
+            file.longest_cut.as_ref(),
+            shortest,
+            CUT_TIMEOUTS_MAX,
+        );
+        self.read_percentage(&mut profile.bridged_cut_percent, file.bridged_cuts.as_ref());
+        self.read_percentage(&mut profile.permanent_cut_percent, file.permanent_cuts.as_ref());
+        self.read_percentage(&mut profile.domain_fault_percent, file.domain_faults.as_ref());
     }
 
     fn read_case_parameters(&mut self, profile: &mut Profile, file: &ProfileFile) {
-        self.count(&mut profile.masters, file.masters.as_ref(), 1, MASTERS_MAX);
-        self.count(&mut profile.replicas, file.replicas_per_master.as_ref(), 0, REPLICAS_MAX);
-        self.count(&mut profile.steps, file.steps.as_ref(), 1, STEPS_MAX);
+        self.read_count_range(&mut profile.masters, file.masters.as_ref(), 1, MASTERS_MAX);
+        self.read_count_range(
+            &mut profile.replicas,
+            file.replicas_per_master.as_ref(),
+            0,
+            REPLICAS_MAX,
+        );
+        self.read_count_range(
+            &mut profile.faults_per_case,
+            file.faults_per_case.as_ref(),
+            1,
+            STEPS_MAX,
+        );
 
-        self.list(&mut profile.node_timeouts, file.node_timeouts.as_ref(), |text| {
+        self.read_list(&mut profile.node_timeouts, file.node_timeouts.as_ref(), |text| {
             parse_duration(text, TIMEOUT_MAX)
         });
-        self.list(&mut profile.latencies, file.latencies.as_ref(), parse_latency);
+        self.read_list(&mut profile.latencies, file.latencies.as_ref(), parse_latency);
 
-        self.ranged(&mut profile.clients, file.clients.as_ref(), 0, CLIENTS_MAX);
-        self.ranged(&mut profile.dead_for_good, file.dead_for_good.as_ref(), 0, DEAD_MAX);
-        self.percentage(&mut profile.failovers_together, file.failovers_together.as_ref());
-        if let Some(rest) = &file.rest {
-            let parsed = parse_duration(&rest.value, REST_MAX);
-            profile.rest = self.check(parsed, &rest.span).unwrap_or(Span::ZERO);
+        self.read_bounded_number(&mut profile.clients, file.clients.as_ref(), 0, CLIENTS_MAX);
+        self.read_bounded_number(
+            &mut profile.max_permanent_kills,
+            file.max_permanent_kills.as_ref(),
+            0,
+            PERMANENT_KILLS_MAX,
+        );
+        self.read_percentage(
+            &mut profile.concurrent_failover_percent,
+            file.concurrent_failover_percent.as_ref(),
+        );
+        if let Some(rest) = &file.quiet_period {
+            let parsed = parse_duration(&rest.value, QUIET_PERIOD_MAX);
+            profile.quiet_period = self.check(parsed, &rest.span).unwrap_or(Span::ZERO);
         }
     }
 
@@ -287,11 +319,17 @@ impl ProfileReader<'_> {
         settings::read(&file.settings, version, &mut profile.settings, self.errors);
     }
 
-    fn percentage(&mut self, number: &mut u32, given: Option<&Located<u32>>) {
-        self.ranged(number, given, 0, 100);
+    fn read_percentage(&mut self, number: &mut u32, given: Option<&Located<u32>>) {
+        self.read_bounded_number(number, given, 0, 100);
     }
 
-    fn ranged(&mut self, number: &mut u32, given: Option<&Located<u32>>, min: u64, max: u64) {
+    fn read_bounded_number(
+        &mut self,
+        number: &mut u32,
+        given: Option<&Located<u32>>,
+        min: u64,
+        max: u64,
+    ) {
         if let Some(given) = given {
             let checked = units::count(&given.value.to_string(), min, max);
             *number = self.check(checked, &given.span).unwrap_or_default() as u32;
@@ -320,13 +358,13 @@ impl ProfileReader<'_> {
         }
     }
 
-    fn base(&mut self, base: Option<&Located<String>>) -> Profile {
+    fn base_profile(&mut self, base: Option<&Located<String>>) -> Profile {
         let Some(Located { value: name, span }) = base else { return Profile::default() };
         if let Some(profile) = Profile::named(name) {
             return profile;
         }
 
-        let names = Profile::NAMED.map(|(name, _)| name);
+        let names = Profile::BUILT_IN.map(|(name, _)| name);
         let message = format!("unknown profile `{name}`");
         let error = Diagnostic::new(message, span.clone(), "expected a built-in profile");
         self.errors.push(error.maybe_hint(suggest::hint(name, names)));
@@ -334,7 +372,7 @@ impl ProfileReader<'_> {
     }
 
     /// Parses a number or an ascending range into `range`.
-    fn count(
+    fn read_count_range(
         &mut self,
         range: &mut (u32, u32),
         given: Option<&Located<CountRange>>,
@@ -360,7 +398,7 @@ impl ProfileReader<'_> {
         *range = (low as u32, high as u32);
     }
 
-    fn list<T>(
+    fn read_list<T>(
         &mut self,
         to: &mut Vec<T>,
         list: Option<&Located<Vec<Located<String>>>>,
@@ -375,7 +413,7 @@ impl ProfileReader<'_> {
     }
 
     /// Applies the `[weights]` table to `profile`, and records an error for each invalid entry.
-    fn weights(&mut self, profile: &mut Profile, weights: &Directives) {
+    fn read_weights(&mut self, profile: &mut Profile, weights: &Directives) {
         for weight in &weights.0 {
             let name = &weight.name.value;
             let Some(kind) = FaultKind::named(name) else {
@@ -411,7 +449,10 @@ mod tests {
     fn a_list_of_faults_excludes_all_others() {
         let profile = read("a.toml", b"faults = ['pause', 'kill']").unwrap();
         let kinds: Vec<_> = FaultKind::all().filter(|&kind| profile.weight(kind) > 0).collect();
-        assert_eq!((kinds, profile.permanent_cuts), (vec![FaultKind::Kill, FaultKind::Pause], 0));
+        assert_eq!(
+            (kinds, profile.permanent_cut_percent),
+            (vec![FaultKind::Kill, FaultKind::Pause], 0)
+        );
         assert_eq!(read("a.toml", write(&profile).as_bytes()).unwrap(), profile);
 
         for invalid in ["faults = []", "faults = ['kil']"] {
@@ -427,7 +468,7 @@ mod tests {
         let expected = {
             let mut profile = Profile::named("partitions").unwrap();
             profile.masters = (5, 5);
-            profile.steps = (1, 3);
+            profile.faults_per_case = (1, 3);
             profile.latencies = vec![(Span::millis(1), Span::millis(1))];
             profile.defects = vec![Defect::PingsIntroduce];
             profile.set_weight(FaultKind::Kill, 7);

@@ -3,12 +3,12 @@
 mod file;
 mod settings;
 
-pub use settings::VariedSetting;
+pub use settings::RandomisedSetting;
 
 use std::sync::Arc;
 
 use crate::exhaustive::ScheduleSpace;
-use crate::exhaustive::survival::Survival;
+use crate::exhaustive::survival::SurvivalSearch;
 use crate::faults::kind::{FaultKind, FaultSource};
 use crate::trial::change::RuleChange;
 use sim_scenario::diagnostic::Rejected;
@@ -18,10 +18,10 @@ use sim_store::time::Span;
 /// The revision of the generator. Raise it with any change to the test case that a number stands
 /// for, and keep no branch for the previous one: campaigns store the revision, and `driver::migrate`
 /// refuses to regenerate the test cases of another.
-pub const GENERATOR: u32 = 7;
+pub const GENERATOR_REVISION: u32 = 7;
 
 /// The longest ordinary fault, in node timeouts.
-pub(crate) const ORDINARY_TIMEOUTS: u32 = 4;
+pub(crate) const NORMAL_FAULT_TIMEOUTS_MAX: u32 = 4;
 
 /// The parameters for generating test cases. All ranges are inclusive.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct Profile {
     /// The number of replicas per master.
     pub replicas: (u32, u32),
     /// The number of faults per test case.
-    pub steps: (u32, u32),
+    pub faults_per_case: (u32, u32),
     /// The node timeouts to choose from.
     pub node_timeouts: Vec<Span>,
     /// The network latency ranges to choose from.
@@ -38,29 +38,29 @@ pub struct Profile {
     /// The number of clients that write during the test case.
     pub clients: u32,
     /// The minimum quiet period after the last fault.
-    pub rest: Span,
+    pub quiet_period: Span,
     /// The maximum number of nodes to kill permanently.
-    pub dead_for_good: u32,
+    pub max_permanent_kills: u32,
     /// The percentage of manual failovers that coincide with a manual failover in another shard.
-    pub failovers_together: u32,
+    pub concurrent_failover_percent: u32,
     /// The percentage of cuts that last longer than four node timeouts.
-    pub long_cuts: u32,
+    pub long_cut_percent: u32,
     /// The maximum duration of a long cut, in node timeouts.
     pub longest_cut: u32,
     /// The percentage of two-sided partitions in which one node still reaches both sides.
-    pub bridged_cuts: u32,
+    pub bridged_cut_percent: u32,
     /// The percentage of test cases with a cut that never heals.
-    pub permanent_cuts: u32,
+    pub permanent_cut_percent: u32,
     /// The percentage of kills, power failures and partitions that affect a whole host or zone.
-    pub domain_faults: u32,
+    pub domain_fault_percent: u32,
     /// The revision of the generator for which the profile was written. It selects no behaviour.
-    pub generator: u32,
+    pub generator_revision: u32,
     /// Whether the user has named the kinds of faults.
-    pub(crate) lists_faults: bool,
-    /// See [`Profile::without_shortcuts`]. This is not part of a profile file.
-    pub(crate) takes_shortcuts: bool,
+    pub(crate) has_explicit_faults: bool,
+    /// See [`Profile::without_pruning`]. This is not part of a profile file.
+    pub(crate) prunes_search: bool,
     /// The server settings to randomise.
-    pub settings: Vec<VariedSetting>,
+    pub settings: Vec<RandomisedSetting>,
     /// The defects to inject into all nodes.
     pub defects: Vec<Defect>,
     /// The version rule overrides for all nodes.
@@ -68,7 +68,7 @@ pub struct Profile {
     /// The version of all nodes, or `None` to use the base scenario's version.
     pub version: Option<&'static str>,
     /// The schedules that replace the random faults in an exhaustive search. They are set by
-    /// [`Campaign::exhaustive`](crate::campaign::Campaign::exhaustive), and are not part of a
+    /// [`Campaign::with_exhaustive_search`](crate::campaign::Campaign::with_exhaustive_search), and are not part of a
     /// profile file.
     pub exhaustive: Option<Arc<ScheduleSpace>>,
     /// The relative frequency of each fault kind, indexed by `FaultKind`.
@@ -80,7 +80,7 @@ impl Default for Profile {
         Profile {
             masters: (3, 4),
             replicas: (1, 2),
-            steps: (2, 7),
+            faults_per_case: (2, 7),
             node_timeouts: [1, 2, 2, 5].map(Span::secs).to_vec(),
             latencies: vec![
                 (Span::micros(200), Span::millis(1)),
@@ -88,23 +88,26 @@ impl Default for Profile {
                 (Span::millis(20), Span::millis(100)),
             ],
             clients: 2,
-            rest: Span::secs(90),
-            dead_for_good: 3,
-            failovers_together: 20,
-            long_cuts: 10,
+            quiet_period: Span::secs(90),
+            max_permanent_kills: 3,
+            concurrent_failover_percent: 20,
+            long_cut_percent: 10,
             longest_cut: 30,
-            bridged_cuts: 15,
-            permanent_cuts: 10,
-            domain_faults: 50,
-            generator: GENERATOR,
-            lists_faults: false,
-            takes_shortcuts: true,
+            bridged_cut_percent: 15,
+            permanent_cut_percent: 10,
+            domain_fault_percent: 50,
+            generator_revision: GENERATOR_REVISION,
+            has_explicit_faults: false,
+            prunes_search: true,
             settings: vec![
-                VariedSetting::new("cluster-require-full-coverage", ["yes", "yes", "yes", "no"]),
-                VariedSetting::new("cluster-replica-validity-factor", ["10", "10", "10", "0"]),
-                VariedSetting::new("appendonly", ["no", "no", "yes"]),
-                VariedSetting::new("repl-diskless-sync", ["no", "yes"]),
-                VariedSetting::new("repl-diskless-sync-delay", ["5", "5", "0"]),
+                RandomisedSetting::new(
+                    "cluster-require-full-coverage",
+                    ["yes", "yes", "yes", "no"],
+                ),
+                RandomisedSetting::new("cluster-replica-validity-factor", ["10", "10", "10", "0"]),
+                RandomisedSetting::new("appendonly", ["no", "no", "yes"]),
+                RandomisedSetting::new("repl-diskless-sync", ["no", "yes"]),
+                RandomisedSetting::new("repl-diskless-sync-delay", ["5", "5", "0"]),
             ],
             defects: Vec::new(),
             rules: Vec::new(),
@@ -117,7 +120,7 @@ impl Default for Profile {
 
 impl Profile {
     /// The names and descriptions of the built-in profiles.
-    pub const NAMED: [(&'static str, &'static str); 3] = [
+    pub const BUILT_IN: [(&'static str, &'static str); 3] = [
         ("default", "all kinds of faults and admin commands"),
         ("incidents", "machine and network faults, without an operator's actions"),
         ("partitions", "network faults only"),
@@ -135,8 +138,8 @@ impl Profile {
             }
             "partitions" => {
                 profile.disable_newer_features();
-                profile.long_cuts = 25;
-                profile.permanent_cuts = 25;
+                profile.long_cut_percent = 25;
+                profile.permanent_cut_percent = 25;
                 for kind in FaultKind::all().filter(|kind| kind.source() != FaultSource::Network) {
                     profile.set_weight(kind, 0);
                 }
@@ -146,7 +149,7 @@ impl Profile {
         Some(profile)
     }
 
-    pub(crate) fn survival(&self) -> Option<&Survival> {
+    pub(crate) fn survival(&self) -> Option<&SurvivalSearch> {
         self.exhaustive.as_ref()?.survival.as_ref()
     }
 
@@ -159,22 +162,22 @@ impl Profile {
     /// Returns a profile whose search of a procedure tries every fault at every point, merges no
     /// cuts, and lets the clients run to the end. It is the reference for testing those shortcuts.
     #[must_use]
-    pub fn without_shortcuts(self) -> Profile {
-        Profile { takes_shortcuts: false, ..self }
+    pub fn without_pruning(self) -> Profile {
+        Profile { prunes_search: false, ..self }
     }
 
     /// Returns the kinds that the user has named, all of which a campaign must inject.
     pub(crate) fn listed_faults(&self) -> impl Iterator<Item = FaultKind> {
-        FaultKind::all().filter(|&kind| self.lists_faults && self.weights[kind as usize] > 0)
+        FaultKind::all().filter(|&kind| self.has_explicit_faults && self.weights[kind as usize] > 0)
     }
 
     /// Disables the optional features and fault kinds. The `partitions` profile starts from these
     /// values, and so does a profile file that lists all basic weights.
     pub(crate) fn disable_newer_features(&mut self) {
-        self.dead_for_good = 1;
-        self.failovers_together = 0;
+        self.max_permanent_kills = 1;
+        self.concurrent_failover_percent = 0;
         self.settings.clear();
-        for kind in FaultKind::all().skip(FaultKind::original().count()) {
+        for kind in FaultKind::all().skip(FaultKind::first_release_kinds().count()) {
             self.set_weight(kind, 0);
         }
     }

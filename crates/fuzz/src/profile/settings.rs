@@ -16,22 +16,22 @@ use sim_store::shared_sort::SharedSort;
 
 /// A redis.conf directive and the values to choose from for each test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VariedSetting {
+pub struct RandomisedSetting {
     pub name: String,
     /// The candidate values. Repeating a value makes it more likely.
     pub values: Vec<String>,
 }
 
-impl VariedSetting {
+impl RandomisedSetting {
     #[must_use]
-    pub fn new<const N: usize>(name: &str, values: [&str; N]) -> VariedSetting {
-        VariedSetting { name: name.to_owned(), values: values.map(str::to_owned).to_vec() }
+    pub fn new<const N: usize>(name: &str, values: [&str; N]) -> RandomisedSetting {
+        RandomisedSetting { name: name.to_owned(), values: values.map(str::to_owned).to_vec() }
     }
 }
 
 /// Directives that the generator sets itself, so they cannot be randomised. Each has a hint for the
 /// error message.
-const SET_ELSEWHERE: [(&str, &str); 3] = [
+const RESERVED_DIRECTIVES: [(&str, &str); 3] = [
     ("cluster-node-timeout", "use the `node-timeouts` key instead"),
     ("cluster-enabled", "test cases always run in cluster mode"),
     ("port", "ports are assigned automatically"),
@@ -41,11 +41,11 @@ const SET_ELSEWHERE: [(&str, &str); 3] = [
 pub(super) fn read(
     table: &SettingTable,
     version: Version,
-    settings: &mut Vec<VariedSetting>,
+    settings: &mut Vec<RandomisedSetting>,
     errors: &mut Vec<Diagnostic>,
 ) {
     for (name, list) in &table.0 {
-        let set_elsewhere = SET_ELSEWHERE.iter().find(|(known, _)| name.value == *known);
+        let set_elsewhere = RESERVED_DIRECTIVES.iter().find(|(known, _)| name.value == *known);
         if let Some((known, hint)) = set_elsewhere {
             let message = format!("`{known}` cannot be set in `[settings]`");
             let error = Diagnostic::new(message, name.span.clone(), "not allowed here");
@@ -72,7 +72,7 @@ pub(super) fn read(
 
         match settings.iter_mut().find(|setting| setting.name == name.value) {
             Some(setting) => setting.values = values,
-            None => settings.push(VariedSetting { name: name.value.clone(), values }),
+            None => settings.push(RandomisedSetting { name: name.value.clone(), values }),
         }
     }
 }
@@ -84,7 +84,7 @@ type SettingLine = (Located<String>, Located<Vec<Located<SettingValue>>>);
 pub(super) struct SettingTable(Vec<SettingLine>);
 
 impl SettingTable {
-    pub(super) fn of(settings: &[VariedSetting]) -> SettingTable {
+    pub(super) fn of(settings: &[RandomisedSetting]) -> SettingTable {
         let mut lines = Vec::new();
         for setting in settings {
             let values = setting.values.iter().map(|value| Located::new(SettingValue::of(value)));

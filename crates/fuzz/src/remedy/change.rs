@@ -4,7 +4,7 @@ use std::fmt;
 use std::mem::discriminant;
 
 use crate::base::{BaseScenario, TIMEOUT_MAX};
-use crate::generate::TIMEOUT;
+use crate::generate::NODE_TIMEOUT_DIRECTIVE;
 use sim_scenario::file::{Directive, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
@@ -22,11 +22,11 @@ pub enum OperatorChange {
     Wait(u32),
     MinReplicas(u32),
     /// `min-replicas-max-lag 1`.
-    ShortLag,
+    MinReplicasMaxLag,
     NoReplicaMigration,
     NodeTimeout(Span),
     AppendOnly {
-        syncs_always: bool,
+        fsync_always: bool,
     },
     ReplicasPerMaster(u32),
 }
@@ -40,11 +40,13 @@ impl OperatorChange {
             OperatorChange::AllowFailover => setting("cluster-replica-no-failover", &"no"),
             OperatorChange::Wait(count) => setting("wait", &count),
             OperatorChange::MinReplicas(count) => setting("min-replicas-to-write", &count),
-            OperatorChange::ShortLag => setting("min-replicas-max-lag", &1),
+            OperatorChange::MinReplicasMaxLag => setting("min-replicas-max-lag", &1),
             OperatorChange::NoReplicaMigration => setting("cluster-allow-replica-migration", &"no"),
-            OperatorChange::NodeTimeout(timeout) => setting(TIMEOUT, &timeout.as_millis()),
-            OperatorChange::AppendOnly { syncs_always: false } => setting("appendonly", &"yes"),
-            OperatorChange::AppendOnly { syncs_always: true } => {
+            OperatorChange::NodeTimeout(timeout) => {
+                setting(NODE_TIMEOUT_DIRECTIVE, &timeout.as_millis())
+            }
+            OperatorChange::AppendOnly { fsync_always: false } => setting("appendonly", &"yes"),
+            OperatorChange::AppendOnly { fsync_always: true } => {
                 [setting("appendonly", &"yes"), setting("appendfsync", &"always")].concat()
             }
             OperatorChange::ReplicasPerMaster(count) => setting("replicas-per-master", &count),
@@ -118,36 +120,35 @@ impl Remedy {
                 }
             }
         }
-        all.retain(|remedy| remedy.is_sensible(plan, replicas));
+        all.retain(|remedy| remedy.is_viable(plan, replicas));
         all
     }
 
     /// Rules out settings that have no effect, and those with which the smallest shard, which has
     /// `replicas` replicas, could never confirm a write.
-    fn is_sensible(&self, plan: &Plan, replicas: u32) -> bool {
-        use OperatorChange::{MinReplicas, ReplicasPerMaster, ShortLag, Wait};
+    fn is_viable(&self, plan: &Plan, replicas: u32) -> bool {
+        use OperatorChange::{MinReplicas, MinReplicasMaxLag, ReplicasPerMaster, Wait};
 
         let adds_replica = self.0.iter().any(|change| matches!(change, ReplicasPerMaster(_)));
         let counts_replicas = self.0.iter().any(|change| matches!(change, MinReplicas(_)))
             || plan.nodes.iter().any(|node| node.config.min_replicas_to_write > 0);
         self.0.iter().all(|change| match *change {
             Wait(count) | MinReplicas(count) => count <= replicas + u32::from(adds_replica),
-            ShortLag => counts_replicas,
+            MinReplicasMaxLag => counts_replicas,
             _ => true,
         })
     }
 
     /// Returns false if a change only protects data, by refusing, confirming or storing writes.
     pub(super) fn can_shorten_outages(&self) -> bool {
-        use OperatorChange::{AppendOnly, MinReplicas, ShortLag, Wait};
-        !self
-            .0
-            .iter()
-            .any(|change| matches!(change, Wait(_) | MinReplicas(_) | ShortLag | AppendOnly { .. }))
+        use OperatorChange::{AppendOnly, MinReplicas, MinReplicasMaxLag, Wait};
+        !self.0.iter().any(|change| {
+            matches!(change, Wait(_) | MinReplicas(_) | MinReplicasMaxLag | AppendOnly { .. })
+        })
     }
 
     /// Returns false if the fuzzer generates other faults for the changed cluster.
-    pub(super) fn keeps_schedules(&self) -> bool {
+    pub(super) fn preserves_schedules(&self) -> bool {
         use OperatorChange::{NodeTimeout, ReplicasPerMaster};
 
         !self.0.iter().any(|change| matches!(change, NodeTimeout(_) | ReplicasPerMaster(_)))
@@ -171,7 +172,7 @@ fn single_changes(base: &BaseScenario, replicas: u32) -> Vec<OperatorChange> {
         changes.extend((1..=replicas + 1).map(OperatorChange::Wait));
     }
     changes.extend((1..=replicas + 1).map(OperatorChange::MinReplicas));
-    changes.extend([OperatorChange::ShortLag, OperatorChange::NoReplicaMigration]);
+    changes.extend([OperatorChange::MinReplicasMaxLag, OperatorChange::NoReplicaMigration]);
 
     let halved = Span::millis(base.timeout().as_millis() / 2);
     let doubled = base.timeout().times(2);
@@ -181,8 +182,8 @@ fn single_changes(base: &BaseScenario, replicas: u32) -> Vec<OperatorChange> {
         }
     }
 
-    changes.push(OperatorChange::AppendOnly { syncs_always: false });
-    changes.push(OperatorChange::AppendOnly { syncs_always: true });
+    changes.push(OperatorChange::AppendOnly { fsync_always: false });
+    changes.push(OperatorChange::AppendOnly { fsync_always: true });
 
     // For a listing, or a cluster that the script creates, it is unknown where new replicas would go.
     if let Some(Located { value: cluster, .. }) = &base.file().cluster
@@ -221,7 +222,7 @@ impl fmt::Display for Remedy {
 
 #[cfg(test)]
 mod tests {
-    use super::OperatorChange::{MinReplicas, ReplicasPerMaster, ShortLag, Wait};
+    use super::OperatorChange::{MinReplicas, MinReplicasMaxLag, ReplicasPerMaster, Wait};
     use super::*;
     use crate::trial;
 
@@ -241,10 +242,10 @@ mod tests {
         let all = Remedy::candidates(&BaseScenario::of(file.clone()).unwrap(), &plan);
 
         assert!(all.is_sorted_by_key(|remedy| remedy.0.len()));
-        for useless in [Wait(1), Wait(2), MinReplicas(2), ShortLag] {
+        for useless in [Wait(1), Wait(2), MinReplicas(2), MinReplicasMaxLag] {
             assert!(!all.contains(&Remedy(vec![useless])), "{useless:?}");
         }
-        for pair in [[Wait(2), ReplicasPerMaster(2)], [MinReplicas(1), ShortLag]] {
+        for pair in [[Wait(2), ReplicasPerMaster(2)], [MinReplicas(1), MinReplicasMaxLag]] {
             assert!(all.contains(&Remedy(pair.into())), "{pair:?}");
         }
         for remedy in all {

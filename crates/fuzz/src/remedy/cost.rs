@@ -11,9 +11,9 @@ use sim_store::time::Span;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ServiceTotals {
     /// The number of test cases that broke a promise.
-    pub failed: u64,
+    pub failed_cases: u64,
     /// The number of test cases that ended during an outage.
-    pub ended_down: u64,
+    pub cases_ending_down: u64,
     pub downtime: Span,
     pub confirmed_writes: u64,
 }
@@ -22,24 +22,25 @@ impl ServiceTotals {
     /// Runs one test case, and measures the service that clients received. Returns `None` if it
     /// ends before its promises, which are the user's `expect` steps, are checked.
     pub(super) fn of(plan: &Plan, base: &BaseScenario) -> Option<ServiceTotals> {
-        let result = trial::judge_with_promises(plan);
-        let breaks_promise = result.broken.iter().any(|signature| base.promises(signature));
+        let result = trial::run_case_with_promises(plan);
+        let breaks_promise =
+            result.violations.iter().any(|signature| base.has_promise_against(signature));
         if !breaks_promise && !matches!(result.ending, Ending::Done | Ending::Unexpected) {
             return None;
         }
 
         let harm = result.report.harm();
         Some(ServiceTotals {
-            failed: breaks_promise.into(),
-            ended_down: harm.is_down.into(),
+            failed_cases: breaks_promise.into(),
+            cases_ending_down: harm.is_down.into(),
             downtime: harm.downtime,
             confirmed_writes: result.report.writes().acknowledged,
         })
     }
 
     fn add(&mut self, other: ServiceTotals) {
-        self.failed += other.failed;
-        self.ended_down += other.ended_down;
+        self.failed_cases += other.failed_cases;
+        self.cases_ending_down += other.cases_ending_down;
         self.downtime = self.downtime + other.downtime;
         self.confirmed_writes += other.confirmed_writes;
     }

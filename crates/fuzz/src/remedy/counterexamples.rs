@@ -1,18 +1,18 @@
 //! Tests a remedy against the shrunk counterexamples.
 
-use crate::campaign::{Finding, Hit};
+use crate::campaign::{FailingCase, Finding};
 use crate::remedy::change::Remedy;
 use crate::trial;
-use crate::trial::experiment::{ABSENCE_SEEDS, Contrast, Experiment};
+use crate::trial::experiment::{Experiment, PairedFailures, SEEDS_TO_CONFIRM_FIX};
 use sim_runner::runner::record::Ending;
 use sim_scenario::plan::Plan;
 
 /// The effect of a remedy on one counterexample.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CounterexampleTest {
-    pub hit: Hit,
+    pub case: FailingCase,
     pub first_seed: u64,
-    pub contrast: Contrast,
+    pub failures: PairedFailures,
     /// Whether the counterexample still fails with its own seed.
     pub replay_fails: bool,
 }
@@ -20,7 +20,7 @@ pub struct CounterexampleTest {
 impl CounterexampleTest {
     #[must_use]
     pub fn passes(&self) -> bool {
-        !self.replay_fails && self.contrast.changed == 0
+        !self.replay_fails && self.failures.changed == 0
     }
 }
 
@@ -45,33 +45,33 @@ impl<'a> Counterexample<'a> {
 
     /// Returns true if the unchanged counterexample fails with one of the seeds that test a remedy.
     pub(super) fn recurs(&self) -> bool {
-        self.experiment.fails_within(ABSENCE_SEEDS)
+        self.experiment.fails_within(SEEDS_TO_CONFIRM_FIX)
     }
 
     /// Replays the counterexample with a remedy. Returns `None` if it is then invalid, or does not
     /// reach its end.
     pub(super) fn fails_with(&self, remedy: &Remedy) -> Option<bool> {
-        let changed = self.with(remedy)?;
+        let changed = self.plan_with_remedy(remedy)?;
         if trial::violates(&changed, &self.finding.signature) {
             return Some(true);
         }
         let plan = trial::promise::without_invariant_steps(&changed);
-        (trial::judge(&plan).ending == Ending::Done).then_some(false)
+        (trial::run_case(&plan).ending == Ending::Done).then_some(false)
     }
 
     /// Runs the counterexample with fresh seeds, without and with a remedy.
     pub(super) fn test(&self, remedy: &Remedy) -> Option<CounterexampleTest> {
-        let changed = self.with(remedy)?;
-        let contrast = self.experiment.compare(&changed);
+        let changed = self.plan_with_remedy(remedy)?;
+        let failures = self.experiment.compare(&changed);
         Some(CounterexampleTest {
-            hit: self.finding.hit(),
+            case: self.finding.failing_case(),
             first_seed: self.experiment.first_seed(),
-            contrast: self.experiment.extend(contrast, &changed, ABSENCE_SEEDS),
+            failures: self.experiment.extend(failures, &changed, SEEDS_TO_CONFIRM_FIX),
             replay_fails: trial::violates(&changed, &self.finding.signature),
         })
     }
 
-    fn with(&self, remedy: &Remedy) -> Option<Plan> {
+    fn plan_with_remedy(&self, remedy: &Remedy) -> Option<Plan> {
         trial::load(&remedy.applied_to(&self.finding.shrunk.file)).ok()
     }
 }

@@ -19,13 +19,13 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
-use crate::campaign::tally::Tally;
+use crate::campaign::tally::CampaignStats;
 use crate::campaign::{Campaign, Finding};
 use crate::exhaustive::ScheduleSpace;
 use crate::remedy::counterexamples::Counterexample;
 use crate::trial;
 use crate::trial::PhaseProgress;
-use crate::trial::experiment::Contrast;
+use crate::trial::experiment::PairedFailures;
 use sim_runner::runner::Options;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::Silence;
@@ -39,16 +39,16 @@ use sim_store::time::Span;
 const SCREENED_CASES: usize = 32;
 /// Without faults, a workload must keep this much of its ratio of confirmed writes. Requiring a single
 /// write would not do, because a WAIT with too short a timeout occasionally succeeds.
-const CONFIRMED_SHARE_MIN: f64 = 0.9;
+const CONFIRMED_RATIO_MIN: f64 = 0.9;
 /// How long the workloads run to measure that ratio.
-const FAULTLESS_TIME: Span = Span::secs(10);
+const FAULT_FREE_RUN_TIME: Span = Span::secs(10);
 /// A new search is as large as the campaign, within these limits.
 const CASES_MIN: u64 = 200;
 const CASES_MAX: u64 = 1_000;
 /// No further search starts once the failed ones add up to this many complete searches.
 const SEARCHES_MAX: u64 = 4;
 /// The most test cases that also run on the unchanged cluster.
-const COST_CASES: u64 = 100;
+const COST_SAMPLE_CASES: u64 = 100;
 /// A prime above the size of any exhaustive search. Its multiples visit every test case once, and
 /// spread a partial search over all schedules.
 const STRIDE: u64 = 2_654_435_761;
@@ -57,7 +57,7 @@ const STRIDE: u64 = 2_654_435_761;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemedyReport {
     /// The candidates that were ruled out, smallest first.
-    pub rejected: Vec<(Remedy, Rejection)>,
+    pub rejected: Vec<(Remedy, RemedyRejection)>,
     pub verdict: RemedyVerdict,
     /// If no candidate survives, the smallest one that ends the first counterexample.
     pub partial: Option<PartialRemedy>,
@@ -65,21 +65,21 @@ pub struct RemedyReport {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemedyVerdict {
-    Survives(Box<RemedyEvidence>),
-    NoneSurvives,
+    Found(Box<RemedyEvidence>),
+    NoneFound,
     /// The work was cancelled. The value is the candidate whose new search had not failed so far.
-    CutShort(Option<Box<RemedyEvidence>>),
+    Cancelled(Option<Box<RemedyEvidence>>),
     /// Too many new searches have failed. The value is the number of candidates that are left.
-    GaveUp(usize),
-    NotTried(RemedyObstacle),
+    SearchLimitReached(usize),
+    NotTried(RemedySkipReason),
 }
 
 /// The reason why no remedy was tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RemedyObstacle {
+pub enum RemedySkipReason {
     RealServer,
     MissingShards,
-    EarlierResults,
+    OutdatedResults,
     NoCounterexample,
     /// The unchanged cluster passes with fresh seeds too, so any change would seem to help.
     NoRecurrence,
@@ -92,11 +92,11 @@ impl From<RemedyVerdict> for RemedyReport {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rejection {
+pub enum RemedyRejection {
     FailsFirstCounterexample,
     FailsOtherSchedule,
     /// A workload's writes go unconfirmed even without faults.
-    Vacuous,
+    BlocksWrites,
     /// The changed scenario is invalid or too large to search, or its test cases do not complete.
     Untestable,
 }
@@ -109,9 +109,9 @@ pub struct RemedyEvidence {
     /// The schedules of an exhaustive search, or `None` for random test cases.
     pub space: Option<Arc<ScheduleSpace>>,
     pub first_seed: u64,
-    pub planned: u64,
+    pub planned_cases: u64,
     /// The number of test cases that ran to their end.
-    pub passed: u64,
+    pub passed_cases: u64,
     pub cost: RemedyCost,
 }
 
@@ -120,45 +120,49 @@ impl RemedyEvidence {
     #[must_use]
     pub fn is_significant(&self) -> bool {
         let RemedyCost { cases, unchanged, changed } = self.cost;
-        let in_search = Contrast {
+        let in_search = PairedFailures {
             seeds: cases as u32,
-            unchanged: unchanged.failed as u32,
-            changed: changed.failed as u32,
+            unchanged: unchanged.failed_cases as u32,
+            changed: changed.failed_cases as u32,
         };
-        in_search.helps() || self.counterexamples.iter().any(|test| test.contrast.helps())
+        in_search.is_improvement()
+            || self.counterexamples.iter().any(|test| test.failures.is_improvement())
     }
 }
 
 impl Campaign {
     /// Looks for a configuration change with which all of the user's `expect` steps pass. `findings`
     /// are the shrunk counterexamples, and the seeds from `first_unused_seed` on are not part of
-    /// `tally`. `token` is checked before each test case.
+    /// `stats`. `token` is checked before each test case.
     pub fn search_remedy(
         &self,
-        tally: &Tally,
+        stats: &CampaignStats,
         findings: &[Finding],
         first_unused_seed: Seed,
         token: &CancellationToken,
         progress: &PhaseProgress,
     ) -> RemedyReport {
         let Some(mut search) = RemedySearch::new(self, findings, token) else {
-            return RemedyVerdict::NotTried(RemedyObstacle::NoCounterexample).into();
+            return RemedyVerdict::NotTried(RemedySkipReason::NoCounterexample).into();
         };
         if !search.counterexamples.iter().any(Counterexample::recurs) {
             let verdict = if token.is_cancelled() {
-                RemedyVerdict::CutShort(None)
+                RemedyVerdict::Cancelled(None)
             } else {
-                RemedyVerdict::NotTried(RemedyObstacle::NoRecurrence)
+                RemedyVerdict::NotTried(RemedySkipReason::NoRecurrence)
             };
             return verdict.into();
         }
-        search.failures =
-            failing_seeds(tally, search.base).into_iter().map(|seed| self.plan(seed)).collect();
+        search.failures = failing_seeds(stats, search.base)
+            .into_iter()
+            .map(|seed| self.generate_case(seed))
+            .collect();
         search.first_unused_seed = first_unused_seed;
-        search.cases_per_search = tally.plans.clamp(CASES_MIN, CASES_MAX);
+        search.cases_per_search = stats.case_count.clamp(CASES_MIN, CASES_MAX);
 
         let mut report = search.run(progress);
-        if matches!(report.verdict, RemedyVerdict::NoneSurvives | RemedyVerdict::GaveUp(_)) {
+        if matches!(report.verdict, RemedyVerdict::NoneFound | RemedyVerdict::SearchLimitReached(_))
+        {
             report.partial = search.partial_remedy(progress);
         }
         report
@@ -174,18 +178,18 @@ impl Campaign {
         RemedySearch::new(self, std::slice::from_ref(finding), token)?.partial_remedy(progress)
     }
 
-    fn faultless_plan(&self) -> Option<Plan> {
-        let base = self.ground.as_ref()?;
-        base.test_case(&self.profile, Seed(1), Vec::new(), FAULTLESS_TIME).plan().ok()
+    fn fault_free_plan(&self) -> Option<Plan> {
+        let base = self.base.as_ref()?;
+        base.test_case(&self.profile, Seed(1), Vec::new(), FAULT_FREE_RUN_TIME).plan().ok()
     }
 
     /// Returns the same search for the changed cluster. Faults scale with its node timeout, so a
     /// longer timeout cannot pass merely by outlasting them.
     fn with_remedy(&self, remedy: &Remedy) -> Option<Campaign> {
-        let base = BaseScenario::of(remedy.applied_to(self.ground.as_ref()?.file())).ok()?;
-        let changed = Campaign { profile: self.profile.clone(), ground: Some(base) };
+        let base = BaseScenario::of(remedy.applied_to(self.base.as_ref()?.file())).ok()?;
+        let changed = Campaign { profile: self.profile.clone(), base: Some(base) };
         match &self.profile.exhaustive {
-            Some(space) => changed.exhaustive(space.bounds().clone()).ok(),
+            Some(space) => changed.with_exhaustive_search(space.bounds().clone()).ok(),
             None => Some(changed),
         }
     }
@@ -193,12 +197,14 @@ impl Campaign {
 
 /// Returns seeds that break a promise: the most harmful, then one for each set of triggers, and then one
 /// for each combination of faults.
-fn failing_seeds(tally: &Tally, base: &BaseScenario) -> Vec<Seed> {
-    let broken = tally.broken.iter().filter(|(signature, _)| base.promises(signature));
-    let groups = tally.failures.0.iter().filter(|((signature, _), _)| base.promises(signature));
-    let worst = broken.clone().filter_map(|(_, hits)| Some(hits.worst?.seed));
-    let by_cause = groups.filter_map(|(_, hits)| hits.first);
-    let by_faults = broken.flat_map(|(_, hits)| hits.simplest.values().copied());
+fn failing_seeds(stats: &CampaignStats, base: &BaseScenario) -> Vec<Seed> {
+    let broken =
+        stats.violations.iter().filter(|(signature, _)| base.has_promise_against(signature));
+    let groups =
+        stats.failures.0.iter().filter(|((signature, _), _)| base.has_promise_against(signature));
+    let worst = broken.clone().filter_map(|(_, cases)| Some(cases.worst?.seed));
+    let by_cause = groups.filter_map(|(_, cases)| cases.first_seed);
+    let by_faults = broken.flat_map(|(_, cases)| cases.seeds_by_fault_kinds.values().copied());
 
     let mut seeds = Vec::new();
     for seed in worst.chain(by_cause).chain(by_faults).map(Seed) {
@@ -235,12 +241,12 @@ struct RemedySearch<'a> {
     /// The most test cases in one new search.
     cases_per_search: u64,
     /// The number of test cases in all new searches so far.
-    searched: u64,
+    cases_run: u64,
     token: &'a CancellationToken,
 }
 
 /// The result of one test case of a new search.
-enum CaseResult {
+enum RemedyCaseResult {
     Passed,
     /// The test case passed, and also ran without the remedy.
     Compared {
@@ -257,8 +263,8 @@ impl<'a> RemedySearch<'a> {
         findings: &'a [Finding],
         token: &'a CancellationToken,
     ) -> Option<RemedySearch<'a>> {
-        let base = campaign.ground.as_ref()?;
-        let faultless = campaign.faultless_plan()?;
+        let base = campaign.base.as_ref()?;
+        let faultless = campaign.fault_free_plan()?;
         let counterexamples: Vec<_> = findings.iter().filter_map(Counterexample::of).collect();
         if counterexamples.is_empty() {
             return None;
@@ -266,8 +272,9 @@ impl<'a> RemedySearch<'a> {
         let mut candidates = Remedy::candidates(base, &faultless);
         let mut about_data =
             base.promise_list().into_iter().filter(|promise| promise.concerns_data);
-        let breaks_data_promise = about_data
-            .any(|promise| findings.iter().any(|finding| promise.is_broken_by(&finding.signature)));
+        let breaks_data_promise = about_data.any(|promise| {
+            findings.iter().any(|finding| promise.is_violated_by(&finding.signature))
+        });
         // The reply to a command such as DBSIZE can depend on the data too.
         if !breaks_data_promise && !base.script.iter().any(|script| script.checks_replies()) {
             candidates.retain(Remedy::can_shorten_outages);
@@ -282,24 +289,26 @@ impl<'a> RemedySearch<'a> {
             baseline_confirmed_ratios: confirmed_ratios(&faultless),
             first_unused_seed: Seed(0),
             cases_per_search: CASES_MIN,
-            searched: 0,
+            cases_run: 0,
             token,
         })
     }
 
     fn run(&mut self, progress: &PhaseProgress) -> RemedyReport {
         progress.add_work(self.candidates.len());
-        let mut report = RemedyReport::from(RemedyVerdict::NoneSurvives);
+        let mut report = RemedyReport::from(RemedyVerdict::NoneFound);
         for remedy in self.candidates.clone() {
-            if self.searched >= SEARCHES_MAX * self.cases_per_search {
-                let verdict = RemedyVerdict::GaveUp(self.candidates.len() - report.rejected.len());
+            if self.cases_run >= SEARCHES_MAX * self.cases_per_search {
+                let verdict = RemedyVerdict::SearchLimitReached(
+                    self.candidates.len() - report.rejected.len(),
+                );
                 return RemedyReport { verdict, ..report };
             }
             match self.test(&remedy) {
                 Ok(verdict) => return RemedyReport { verdict, ..report },
                 // A cancelled run is no reason for a rejection.
                 Err(_) if self.token.is_cancelled() => {
-                    return RemedyReport { verdict: RemedyVerdict::CutShort(None), ..report };
+                    return RemedyReport { verdict: RemedyVerdict::Cancelled(None), ..report };
                 }
                 Err(rejection) => report.rejected.push((remedy, rejection)),
             }
@@ -315,7 +324,9 @@ impl<'a> RemedySearch<'a> {
         for remedy in &self.candidates {
             let ends_first = first.fails_with(remedy) == Some(false)
                 && self.changed_campaign(remedy).is_ok()
-                && first.test(remedy).is_some_and(|test| test.passes() && test.contrast.helps());
+                && first
+                    .test(remedy)
+                    .is_some_and(|test| test.passes() && test.failures.is_improvement());
             if !ends_first {
                 progress.advance();
                 continue;
@@ -332,51 +343,51 @@ impl<'a> RemedySearch<'a> {
     }
 
     /// Tests one candidate, starting with the cheapest checks.
-    fn test(&mut self, remedy: &Remedy) -> Result<RemedyVerdict, Rejection> {
+    fn test(&mut self, remedy: &Remedy) -> Result<RemedyVerdict, RemedyRejection> {
         let rejection = |index| {
             if index == 0 {
-                Rejection::FailsFirstCounterexample
+                RemedyRejection::FailsFirstCounterexample
             } else {
-                Rejection::FailsOtherSchedule
+                RemedyRejection::FailsOtherSchedule
             }
         };
         for (index, counterexample) in self.counterexamples.iter().enumerate() {
-            if counterexample.fails_with(remedy).ok_or(Rejection::Untestable)? {
+            if counterexample.fails_with(remedy).ok_or(RemedyRejection::Untestable)? {
                 return Err(rejection(index));
             }
         }
         for file in &self.failures {
-            if self.measure(&remedy.applied_to(file)).is_some_and(|run| run.failed > 0) {
-                return Err(Rejection::FailsOtherSchedule);
+            if self.measure(&remedy.applied_to(file)).is_some_and(|run| run.failed_cases > 0) {
+                return Err(RemedyRejection::FailsOtherSchedule);
             }
         }
         let changed = self.changed_campaign(remedy)?;
 
         let mut tests = Vec::new();
         for (index, counterexample) in self.counterexamples.iter().enumerate() {
-            let test = counterexample.test(remedy).ok_or(Rejection::Untestable)?;
+            let test = counterexample.test(remedy).ok_or(RemedyRejection::Untestable)?;
             if !test.passes() {
                 return Err(rejection(index));
             }
             tests.push(test);
         }
         if self.token.is_cancelled() {
-            return Ok(RemedyVerdict::CutShort(None));
+            return Ok(RemedyVerdict::Cancelled(None));
         }
 
-        let schedules = if remedy.keeps_schedules() { self.campaign } else { &changed };
+        let schedules = if remedy.preserves_schedules() { self.campaign } else { &changed };
         self.search(remedy, schedules, tests)
     }
 
     /// Returns the campaign for the changed cluster, if that cluster still serves its clients.
-    fn changed_campaign(&self, remedy: &Remedy) -> Result<Campaign, Rejection> {
+    fn changed_campaign(&self, remedy: &Remedy) -> Result<Campaign, RemedyRejection> {
         // A remedy must not avoid losses merely by leaving writes unconfirmed.
-        let changed = self.campaign.with_remedy(remedy).ok_or(Rejection::Untestable)?;
-        let faultless = changed.faultless_plan().ok_or(Rejection::Untestable)?;
+        let changed = self.campaign.with_remedy(remedy).ok_or(RemedyRejection::Untestable)?;
+        let faultless = changed.fault_free_plan().ok_or(RemedyRejection::Untestable)?;
         let ratios = confirmed_ratios(&faultless);
         for (workload, before) in &self.baseline_confirmed_ratios {
-            if ratios.get(workload).is_none_or(|&after| after < before * CONFIRMED_SHARE_MIN) {
-                return Err(Rejection::Vacuous);
+            if ratios.get(workload).is_none_or(|&after| after < before * CONFIRMED_RATIO_MIN) {
+                return Err(RemedyRejection::BlocksWrites);
             }
         }
 
@@ -389,87 +400,87 @@ impl<'a> RemedySearch<'a> {
         remedy: &Remedy,
         schedules: &Campaign,
         counterexamples: Vec<CounterexampleTest>,
-    ) -> Result<RemedyVerdict, Rejection> {
+    ) -> Result<RemedyVerdict, RemedyRejection> {
         let mut evidence = Box::new(RemedyEvidence {
             remedy: remedy.clone(),
             counterexamples,
             space: schedules.profile.exhaustive.clone(),
             first_seed: self.seed(schedules, 0).0,
-            planned: self.size_of(schedules),
-            passed: 0,
+            planned_cases: self.search_size(schedules),
+            passed_cases: 0,
             cost: RemedyCost::default(),
         });
 
         let mut done = 0;
-        while done < evidence.planned {
+        while done < evidence.planned_cases {
             // Batches start small, because most candidates fail early.
             let batch_size = (done / 2).max(4);
-            let batch = done..(done + batch_size).min(evidence.planned);
+            let batch = done..(done + batch_size).min(evidence.planned_cases);
             done = batch.end;
             let results: Vec<_> = batch
                 .into_par_iter()
                 .map(|index| (index, self.run_case(remedy, schedules, index)))
                 .collect();
-            self.searched += results.len() as u64;
+            self.cases_run += results.len() as u64;
 
             for (index, result) in results {
                 match result {
-                    CaseResult::Passed => evidence.passed += 1,
-                    CaseResult::Compared { unchanged, changed } => {
-                        evidence.passed += 1;
+                    RemedyCaseResult::Passed => evidence.passed_cases += 1,
+                    RemedyCaseResult::Compared { unchanged, changed } => {
+                        evidence.passed_cases += 1;
                         evidence.cost.add(unchanged, changed);
                     }
-                    CaseResult::Failed => {
+                    RemedyCaseResult::Failed => {
                         // The next candidates are likely to fail in the same way, so they get this
                         // test case first.
-                        if remedy.keeps_schedules() {
-                            let file = schedules.plan(self.seed(schedules, index));
+                        if remedy.preserves_schedules() {
+                            let file = schedules.generate_case(self.seed(schedules, index));
                             self.failures.insert(0, file);
                         }
-                        return Err(Rejection::FailsOtherSchedule);
+                        return Err(RemedyRejection::FailsOtherSchedule);
                     }
-                    CaseResult::Incomplete => {}
+                    RemedyCaseResult::Incomplete => {}
                 }
             }
             if self.token.is_cancelled() {
-                return Ok(RemedyVerdict::CutShort(Some(evidence)));
+                return Ok(RemedyVerdict::Cancelled(Some(evidence)));
             }
         }
 
-        if evidence.passed == 0 {
-            return Err(Rejection::Untestable);
+        if evidence.passed_cases == 0 {
+            return Err(RemedyRejection::Untestable);
         }
-        Ok(RemedyVerdict::Survives(evidence))
+        Ok(RemedyVerdict::Found(evidence))
     }
 
     /// Runs one test case with the remedy. The first few also run without it, to measure its cost.
-    fn run_case(&self, remedy: &Remedy, schedules: &Campaign, index: u64) -> CaseResult {
+    fn run_case(&self, remedy: &Remedy, schedules: &Campaign, index: u64) -> RemedyCaseResult {
         if self.token.is_cancelled() {
-            return CaseResult::Incomplete;
+            return RemedyCaseResult::Incomplete;
         }
-        let file = remedy.applied_to(&schedules.plan(self.seed(schedules, index)));
-        let Some(run) = self.measure(&file) else { return CaseResult::Incomplete };
-        if run.failed > 0 {
-            return CaseResult::Failed;
+        let file = remedy.applied_to(&schedules.generate_case(self.seed(schedules, index)));
+        let Some(run) = self.measure(&file) else { return RemedyCaseResult::Incomplete };
+        if run.failed_cases > 0 {
+            return RemedyCaseResult::Failed;
         }
-        if index >= COST_CASES.min(self.size_of(self.campaign)) {
-            return CaseResult::Passed;
+        if index >= COST_SAMPLE_CASES.min(self.search_size(self.campaign)) {
+            return RemedyCaseResult::Passed;
         }
 
         // The cost is always measured on the schedules of the unchanged cluster.
-        let original = self.campaign.plan(self.seed(self.campaign, index));
-        let changed = if remedy.keeps_schedules() {
+        let original = self.campaign.generate_case(self.seed(self.campaign, index));
+        let changed = if remedy.preserves_schedules() {
             Some(run)
         } else {
             self.measure(&remedy.applied_to(&original))
         };
-        if changed.is_some_and(|run| run.failed > 0) {
-            return CaseResult::Failed;
+        if changed.is_some_and(|run| run.failed_cases > 0) {
+            return RemedyCaseResult::Failed;
         }
 
         match (self.measure(&original), changed) {
-            (Some(unchanged), Some(changed)) => CaseResult::Compared { unchanged, changed },
-            _ => CaseResult::Passed,
+            (Some(unchanged), Some(changed)) => RemedyCaseResult::Compared { unchanged, changed },
+            _ => RemedyCaseResult::Passed,
         }
     }
 
@@ -477,10 +488,10 @@ impl<'a> RemedySearch<'a> {
         ServiceTotals::of(&trial::load(file).ok()?, self.base)
     }
 
-    fn size_of(&self, campaign: &Campaign) -> u64 {
+    fn search_size(&self, campaign: &Campaign) -> u64 {
         let space = campaign.profile.exhaustive.as_ref();
         space.map_or(self.cases_per_search, |space| {
-            space.cases().min(self.cases_per_search.max(CASES_MAX))
+            space.case_count().min(self.cases_per_search.max(CASES_MAX))
         })
     }
 
@@ -491,8 +502,8 @@ impl<'a> RemedySearch<'a> {
         };
         // Numbers past the last test case repeat the schedules with further seeds.
         Seed(
-            self.first_unused_seed.0.next_multiple_of(space.cases())
-                + index * STRIDE % space.cases(),
+            self.first_unused_seed.0.next_multiple_of(space.case_count())
+                + index * STRIDE % space.case_count(),
         )
     }
 }

@@ -31,11 +31,11 @@ impl ReplayCommand {
     /// Returns the command that replays a seed or a finding ID, in POSIX shell syntax. Lines that
     /// would be wider than `width` are continued with a backslash.
     pub(super) fn lines(&self, id: &str, width: usize) -> Vec<String> {
-        let mut words = vec![Word::Literal("  sim fuzz".to_owned())];
-        words.extend(self.fuzz_args.iter().map(|arg| Word::Argument(arg)));
-        words.push(Word::Literal(format!("--show {id}")));
-        words.push(Word::Literal("| sim run -".to_owned()));
-        words.extend(self.run_args.iter().map(|arg| Word::Argument(arg)));
+        let mut words = vec![CommandWord::Literal("  sim fuzz".to_owned())];
+        words.extend(self.fuzz_args.iter().map(|arg| CommandWord::Argument(arg)));
+        words.push(CommandWord::Literal(format!("--show {id}")));
+        words.push(CommandWord::Literal("| sim run -".to_owned()));
+        words.extend(self.run_args.iter().map(|arg| CommandWord::Argument(arg)));
         command_lines(&words, width)
     }
 }
@@ -45,12 +45,12 @@ pub(super) fn wider_search_lines(base_args: &[String], width: usize) -> Vec<Stri
     if base_args.is_empty() {
         return Vec::new();
     }
-    let mut words = vec![Word::Literal("Wider search: sim fuzz".to_owned())];
-    words.extend(base_args.iter().map(|arg| Word::Argument(arg)));
+    let mut words = vec![CommandWord::Literal("Wider search: sim fuzz".to_owned())];
+    words.extend(base_args.iter().map(|arg| CommandWord::Argument(arg)));
     if base_args.iter().all(|arg| arg != "--profile") {
-        words.push(Word::Literal("--profile incidents".to_owned()));
+        words.push(CommandWord::Literal("--profile incidents".to_owned()));
     }
-    words.push(Word::Literal("--for 1m".to_owned()));
+    words.push(CommandWord::Literal("--for 1m".to_owned()));
     command_lines(&words, width)
 }
 
@@ -61,39 +61,39 @@ pub(super) fn timeline_lines(base_args: &[String], seed: u64, width: usize) -> V
     if base_args.is_empty() || base_args.iter().any(is_own_option) {
         return Vec::new();
     }
-    let mut words = vec![Word::Literal("  Explain: sim timeline".to_owned())];
-    words.extend(base_args.iter().map(|arg| Word::Argument(arg)));
-    words.push(Word::Literal(format!("--seed {seed}")));
+    let mut words = vec![CommandWord::Literal("  Explain: sim timeline".to_owned())];
+    words.extend(base_args.iter().map(|arg| CommandWord::Argument(arg)));
+    words.push(CommandWord::Literal(format!("--seed {seed}")));
     command_lines(&words, width)
 }
 
-enum Word<'a> {
+enum CommandWord<'a> {
     /// Shell syntax, which is never split.
     Literal(String),
     Argument(&'a str),
 }
 
-impl Word<'_> {
+impl CommandWord<'_> {
     fn text(&self) -> String {
         match self {
-            Word::Literal(text) => text.clone(),
-            Word::Argument(arg) => shell::quote(arg),
+            CommandWord::Literal(text) => text.clone(),
+            CommandWord::Argument(arg) => shell::quote(arg),
         }
     }
 }
 
-fn command_lines(words: &[Word<'_>], width: usize) -> Vec<String> {
-    let single_line = words.iter().map(Word::text).collect::<Vec<_>>().join(" ");
+fn command_lines(words: &[CommandWord<'_>], width: usize) -> Vec<String> {
+    let single_line = words.iter().map(CommandWord::text).collect::<Vec<_>>().join(" ");
     if display_width(&single_line) <= width {
         return vec![single_line];
     }
-    continued_lines(words, width)
+    wrap_with_backslashes(words, width)
 }
 
 const INDENT: &str = "    ";
 
 /// Wraps a command with backslashes.
-fn continued_lines(words: &[Word<'_>], width: usize) -> Vec<String> {
+fn wrap_with_backslashes(words: &[CommandWord<'_>], width: usize) -> Vec<String> {
     // Leave room for a space and a backslash.
     let fits = |line: &str, more: &str| display_width(line) + display_width(more) + 2 <= width;
 
@@ -108,7 +108,7 @@ fn continued_lines(words: &[Word<'_>], width: usize) -> Vec<String> {
         }
 
         // A backslash does not continue a line within quotes, so each line quotes its own part.
-        if let Word::Argument(arg) = word
+        if let CommandWord::Argument(arg) = word
             && !fits(&line, &text)
         {
             let mut part = String::new();

@@ -11,15 +11,15 @@ use crate::baseline::{
 use crate::faults::kind::FaultKind;
 use crate::on_server::FuzzedServer;
 use crate::report::json::VERSION;
-use crate::report::layout::{printable, wrapped};
-use crate::report::{ReplayCommand, list, replay};
+use crate::report::layout::{escape_control_chars, wrap};
+use crate::report::{ReplayCommand, comma_separated, replay};
 use sim_engine::invariants::Invariant;
 use sim_runner::report::shell;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
 
 /// The number of cases that a list names, unless the report is full.
-const LISTED_MAX: usize = 5;
+const LISTED_CASES_MAX: usize = 5;
 
 /// Each class with its name in JSON and in a line of totals.
 const CLASSES: [(CaseClass, &str, &str); 7] = [
@@ -50,7 +50,7 @@ impl ComparisonReport<'_> {
     #[must_use]
     pub fn heading(&self) -> String {
         let describe = |build: &Build, path: &str| match build.server() {
-            Some(server) => format!("{}, {}", printable(path), server.identity()),
+            Some(server) => format!("{}, {}", escape_control_chars(path), server.identity()),
             None => format!("the model of {}", build.version()),
         };
         let BuildPair { new, baseline } = self.builds;
@@ -68,13 +68,13 @@ impl ComparisonReport<'_> {
     pub fn regression(&self, id: &CaseId, regression: &Regression) -> String {
         let heading =
             if regression.symptom.is_outcome() { "CHANGED BEHAVIOUR" } else { "REGRESSION" };
-        let mut lines = wrapped(&format!(
+        let mut lines = wrap(&format!(
             "{heading} in {id}{}",
             if regression.is_shrunk { ", shrunk" } else { "" }
         ));
         let title = &regression.plan.header.title;
-        if id.is_of_suite() && !title.is_empty() {
-            lines.extend(wrapped(&format!("Scenario: {title}")));
+        if id.is_in_suite() && !title.is_empty() {
+            lines.extend(wrap(&format!("Scenario: {title}")));
         }
         lines.extend(failure_lines(regression));
         lines.push(format!("Seen with {}.", describe_counts(regression.counts)));
@@ -84,10 +84,12 @@ impl ComparisonReport<'_> {
             lines.push(format!("Replay:\n{}", self.regression_command(id, regression)));
         } else {
             lines.push("Steps:".to_owned());
-            lines.extend(steps(regression).iter().map(|step| format!("  {}", printable(step))));
+            lines.extend(
+                steps(regression).iter().map(|step| format!("  {}", escape_control_chars(step))),
+            );
             lines.push(format!(
                 "Replay:\n  {}",
-                printable(&self.regression_command(id, regression))
+                escape_control_chars(&self.regression_command(id, regression))
             ));
         }
         lines.join("\n") + "\n\n"
@@ -132,7 +134,7 @@ impl ComparisonReport<'_> {
     /// Returns the command that repeats the first run of a case.
     fn case_command(&self, record: &CaseRecord) -> String {
         let is_reply =
-            record.failed().is_some_and(|failed| failed.leading_test().symptom.is_reply());
+            record.as_failed().is_some_and(|failed| failed.primary_test().symptom.is_reply());
         match &record.id {
             CaseId::Suite(_) if is_reply => self.reply_command(&record.id),
             CaseId::Suite(name) => self.run_command(name) + " --check",
@@ -167,28 +169,28 @@ impl ComparisonReport<'_> {
             }
         }
 
-        let [suite, generated, random] = split(results);
-        lines.extend(wrapped(&format!("Suite: {}", totals(&suite, "scenario"))));
-        lines.extend(wrapped(&format!("Search: {}", totals(&generated, "test case"))));
-        lines.extend(wrapped(&format!("Outcomes: {}", totals(&random, "random scenario"))));
+        let [suite, generated, random] = group_by_stage(results);
+        lines.extend(wrap(&format!("Suite: {}", totals(&suite, "scenario"))));
+        lines.extend(wrap(&format!("Search: {}", totals(&generated, "test case"))));
+        lines.extend(wrap(&format!("Outcomes: {}", totals(&random, "random scenario"))));
         if results.verdict() != ComparisonVerdict::Regression {
             if !generated.is_empty() {
-                lines.extend(wrapped(&format!(
+                lines.extend(wrap(&format!(
                     "Faults left out: {}",
-                    list(&FuzzedServer::UNSUPPORTED.map(FaultKind::name))
+                    comma_separated(&FuzzedServer::UNSUPPORTED_FAULTS.map(FaultKind::name))
                 )));
             }
             let checked: Vec<_> =
-                results.checked().into_keys().map(Invariant::display_name).collect();
+                results.invariant_counts().into_keys().map(Invariant::display_name).collect();
             for (label, names) in
-                [("Invariants checked", checked), ("Not checked", unchecked(results))]
+                [("Invariants checked", checked), ("Not checked", unchecked_invariants(results))]
             {
                 if !names.is_empty() {
-                    lines.extend(wrapped(&format!("{label}: {}", list(&names))));
+                    lines.extend(wrap(&format!("{label}: {}", comma_separated(&names))));
                 }
             }
         }
-        lines.extend(wrapped(&format!("Verdict: {}", describe_verdict(results))));
+        lines.extend(wrap(&format!("Verdict: {}", describe_verdict(results))));
         lines.join("\n") + "\n"
     }
 
@@ -198,25 +200,25 @@ impl ComparisonReport<'_> {
             CaseClass::Skipped => false,
             // Random faults often violate an invariant on any build.
             CaseClass::Shared => {
-                record.failed().is_some_and(|failed| failed.leading_test().symptom.ends_run())
+                record.as_failed().is_some_and(|failed| failed.primary_test().symptom.ends_run())
             }
             _ => true,
         }
     }
 
     fn case_list(&self, records: &[&CaseRecord], verdict: ComparisonVerdict) -> Vec<String> {
-        let limit = if self.is_full { usize::MAX } else { LISTED_MAX };
+        let limit = if self.is_full { usize::MAX } else { LISTED_CASES_MAX };
         let is_brief = !self.is_full && verdict == ComparisonVerdict::Regression;
 
         let mut lines = Vec::new();
         for record in records.iter().take(limit) {
             if is_brief {
-                lines.push(printable(&format!("- {}", record.id)));
+                lines.push(escape_control_chars(&format!("- {}", record.id)));
                 continue;
             }
-            lines.extend(wrapped(&format!("- {}: {}", record.id, describe_case(record))));
-            if record.failed().is_some() {
-                lines.push(format!("    {}", printable(&self.case_command(record))));
+            lines.extend(wrap(&format!("- {}: {}", record.id, describe_case(record))));
+            if record.as_failed().is_some() {
+                lines.push(format!("    {}", escape_control_chars(&self.case_command(record))));
             }
         }
         if records.len() > limit {
@@ -234,12 +236,12 @@ impl ComparisonReport<'_> {
             "v": VERSION,
             "type": "case",
             "name": record.id.to_string(),
-            "stage": stage(&record.id),
+            "stage": stage_name(&record.id),
             "status": status,
             "text": describe_case(record),
             "replay": self.case_command(record),
         });
-        if let Some(failed) = record.failed() {
+        if let Some(failed) = record.as_failed() {
             json["seeds"] = counts_json(failed.counts());
         }
 
@@ -266,9 +268,9 @@ impl ComparisonReport<'_> {
         let counts = |records: &[&CaseRecord]| -> Value {
             CLASSES.iter().map(|&(class, name, _)| (name, count(records, class))).collect()
         };
-        let [suite, generated, random] = split(results);
+        let [suite, generated, random] = group_by_stage(results);
         let checked = results
-            .checked()
+            .invariant_counts()
             .into_iter()
             .map(|(invariant, cases)| (invariant.display_name(), cases));
         json!({
@@ -287,7 +289,7 @@ impl ComparisonReport<'_> {
             "search": counts(&generated),
             "outcomes": counts(&random),
             "checked": checked.collect::<Value>(),
-            "not_checked": unchecked(results),
+            "not_checked": unchecked_invariants(results),
         })
     }
 }
@@ -307,12 +309,12 @@ pub fn describe_case(record: &CaseRecord) -> String {
 }
 
 fn describe_failure(failed: &FailedCase) -> String {
-    let test = failed.leading_test();
-    let mut text = match &test.baseline_obstacle {
+    let test = failed.primary_test();
+    let mut text = match &test.baseline_abort_reason {
         Some(obstacle) => format!("{}; on the baseline, {obstacle}", test.symptom),
         None => format!("{} ({})", test.symptom, describe_counts(test.counts)),
     };
-    if let Some((seed, symptom)) = failed.unexamined_failure() {
+    if let Some((seed, symptom)) = failed.untested_failure() {
         text += &format!("; with `--seed {}` on the new build: {symptom}", seed.0);
     }
     text
@@ -374,7 +376,7 @@ fn explanation(regression: &Regression) -> String {
 fn failure_lines(regression: &Regression) -> Vec<String> {
     let Regression { symptom, .. } = regression;
     if symptom.is_outcome() {
-        return wrapped(&format!("Difference: {symptom}"));
+        return wrap(&format!("Difference: {symptom}"));
     }
 
     let explanation = explanation(regression);
@@ -386,11 +388,11 @@ fn failure_lines(regression: &Regression) -> Vec<String> {
     let mut details = explanation.lines();
     let mut lines = if headline.contains(&message) {
         details.next();
-        wrapped(&format!("Failure: {headline}"))
+        wrap(&format!("Failure: {headline}"))
     } else {
-        wrapped(&format!("Failure: {symptom}"))
+        wrap(&format!("Failure: {symptom}"))
     };
-    lines.extend(details.map(|line| format!("  {}", printable(line))));
+    lines.extend(details.map(|line| format!("  {}", escape_control_chars(line))));
     lines
 }
 
@@ -398,7 +400,7 @@ fn steps(regression: &Regression) -> Vec<String> {
     regression.plan.steps.iter().flat_map(|step| step.lines()).collect()
 }
 
-fn stage(id: &CaseId) -> &'static str {
+fn stage_name(id: &CaseId) -> &'static str {
     match id {
         CaseId::Suite(_) => "suite",
         CaseId::Generated(_) => "search",
@@ -407,9 +409,10 @@ fn stage(id: &CaseId) -> &'static str {
 }
 
 /// Returns the scenarios of the suite, the generated test cases and the random scenarios.
-fn split(results: &ComparisonResults) -> [Vec<&CaseRecord>; 3] {
-    ["suite", "search", "outcomes"]
-        .map(|name| results.records.iter().filter(|record| stage(&record.id) == name).collect())
+fn group_by_stage(results: &ComparisonResults) -> [Vec<&CaseRecord>; 3] {
+    ["suite", "search", "outcomes"].map(|name| {
+        results.records.iter().filter(|record| stage_name(&record.id) == name).collect()
+    })
 }
 
 fn count(records: &[&CaseRecord], class: CaseClass) -> usize {
@@ -427,11 +430,11 @@ fn totals(records: &[&CaseRecord], noun: &str) -> String {
             parts.push(format!("{count} {label}"));
         }
     }
-    format!("{}: {}", plural(records.len(), noun), list(&parts))
+    format!("{}: {}", plural(records.len(), noun), comma_separated(&parts))
 }
 
-fn unchecked(results: &ComparisonResults) -> Vec<&'static str> {
-    let checked = results.checked();
+fn unchecked_invariants(results: &ComparisonResults) -> Vec<&'static str> {
+    let checked = results.invariant_counts();
     Invariant::ALL
         .into_iter()
         .filter(|invariant| !checked.contains_key(invariant))

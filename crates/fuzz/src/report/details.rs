@@ -5,14 +5,14 @@ use std::path::Path;
 
 use crate::campaign::Finding;
 use crate::report::command::wider_search_lines;
-use crate::report::entry::operator_sentence;
+use crate::report::entry::operator_action_note;
 use crate::report::figures::{self, CoverageGaps};
 use crate::report::harm::{describe_harm, harm_sentence};
-use crate::report::origin::origin;
-use crate::report::ranking::{RankedResult, ResultClass, heading, ranked};
+use crate::report::origin::describe_origin;
+use crate::report::ranking::{RankedResult, ResultClass, heading, ranked_results};
 use crate::report::survival::{SurvivalReport, full_paragraphs};
 use crate::report::{CampaignReport, ReplayCommand, directory_name_in, remedy, replay, summary};
-use crate::trial::harm::HarmFigure;
+use crate::trial::harm::HarmMetric;
 use sim_scenario::units::plural;
 use sim_scenario::visible::Escaped;
 
@@ -24,7 +24,7 @@ pub(super) fn write(
     folder: Option<&Path>,
     out: &mut dyn io::Write,
 ) -> io::Result<()> {
-    let mut lines = opening(report);
+    let mut lines = header_lines(report);
     if let Some(remedy) = report.remedy {
         lines.push(String::new());
         lines.extend(remedy::text(remedy).trim_end().lines().map(str::to_owned));
@@ -34,13 +34,13 @@ pub(super) fn write(
         lines.extend(paragraph);
     }
 
-    let results = ranked(report);
+    let results = ranked_results(report);
     for (index, result) in results.iter().enumerate() {
         if let Some(heading) = heading(&results, index) {
             lines.extend([String::new(), format!("{heading}:")]);
         }
         lines.extend([String::new(), result.headline()]);
-        lines.extend(facts(report, result).iter().map(|line| format!("  {line}")));
+        lines.extend(result_details(report, result).iter().map(|line| format!("  {line}")));
         if let Some(command) = command {
             let unlimited_width = usize::MAX;
             lines.extend(command.lines(&result.id(), unlimited_width));
@@ -51,7 +51,7 @@ pub(super) fn write(
     }
 
     lines.push(String::new());
-    lines.extend(totals(report));
+    lines.extend(totals_lines(report));
 
     for line in lines {
         writeln!(out, "{}", Escaped(line.trim_end()))?;
@@ -60,7 +60,7 @@ pub(super) fn write(
 }
 
 /// Returns the verdict, the promises, the notes and the number of findings.
-pub(super) fn opening(report: &CampaignReport<'_>) -> Vec<String> {
+pub(super) fn header_lines(report: &CampaignReport<'_>) -> Vec<String> {
     let mut lines = vec![report.headline()];
     lines.extend(report.failed_step_lines());
     lines.extend(report.promise_lines().iter().map(|line| format!("  {line}")));
@@ -73,23 +73,26 @@ pub(super) fn opening(report: &CampaignReport<'_>) -> Vec<String> {
 }
 
 /// Describes the harm and the cause of a result, and the test cases with the same violation.
-pub(super) fn facts(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Vec<String> {
+pub(super) fn result_details(
+    report: &CampaignReport<'_>,
+    result: &RankedResult<'_>,
+) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(finding) = result.finding {
         lines.extend(harm_sentence(finding, report.replays));
-        lines.extend(origin(finding, report.replays));
+        lines.extend(describe_origin(finding, report.replays));
         if result.class == ResultClass::FailedPromise {
-            lines.extend(operator_sentence(finding));
+            lines.extend(operator_action_note(finding));
         }
     }
 
-    let Some(hits) = report.tally.broken.get(result.signature) else { return lines };
+    let Some(hits) = report.stats.violations.get(result.signature) else { return lines };
     let cases = plural(hits.count as usize, "test case");
     let mut frequency = format!("This kind of violation, from any cause, occurred in {cases}.");
     if let Some(worst) = hits.worst
-        && let Some(harm) = HarmFigure::of(worst.harm, result.signature)
+        && let Some(harm) = HarmMetric::of(worst.harm, result.signature)
     {
-        let harm = describe_harm(harm, || report.aftermath_of_seed(worst.seed));
+        let harm = describe_harm(harm, || report.replay_result_for_seed(worst.seed));
         frequency += &format!(" With all its faults, seed {} {harm}.", worst.seed);
     }
     lines.push(frequency);
@@ -108,11 +111,11 @@ fn scenario(report: &CampaignReport<'_>, finding: &Finding, folder: Option<&Path
 }
 
 /// Describes the harm, the coverage and the exemptions of all test cases.
-pub(super) fn totals(report: &CampaignReport<'_>) -> Vec<String> {
-    let tally = report.tally;
+pub(super) fn totals_lines(report: &CampaignReport<'_>) -> Vec<String> {
+    let stats = report.stats;
     let mut lines = Vec::new();
 
-    let writes = &tally.writes;
+    let writes = &stats.writes;
     if writes.acknowledged > 0 {
         let lost: u64 = writes.lost.values().sum();
         let causes: Vec<String> =
@@ -120,17 +123,17 @@ pub(super) fn totals(report: &CampaignReport<'_>) -> Vec<String> {
         let causes = if lost == 0 { String::new() } else { format!(" ({})", causes.join(", ")) };
         lines.push(format!("{} acknowledged writes, {lost} lost{causes}", writes.acknowledged));
     }
-    lines.extend(figures::harm(report));
+    lines.extend(figures::harm_lines(report));
 
-    lines.push(figures::properties(tally));
-    for (exemption, cases) in figures::exemptions(tally) {
+    lines.push(figures::describe_properties(stats));
+    for (exemption, cases) in figures::exemptions(stats) {
         let name = exemption.name();
         let cases = plural(cases as usize, "test case");
         lines.push(format!("exemption `{name}` in {cases}: {}", exemption.description()));
     }
 
     let CoverageGaps { invariants, faults, paths, unchecked_invariants, unchecked_paths } =
-        CoverageGaps::of(tally);
+        CoverageGaps::of(stats);
     if !faults.is_empty() {
         lines.push(format!("faults never injected: {}", faults.join(", ")));
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::model_check::{CaseResult, Difference, Reproducer, Tally, Verdict};
+use crate::model_check::{CaseResult, Difference, Reproducer, ValueCounts, Verdict};
 use sim_scenario::units::plural;
 
 /// The results of a campaign.
@@ -24,7 +24,7 @@ pub struct DifferentialReport<'a> {
 /// Returns the path of the scenario file for a result.
 #[must_use]
 pub fn file_path(directory: &Path, result: &CaseResult) -> PathBuf {
-    directory.join(format!("{}-{}.toml", result.verdict.word(), result.seed.0))
+    directory.join(format!("{}-{}.toml", result.verdict.name(), result.seed.0))
 }
 
 impl DifferentialReport<'_> {
@@ -33,7 +33,7 @@ impl DifferentialReport<'_> {
     }
 
     fn count(&self, word: &str) -> usize {
-        self.results.iter().filter(|result| result.verdict.word() == word).count()
+        self.results.iter().filter(|result| result.verdict.name() == word).count()
     }
 
     /// Returns the number of runs on the server and on the model.
@@ -77,7 +77,7 @@ impl DifferentialReport<'_> {
         let path = self.directory.map(|directory| file_path(directory, result));
         json!({
             "seed": result.seed.0,
-            "verdict": result.verdict.word(),
+            "verdict": result.verdict.name(),
             "message": problem(&reproducer.verdict),
             "differences": differences,
             "file": path.map(|path| path.display().to_string()),
@@ -92,7 +92,7 @@ impl DifferentialReport<'_> {
         result: &CaseResult,
         reproducer: &Reproducer,
     ) -> fmt::Result {
-        write!(f, "scenario {}: {}", result.seed.0, result.verdict.word())?;
+        write!(f, "scenario {}: {}", result.seed.0, result.verdict.name())?;
         if let Some(directory) = self.directory {
             write!(f, " ({})", file_path(directory, result).display())?;
         }
@@ -139,14 +139,14 @@ fn difference_json(difference: &Difference, reproducer: &Reproducer) -> Value {
     json!({
         "kind": difference.aspect.fact.kind(),
         "subject": reproducer.subject(difference),
-        "server": tally_json(&difference.reference),
-        "model": tally_json(&difference.model),
+        "server": value_counts_json(&difference.reference),
+        "model": value_counts_json(&difference.model),
         "p_value": difference.p_value,
     })
 }
 
-fn tally_json(tally: &Tally) -> Vec<Value> {
-    tally.0.iter().map(|(value, runs)| json!({ "value": value, "runs": runs })).collect()
+fn value_counts_json(counts: &ValueCounts) -> Vec<Value> {
+    counts.0.iter().map(|(value, runs)| json!({ "value": value, "runs": runs })).collect()
 }
 
 fn problem(verdict: &Verdict) -> Option<&str> {

@@ -11,19 +11,19 @@ use sim_scenario::units::plural;
 /// # Errors
 /// Fails if writing to `out` fails.
 pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
-    let cases = plural(effects.plans as usize, "test case");
-    let violations = plural(effects.breaches as usize, "violation");
+    let cases = plural(effects.cases as usize, "test case");
+    let violations = plural(effects.violations as usize, "violation");
     writeln!(out, "{cases}, {violations} (each kind counted once per test case)")?;
 
     let header = ["rule change", "fixed", "new", "versions with this change"];
     let mut rows = vec![header.map(String::from)];
-    for RuleEffect { change, ended, begun } in &effects.effects {
-        if ended + begun == 0 {
+    for RuleEffect { change, removed, introduced } in &effects.effects {
+        if removed + introduced == 0 {
             continue;
         }
         let versions = change.versions();
         let versions = if versions.is_empty() { "none".to_owned() } else { versions.join(", ") };
-        rows.push([change.display_name(), ended.to_string(), begun.to_string(), versions]);
+        rows.push([change.display_name(), removed.to_string(), introduced.to_string(), versions]);
     }
 
     let columns = [Column::left(33), Column::right(5), Column::right(5), Column::left(0)];

@@ -1,10 +1,10 @@
 //! Formats one result in a few lines: its steps, its harm, how often it recurs, and its replay.
 
 use crate::campaign::Finding;
-use crate::faults::kind::{FaultKind, Kinds};
+use crate::faults::kind::{FaultKind, FaultKindSet};
 use crate::report::explanation::ViolationExplanation;
 use crate::report::harm::harm_sentence;
-use crate::report::layout::{COLUMNS, fitted, indented};
+use crate::report::layout::{COLUMNS, wrap_and_split_words, wrap_with_indents};
 use crate::report::origin::brief_origin;
 use crate::report::ranking::{RankedResult, ResultClass};
 use crate::report::{ReplayCache, ReplayCommand, shortage};
@@ -36,30 +36,31 @@ pub fn text(
 
 /// Returns the lines of an entry, except for its replay command.
 pub(super) fn description(result: &RankedResult<'_>, replays: &ReplayCache) -> Vec<String> {
-    let mut lines = fitted(&result.headline());
+    let mut lines = wrap_and_split_words(&result.headline());
     let Some(finding) = result.finding else { return lines };
 
     if result.class != ResultClass::FailedPromise
         && let Some(cluster) = describe_cluster(finding)
     {
-        lines.extend(indented(&cluster, "  ", "  "));
+        lines.extend(wrap_with_indents(&cluster, "  ", "  "));
     }
     lines.extend(steps(&finding.shrunk.file));
 
-    let mut sentences = consequences(finding, replays);
+    let mut sentences = describe_consequences(finding, replays);
     sentences.extend(brief_origin(finding, replays));
     if result.class == ResultClass::FailedPromise {
-        sentences.extend(operator_sentence(finding));
+        sentences.extend(operator_action_note(finding));
     }
-    lines.extend(indented(&sentences.join(" "), "  ", "  "));
+    lines.extend(wrap_with_indents(&sentences.join(" "), "  ", "  "));
     lines
 }
 
 /// Points out the generated steps that no machine or network would take by itself.
-pub(super) fn operator_sentence(finding: &Finding) -> Option<String> {
+pub(super) fn operator_action_note(finding: &Finding) -> Option<String> {
     let steps = actions(&finding.shrunk.file);
-    let generated = steps.iter().filter(|planned| planned.after.is_some() && !finding.is_script());
-    let kinds: Kinds =
+    let generated =
+        steps.iter().filter(|planned| planned.after.is_some() && !finding.is_from_script());
+    let kinds: FaultKindSet =
         generated.filter_map(FaultKind::of_planned).filter(|kind| kind.needs_operator()).collect();
     (!kinds.is_empty()).then(|| {
         format!(
@@ -100,7 +101,7 @@ pub(super) fn steps(file: &ScenarioFile) -> Vec<String> {
         let omitted = steps.split_off(STEPS_MAX - 1).len();
         steps.push(format!("... and {omitted} more steps"));
     }
-    steps.iter().flat_map(|step| indented(step, "    ", "      ")).collect()
+    steps.iter().flat_map(|step| wrap_with_indents(step, "    ", "      ")).collect()
 }
 
 /// Returns only the fault that follows a procedure.
@@ -109,14 +110,14 @@ pub(super) fn fault_after_procedure(file: &ScenarioFile) -> Vec<String> {
     let first = planned.iter().rposition(|step| step.after.is_none()).map_or(0, |last| last + 1);
     let mut steps = vec!["... the whole script".to_owned()];
     steps.extend(planned[first..].iter().flat_map(PlannedStep::lines));
-    steps.iter().flat_map(|step| indented(step, "    ", "      ")).collect()
+    steps.iter().flat_map(|step| wrap_with_indents(step, "    ", "      ")).collect()
 }
 
 /// Returns sentences on the harm of a finding, and on its reason.
-pub(super) fn consequences(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
+pub(super) fn describe_consequences(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     let mut sentences = Vec::from_iter(harm_sentence(finding, replays));
     // Unlike a violation, an `expect` step does not describe what went wrong.
-    if let Some(reason) = shortage::of_finding(finding, replays) {
+    if let Some(reason) = shortage::describe_finding(finding, replays) {
         sentences.push(reason);
     } else if finding.signature.promise().is_some() {
         sentences

@@ -1,32 +1,32 @@
 //! Formats the verdict of an exhaustive search, together with its bounds.
 
-use crate::campaign::tally::Tally;
+use crate::campaign::tally::CampaignStats;
 use crate::exhaustive::{Equivalence, KEY_SKEW_PERCENT, ScheduleSpace};
 use crate::report::survival::SearchScope;
 use sim_scenario::units::{human_readable, plural};
 
 /// Returns the lines that state what the search has established, and within which bounds.
 #[must_use]
-pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
+pub fn verdict(space: &ScheduleSpace, stats: &CampaignStats) -> Vec<String> {
     let all =
-        format!("all {} within these bounds:", plural(space.schedules() as usize, "schedule"));
-    let completed = tally.plans - tally.incomplete.len() as u64;
+        format!("all {} within these bounds:", plural(space.schedule_count() as usize, "schedule"));
+    let completed = stats.case_count - stats.incomplete_cases.len() as u64;
 
-    if tally.written.as_ref().is_some_and(|written| written.failure.is_some()) {
+    if stats.fault_free_runs.as_ref().is_some_and(|written| written.failure.is_some()) {
         return vec!["No fault was tried, because the script fails without one.".to_owned()];
     }
     if let Some(survival) = &space.survival
-        && completed == space.cases()
+        && completed == space.case_count()
     {
-        return SearchScope::of(space, survival, tally).sentences();
+        return SearchScope::of(space, survival, stats).sentences();
     }
-    let headline = if completed != space.cases() {
+    let headline = if completed != space.case_count() {
         format!(
             "Incomplete search: {} of {} test cases within these bounds:",
             completed,
-            space.cases()
+            space.case_count()
         )
-    } else if tally.broken.is_empty() {
+    } else if stats.violations.is_empty() {
         format!("Violations: none among {all}")
     } else {
         format!("Searched {all}")
@@ -41,7 +41,7 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
 /// partitions, and the nodes that it treats as interchangeable.
 pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
     if let Some(survival) = &space.survival {
-        return SearchScope::of_rows(space, survival).sentences();
+        return SearchScope::from_cases(space, survival).sentences();
     }
     let bounds = space.bounds();
     let mut lines = Vec::new();
@@ -55,31 +55,31 @@ pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
             if shortest < longest { format!("{shortest} to ") } else { String::new() };
         let gaps = match longest {
             1 => String::new(),
-            _ => format!(" (gap {})", alternatives(&bounds.gaps)),
+            _ => format!(" (gap {})", join_with_or(&bounds.gaps)),
         };
         lines.push(format!(
             "{range_prefix}{} lasting {}{gaps}, {} each",
             plural(longest, "partition"),
-            alternatives(&grids[0].durations),
-            plural(grids[0].runs as usize, "seed")
+            join_with_or(&grids[0].durations),
+            plural(grids[0].runs_per_schedule as usize, "seed")
         ));
     }
 
     lines.push(format!(
         "{}, between {} {}; T = {}",
-        alternatives(&bounds.shapes),
+        join_with_or(&bounds.shapes),
         space.units(),
         bounds.unit,
         human_readable(space.base().timeout())
     ));
-    lines.extend(assumption(space.equivalence()));
+    lines.extend(symmetry_note(space.equivalence()));
     lines
 }
 
 /// Names the nodes whose schedules were run only once.
-fn assumption(equivalence: Equivalence) -> Option<String> {
+fn symmetry_note(equivalence: Equivalence) -> Option<String> {
     let nodes = match equivalence {
-        Equivalence::Nothing => return None,
+        Equivalence::None => return None,
         Equivalence::Replicas => "a master's replicas".to_owned(),
         Equivalence::SimilarShards => {
             format!("replicas, shards (key counts within {KEY_SKEW_PERCENT}%)")
@@ -89,7 +89,7 @@ fn assumption(equivalence: Equivalence) -> Option<String> {
 }
 
 /// Formats a list as `a, b or c`.
-pub(super) fn alternatives(all: impl IntoIterator<Item = impl ToString>) -> String {
+pub(super) fn join_with_or(all: impl IntoIterator<Item = impl ToString>) -> String {
     let mut all: Vec<String> = all.into_iter().map(|item| item.to_string()).collect();
     let last = all.pop().unwrap_or_default();
     if all.is_empty() { last } else { format!("{} or {last}", all.join(", ")) }

@@ -2,8 +2,8 @@
 
 use std::io::{self, Write};
 
-use crate::base::promises::concerns_service;
-use crate::shrink::Shrunk;
+use crate::base::promises::concerns_availability;
+use crate::shrink::ShrunkCase;
 use crate::{Signature, trial};
 use sim_engine::workload::Counter;
 use sim_runner::report::timeline::TimelineReport;
@@ -29,7 +29,7 @@ const DETAILS_MAX: usize = 12;
 #[derive(Debug, Default)]
 pub(super) struct ViolationExplanation {
     /// The output of `sim why`. Empty if the violation did not occur.
-    pub(super) why: String,
+    pub(super) why_output: String,
     /// The first sentence of `why`, if it gives a reason. For an outage, its longest phase follows.
     pub(super) reason: Option<String>,
     /// The output of `sim timeline`.
@@ -37,21 +37,21 @@ pub(super) struct ViolationExplanation {
 }
 
 impl ViolationExplanation {
-    pub(super) fn of_shrunk(shrunk: &Shrunk, broken: &Signature) -> ViolationExplanation {
-        let Some(evidence) = &shrunk.on_server else {
-            return ViolationExplanation::of(&shrunk.file, broken);
+    pub(super) fn of_shrunk(shrunk: &ShrunkCase, signature: &Signature) -> ViolationExplanation {
+        let Some(evidence) = &shrunk.server_evidence else {
+            return ViolationExplanation::of(&shrunk.file, signature);
         };
         ViolationExplanation {
-            why: evidence.failure.clone(),
+            why_output: evidence.failure.clone(),
             timeline: evidence.timeline.clone(),
             ..ViolationExplanation::default()
         }
     }
 
-    /// Replays a test case, and explains the violation or failed promise that `broken` identifies.
-    pub(super) fn of(file: &ScenarioFile, broken: &Signature) -> ViolationExplanation {
+    /// Replays a test case, and explains the violation or failed promise that `signature` identifies.
+    pub(super) fn of(file: &ScenarioFile, signature: &Signature) -> ViolationExplanation {
         let Ok(plan) = &trial::load(file) else { return ViolationExplanation::default() };
-        let promise = plan.steps.iter().rfind(|step| Some(&*step.text) == broken.promise());
+        let promise = plan.steps.iter().rfind(|step| Some(&*step.text) == signature.promise());
         let question = promise.and_then(|planned| question_for(&planned.step));
 
         let recording = question.as_ref().map(Question::recording_options).unwrap_or_default();
@@ -67,10 +67,10 @@ impl ViolationExplanation {
 
         let mut explanation = ViolationExplanation::default();
         let violation =
-            trace.violations.iter().find(|violation| Signature::of(violation) == *broken);
+            trace.violations.iter().find(|violation| Signature::of(violation) == *signature);
         if let Some(violation) = violation {
             let answer = why::answer_violation(&trace, violation);
-            explanation.why = answer_text(answer, broken, &trace, timeline, violation.at);
+            explanation.why_output = answer_text(answer, signature, &trace, timeline, violation.at);
         } else if let Some(promise) = promise
             && let Some(answer) = explain_promise(&promise.step, &trace)
         {
@@ -78,10 +78,11 @@ impl ViolationExplanation {
             if let Some(Question::Outage(_)) = question {
                 explanation.reason = outage_reason(&trace, &answer);
             }
-            explanation.why = answer_text(answer, broken, &trace, timeline, trace.ended_at);
+            explanation.why_output =
+                answer_text(answer, signature, &trace, timeline, trace.ended_at);
         }
         let lacks_service = |planned: &PlannedStep| {
-            planned.step.condition().is_some() && concerns_service(&planned.step)
+            planned.step.condition().is_some() && concerns_availability(&planned.step)
         };
         if promise.is_some_and(lacks_service) {
             explanation.reason =
@@ -89,7 +90,7 @@ impl ViolationExplanation {
         }
 
         let report = TimelineReport { trace: &trace, timeline, from: None, to: None };
-        explanation.timeline = plain(|out| report.text(out));
+        explanation.timeline = capture_plain_text(|out| report.text(out));
         explanation
     }
 }
@@ -159,14 +160,14 @@ fn first_sentence(answer: &why::Answer) -> Option<String> {
 /// Formats an answer together with the test case's steps up to `until`.
 fn answer_text(
     mut answer: why::Answer,
-    broken: &Signature,
+    signature: &Signature,
     trace: &Trace<'_>,
     timeline: &Timeline,
     until: Time,
 ) -> String {
     add_steps(&mut answer.chain, trace, timeline, until);
-    let question = &format!("broken {}", broken.invariant);
-    plain(|out| WhyReport { question, answer: &answer }.text(out))
+    let question = &format!("broken {}", signature.invariant);
+    capture_plain_text(|out| WhyReport { question, answer: &answer }.text(out))
 }
 
 /// Returns the question whose answer explains why a promise is broken.
@@ -278,7 +279,7 @@ fn mentions(steps: &[ChainStep], step: &ChainStep) -> bool {
 }
 
 /// Captures the output of `print` with ANSI colours stripped.
-fn plain(print: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> String {
+fn capture_plain_text(print: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> String {
     let mut out = anstream::StripStream::new(Vec::new());
     // Writing to memory cannot fail.
     let _ = print(&mut out);

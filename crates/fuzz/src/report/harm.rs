@@ -2,41 +2,44 @@
 
 use crate::campaign::Finding;
 use crate::report::ReplayCache;
-use crate::trial::aftermath::Aftermath;
-use crate::trial::harm::HarmFigure;
+use crate::trial::aftermath::ReplayResult;
+use crate::trial::harm::HarmMetric;
 use sim_runner::story::narration::capitalize;
 use sim_scenario::units::{human_readable, plural};
 use sim_store::time::Span;
 
-/// Describes harm as in `loses 3 writes`. `aftermath` is called only for an outage.
-pub(super) fn describe_harm(harm: HarmFigure, aftermath: impl FnOnce() -> Aftermath) -> String {
+/// Describes harm as in `loses 3 writes`. `result` is called only for an outage.
+pub(super) fn describe_harm(harm: HarmMetric, result: impl FnOnce() -> ReplayResult) -> String {
     let mut text = match harm {
-        HarmFigure::LostWrites(count) => {
+        HarmMetric::LostWrites(count) => {
             return format!("loses {}", plural(count as usize, "write"));
         }
-        HarmFigure::TwoMasters(span) => return format!("has two masters for {}", rounded(span)),
-        HarmFigure::Downtime(span) => format!("has {} of downtime", rounded(span)),
-        HarmFigure::StillDown(span) => {
-            format!("ends in an outage, after {} of downtime", rounded(span))
+        HarmMetric::DualMasters(span) => {
+            return format!("has two masters for {}", format_rounded(span));
+        }
+        HarmMetric::Downtime(span) => format!("has {} of downtime", format_rounded(span)),
+        HarmMetric::OngoingOutage(span) => {
+            format!("ends in an outage, after {} of downtime", format_rounded(span))
         }
     };
 
-    let aftermath = aftermath();
-    if aftermath.is_served_elsewhere {
+    let result = result();
+    if result.is_served_elsewhere {
         text += " for clients that do not switch masters";
     }
-    if let (HarmFigure::StillDown(_), Some(faults)) = (harm, lasting_faults(&aftermath)) {
+    if let (HarmMetric::OngoingOutage(_), Some(faults)) = (harm, describe_permanent_faults(&result))
+    {
         text += &format!(" ({faults})");
     }
     text
 }
 
-pub(super) fn lasting_faults(aftermath: &Aftermath) -> Option<String> {
+pub(super) fn describe_permanent_faults(result: &ReplayResult) -> Option<String> {
     let mut parts = Vec::new();
-    if aftermath.is_partitioned {
+    if result.is_partitioned {
         parts.push("a partition never heals".to_owned());
     }
-    match &aftermath.dead[..] {
+    match &result.dead_nodes[..] {
         [] => {}
         [node] => parts.push(format!("{node} stays dead")),
         nodes => parts.push(format!("{} nodes stay dead", nodes.len())),
@@ -47,18 +50,22 @@ pub(super) fn lasting_faults(aftermath: &Aftermath) -> Option<String> {
 /// States the harm in the replay of a finding. For a promise, that is what its step observes.
 pub(super) fn harm_sentence(finding: &Finding, replays: &ReplayCache) -> Option<String> {
     if finding.signature.promise().is_some()
-        && let Some(observed) = replays.aftermath(finding).observed
+        && let Some(observed) = replays.replay_result(finding).observed_value
     {
-        let is_down = matches!(finding.harm(), Some(HarmFigure::StillDown(_)));
+        let is_down = matches!(finding.harm(), Some(HarmMetric::OngoingOutage(_)));
         let ending = if is_down { " The replay ends in an outage." } else { "" };
         return Some(format!("{}.{ending}", capitalize(&observed)));
     }
-    let harm = describe_harm(finding.harm()?, || replays.aftermath(finding));
+    let harm = describe_harm(finding.harm()?, || replays.replay_result(finding));
     Some(format!("The replay {harm}."))
 }
 
 /// Formats a duration, with at most one decimal if it is in seconds.
-pub(super) fn rounded(span: Span) -> String {
-    const TENTH: u64 = 100_000;
-    human_readable(if span < Span::secs(1) { span } else { Span(span.0 - span.0 % TENTH) })
+pub(super) fn format_rounded(span: Span) -> String {
+    const TENTH_SECOND_US: u64 = 100_000;
+    human_readable(if span < Span::secs(1) {
+        span
+    } else {
+        Span(span.0 - span.0 % TENTH_SECOND_US)
+    })
 }

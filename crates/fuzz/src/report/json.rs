@@ -8,10 +8,10 @@ use crate::Signature;
 use crate::campaign::Finding;
 use crate::campaign::script::ScriptResult;
 use crate::campaign::verdict::CampaignStatus;
-use crate::causes::Evidence;
-use crate::causes::known::Weakness;
+use crate::causes::ExperimentResults;
+use crate::causes::known::KnownIssue;
 use crate::remedy::{
-    CounterexampleTest, Rejection, Remedy, RemedyReport, RemedyVerdict, ServiceTotals,
+    CounterexampleTest, Remedy, RemedyRejection, RemedyReport, RemedyVerdict, ServiceTotals,
 };
 use crate::report::origin::is_confirmed;
 use crate::report::survival::{ScriptReport, SurvivalReport};
@@ -19,7 +19,7 @@ use crate::trial;
 
 use crate::report::explanation::ViolationExplanation;
 use crate::report::figures::CoverageGaps;
-use crate::report::ranking::{RankedResult, ResultClass, ranked};
+use crate::report::ranking::{RankedResult, ResultClass, ranked_results};
 use crate::report::{
     CampaignReport, ReplayCache, ReplayCommand, exhaustive, finding_id, remedy, replay,
 };
@@ -32,7 +32,7 @@ pub(super) const VERSION: u32 = 1;
 pub fn counterexample(finding: &Finding, command: &ReplayCommand, replays: &ReplayCache) -> Value {
     let id = finding_id(finding.seed, &finding.signature);
     let mut record = violation("counterexample", &finding.signature, finding.seed.0, &id, command);
-    add_shrunk(&mut record, finding, replays);
+    add_shrunk_case(&mut record, finding, replays);
     record
 }
 
@@ -41,10 +41,10 @@ pub fn counterexample(finding: &Finding, command: &ReplayCommand, replays: &Repl
 pub fn remedy(report: &RemedyReport) -> Value {
     let rejected = report.rejected.iter().map(|(remedy, rejection)| {
         let reason = match rejection {
-            Rejection::FailsFirstCounterexample => "fails-counterexample",
-            Rejection::FailsOtherSchedule => "fails-other-schedule",
-            Rejection::Vacuous => "vacuous",
-            Rejection::Untestable => "untestable",
+            RemedyRejection::FailsFirstCounterexample => "fails-counterexample",
+            RemedyRejection::FailsOtherSchedule => "fails-other-schedule",
+            RemedyRejection::BlocksWrites => "vacuous",
+            RemedyRejection::Untestable => "untestable",
         };
         json!({ "settings": settings(remedy), "reason": reason })
     });
@@ -52,9 +52,9 @@ pub fn remedy(report: &RemedyReport) -> Value {
         "v": VERSION,
         "type": "remedy",
         "verdict": match report.verdict {
-            RemedyVerdict::Survives(_) => "survives",
-            RemedyVerdict::NoneSurvives => "none",
-            RemedyVerdict::CutShort(_) | RemedyVerdict::GaveUp(_) => "cut-short",
+            RemedyVerdict::Found(_) => "survives",
+            RemedyVerdict::NoneFound => "none",
+            RemedyVerdict::Cancelled(_) | RemedyVerdict::SearchLimitReached(_) => "cut-short",
             RemedyVerdict::NotTried(_) => "not-tried",
         },
         "text": remedy::paragraphs(report).join("\n"),
@@ -72,17 +72,17 @@ pub fn remedy(report: &RemedyReport) -> Value {
         record["counterexamples"] =
             evidence.counterexamples.iter().map(counterexample_test).collect();
         record["search"] = json!({
-            "planned": evidence.planned,
-            "passed": evidence.passed,
+            "planned": evidence.planned_cases,
+            "passed": evidence.passed_cases,
             "first_seed": evidence.first_seed,
             "first_seed_text": evidence.first_seed.to_string(),
             "bounds": evidence.space.as_deref().map(exhaustive::bounds),
-            "cases_in_bounds": evidence.space.as_ref().map(|space| space.cases()),
+            "cases_in_bounds": evidence.space.as_ref().map(|space| space.case_count()),
         });
         record["cost"] = json!({
             "cases": evidence.cost.cases,
-            "unchanged": service(evidence.cost.unchanged),
-            "changed": service(evidence.cost.changed),
+            "unchanged": service_totals_json(evidence.cost.unchanged),
+            "changed": service_totals_json(evidence.cost.changed),
         });
     }
     record
@@ -91,37 +91,37 @@ pub fn remedy(report: &RemedyReport) -> Value {
 /// Returns a record for each result, and then the summary.
 #[must_use]
 pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
-    let CampaignReport { tally, context, .. } = report;
+    let CampaignReport { stats, context, .. } = report;
     let mut records: Vec<Value> =
-        ranked(report).iter().map(|entry| result(report, entry)).collect();
+        ranked_results(report).iter().map(|entry| result(report, entry)).collect();
 
     let CoverageGaps { invariants, faults, paths, unchecked_invariants, unchecked_paths } =
-        CoverageGaps::of(tally);
+        CoverageGaps::of(stats);
     let paths: Vec<String> = paths.iter().map(ToString::to_string).collect();
     let unchecked_paths: Vec<String> = unchecked_paths.iter().map(ToString::to_string).collect();
     let outcomes: BTreeMap<_, _> =
-        tally.harm.iter().map(|(kind, count)| (kind, count.cases)).collect();
+        stats.harm.iter().map(|(kind, count)| (kind, count.cases)).collect();
     records.push(json!({
         "v": VERSION,
         "type": "summary",
-        "cases": tally.plans,
+        "cases": stats.case_count,
         "verdict": verdict(report.status()),
-        "failing_cases": (tally.failing > 0 || tally.broken.is_empty()).then_some(tally.failing),
+        "failing_cases": (stats.failed_cases > 0 || stats.violations.is_empty()).then_some(stats.failed_cases),
         "promises": promises(report),
         "domains": SurvivalReport::of(report).map(|survival| survival.domain_records()),
         "partial_cuts": SurvivalReport::of(report).map(|survival| survival.partial_cut_records()),
         "during_script": ScriptReport::of(report).and_then(|script| script.exposure_record()),
         "procedure": ScriptReport::of(report).and_then(|script| script.procedure_record()),
-        "failed_step": tally.failed_step.as_ref().map(|failure| json!({ "line": failure.line, "step": failure.step, "text": failure.evidence })),
+        "failed_step": stats.failed_step.as_ref().map(|failure| json!({ "line": failure.line, "step": failure.step, "text": failure.message })),
         "script_passed": report.verdict.script.as_ref().map(|script| *script == ScriptResult::Passed),
-        "complete": !report.verdict.lacks_cases,
+        "complete": !report.verdict.has_missing_cases,
         "findings": report.findings.len(),
         "new": report.findings.iter().filter(|finding| report.replays.is_new(finding)).count(),
-        "failed_promises": report.verdict.broken.iter().map(Signature::id).collect::<Value>(),
+        "failed_promises": report.verdict.promise_violations.iter().map(Signature::id).collect::<Value>(),
         "notes": context.notes,
         "outcomes": outcomes,
-        "tested": tally.tested,
-        "exemptions": tally.exemptions,
+        "tested": stats.property_cases,
+        "exemptions": stats.exemptions,
         "never_tested": { "invariants": invariants, "faults": faults, "paths": paths },
         "not_checked": { "invariants": unchecked_invariants, "paths": unchecked_paths },
     }));
@@ -133,34 +133,36 @@ fn result(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Value {
     let command = &report.context.replay;
     let mut record = violation(kind, result.signature, result.seed, &result.id(), command);
     record["breaks_promise"] = json!(result.class == ResultClass::FailedPromise);
-    record["cases"] = json!(report.tally.broken.get(result.signature).map(|hits| hits.count));
+    record["cases"] = json!(report.stats.violations.get(result.signature).map(|cases| cases.count));
     let Some(finding) = result.finding else {
         record["replay_harm"] = json!(result.harm.map(harm));
         return record;
     };
 
-    add_shrunk(&mut record, finding, report.replays);
+    add_shrunk_case(&mut record, finding, report.replays);
     record["harms_clients"] = json!(!result.is_anomaly());
     record["also"] = report.replays.other_violations(finding).iter().map(Signature::id).collect();
     record["versions"] = json!(finding.shrunk.versions);
 
-    let evidence = report.replays.evidence(finding);
-    let related = evidence.iter().flat_map(Evidence::resembled);
-    record["related"] =
-        related.filter(|other| !finding.cause.weaknesses().contains(other)).map(weakness).collect();
-    record["fix"] = json!(evidence.as_ref().and_then(fix));
-    record["experiments"] = json!(evidence.as_ref().map(experiments));
+    let results = report.replays.evidence(finding);
+    let related = results.iter().flat_map(ExperimentResults::similar_issues);
+    record["related"] = related
+        .filter(|other| !finding.cause.known_issues().contains(other))
+        .map(known_issue_json)
+        .collect();
+    record["fix"] = json!(results.as_ref().and_then(fix));
+    record["experiments"] = json!(results.as_ref().map(experiments));
     record
 }
 
 fn verdict(status: CampaignStatus) -> &'static str {
     use CampaignStatus::{
-        BrokenPromise, Exposed, Incomplete, NewFinding, Passed, Unexamined, UntestedFault,
-        UntestedPromise, UntestedScript, Violation,
+        BrokenPromise, FatalFaultDuringScript, Incomplete, NewFinding, Passed, UnshrunkViolation,
+        UntestedFault, UntestedPromise, UntestedScript, Violation,
     };
     match status {
-        BrokenPromise | Exposed | NewFinding(_) | Violation(_) => "failed",
-        Incomplete | UntestedPromise | UntestedFault(_) | UntestedScript | Unexamined => {
+        BrokenPromise | FatalFaultDuringScript | NewFinding(_) | Violation(_) => "failed",
+        Incomplete | UntestedPromise | UntestedFault(_) | UntestedScript | UnshrunkViolation => {
             "undecided"
         }
         Passed => "passed",
@@ -171,7 +173,7 @@ fn promises(report: &CampaignReport<'_>) -> Value {
     let records = report.verdict.promises.iter().map(|result| {
         json!({
             "step": result.step(),
-            "held": result.count.held,
+            "held": result.count.passed,
             "failed": result.count.failed,
             "text": report.promise_summary(result),
         })
@@ -199,63 +201,63 @@ fn violation(
     })
 }
 
-fn add_shrunk(record: &mut Value, finding: &Finding, replays: &ReplayCache) {
+fn add_shrunk_case(record: &mut Value, finding: &Finding, replays: &ReplayCache) {
     let Finding { shrunk, signature, .. } = finding;
     if let Ok(plan) = trial::load(&shrunk.file) {
         record["steps"] = plan.steps.iter().flat_map(|step| step.lines()).collect();
-        if finding.is_script() {
+        if finding.is_from_script() {
             record["seed"] = json!(plan.header.seed.0);
             record["seed_text"] = json!(plan.header.seed.0.to_string());
         }
     }
     record["scenario"] = json!(replay::text(&shrunk.file));
-    record["explanation"] = json!(ViolationExplanation::of_shrunk(shrunk, signature).why);
+    record["explanation"] = json!(ViolationExplanation::of_shrunk(shrunk, signature).why_output);
     record["confirmed"] = json!(is_confirmed(finding, replays));
     record["new"] = json!(replays.is_new(finding));
-    record["known"] = replays.weaknesses(finding).iter().copied().map(weakness).collect();
+    record["known"] = replays.known_issues(finding).iter().copied().map(known_issue_json).collect();
 
-    let aftermath = replays.aftermath(finding);
-    record["harm"] = harm(aftermath.violations.get(signature).copied().unwrap_or(shrunk.harm));
-    record["ends_partitioned"] = json!(aftermath.is_partitioned);
-    if shrunk.on_server.is_none() {
-        record["dead_nodes"] = json!(aftermath.dead);
-        record["replay_harm"] = harm(aftermath.harm);
+    let result = replays.replay_result(finding);
+    record["harm"] = harm(result.violations.get(signature).copied().unwrap_or(shrunk.harm));
+    record["ends_partitioned"] = json!(result.is_partitioned);
+    if shrunk.server_evidence.is_none() {
+        record["dead_nodes"] = json!(result.dead_nodes);
+        record["replay_harm"] = harm(result.harm);
     }
 }
 
-fn weakness(weakness: &Weakness) -> Value {
+fn known_issue_json(issue: &KnownIssue) -> Value {
     json!({
-        "id": weakness.id,
-        "cause": weakness.cause().id,
-        "kind": weakness.kind,
-        "text": weakness.name,
-        "link": weakness.link,
+        "id": issue.id,
+        "cause": issue.cause().id,
+        "kind": issue.kind,
+        "text": issue.name,
+        "link": issue.link,
     })
 }
 
-fn fix(evidence: &Evidence) -> Option<Value> {
-    let change = evidence.change.as_ref().filter(|change| change.removed_defects.is_empty())?;
+fn fix(results: &ExperimentResults) -> Option<Value> {
+    let change = results.change.as_ref().filter(|change| change.removed_defects.is_empty())?;
     Some(json!({ "rules": change.rules, "effect": change.effect }))
 }
 
-fn experiments(evidence: &Evidence) -> Value {
-    let change = evidence.change.as_ref().map(|change| {
-        let mut record = json!(change.contrast);
+fn experiments(results: &ExperimentResults) -> Value {
+    let change = results.change.as_ref().map(|change| {
+        let mut record = json!(change.failures);
         record["rules"] = json!(change.rules);
         record["removed_defects"] = json!(change.removed_defects);
         record
     });
     json!({
-        "first_seed": evidence.first_seed,
-        "seeds": evidence.recurrence.seeds,
-        "failed": evidence.recurrence.failed,
-        "versions": evidence.versions.iter().cloned().collect::<BTreeMap<_, _>>(),
+        "first_seed": results.first_seed,
+        "seeds": results.recurrence.seeds,
+        "failed": results.recurrence.failed,
+        "versions": results.versions.iter().cloned().collect::<BTreeMap<_, _>>(),
         "change": change,
     })
 }
 
 fn counterexample_test(test: &CounterexampleTest) -> Value {
-    let mut record = json!(test.contrast);
+    let mut record = json!(test.failures);
     record["id"] = json!(remedy::id(test));
     record["first_seed"] = json!(test.first_seed);
     record["replay_fails"] = json!(test.replay_fails);
@@ -276,10 +278,10 @@ fn settings(remedy: &Remedy) -> Value {
     remedy.0.iter().flat_map(|change| change.settings()).collect()
 }
 
-fn service(totals: ServiceTotals) -> Value {
+fn service_totals_json(totals: ServiceTotals) -> Value {
     json!({
-        "failed": totals.failed,
-        "ended_down": totals.ended_down,
+        "failed": totals.failed_cases,
+        "ended_down": totals.cases_ending_down,
         "downtime_us": totals.downtime.0,
         "confirmed_writes": totals.confirmed_writes,
     })

@@ -8,8 +8,8 @@ use sim_scenario::visible::Escaped;
 pub(super) const COLUMNS: usize = 80;
 
 /// Wraps text with a hanging indent. Words, such as links, are never split.
-pub(super) fn wrapped(text: &str) -> Vec<String> {
-    let text = printable(text);
+pub(super) fn wrap(text: &str) -> Vec<String> {
+    let text = escape_control_chars(text);
     let mut lines = Width::default().wrap_lines(&text);
     if lines.len() > 1 {
         let rest = text[lines[0].len()..].trim_start();
@@ -20,10 +20,10 @@ pub(super) fn wrapped(text: &str) -> Vec<String> {
     lines
 }
 
-/// Like [`wrapped`], but also splits the words that are wider than the screen.
-pub(super) fn fitted(text: &str) -> Vec<String> {
+/// Like [`wrap`], but also splits the words that are wider than the screen.
+pub(super) fn wrap_and_split_words(text: &str) -> Vec<String> {
     let mut lines = Vec::new();
-    for line in wrapped(text) {
+    for line in wrap(text) {
         if display_width(&line) <= COLUMNS {
             lines.push(line);
         } else {
@@ -35,7 +35,7 @@ pub(super) fn fitted(text: &str) -> Vec<String> {
 }
 
 /// Wraps text at spaces, with one indent for the first line and another for the rest.
-pub(super) fn indented(text: &str, first: &str, rest: &str) -> Vec<String> {
+pub(super) fn wrap_with_indents(text: &str, first: &str, rest: &str) -> Vec<String> {
     if text.is_empty() {
         return Vec::new();
     }
@@ -44,10 +44,10 @@ pub(super) fn indented(text: &str, first: &str, rest: &str) -> Vec<String> {
         .subsequent_indent(rest)
         .word_separator(textwrap::WordSeparator::AsciiSpace)
         .word_splitter(textwrap::WordSplitter::NoHyphenation);
-    textwrap::wrap(&printable(text), options).into_iter().map(String::from).collect()
+    textwrap::wrap(&escape_control_chars(text), options).into_iter().map(String::from).collect()
 }
 
 /// Escapes control characters. Promises and paths come from the user.
-pub(super) fn printable(text: &str) -> String {
+pub(super) fn escape_control_chars(text: &str) -> String {
     Escaped(&text.replace(['\n', '\r', '\t'], " ")).to_string()
 }

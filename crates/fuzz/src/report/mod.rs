@@ -31,16 +31,16 @@ use std::path::{Path, PathBuf};
 
 pub use command::{ReplayCommand, finding_id};
 pub(crate) use explanation::reason_for_promise;
-pub(crate) use ranking::{by_urgency, worst_findings};
+pub(crate) use ranking::{sort_by_urgency, worst_findings};
 pub use replays::ReplayCache;
 
 use crate::Signature;
-use crate::campaign::tally::Tally;
+use crate::campaign::tally::CampaignStats;
 use crate::campaign::verdict::CampaignVerdict;
 use crate::campaign::{Campaign, Finding};
 use crate::causes::ViolationCause;
 use crate::remedy::RemedyReport;
-use crate::trial::aftermath::Aftermath;
+use crate::trial::aftermath::ReplayResult;
 use crate::trial::legacy;
 use sim_engine::invariants;
 use sim_scenario::units::plural;
@@ -48,7 +48,7 @@ use sim_store::rng::Seed;
 
 #[derive(Debug)]
 pub struct FuzzReport<'a> {
-    pub tally: &'a Tally,
+    pub stats: &'a CampaignStats,
     pub findings: &'a [Finding],
 }
 
@@ -69,7 +69,7 @@ pub struct ReportContext {
 impl FuzzReport<'_> {
     /// Returns the most severe invariant kind among the new findings.
     #[must_use]
-    pub fn worst_new(&self) -> Option<invariants::InvariantKind> {
+    pub fn worst_new_kind(&self) -> Option<invariants::InvariantKind> {
         let new = self.findings.iter().filter(|finding| finding.cause.is_new());
         new.map(|finding| finding.signature.invariant.kind()).min()
     }
@@ -81,7 +81,7 @@ impl FuzzReport<'_> {
     /// Fails if writing to `out` fails.
     pub fn write(&self, folder: Option<&Path>, out: &mut dyn io::Write) -> io::Result<()> {
         let context = ReportContext::default();
-        details::write(&self.with(&context, &ReplayCache::default()), None, folder, out)
+        details::write(&self.with_context(&context, &ReplayCache::default()), None, folder, out)
     }
 
     /// Like [`FuzzReport::write`], but adds the notes and a replay command for each finding.
@@ -94,29 +94,29 @@ impl FuzzReport<'_> {
         folder: Option<&Path>,
         out: &mut dyn io::Write,
     ) -> io::Result<()> {
-        self.with(context, &ReplayCache::default()).write_full(folder, out)
+        self.with_context(context, &ReplayCache::default()).write_full(folder, out)
     }
 
     /// Writes the most important result, and as many others as fit in 22 lines of 80 columns.
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
-    pub fn write_screen(&self, context: &ReportContext, out: &mut dyn io::Write) -> io::Result<()> {
-        self.with(context, &ReplayCache::default()).write_screen(out)
+    pub fn write_brief(&self, context: &ReportContext, out: &mut dyn io::Write) -> io::Result<()> {
+        self.with_context(context, &ReplayCache::default()).write_brief(out)
     }
 
-    fn with<'a>(
+    fn with_context<'a>(
         &'a self,
         context: &'a ReportContext,
         replays: &'a ReplayCache,
     ) -> CampaignReport<'a> {
-        let FuzzReport { tally, findings } = *self;
+        let FuzzReport { stats, findings } = *self;
         let verdict = CampaignVerdict {
-            broken: context.failed_promises.clone(),
+            promise_violations: context.failed_promises.clone(),
             ..CampaignVerdict::default()
         };
         CampaignReport {
-            tally,
+            stats,
             findings,
             verdict,
             context,
@@ -132,7 +132,7 @@ impl FuzzReport<'_> {
 /// The input of every form of the report.
 #[derive(Debug)]
 pub struct CampaignReport<'a> {
-    pub tally: &'a Tally,
+    pub stats: &'a CampaignStats,
     pub findings: &'a [Finding],
     pub verdict: CampaignVerdict,
     pub context: &'a ReportContext,
@@ -155,34 +155,34 @@ impl CampaignReport<'_> {
         details::write(self, Some(&self.context.replay), folder, out)
     }
 
-    /// See [`FuzzReport::write_screen`].
+    /// See [`FuzzReport::write_brief`].
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
-    pub fn write_screen(&self, out: &mut dyn io::Write) -> io::Result<()> {
+    pub fn write_brief(&self, out: &mut dyn io::Write) -> io::Result<()> {
         screen::lines(self).iter().try_for_each(|line| writeln!(out, "{line}"))
     }
 
     /// Returns true if a violation has a finding, or has turned out not to count.
-    fn is_examined(&self, signature: &Signature) -> bool {
+    fn is_analysed(&self, signature: &Signature) -> bool {
         self.findings.iter().any(|finding| finding.covers(signature))
-            || self.verdict.dismissed.contains(signature)
-                && !self.verdict.broken.contains(signature)
+            || self.verdict.dismissed_violations.contains(signature)
+                && !self.verdict.promise_violations.contains(signature)
     }
 
-    fn aftermath_of_seed(&self, seed: u64) -> Aftermath {
+    fn replay_result_for_seed(&self, seed: u64) -> ReplayResult {
         self.campaign
-            .map(|campaign| self.replays.aftermath_of_seed(campaign, Seed(seed)))
+            .map(|campaign| self.replays.replay_result_for_seed(campaign, Seed(seed)))
             .unwrap_or_default()
     }
 }
 
 /// Counts the findings, and the kinds of violation that have none.
 fn summary(report: &CampaignReport<'_>) -> String {
-    let CampaignReport { tally, findings, .. } = report;
+    let CampaignReport { stats, findings, .. } = report;
     let total = plural(findings.len(), "finding");
     let new = findings.iter().filter(|finding| report.replays.is_new(finding)).count();
-    let is_named = |finding: &&Finding| !report.replays.weaknesses(finding).is_empty();
+    let is_named = |finding: &&Finding| !report.replays.known_issues(finding).is_empty();
     let known = findings.iter().filter(is_named).count();
     let mut line = format!("{total}: {new} new, {known} known");
 
@@ -197,7 +197,7 @@ fn summary(report: &CampaignReport<'_>) -> String {
         line += &format!(", {others} not attributed to a bug");
     }
 
-    let left = tally.broken.keys().filter(|signature| !report.is_examined(signature)).count();
+    let left = stats.violations.keys().filter(|signature| !report.is_analysed(signature)).count();
     if left > 0 {
         let state = if report.verdict.skips_other_failures() { "skipped" } else { "not shrunk" };
         line += &format!("; {} {state}", plural(left, "violation"));
@@ -205,17 +205,21 @@ fn summary(report: &CampaignReport<'_>) -> String {
     line
 }
 
-fn list(all: &[impl ToString]) -> String {
+fn comma_separated(all: &[impl ToString]) -> String {
     all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// Lists the first few names, and counts the others.
-fn shortened(names: &[impl ToString]) -> String {
-    const NAMED_MAX: usize = 3;
-    if names.len() <= NAMED_MAX {
-        return list(names);
+fn abbreviated_list(names: &[impl ToString]) -> String {
+    const LISTED_NAMES_MAX: usize = 3;
+    if names.len() <= LISTED_NAMES_MAX {
+        return comma_separated(names);
     }
-    format!("{} and {} more", list(&names[..NAMED_MAX]), names.len() - NAMED_MAX)
+    format!(
+        "{} and {} more",
+        comma_separated(&names[..LISTED_NAMES_MAX]),
+        names.len() - LISTED_NAMES_MAX
+    )
 }
 
 /// Returns the directory name for a new finding: its invariant, violation ID and fault kinds.
@@ -247,7 +251,8 @@ pub fn directory_name_in(parent: &Path, finding: &Finding, all: &[Finding]) -> S
 }
 
 fn slug(finding: &Finding, violation: &str) -> String {
-    let text = format!("{} {violation} {}", finding.signature.invariant.name(), finding.kinds);
+    let text =
+        format!("{} {violation} {}", finding.signature.invariant.name(), finding.fault_kinds);
     let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("-").to_ascii_lowercase()
 }

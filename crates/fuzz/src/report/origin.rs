@@ -1,66 +1,62 @@
 //! Describes the experiments on a finding, and the cause that they support.
 
 use crate::campaign::Finding;
-use crate::causes::{Evidence, FixEffect, TestedChange, ViolationCause};
+use crate::causes::{ExperimentResults, FixEffect, TestedChange, ViolationCause};
 use crate::on_server::ServerEvidence;
-use crate::report::{ReplayCache, list, shortage};
-use crate::trial::experiment::{Contrast, FailureCount};
+use crate::report::{ReplayCache, comma_separated, shortage};
+use crate::trial::experiment::{FailureCount, PairedFailures};
 
 /// Returns the two sentences that fit on the screen: how often the finding recurs, and its cause.
 pub(super) fn brief_origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
-    let mut evidence = replays.evidence(finding);
+    let mut results = replays.evidence(finding);
 
     // The counts for a fix that does not help are left to the full report.
-    if let Some(unconfirmed) = evidence.as_mut().filter(|evidence| !evidence.is_confirmed) {
+    if let Some(unconfirmed) = results.as_mut().filter(|results| !results.is_confirmed) {
         unconfirmed.change = None;
     }
-    let mut sentences = Vec::from_iter(evidence.iter().map(|evidence| counts(finding, evidence)));
+    let mut sentences =
+        Vec::from_iter(results.iter().map(|results| describe_counts(finding, results)));
 
-    let weaknesses = replays.weaknesses(finding).iter();
-    let mut ids = Vec::from_iter(weaknesses.map(|weakness| format!("`{}`", weakness.cause().id)));
+    let issues = replays.known_issues(finding).iter();
+    let mut ids = Vec::from_iter(issues.map(|issue| format!("`{}`", issue.cause().id)));
     ids.dedup();
     if !ids.is_empty() {
-        sentences.push(format!("{} {}.", relation(finding, replays), ids.join(" and ")));
-    } else if evidence.is_none() || matches!(finding.cause, ViolationCause::SideEffect(_)) {
+        sentences.push(format!("{} {}.", cause_prefix(finding, replays), ids.join(" and ")));
+    } else if results.is_none() || matches!(finding.cause, ViolationCause::SideEffect(_)) {
         sentences.extend(required_change(&finding.cause));
     }
     sentences
 }
 
 /// Describes all experiments, the cause and the other violations of the replay, one per line.
-pub(super) fn origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
+pub(super) fn describe_origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     let mut lines = Vec::new();
-    let evidence = replays.evidence(finding);
-    if let Some(evidence) = &evidence {
-        lines.push(counts(finding, evidence));
-        lines.extend(versions(evidence));
+    let results = replays.evidence(finding);
+    if let Some(results) = &results {
+        lines.push(describe_counts(finding, results));
+        lines.extend(describe_versions(results));
         lines.push(format!(
             "Fresh seeds start at {}, and only this violation counts.",
-            evidence.first_seed
+            results.first_seed
         ));
     }
 
-    for weakness in replays.weaknesses(finding) {
-        let relation = relation(finding, replays);
-        lines.push(format!(
-            "{relation} `{}`: {} ({}).",
-            weakness.cause().id,
-            weakness.name,
-            weakness.link
-        ));
+    for issue in replays.known_issues(finding) {
+        let relation = cause_prefix(finding, replays);
+        lines.push(format!("{relation} `{}`: {} ({}).", issue.cause().id, issue.name, issue.link));
     }
-    if let Some(reason) = shortage::of_finding(finding, replays) {
+    if let Some(reason) = shortage::describe_finding(finding, replays) {
         lines.push(reason);
-    } else if matches!(finding.cause, ViolationCause::Rule(_) | ViolationCause::Unknown) {
+    } else if matches!(finding.cause, ViolationCause::FixedByRule(_) | ViolationCause::Unknown) {
         lines.push("New: it is not attributed to a known weakness.".to_owned());
     }
     lines.extend(required_change(&finding.cause));
 
-    if let Some(ServerEvidence { server, .. }) = &finding.shrunk.on_server {
+    if let Some(ServerEvidence { server_label, .. }) = &finding.shrunk.server_evidence {
         let is_absent_from_model =
             finding.shrunk.versions.is_empty() && !finding.signature.is_crash();
         let model = if is_absent_from_model { "; the model does not reproduce it" } else { "" };
-        lines.push(format!("Found on {server}{model}."));
+        lines.push(format!("Found on {server_label}{model}."));
     }
     lines.extend(
         replays.other_violations(finding).iter().map(|other| format!("Also violates {other}.")),
@@ -70,11 +66,11 @@ pub(super) fn origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
 
 /// Returns true if an experiment on the system that has the finding supports its cause.
 pub(super) fn is_confirmed(finding: &Finding, replays: &ReplayCache) -> bool {
-    finding.shrunk.on_server.is_none()
-        && replays.evidence(finding).is_some_and(|evidence| evidence.is_confirmed)
+    finding.shrunk.server_evidence.is_none()
+        && replays.evidence(finding).is_some_and(|results| results.is_confirmed)
 }
 
-fn relation(finding: &Finding, replays: &ReplayCache) -> &'static str {
+fn cause_prefix(finding: &Finding, replays: &ReplayCache) -> &'static str {
     if is_confirmed(finding, replays) { "The cause is" } else { "Resembles" }
 }
 
@@ -82,20 +78,20 @@ fn relation(finding: &Finding, replays: &ReplayCache) -> &'static str {
 fn required_change(cause: &ViolationCause) -> Option<String> {
     Some(match cause {
         ViolationCause::Defect(_) => "New: it needs an injected defect.".to_owned(),
-        ViolationCause::Altered(_) => "New: it needs a rule override.".to_owned(),
+        ViolationCause::RuleOverride(_) => "New: it needs a rule override.".to_owned(),
         ViolationCause::SideEffect(_) => "This is a side effect of the known fixes.".to_owned(),
         _ => return None,
     })
 }
 
 /// States how many fresh seeds fail, without and with the change that was tested.
-fn counts(finding: &Finding, evidence: &Evidence) -> String {
-    let fails = if finding.shrunk.on_server.is_some() { "The model fails" } else { "Fails" };
-    let Some(change) = &evidence.change else {
-        let FailureCount { failed, seeds } = evidence.recurrence;
-        let remark = if evidence.replay_needs_planted_bug {
+fn describe_counts(finding: &Finding, results: &ExperimentResults) -> String {
+    let fails = if finding.shrunk.server_evidence.is_some() { "The model fails" } else { "Fails" };
+    let Some(change) = &results.change else {
+        let FailureCount { failed, seeds } = results.recurrence;
+        let remark = if results.replay_needs_defect {
             ", too few to rule out the defect or rule override that the replay needs"
-        } else if evidence.recurrence.is_too_rare() {
+        } else if results.recurrence.is_too_rare() {
             ", too few for experiments"
         } else {
             ""
@@ -103,13 +99,13 @@ fn counts(finding: &Finding, evidence: &Evidence) -> String {
         return format!("{fails} with {failed} of {seeds} fresh seeds{remark}.");
     };
 
-    let Contrast { seeds, unchanged, changed } = change.contrast;
+    let PairedFailures { seeds, unchanged, changed } = change.failures;
     let remark = match change.effect {
-        _ if evidence.cause.is_planted() || changed > 0 => "",
+        _ if results.cause.is_injected() || changed > 0 => "",
         FixEffect::Fixed => "",
         FixEffect::Recurs => ", but the replay still fails",
         FixEffect::HarmRemains => ", but harm or a related violation remains in the replay",
-        FixEffect::Untested if change.contrast.helps() => {
+        FixEffect::Untested if change.failures.is_improvement() => {
             ", but the replay then does not test the invariant"
         }
         FixEffect::Untested => ", which may be chance",
@@ -126,10 +122,10 @@ fn describe_change(change: &TestedChange) -> String {
     defects.chain(rules).collect::<Vec<_>>().join(" and ")
 }
 
-fn versions(evidence: &Evidence) -> Option<String> {
+fn describe_versions(results: &ExperimentResults) -> Option<String> {
     let mut counts = Vec::new();
-    for (version, FailureCount { failed, seeds }) in &evidence.versions {
+    for (version, FailureCount { failed, seeds }) in &results.versions {
         counts.push(format!("{failed} of {seeds} as {version}"));
     }
-    (!counts.is_empty()).then(|| format!("The model fails with {}.", list(&counts)))
+    (!counts.is_empty()).then(|| format!("The model fails with {}.", comma_separated(&counts)))
 }

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use crate::campaign::Finding;
-use crate::campaign::tally::Tally;
-use crate::report::ranking::{RankedResult, heading, ranked};
-use crate::report::replay::{self, Replay};
+use crate::campaign::tally::CampaignStats;
+use crate::report::ranking::{RankedResult, heading, ranked_results};
+use crate::report::replay::{self, FindingFiles};
 use crate::report::survival::full_paragraphs;
 use crate::report::{CampaignReport, FuzzReport, ReplayCache, ReportContext, details, remedy};
 use sim_runner::report::xml::XmlEscaped;
@@ -23,14 +23,18 @@ text { fill: currentColor; font-size: 12px; }
 
 /// Renders the page, with the most harmful findings first.
 #[must_use]
-pub fn page(tally: &Tally, findings: &[Finding]) -> String {
-    page_in(tally, findings, &ReportContext::default())
+pub fn page(stats: &CampaignStats, findings: &[Finding]) -> String {
+    page_with_context(stats, findings, &ReportContext::default())
 }
 
 /// Like [`page`], but adds the notes and marks the failed promises.
 #[must_use]
-pub fn page_in(tally: &Tally, findings: &[Finding], context: &ReportContext) -> String {
-    render(&FuzzReport { tally, findings }.with(context, &ReplayCache::default()))
+pub fn page_with_context(
+    stats: &CampaignStats,
+    findings: &[Finding],
+    context: &ReportContext,
+) -> String {
+    render(&FuzzReport { stats, findings }.with_context(context, &ReplayCache::default()))
 }
 
 /// Renders the page of a campaign.
@@ -44,7 +48,7 @@ pub fn render(report: &CampaignReport<'_>) -> String {
          <meta name=\"viewport\" content=\"width=device-width\"><title>sim fuzz report</title>\
          <style>{STYLE}</style></head><body>\n<h1>sim fuzz report</h1>\n"
     );
-    for line in details::opening(report) {
+    for line in details::header_lines(report) {
         let _ = writeln!(out, "<p>{}</p>", XmlEscaped(&line));
     }
     if let Some(remedy) = report.remedy {
@@ -59,7 +63,7 @@ pub fn render(report: &CampaignReport<'_>) -> String {
         let _ = writeln!(out, "<pre tabindex=\"0\">{}</pre>", XmlEscaped(&paragraph.join("\n")));
     }
 
-    let results = ranked(report);
+    let results = ranked_results(report);
     for (index, result) in results.iter().enumerate() {
         if let Some(heading) = heading(&results, index) {
             let _ = writeln!(out, "<h2>{heading}</h2>");
@@ -68,16 +72,16 @@ pub fn render(report: &CampaignReport<'_>) -> String {
     }
 
     out.push_str("<h2>All test cases</h2>\n<ul>\n");
-    for line in details::totals(report) {
+    for line in details::totals_lines(report) {
         let _ = writeln!(out, "<li>{}</li>", XmlEscaped(&line));
     }
-    out + "</ul>\n" + &growth(report.tally) + "</body></html>\n"
+    out + "</ul>\n" + &signature_growth_chart(report.stats) + "</body></html>\n"
 }
 
 /// Renders a result. A finding is a collapsible section with its scenario and timeline.
 fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_>) {
     let mut heading = format!("<strong>{}</strong>", XmlEscaped(&result.headline()));
-    for line in details::facts(report, result) {
+    for line in details::result_details(report, result) {
         let _ = write!(heading, "<br>{}", XmlEscaped(&line));
     }
     let Some(finding) = result.finding else {
@@ -85,9 +89,13 @@ fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_
         return;
     };
 
-    let hits = report.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
-    let Replay { scenario, timeline } =
-        replay::explained_with(finding, (hits, report.tally.plans), true, report.replays);
+    let cases = report.stats.violations.get(&finding.signature).map_or(0, |cases| cases.count);
+    let FindingFiles { scenario, timeline } = replay::finding_files_with_cache(
+        finding,
+        (cases, report.stats.case_count),
+        true,
+        report.replays,
+    );
     let _ = writeln!(
         out,
         "<details><summary>{heading}</summary>\n\
@@ -98,11 +106,12 @@ fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_
 }
 
 /// Plots the cumulative number of distinct signatures by seed.
-fn growth(tally: &Tally) -> String {
+fn signature_growth_chart(stats: &CampaignStats) -> String {
     const WIDTH: f64 = 800.0;
     const HEIGHT: f64 = 160.0;
 
-    let mut first_seeds: Vec<u64> = tally.broken.values().filter_map(|hits| hits.first).collect();
+    let mut first_seeds: Vec<u64> =
+        stats.violations.values().filter_map(|cases| cases.first_seed).collect();
     if first_seeds.is_empty() {
         return String::new();
     }
@@ -133,23 +142,24 @@ fn growth(tally: &Tally) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::tally::Hits;
+    use crate::campaign::tally::FailingCases;
     use crate::{Signature, SignatureKind};
     use sim_engine::invariants::Invariant;
 
     #[test]
     fn chart_steps_at_each_first_seed() {
-        let mut tally = Tally { plans: 11, ..Tally::default() };
+        let mut stats = CampaignStats { case_count: 11, ..CampaignStats::default() };
         for (message, first) in [("one", 0), ("two", 5)] {
             let signature = Signature {
                 invariant: Invariant::OneVotePerEpoch,
                 kind: SignatureKind::Text(message.into()),
             };
-            let hits = Hits { count: 1, first: Some(first), ..Hits::default() };
-            tally.broken.insert(signature, hits);
+            let cases =
+                FailingCases { count: 1, first_seed: Some(first), ..FailingCases::default() };
+            stats.violations.insert(signature, cases);
         }
-        let drawn = growth(&tally);
+        let drawn = signature_growth_chart(&stats);
         assert!(drawn.contains("\"0.0,160.0 0.0,80.0 800.0,80.0 800.0,0.0\""), "{drawn}");
-        assert_eq!(growth(&Tally::default()), "");
+        assert_eq!(signature_growth_chart(&CampaignStats::default()), "");
     }
 }

@@ -4,15 +4,15 @@ use std::cmp::Reverse;
 
 use crate::Signature;
 use crate::campaign::Finding;
-use crate::campaign::tally::Hits;
+use crate::campaign::tally::FailingCases;
 use crate::report::CampaignReport;
 use crate::report::command::finding_id;
-use crate::trial::harm::HarmFigure;
+use crate::trial::harm::HarmMetric;
 use sim_engine::invariants::Harm;
 use sim_store::shared_sort::SharedSort;
 
 /// The most findings on the screen.
-const WORST_MAX: usize = 3;
+const SHOWN_FINDINGS_MAX: usize = 3;
 
 /// The parts of a report, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,14 +46,17 @@ pub(super) struct RankedResult<'a> {
 }
 
 /// Returns the results by section. Broken promises come first, and then the most harmful.
-pub(super) fn ranked<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
-    let broken = &report.verdict.broken;
-    let mut results: Vec<_> =
-        report.findings.iter().map(|finding| RankedResult::of(finding, broken)).collect();
-    for (signature, hits) in &report.tally.broken {
-        if !report.is_examined(signature) {
+pub(super) fn ranked_results<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
+    let promise_violations = &report.verdict.promise_violations;
+    let mut results: Vec<_> = report
+        .findings
+        .iter()
+        .map(|finding| RankedResult::of(finding, promise_violations))
+        .collect();
+    for (signature, cases) in &report.stats.violations {
+        if !report.is_analysed(signature) {
             let is_skipped = report.verdict.skips_other_failures();
-            let result = RankedResult::not_shrunk(signature, hits, broken);
+            let result = RankedResult::not_shrunk(signature, cases, promise_violations);
             results.extend(result.map(|result| RankedResult { is_skipped, ..result }));
         }
     }
@@ -63,12 +66,15 @@ pub(super) fn ranked<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
     results
 }
 
-/// Sorts findings by their effect on the exit code, and then by harm. `broken` lists the failures
+/// Sorts findings by their effect on the exit code, and then by harm. `promise_violations` lists the failures
 /// that break a promise.
-pub(crate) fn by_urgency<'a>(findings: &'a [Finding], broken: &[Signature]) -> Vec<&'a Finding> {
+pub(crate) fn sort_by_urgency<'a>(
+    findings: &'a [Finding],
+    promise_violations: &[Signature],
+) -> Vec<&'a Finding> {
     let mut findings = Vec::from_iter(findings);
     findings.shared_sort_by_key(|finding| {
-        let result = RankedResult::of(finding, broken);
+        let result = RankedResult::of(finding, promise_violations);
         (result.class, result.section(), Reverse(result.severity()))
     });
     findings
@@ -77,21 +83,21 @@ pub(crate) fn by_urgency<'a>(findings: &'a [Finding], broken: &[Signature]) -> V
 /// Returns the findings for the screen. Only the most urgent class has a place there.
 pub(crate) fn worst_findings<'a>(
     findings: &'a [Finding],
-    broken: &[Signature],
+    promise_violations: &[Signature],
 ) -> Vec<&'a Finding> {
-    let class = |finding| RankedResult::of(finding, broken).class;
+    let class = |finding| RankedResult::of(finding, promise_violations).class;
     let mut worst: Vec<&Finding> = Vec::new();
-    for finding in by_urgency(findings, broken) {
+    for finding in sort_by_urgency(findings, promise_violations) {
         // One test case can show the same problem through several invariants.
         let is_repeat = finding.signature.promise().is_none()
-            && worst
-                .iter()
-                .any(|earlier| earlier.seed == finding.seed && earlier.kinds == finding.kinds);
+            && worst.iter().any(|earlier| {
+                earlier.seed == finding.seed && earlier.fault_kinds == finding.fault_kinds
+            });
         if !is_repeat && worst.iter().all(|earlier| class(earlier) == class(finding)) {
             worst.push(finding);
         }
     }
-    worst.truncate(WORST_MAX);
+    worst.truncate(SHOWN_FINDINGS_MAX);
     worst
 }
 
@@ -109,8 +115,8 @@ pub(super) fn heading(results: &[RankedResult<'_>], index: usize) -> Option<&'st
 }
 
 impl<'a> RankedResult<'a> {
-    pub(super) fn of(finding: &'a Finding, broken: &[Signature]) -> RankedResult<'a> {
-        let class = if broken.iter().any(|promise| finding.covers(promise)) {
+    pub(super) fn of(finding: &'a Finding, promise_violations: &[Signature]) -> RankedResult<'a> {
+        let class = if promise_violations.iter().any(|promise| finding.covers(promise)) {
             ResultClass::FailedPromise
         } else if finding.cause.is_new() {
             ResultClass::New
@@ -131,15 +137,15 @@ impl<'a> RankedResult<'a> {
 
     fn not_shrunk(
         signature: &'a Signature,
-        hits: &Hits,
-        broken: &[Signature],
+        cases: &FailingCases,
+        promise_violations: &[Signature],
     ) -> Option<RankedResult<'a>> {
-        let seed = match hits.worst {
+        let seed = match cases.worst {
             Some(worst) => worst.seed,
-            None => *hits.simplest.values().min()?,
+            None => *cases.seeds_by_fault_kinds.values().min()?,
         };
-        let harm = hits.worst.map(|worst| worst.harm);
-        let class = if broken.contains(signature) {
+        let harm = cases.worst.map(|worst| worst.harm);
+        let class = if promise_violations.contains(signature) {
             ResultClass::FailedPromise
         } else {
             ResultClass::NotShrunk
@@ -166,19 +172,19 @@ impl<'a> RankedResult<'a> {
         self.section() == ReportSection::Anomalies
     }
 
-    pub(super) fn harm_figure(&self) -> Option<HarmFigure> {
-        HarmFigure::of(self.harm?, self.signature)
+    pub(super) fn harm_metric(&self) -> Option<HarmMetric> {
+        HarmMetric::of(self.harm?, self.signature)
     }
 
     /// Counterexamples keep their order, so that the first one stays first.
-    fn severity(&self) -> Option<HarmFigure> {
-        if self.class == ResultClass::FailedPromise { None } else { self.harm_figure() }
+    fn severity(&self) -> Option<HarmMetric> {
+        if self.class == ResultClass::FailedPromise { None } else { self.harm_metric() }
     }
 
     /// Names the class and the violation.
     pub(super) fn headline(&self) -> String {
         let label = match (self.class, self.finding) {
-            (_, Some(finding)) if finding.is_script() => "The script fails: ",
+            (_, Some(finding)) if finding.is_from_script() => "The script fails: ",
             (ResultClass::FailedPromise, Some(_)) => "Counterexample: ",
             (ResultClass::NotShrunk, None) if self.is_skipped => "Skipped: ",
             (_, None) => "Not shrunk: ",

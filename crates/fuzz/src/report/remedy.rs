@@ -1,13 +1,13 @@
 //! Formats the result of looking for a remedy.
 
 use crate::remedy::{
-    CounterexampleTest, PartialRemedy, Rejection, RemedyCost, RemedyEvidence, RemedyObstacle,
-    RemedyReport, RemedyVerdict,
+    CounterexampleTest, PartialRemedy, RemedyCost, RemedyEvidence, RemedyRejection, RemedyReport,
+    RemedySkipReason, RemedyVerdict,
 };
-use crate::report::harm::rounded;
-use crate::report::layout::{indented, wrapped};
+use crate::report::harm::format_rounded;
+use crate::report::layout::{wrap, wrap_with_indents};
 use crate::report::{exhaustive, finding_id};
-use crate::trial::experiment::Contrast;
+use crate::trial::experiment::PairedFailures;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
@@ -16,16 +16,16 @@ use sim_store::time::Span;
 #[must_use]
 pub fn text(report: &RemedyReport) -> String {
     let lines: Vec<String> =
-        paragraphs(report).iter().flat_map(|paragraph| wrapped(paragraph)).collect();
+        paragraphs(report).iter().flat_map(|paragraph| wrap(paragraph)).collect();
     lines.join("\n") + "\n\n"
 }
 
 /// Returns the change that ends the first counterexample of a search that is still running.
 #[must_use]
 pub fn candidate(candidate: &PartialRemedy) -> String {
-    let mut lines = wrapped(&format!("Remedy for this counterexample: {}", candidate.remedy));
+    let mut lines = wrap(&format!("Remedy for this counterexample: {}", candidate.remedy));
     let counts = pooled_counts(&candidate.counterexamples);
-    lines.extend(indented(
+    lines.extend(wrap_with_indents(
         &format!("{counts} It may not cover other counterexamples."),
         "  ",
         "  ",
@@ -34,16 +34,19 @@ pub fn candidate(candidate: &PartialRemedy) -> String {
 }
 
 /// Returns the verdict, the counts and the cost in a few lines.
-pub(super) fn brief(report: &RemedyReport) -> Vec<String> {
-    let mut sentences = Vec::from_iter(report.partial.as_ref().map(shortfall));
+pub(super) fn brief_lines(report: &RemedyReport) -> Vec<String> {
+    let mut sentences = Vec::from_iter(report.partial.as_ref().map(describe_partial_remedy));
     if let Some(evidence) = evidence(report) {
         sentences.push(pooled_counts(&evidence.counterexamples));
-        sentences.push(format!("It passes {}.", plural(evidence.passed as usize, "new test case")));
+        sentences.push(format!(
+            "It passes {}.",
+            plural(evidence.passed_cases as usize, "new test case")
+        ));
         sentences.extend(brief_cost(evidence.cost));
     }
 
-    let mut lines = wrapped(&headline(report));
-    lines.extend(indented(&sentences.join(" "), "  ", "  "));
+    let mut lines = wrap(&headline(report));
+    lines.extend(wrap_with_indents(&sentences.join(" "), "  ", "  "));
     lines
 }
 
@@ -54,10 +57,10 @@ pub(super) fn paragraphs(report: &RemedyReport) -> Vec<String> {
         paragraphs.push(format!("{} ends the first counterexample.", partial.remedy));
         paragraphs.extend(partial.counterexamples.iter().map(counts));
     }
-    if let Some(evidence) = evidence(report).filter(|evidence| evidence.passed > 0) {
+    if let Some(evidence) = evidence(report).filter(|evidence| evidence.passed_cases > 0) {
         paragraphs.extend(evidence.counterexamples.iter().map(counts));
-        paragraphs.push(new_search(evidence));
-        paragraphs.extend(cost(evidence));
+        paragraphs.push(describe_verification(evidence));
+        paragraphs.extend(cost_table(evidence));
     }
     paragraphs.extend(rejections(report));
     paragraphs
@@ -66,38 +69,38 @@ pub(super) fn paragraphs(report: &RemedyReport) -> Vec<String> {
 fn headline(report: &RemedyReport) -> String {
     let tried = plural(report.rejected.len(), "candidate");
     match &report.verdict {
-        RemedyVerdict::Survives(evidence) if evidence.is_significant() => {
+        RemedyVerdict::Found(evidence) if evidence.is_significant() => {
             format!("Remedy: {}", evidence.remedy)
         }
-        RemedyVerdict::Survives(evidence) => {
+        RemedyVerdict::Found(evidence) => {
             format!("Unconfirmed remedy, because the failure is too rare: {}", evidence.remedy)
         }
-        RemedyVerdict::NoneSurvives => {
+        RemedyVerdict::NoneFound => {
             format!("No remedy: none of {tried} (single changes and pairs) survives.")
         }
-        RemedyVerdict::CutShort(Some(evidence)) => {
+        RemedyVerdict::Cancelled(Some(evidence)) => {
             format!("Unconfirmed remedy, because its search was cut short: {}", evidence.remedy)
         }
-        RemedyVerdict::CutShort(None) => {
+        RemedyVerdict::Cancelled(None) => {
             format!("The search for a remedy was cut short after {tried}.")
         }
-        RemedyVerdict::GaveUp(left) => format!(
+        RemedyVerdict::SearchLimitReached(left) => format!(
             "No remedy among {tried}. The search was cut short at its limit of test cases, with \
              {left} untried."
         ),
-        RemedyVerdict::NotTried(obstacle) => {
-            format!("Remedies were not tried: {}.", why(*obstacle))
+        RemedyVerdict::NotTried(skip_reason) => {
+            format!("Remedies were not tried: {}.", describe_skip_reason(*skip_reason))
         }
     }
 }
 
 pub(super) fn id(test: &CounterexampleTest) -> String {
-    let (signature, seed) = &test.hit;
+    let (signature, seed) = &test.case;
     finding_id(Seed(*seed), signature)
 }
 
 fn counts(test: &CounterexampleTest) -> String {
-    let Contrast { seeds, unchanged, changed } = test.contrast;
+    let PairedFailures { seeds, unchanged, changed } = test.failures;
     let replay =
         if test.replay_fails && changed == 0 { ", but its replay still fails" } else { "" };
     format!(
@@ -110,19 +113,20 @@ fn pooled_counts(tests: &[CounterexampleTest]) -> String {
     if let [only] = tests {
         return counts(only);
     }
-    let sum =
-        |count: fn(Contrast) -> u32| tests.iter().map(|test| count(test.contrast)).sum::<u32>();
+    let sum = |count: fn(PairedFailures) -> u32| {
+        tests.iter().map(|test| count(test.failures)).sum::<u32>()
+    };
     format!(
         "The {} counterexamples fail {} of {} runs with fresh seeds; with the change, {}.",
         tests.len(),
-        sum(|contrast| contrast.unchanged),
-        sum(|contrast| contrast.seeds),
-        sum(|contrast| contrast.changed)
+        sum(|failures| failures.unchanged),
+        sum(|failures| failures.seeds),
+        sum(|failures| failures.changed)
     )
 }
 
 /// Names the counterexample that a change ends, and one that it does not cover.
-fn shortfall(PartialRemedy { remedy, counterexamples }: &PartialRemedy) -> String {
+fn describe_partial_remedy(PartialRemedy { remedy, counterexamples }: &PartialRemedy) -> String {
     let first = id(&counterexamples[0]);
     match counterexamples.iter().find(|test| !test.passes()) {
         Some(uncovered) => format!(
@@ -143,7 +147,7 @@ fn brief_cost(RemedyCost { cases, unchanged, changed }: RemedyCost) -> Option<St
         ));
     }
     if changed.downtime.0 * 10 > unchanged.downtime.0 * 11 {
-        let mean = |total: Span| rounded(Span(total.0 / cases));
+        let mean = |total: Span| format_rounded(Span(total.0 / cases));
         costs.push(format!(
             "{} of mean downtime instead of {}",
             mean(changed.downtime),
@@ -155,47 +159,47 @@ fn brief_cost(RemedyCost { cases, unchanged, changed }: RemedyCost) -> Option<St
 
 pub(super) fn evidence(report: &RemedyReport) -> Option<&RemedyEvidence> {
     match &report.verdict {
-        RemedyVerdict::Survives(evidence) | RemedyVerdict::CutShort(Some(evidence)) => {
-            Some(evidence)
-        }
+        RemedyVerdict::Found(evidence) | RemedyVerdict::Cancelled(Some(evidence)) => Some(evidence),
         _ => None,
     }
 }
 
-fn why(obstacle: RemedyObstacle) -> &'static str {
-    match obstacle {
-        RemedyObstacle::RealServer => "they are only tested on the model",
-        RemedyObstacle::MissingShards => "`sim fuzz merge` tries them once all shards are complete",
-        RemedyObstacle::EarlierResults => "these results come from an earlier version of sim",
-        RemedyObstacle::NoCounterexample => "no counterexample could be shrunk",
-        RemedyObstacle::NoRecurrence => "the failure does not recur with fresh seeds",
+fn describe_skip_reason(skip_reason: RemedySkipReason) -> &'static str {
+    match skip_reason {
+        RemedySkipReason::RealServer => "they are only tested on the model",
+        RemedySkipReason::MissingShards => {
+            "`sim fuzz merge` tries them once all shards are complete"
+        }
+        RemedySkipReason::OutdatedResults => "these results come from an earlier version of sim",
+        RemedySkipReason::NoCounterexample => "no counterexample could be shrunk",
+        RemedySkipReason::NoRecurrence => "the failure does not recur with fresh seeds",
     }
 }
 
 /// Describes the test cases that a remedy has passed, in a random or an exhaustive search.
-fn new_search(evidence: &RemedyEvidence) -> String {
-    let RemedyEvidence { space, first_seed, planned, passed, .. } = evidence;
-    let cases = plural(*passed as usize, "test case");
+fn describe_verification(evidence: &RemedyEvidence) -> String {
+    let RemedyEvidence { space, first_seed, planned_cases, passed_cases, .. } = evidence;
+    let cases = plural(*passed_cases as usize, "test case");
     let Some(space) = space else {
-        let last = first_seed.wrapping_add(planned - 1);
+        let last = first_seed.wrapping_add(planned_cases - 1);
         return format!(
             "New search: no `expect` step fails in {cases} with the same profile, from seeds \
              {first_seed}..{last}."
         );
     };
 
-    let schedules = plural(space.schedules() as usize, "schedule");
-    let extent = if *passed == space.cases() {
+    let schedules = plural(space.schedule_count() as usize, "schedule");
+    let extent = if *passed_cases == space.case_count() {
         format!("all {schedules} ({cases})")
     } else {
-        format!("{passed} of the {} test cases for {schedules}", space.cases())
+        format!("{passed_cases} of the {} test cases for {schedules}", space.case_count())
     };
     let bounds = exhaustive::bounds(space).join("; ");
     format!("New search with other seeds: the `expect` steps hold in {extent}: {bounds}.")
 }
 
 /// Returns a table that compares the same test cases without and with the remedy.
-fn cost(evidence: &RemedyEvidence) -> Vec<String> {
+fn cost_table(evidence: &RemedyEvidence) -> Vec<String> {
     let RemedyCost { cases, unchanged, changed } = evidence.cost;
     if cases == 0 {
         return vec!["The cost could not be measured.".to_owned()];
@@ -204,18 +208,18 @@ fn cost(evidence: &RemedyEvidence) -> Vec<String> {
     let row = |name: &str, unchanged: &dyn ToString, changed: &dyn ToString| {
         format!("{name:<34}{:>10}{:>10}", unchanged.to_string(), changed.to_string())
     };
-    let mean = |total: Span| rounded(Span(total.0 / cases));
+    let mean = |total: Span| format_rounded(Span(total.0 / cases));
     let title = format!("Cost, on the same {}:", plural(cases as usize, "test case"));
     let mut lines = vec![
         row(&title, &"unchanged", &"changed"),
-        row("  cases that fail", &unchanged.failed, &changed.failed),
+        row("  cases that fail", &unchanged.failed_cases, &changed.failed_cases),
         row("  mean downtime", &mean(unchanged.downtime), &mean(changed.downtime)),
     ];
-    if unchanged.ended_down + changed.ended_down > 0 {
+    if unchanged.cases_ending_down + changed.cases_ending_down > 0 {
         lines.push(row(
             "  cases still down at the end",
-            &unchanged.ended_down,
-            &changed.ended_down,
+            &unchanged.cases_ending_down,
+            &changed.cases_ending_down,
         ));
     }
     if unchanged.confirmed_writes + changed.confirmed_writes > 0 {
@@ -233,10 +237,13 @@ fn cost(evidence: &RemedyEvidence) -> Vec<String> {
 fn rejections(report: &RemedyReport) -> Vec<String> {
     let mut paragraphs = Vec::new();
     for (rejection, label) in [
-        (Rejection::FailsOtherSchedule, "Passes the counterexample, but fails another schedule"),
-        (Rejection::FailsFirstCounterexample, "Fails the counterexample"),
-        (Rejection::Vacuous, "Leaves writes unconfirmed even without faults"),
-        (Rejection::Untestable, "Could not be tested"),
+        (
+            RemedyRejection::FailsOtherSchedule,
+            "Passes the counterexample, but fails another schedule",
+        ),
+        (RemedyRejection::FailsFirstCounterexample, "Fails the counterexample"),
+        (RemedyRejection::BlocksWrites, "Leaves writes unconfirmed even without faults"),
+        (RemedyRejection::Untestable, "Could not be tested"),
     ] {
         let mut names = Vec::new();
         let mut pairs = 0;

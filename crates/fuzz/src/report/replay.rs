@@ -2,20 +2,20 @@
 
 use crate::Signature;
 use crate::campaign::Finding;
-use crate::causes::{Evidence, EvidenceDepth};
+use crate::causes::{EvidenceDepth, ExperimentResults};
 use crate::report::ReplayCache;
 use crate::report::explanation::ViolationExplanation;
 use crate::report::harm::harm_sentence;
-use crate::report::layout::printable;
-use crate::report::origin::origin;
-use crate::shrink::Shrunk;
+use crate::report::layout::escape_control_chars;
+use crate::report::origin::describe_origin;
+use crate::shrink::ShrunkCase;
 
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
 
 /// The contents of the files in a finding's directory.
 #[derive(Debug)]
-pub struct Replay {
+pub struct FindingFiles {
     /// The shrunk scenario, with a comment header that explains the finding.
     pub scenario: String,
     pub timeline: String,
@@ -30,26 +30,26 @@ pub fn text(file: &ScenarioFile) -> String {
 
 /// Serialises a failing test case with a comment header that explains the violation.
 #[must_use]
-pub fn annotated(file: &ScenarioFile, broken: &Signature) -> String {
-    header(broken, &ViolationExplanation::of(file, broken)) + &text(file)
+pub fn annotated_scenario(file: &ScenarioFile, target: &Signature) -> String {
+    header(target, &ViolationExplanation::of(file, target)) + &text(file)
 }
 
-/// Like [`annotated`], but also states the harm, and runs the experiments on the cause.
+/// Like [`annotated_scenario`], but also states the harm, and runs the experiments on the cause.
 #[must_use]
-pub fn diagnosed(shrunk: &Shrunk, broken: &Signature) -> String {
-    let mut finding = Finding::new(broken, Seed(0), shrunk);
+pub fn diagnosed_scenario(shrunk: &ShrunkCase, target: &Signature) -> String {
+    let mut finding = Finding::new(target, Seed(0), shrunk);
     let replays = ReplayCache::default();
     if finding.occurs_in_model()
-        && let Some(evidence) = Evidence::gather(&shrunk.file, broken, EvidenceDepth::Full)
+        && let Some(results) = ExperimentResults::gather(&shrunk.file, target, EvidenceDepth::Full)
     {
-        replays.attach(&mut finding, evidence);
+        replays.attach_evidence(&mut finding, results);
     }
-    header(broken, &ViolationExplanation::of_shrunk(shrunk, broken))
+    header(target, &ViolationExplanation::of_shrunk(shrunk, target))
         + &diagnosis(&finding, &replays)
         + &text(&shrunk.file)
 }
 
-/// Like [`annotated`], but also works for a finding on a real server.
+/// Like [`annotated_scenario`], but also works for a finding on a real server.
 pub(super) fn annotated_finding(finding: &Finding) -> String {
     let Finding { shrunk, signature, .. } = finding;
     header(signature, &ViolationExplanation::of_shrunk(shrunk, signature)) + &text(&shrunk.file)
@@ -57,48 +57,49 @@ pub(super) fn annotated_finding(finding: &Finding) -> String {
 
 /// Returns comment lines that state the harm, the experiments and the cause.
 fn diagnosis(finding: &Finding, replays: &ReplayCache) -> String {
-    let sentences = harm_sentence(finding, replays).into_iter().chain(origin(finding, replays));
-    sentences.map(|sentence| format!("# {}\n", printable(&sentence))).collect()
+    let sentences =
+        harm_sentence(finding, replays).into_iter().chain(describe_origin(finding, replays));
+    sentences.map(|sentence| format!("# {}\n", escape_control_chars(&sentence))).collect()
 }
 
 /// Returns comment lines that state the invariant, the violation and the events that led to it.
-fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
-    let invariant = broken.invariant;
+fn header(target: &Signature, explanation: &ViolationExplanation) -> String {
+    let invariant = target.invariant;
     let mut header = format!("# {invariant}: {}.\n", invariant.description());
-    header.push_str(&format!("# Violation: {}.\n", broken.message()));
-    for line in explanation.why.lines() {
+    header.push_str(&format!("# Violation: {}.\n", target.message()));
+    for line in explanation.why_output.lines() {
         header.push_str(&format!("#   {line}\n"));
     }
     header
 }
 
-/// Renders the files for a finding whose signature occurred in `hits` out of `plans` test cases.
+/// Renders the files for a finding whose signature occurred in `failing_cases` out of `plans` test cases.
 #[must_use]
-pub fn explained(finding: &Finding, (hits, cases): (u64, u64)) -> Replay {
-    explained_with(finding, (hits, cases), true, &ReplayCache::default())
+pub fn finding_files(finding: &Finding, (failing_cases, cases): (u64, u64)) -> FindingFiles {
+    finding_files_with_cache(finding, (failing_cases, cases), true, &ReplayCache::default())
 }
 
-/// Like [`explained`], but reuses the runs in `replays`. `has_unshrunk` is false if no
+/// Like [`finding_files`], but reuses the runs in `replays`. `has_unshrunk` is false if no
 /// `first.toml` accompanies the files.
 #[must_use]
-pub fn explained_with(
+pub fn finding_files_with_cache(
     finding: &Finding,
-    (hits, cases): (u64, u64),
+    (failing_cases, cases): (u64, u64),
     has_unshrunk: bool,
     replays: &ReplayCache,
-) -> Replay {
+) -> FindingFiles {
     let file = &finding.shrunk.file;
     let explanation = ViolationExplanation::of_shrunk(&finding.shrunk, &finding.signature);
     let mut scenario = header(&finding.signature, &explanation);
-    if !finding.is_script() {
+    if !finding.is_from_script() {
         let unshrunk = if has_unshrunk { " (first.toml)" } else { "" };
         scenario.push_str(&format!(
-            "# This kind of violation, from any cause, occurred in {hits} of {cases} test cases.\n\
+            "# This kind of violation, from any cause, occurred in {failing_cases} of {cases} test cases.\n\
              # Shrunk from seed {}{unshrunk}.\n",
             finding.seed.0
         ));
     }
     scenario.push_str(&diagnosis(finding, replays));
     scenario.push_str(&text(file));
-    Replay { scenario, timeline: explanation.timeline }
+    FindingFiles { scenario, timeline: explanation.timeline }
 }

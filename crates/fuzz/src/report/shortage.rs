@@ -1,24 +1,24 @@
 //! Explains a failure by the placement of the nodes, or by the behaviour of the clients.
 
 use crate::campaign::Finding;
-use crate::causes::layout::{LayoutFault, LostNodes};
+use crate::causes::layout::{LostNodes, PlacementProblem};
 use crate::exhaustive::PartitionUnit;
-use crate::exhaustive::domains::{FailureDomain, Shortage};
-use crate::report::{ReplayCache, shortened};
+use crate::exhaustive::domains::{FailureDomain, OutageReason};
+use crate::report::{ReplayCache, abbreviated_list};
 use sim_runner::story::narration::{capitalize, slots_phrase};
 use sim_scenario::units::plural;
 
 /// Returns a sentence on what the cluster lacks without `domain`.
-pub(super) fn of_domain(domain: &FailureDomain, shortage: &Shortage) -> String {
-    capitalize(&describe(&domain.label(), domain.unit == PartitionUnit::Node, shortage))
+pub(super) fn describe_domain_loss(domain: &FailureDomain, reason: &OutageReason) -> String {
+    capitalize(&describe(&domain.label(), domain.unit == PartitionUnit::Node, reason))
 }
 
 /// Returns the reason for a broken promise of service, if it lies in the cluster or its clients.
-pub(super) fn of_finding(finding: &Finding, replays: &ReplayCache) -> Option<String> {
-    if let Some(fault) = replays.layout_fault(finding) {
-        return Some(of_layout_fault(&fault));
+pub(super) fn describe_finding(finding: &Finding, replays: &ReplayCache) -> Option<String> {
+    if let Some(problem) = replays.placement_problem(finding) {
+        return Some(describe_placement_problem(&problem));
     }
-    if !replays.strands_clients(finding) {
+    if !replays.has_stale_clients(finding) {
         return None;
     }
     let stranded = "For most of the downtime another master served the slots, but the clients stayed \
@@ -26,41 +26,43 @@ pub(super) fn of_finding(finding: &Finding, replays: &ReplayCache) -> Option<Str
     Some(stranded.to_owned())
 }
 
-fn of_layout_fault(fault: &LayoutFault) -> String {
-    let sentence = match &fault.lost {
+fn describe_placement_problem(problem: &PlacementProblem) -> String {
+    let sentence = match &problem.lost {
         LostNodes::Domain(domain) => {
-            describe(&domain.label(), domain.unit == PartitionUnit::Node, &fault.shortage)
+            describe(&domain.label(), domain.unit == PartitionUnit::Node, &problem.shortage)
         }
         LostNodes::Other(names) => {
-            let label = format!("the lost part of the cluster ({})", shortened(names));
-            describe(&label, false, &fault.shortage)
+            let label = format!("the lost part of the cluster ({})", abbreviated_list(names));
+            describe(&label, false, &problem.shortage)
         }
     };
-    if fault.follows_failover {
+    if problem.follows_failover {
         return format!("After an earlier failover, {sentence}");
     }
     capitalize(&sentence)
 }
 
-fn describe(label: &str, is_node: bool, shortage: &Shortage) -> String {
-    match shortage {
-        Shortage::NoCopy(slots) if is_node => {
+fn describe(label: &str, is_node: bool, reason: &OutageReason) -> String {
+    match reason {
+        OutageReason::NoCopy(slots) if is_node => {
             format!("{label} has no replica, so it has the only copy of {}.", slots_phrase(slots))
         }
-        Shortage::NoCopy(slots) => format!("{label} has every copy of {}.", slots_phrase(slots)),
-        Shortage::NoMajority { lost, masters } => format!(
+        OutageReason::NoCopy(slots) => {
+            format!("{label} has every copy of {}.", slots_phrase(slots))
+        }
+        OutageReason::NoMajority { lost, masters } => format!(
             "{label} {} {lost} of the {}, so no majority is left to elect a replica.",
             if is_node { "is" } else { "has" },
             plural(*masters, "master")
         ),
-        Shortage::NoCandidate(slots) => format!(
+        OutageReason::NoEligibleReplica(slots) => format!(
             "without {label}, every replica of {} has cluster-replica-no-failover.",
             slots_phrase(slots)
         ),
-        Shortage::TooFewReplicas { slots, left, needed } => format!(
+        OutageReason::TooFewReplicas { slots, remaining, needed } => format!(
             "without {label}, the master of {} has {}, and min-replicas-to-write is {needed}.",
             slots_phrase(slots),
-            plural(*left, "replica")
+            plural(*remaining, "replica")
         ),
     }
 }

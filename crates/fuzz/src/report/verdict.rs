@@ -1,15 +1,15 @@
 //! States the verdict of a campaign, the result of each promise, and the bounds of a random search.
 
 use crate::base::BaseScenario;
-use crate::base::promises::PromiseCheck;
+use crate::base::promises::PromiseCoverage;
 use crate::campaign::Campaign;
 use crate::campaign::script::ScriptResult;
 use crate::campaign::tally::PromiseCount;
 use crate::campaign::verdict::{CampaignStatus, FailOn, PromiseResult};
 use crate::faults::kind::{FaultKind, FaultSource};
-use crate::report::layout::indented;
+use crate::report::layout::wrap_with_indents;
 use crate::report::survival::{ScriptReport, SurvivalReport, numbered_step};
-use crate::report::{CampaignReport, entry, list};
+use crate::report::{CampaignReport, comma_separated, entry};
 use crate::trial::signature::Signature;
 use sim_runner::runner::interpreter::ALWAYS_PERIOD;
 use sim_scenario::units::{human_readable, plural};
@@ -20,7 +20,7 @@ const NAMED_KINDS_MAX: usize = 5;
 impl CampaignReport<'_> {
     #[must_use]
     pub fn status(&self) -> CampaignStatus {
-        self.verdict.status(self.tally, self.findings)
+        self.verdict.status(self.stats, self.findings)
     }
 
     /// Returns the verdict, with the number of failing test cases.
@@ -35,11 +35,12 @@ impl CampaignReport<'_> {
 
     fn verdict_and_failed_step(&self) -> String {
         let verdict = self.verdict_line();
-        let Some(failure) = &self.tally.failed_step else { return verdict };
+        let Some(failure) = &self.stats.failed_step else { return verdict };
 
         let line = failure.line;
-        let is_pass = self.status() == CampaignStatus::Passed && self.tally.own_loss().is_none();
-        match failure.other_seeds {
+        let is_pass =
+            self.status() == CampaignStatus::Passed && self.stats.fault_free_loss().is_none();
+        match failure.seed_counts {
             Some((seeds, all)) => {
                 format!("{verdict}; line {line} failed with {seeds} of {all} seeds")
             }
@@ -52,9 +53,9 @@ impl CampaignReport<'_> {
 
     /// Shows the step that has failed without a check, and its error.
     pub(super) fn failed_step_lines(&self) -> Vec<String> {
-        let Some(failure) = &self.tally.failed_step else { return Vec::new() };
+        let Some(failure) = &self.stats.failed_step else { return Vec::new() };
         let mut lines = numbered_step(failure.line, &failure.step);
-        lines.extend(indented(&failure.evidence, "  ", "  "));
+        lines.extend(wrap_with_indents(&failure.message, "  ", "  "));
         lines
     }
 
@@ -66,8 +67,8 @@ impl CampaignReport<'_> {
             return headline;
         }
         let headline = self.bare_headline();
-        let base = self.campaign.and_then(|campaign| campaign.ground.as_ref());
-        let is_untouched = base.is_some_and(BaseScenario::has_untouched_operation);
+        let base = self.campaign.and_then(|campaign| campaign.base.as_ref());
+        let is_untouched = base.is_some_and(BaseScenario::has_untested_operation);
         if is_untouched && self.status() == CampaignStatus::Passed {
             return format!("{headline}; no fault met the script's operations");
         }
@@ -75,12 +76,12 @@ impl CampaignReport<'_> {
     }
 
     fn bare_headline(&self) -> String {
-        let cases = plural(self.tally.plans as usize, "test case");
+        let cases = plural(self.stats.case_count as usize, "test case");
         let verdict = match self.status() {
             CampaignStatus::BrokenPromise => {
                 return format!("FAILED: {}", self.broken_promises(&cases));
             }
-            CampaignStatus::Exposed => {
+            CampaignStatus::FatalFaultDuringScript => {
                 return "FAILED: a fault during the script breaks a promise".to_owned();
             }
             CampaignStatus::UntestedScript => {
@@ -91,9 +92,9 @@ impl CampaignReport<'_> {
                 let new = self.findings.iter().filter(|finding| finding.cause.is_new()).count();
                 format!("FAILED: {}", plural(new, "new finding"))
             }
-            CampaignStatus::Incomplete => match self.tally.incomplete.first_key_value() {
+            CampaignStatus::Incomplete => match self.stats.incomplete_cases.first_key_value() {
                 Some((seed, error)) => {
-                    let count = self.tally.incomplete.len();
+                    let count = self.stats.incomplete_cases.len();
                     return format!("UNDECIDED: {count} of {cases} aborted (seed {seed}: {error})");
                 }
                 None => "UNDECIDED: the search is incomplete".to_owned(),
@@ -104,11 +105,13 @@ impl CampaignReport<'_> {
             CampaignStatus::UntestedFault(kind) => {
                 return format!("UNDECIDED: `{kind}` was never injected in {cases}");
             }
-            CampaignStatus::Unexamined => "UNDECIDED: not all failures were shrunk".to_owned(),
+            CampaignStatus::UnshrunkViolation => {
+                "UNDECIDED: not all failures were shrunk".to_owned()
+            }
             CampaignStatus::Passed if self.verdict.fail_on == FailOn::Promises => {
                 return format!("PASSED: no promise is broken in {cases}");
             }
-            CampaignStatus::Passed if self.tally.broken.is_empty() => {
+            CampaignStatus::Passed if self.stats.violations.is_empty() => {
                 return format!("PASSED: {}", self.violations());
             }
             CampaignStatus::Passed if self.findings.is_empty() || self.has_refuted_finding() => {
@@ -130,51 +133,54 @@ impl CampaignReport<'_> {
     /// Counts the test cases that have a violation.
     #[must_use]
     pub fn violations(&self) -> String {
-        let cases = plural(self.tally.plans as usize, "test case");
-        if self.tally.broken.is_empty() {
+        let cases = plural(self.stats.case_count as usize, "test case");
+        if self.stats.violations.is_empty() {
             return format!("no violation in {cases}");
         }
-        format!("violations in {} of {cases}", count_or_some(self.tally.failing))
+        format!("violations in {} of {cases}", format_optional_count(self.stats.failed_cases))
     }
 
     fn broken_promises(&self, cases: &str) -> String {
-        let count = self.tally.breaking_promises;
+        let count = self.stats.failed_expectations;
         if matches!(self.verdict.script, Some(ScriptResult::Failed(_))) {
             return format!(
                 "the script fails as written; a promise is broken in {count} of {cases}"
             );
         }
-        let only_crashes = self.verdict.broken.iter().all(Signature::is_crash);
+        let only_crashes = self.verdict.promise_violations.iter().all(Signature::is_crash);
         let failure = if only_crashes { "the server crashed" } else { "a promise is broken" };
-        format!("{failure} in {} of {cases}", count_or_some(count))
+        format!("{failure} in {} of {cases}", format_optional_count(count))
     }
 
     /// States when a promise was checked, and in how many test cases it held and failed.
     #[must_use]
     pub fn promise_summary(&self, result: &PromiseResult) -> String {
-        let when = match result.promise.check {
-            PromiseCheck::ScriptOnly => {
+        let when = match result.promise.coverage {
+            PromiseCoverage::ScriptOnly => {
                 return "not fuzzed, because it holds only where the script checks it".to_owned();
             }
-            PromiseCheck::BeforeFaults => "checked only before the faults".to_owned(),
-            PromiseCheck::AfterRecovery => {
-                format!("checked only {} after the faults", human_readable(self.verdict.recovery))
+            PromiseCoverage::BeforeFaults => "checked only before the faults".to_owned(),
+            PromiseCoverage::AfterRecovery => {
+                format!(
+                    "checked only {} after the faults",
+                    human_readable(self.verdict.recovery_period)
+                )
             }
-            PromiseCheck::Counter => "counted during the faults".to_owned(),
-            PromiseCheck::Sampled => {
+            PromiseCoverage::Counter => "counted during the faults".to_owned(),
+            PromiseCoverage::Sampled => {
                 format!("checked every {}, also during the faults", human_readable(ALWAYS_PERIOD))
             }
-            PromiseCheck::Invariants(_) => "checked throughout".to_owned(),
+            PromiseCoverage::Invariants(_) => "checked throughout".to_owned(),
         };
 
-        let PromiseCount { held, failed } = result.count;
-        let untested = self.tally.plans.saturating_sub(held).saturating_sub(failed);
+        let PromiseCount { passed, failed } = result.count;
+        let untested = self.stats.case_count.saturating_sub(passed).saturating_sub(failed);
         let mut counts = Vec::new();
         if result.fails_in_script {
             counts.push("failed in the script".to_owned());
         }
         for (count, outcome) in
-            [(failed, "failed"), (held, "held"), (untested, "could not be checked")]
+            [(failed, "failed"), (passed, "held"), (untested, "could not be checked")]
         {
             if count > 0 {
                 counts.push(format!("{outcome} in {count}"));
@@ -184,10 +190,10 @@ impl CampaignReport<'_> {
             return "never checked".to_owned();
         }
         // An earlier version may have checked the promise at another time.
-        if held + failed == 0 || self.verdict.earlier_format.is_some() {
-            return list(&counts);
+        if passed + failed == 0 || self.verdict.earlier_format.is_some() {
+            return comma_separated(&counts);
         }
-        format!("{}; {when}", list(&counts))
+        format!("{}; {when}", comma_separated(&counts))
     }
 
     /// Returns a line for each promise, and one for the script if it has passed.
@@ -218,8 +224,10 @@ impl CampaignReport<'_> {
     /// Returns the entries of the findings that break one promise.
     #[must_use]
     pub fn counterexamples(&self, result: &PromiseResult) -> String {
-        let findings =
-            self.findings.iter().filter(|finding| result.promise.is_broken_by(&finding.signature));
+        let findings = self
+            .findings
+            .iter()
+            .filter(|finding| result.promise.is_violated_by(&finding.signature));
         findings
             .map(|finding| entry::text(finding, true, &self.context.replay, self.replays))
             .collect()
@@ -227,18 +235,18 @@ impl CampaignReport<'_> {
 }
 
 /// Older campaigns did not count their failing test cases.
-fn count_or_some(count: u64) -> String {
+fn format_optional_count(count: u64) -> String {
     if count == 0 { "some".to_owned() } else { count.to_string() }
 }
 
 /// Describes the limits of a random search whose seeds range from `first` to `last`.
 #[must_use]
-pub fn random_bounds(campaign: &Campaign, (first, last): (u64, u64)) -> String {
+pub fn describe_random_search(campaign: &Campaign, (first, last): (u64, u64)) -> String {
     let profile = &campaign.profile;
     let kinds: Vec<_> = FaultKind::all().filter(|&kind| profile.weight(kind) > 0).collect();
     let faults = if kinds.len() <= NAMED_KINDS_MAX {
-        let cuts = if profile.permanent_cuts > 0 { ", permanent cuts" } else { "" };
-        list(&kinds) + cuts
+        let cuts = if profile.permanent_cut_percent > 0 { ", permanent cuts" } else { "" };
+        comma_separated(&kinds) + cuts
     } else {
         let sources = [
             (FaultSource::Network, "network"),
@@ -247,7 +255,7 @@ pub fn random_bounds(campaign: &Campaign, (first, last): (u64, u64)) -> String {
         ];
         let used =
             sources.iter().filter(|(source, _)| kinds.iter().any(|kind| kind.source() == *source));
-        list(&used.map(|(_, name)| name).collect::<Vec<_>>())
+        comma_separated(&used.map(|(_, name)| name).collect::<Vec<_>>())
     };
     format!("Seeds {first}..{last} as {}, with random faults: {faults}", campaign.version())
 }

@@ -1,6 +1,6 @@
 //! Shrinking passes that remove added nodes and reduce the number of upgraded nodes.
 
-use crate::generate::{FIRST_PORT, id_of_added, is_outsider};
+use crate::generate::{FIRST_PORT, added_node_id, is_extra_node};
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::renumber::{self, index_without};
 use sim_engine::network::NodeNo;
@@ -9,7 +9,7 @@ use sim_scenario::step::{Entry, Step};
 
 /// Returns candidates that each make one change: remove an added node and its steps, compact the
 /// added nodes' ports, or drop one node from an upgrade.
-pub(super) fn fewer(case: &ParsedCase) -> Vec<ParsedCase> {
+pub(super) fn candidates(case: &ParsedCase) -> Vec<ParsedCase> {
     let extra = ExtraNodes::of(case);
     let mut candidates = Vec::new();
     for (removed, &table_index) in (extra.first..).zip(&extra.indices) {
@@ -20,7 +20,7 @@ pub(super) fn fewer(case: &ParsedCase) -> Vec<ParsedCase> {
     }
 
     candidates.extend(extra.compact_ports(case));
-    candidates.extend(fewer_upgraded(case));
+    candidates.extend(with_fewer_upgrades(case));
     candidates
 }
 
@@ -38,7 +38,7 @@ impl ExtraNodes {
     fn of(case: &ParsedCase) -> ExtraNodes {
         let tables = &case.settings.node;
         let indices: Vec<_> =
-            (0..tables.len()).filter(|&index| is_outsider(&tables[index])).collect();
+            (0..tables.len()).filter(|&index| is_extra_node(&tables[index])).collect();
         let first = (case.roster.len() - indices.len()) as u32;
         let ports = (0..first).map(|node| case.roster.address(NodeNo(node)).port());
         let port = ports.max().map_or(FIRST_PORT as u16, |port| port.saturating_add(1));
@@ -53,9 +53,9 @@ impl ExtraNodes {
             let node = &mut settings.node[index].value;
             // A generated ID starts with the port, so it changes too.
             if let Some(id) = &mut node.id
-                && id.value == id_of_added(node.port.value.into())
+                && id.value == added_node_id(node.port.value.into())
             {
-                *id = Located::new(id_of_added(port.into()));
+                *id = Located::new(added_node_id(port.into()));
             }
             node.port = Located::new(port);
         }
@@ -69,7 +69,7 @@ impl ExtraNodes {
 }
 
 /// Returns candidates that each drop one node from an `upgrade` step.
-fn fewer_upgraded(case: &ParsedCase) -> Vec<ParsedCase> {
+fn with_fewer_upgrades(case: &ParsedCase) -> Vec<ParsedCase> {
     let mut candidates = Vec::new();
     for (index, parsed) in case.steps.iter().enumerate() {
         let Some(Entry::Step { at, after, duration, start_offset, ref step }) = parsed.entry else {
@@ -100,7 +100,7 @@ mod tests {
         let text = format!(
             "[cluster]\nmasters = 3\nformed = true\n[[node]]\nport = 7006\nid = '{}'\n\
              [[node]]\nport = 7007\n[script]\nsteps = ['{steps}']",
-            id_of_added(7006)
+            added_node_id(7006)
         );
         let file = sim_scenario::parse("plan.toml", text.as_bytes(), &[]).unwrap();
         ParsedCase::new(&file).unwrap()
@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn extra_nodes_are_removed_or_compacted() {
         let plan = plan("start 7006', 'start 7007', 'redis-cli -p 7000 cluster forget {7006.id}");
-        let fewer = fewer(&plan);
+        let fewer = candidates(&plan);
         assert_eq!(lines(&fewer[0]), ["start 7007"]);
         assert_eq!(lines(&fewer[1]), ["start 7006", "redis-cli -p 7000 cluster forget {7006.id}"]);
         assert_eq!(
@@ -121,14 +121,14 @@ mod tests {
             ["start 7003", "start 7004", "redis-cli -p 7000 cluster forget {7003.id}"]
         );
         let id = fewer[2].settings.node[0].value.id.as_ref().unwrap();
-        assert_eq!(id.value, id_of_added(7003));
+        assert_eq!(id.value, added_node_id(7003));
         assert_eq!(fewer.len(), 3);
     }
 
     #[test]
     fn upgrades_shrink_one_node_at_a_time() {
         let plan = plan("upgrade 7000 7001 to redis-7.0");
-        let fewer = fewer_upgraded(&plan);
+        let fewer = with_fewer_upgrades(&plan);
         let left: Vec<&str> = fewer.iter().flat_map(lines).collect();
         assert_eq!(left, ["upgrade 7001 to redis-7.0", "upgrade 7000 to redis-7.0"]);
     }

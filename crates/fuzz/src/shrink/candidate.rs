@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::trial;
-use crate::trial::change::own_seed_and_others;
+use crate::trial::change::seeds_starting_with;
 use crate::trial::promise::is_promise;
 use crate::trial::signature::Signature;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
@@ -18,24 +18,24 @@ use sim_scenario::words::Line;
 use sim_store::time::{Span, Wall};
 
 /// The number of extra seeds to try before giving up on a test case.
-const SEEDS: u64 = 6;
+const EXTRA_SEEDS: u64 = 6;
 
 /// A script step in both source and parsed form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ParsedStep {
-    written: ScriptStep,
+    source: ScriptStep,
     /// The parsed step. This is `None` for `repeat` blocks and for steps that depend on a value
     /// computed at run time.
     pub(super) entry: Option<Entry>,
 }
 
 impl ParsedStep {
-    fn new(written: ScriptStep, directory: &mut NodeDirectory, start: Wall) -> ParsedStep {
-        let entry = match &written {
+    fn new(source: ScriptStep, directory: &mut NodeDirectory, start: Wall) -> ParsedStep {
+        let entry = match &source {
             ScriptStep::Line(line) => read(line, Context { roster: directory, start }),
             ScriptStep::Repeat(_) => None,
         };
-        let step = ParsedStep { written, entry };
+        let step = ParsedStep { source, entry };
         step.register_addresses(directory);
         step
     }
@@ -49,7 +49,7 @@ impl ParsedStep {
     }
 
     /// Returns true for an `expect` step that does not check `target`.
-    fn checks_other_than(&self, target: &Signature) -> bool {
+    fn is_unrelated_check(&self, target: &Signature) -> bool {
         match self.step() {
             Some(Step::ExpectInvariants(_)) => target.promise().is_some(),
             Some(step) => is_promise(step) && target.promise() != Some(self.text()),
@@ -61,8 +61,8 @@ impl ParsedStep {
     pub(super) fn of(entry: Entry, directory: &NodeDirectory) -> Option<ParsedStep> {
         let line = entry.short_line(directory).ok()?;
         // Placeholders were parsed as literal text, so unescape their braces.
-        let written = ScriptStep::Line(template::expand(&line, |_| None).text);
-        Some(ParsedStep { written, entry: Some(entry) })
+        let source = ScriptStep::Line(template::expand(&line, |_| None).text);
+        Some(ParsedStep { source, entry: Some(entry) })
     }
 
     /// Formats a step that has neither a delay nor a duration.
@@ -87,7 +87,7 @@ impl ParsedStep {
 
     /// Returns the line as it was written, or an empty string for a `repeat` block.
     pub(super) fn text(&self) -> &str {
-        match &self.written {
+        match &self.source {
             ScriptStep::Line(line) => line,
             ScriptStep::Repeat(_) => "",
         }
@@ -134,7 +134,7 @@ impl ParsedCase {
 
     pub(super) fn file(&self) -> ScenarioFile {
         let mut file = self.settings.clone();
-        let steps = self.steps.iter().map(|step| Located::new(step.written.clone()));
+        let steps = self.steps.iter().map(|step| Located::new(step.source.clone()));
         file.script.value.steps = steps.collect();
         file
     }
@@ -145,9 +145,9 @@ impl ParsedCase {
     }
 
     /// Yields the test case with its own seed, and then with a few others.
-    pub(super) fn with_few_seeds(&self) -> impl Iterator<Item = ParsedCase> {
+    pub(super) fn seed_variants(&self) -> impl Iterator<Item = ParsedCase> {
         let own = self.settings.seed.as_ref().map_or(1, |seed| seed.value);
-        own_seed_and_others(own, SEEDS).map(|seed| {
+        seeds_starting_with(own, EXTRA_SEEDS).map(|seed| {
             let mut case = self.clone();
             case.settings.seed = Some(Located::new(seed));
             case
@@ -156,7 +156,7 @@ impl ParsedCase {
 
     /// Returns a copy without the `expect` steps that do not check `target`.
     pub(super) fn without_other_checks(&self, target: &Signature) -> ParsedCase {
-        let kept = self.steps.iter().filter(|step| !step.checks_other_than(target));
+        let kept = self.steps.iter().filter(|step| !step.is_unrelated_check(target));
         self.with_steps(kept.cloned().collect())
     }
 

@@ -3,7 +3,7 @@
 //! A long final wait costs little, because a run ends once the cluster is quiescent. A short one
 //! would make every outage look permanent.
 
-use crate::base::longest_recovery;
+use crate::base::max_recovery_time;
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::trial;
 use crate::trial::promise::{self, is_fault, is_promise};
@@ -81,7 +81,7 @@ pub(super) fn final_wait(case: &ParsedCase) -> Option<usize> {
 }
 
 /// Replaces the final checks with an ending that is long enough whichever steps are removed.
-pub(super) fn settling(case: &ParsedCase) -> Option<ParsedCase> {
+pub(super) fn with_settling_time(case: &ParsedCase) -> Option<ParsedCase> {
     let plan = case.plan()?;
     let mut wait = ScriptClock::after(&plan.steps).faults_end + settling_time(&plan);
     let mut steps = case.steps[..first_check(case)].to_vec();
@@ -123,7 +123,7 @@ fn running_workloads(case: &ParsedCase, plan: &Plan) -> Vec<String> {
 
 fn settling_time(plan: &Plan) -> Span {
     let timeout = plan.nodes.iter().map(|node| node.config.node_timeout.span()).max();
-    longest_recovery(timeout.unwrap_or(Span::ZERO))
+    max_recovery_time(timeout.unwrap_or(Span::ZERO))
 }
 
 fn rounded_up(wait: Span) -> Span {
@@ -132,26 +132,27 @@ fn rounded_up(wait: Span) -> Span {
 
 /// Trims the final wait, and returns the harm in the replay of the result. Returns `None` if
 /// `sim run` would not show the violation.
-pub(super) fn finish(case: ParsedCase, target: &Signature) -> Option<(ParsedCase, Harm)> {
+pub(super) fn trim_final_wait(case: ParsedCase, target: &Signature) -> Option<(ParsedCase, Harm)> {
     let plan = case.plan()?;
     if target.promise().is_some() {
-        let replay = promise::failure(&plan, target, &trial::full_run_options())?;
+        let replay = promise::find_failing_run(&plan, target, &trial::full_run_options())?;
         return Some((case, replay.report?.harm()));
     }
 
     // A run that waits for the cluster to settle shows whether an outage is permanent.
-    let settled_harm = trial::judge_with_promises(&settling(&case)?.plan()?).report.harm();
+    let settled_harm =
+        trial::run_case_with_promises(&with_settling_time(&case)?.plan()?).report.harm();
     let stays_down = settled_harm.is_down;
 
     // Take the shortest wait that shows the violation and all of the harm.
     for shorter in with_shorter_waits(&case, &plan, stays_down) {
-        let report = trial::judge_to_the_end(&shorter.plan()?).report;
+        let report = trial::run_case_to_end(&shorter.plan()?).report;
         if target.find_in(&report).is_some() && (report.harm() == settled_harm || stays_down) {
             return Some((shorter, report.harm()));
         }
     }
 
-    let report = trial::judge_to_the_end(&plan).report;
+    let report = trial::run_case_to_end(&plan).report;
     target.find_in(&report)?;
     Some((case, report.harm()))
 }
@@ -189,10 +190,10 @@ mod tests {
     #[test]
     fn ending_stops_the_clients_and_outlasts_the_faults() {
         let steps = ["after 40s kill 7000 for 5s", "wait 3s", "expect cluster ok"];
-        let settled = settling(&script(&steps)).unwrap();
+        let settled = with_settling_time(&script(&steps)).unwrap();
         let ending = ["stop workload w", "wait 150s", "expect invariants hold"];
         assert_eq!(lines(&settled), [&steps[..2], &ending].concat());
         assert_eq!(start(&settled), 2);
-        assert_eq!(lines(&settling(&settled).unwrap()), lines(&settled));
+        assert_eq!(lines(&with_settling_time(&settled).unwrap()), lines(&settled));
     }
 }

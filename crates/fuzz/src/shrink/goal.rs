@@ -1,6 +1,6 @@
 //! Decides whether a candidate still shows the original failure.
 
-use crate::causes::planted::PlantedBugs;
+use crate::causes::planted::InjectedBugs;
 use crate::faults::kind::FaultKind;
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::promise::PromiseGuard;
@@ -18,7 +18,7 @@ use sim_store::time::{Span, Time};
 const DEADLINE_SLACK: Span = Span::secs(3);
 
 /// The condition that a search preserves.
-pub(super) trait Goal: Sync {
+pub(super) trait ShrinkCondition: Sync {
     type Failure: Send + Sync;
 
     /// Returns false if `candidate` can be rejected without running it.
@@ -65,7 +65,7 @@ impl CaseFailure {
 pub(super) enum RunLength {
     UntilDeadline,
     UntilQuiescent,
-    Whole,
+    Full,
 }
 
 impl RunLength {
@@ -73,18 +73,18 @@ impl RunLength {
         match self {
             RunLength::UntilDeadline => Options { until: deadline, ..trial::early_exit_options() },
             RunLength::UntilQuiescent => trial::early_exit_options(),
-            RunLength::Whole => trial::full_run_options(),
+            RunLength::Full => trial::full_run_options(),
         }
     }
 }
 
 pub(super) struct ShrinkGoal<'a> {
     pub(super) target: &'a Signature,
-    pub(super) length: RunLength,
+    pub(super) run_length: RunLength,
     /// The extra conditions that apply if the target is a promise.
     guard: Option<PromiseGuard<'a>>,
     /// The bugs without which a candidate must pass.
-    required: Option<&'a PlantedBugs>,
+    required_bugs: Option<&'a InjectedBugs>,
 }
 
 impl<'a> ShrinkGoal<'a> {
@@ -92,11 +92,11 @@ impl<'a> ShrinkGoal<'a> {
     pub(super) fn new(
         plan: &Plan,
         target: &'a Signature,
-        length: RunLength,
-        required: Option<&'a PlantedBugs>,
+        run_length: RunLength,
+        required_bugs: Option<&'a InjectedBugs>,
     ) -> Option<(ShrinkGoal<'a>, CaseFailure)> {
-        let options = length.options(None);
-        let goal = ShrinkGoal { target, length, guard: None, required };
+        let options = run_length.options(None);
+        let goal = ShrinkGoal { target, run_length, guard: None, required_bugs };
         if target.promise().is_none() {
             return Some((goal, CaseFailure::of(plan, target, &options)?));
         }
@@ -106,15 +106,16 @@ impl<'a> ShrinkGoal<'a> {
 
     /// Returns false if `plan` also fails without the required bugs.
     pub(super) fn needs_bugs(&self, plan: &Plan) -> bool {
-        self.required.is_none_or(|bugs| !trial::violates(&bugs.removed_from(plan), self.target))
+        self.required_bugs
+            .is_none_or(|bugs| !trial::violates(&bugs.removed_from(plan), self.target))
     }
 }
 
-impl Goal for ShrinkGoal<'_> {
+impl ShrinkCondition for ShrinkGoal<'_> {
     type Failure = CaseFailure;
 
     fn check(&self, _: &ParsedCase, plan: &Plan, current: &CaseFailure) -> Option<CaseFailure> {
-        let options = self.length.options(current.deadline);
+        let options = self.run_length.options(current.deadline);
         let failure = match &self.guard {
             Some(guard) => guard.accepts(plan, &options).then(CaseFailure::default)?,
             None => CaseFailure::of(plan, self.target, &options)?,
@@ -151,7 +152,7 @@ pub(super) struct PredicateGoal<'a> {
     pub(super) accepts: &'a (dyn Fn(&ScenarioFile) -> bool + Sync),
 }
 
-impl Goal for PredicateGoal<'_> {
+impl ShrinkCondition for PredicateGoal<'_> {
     type Failure = ();
 
     fn allows(&self, candidate: &ParsedCase, current: &ParsedCase) -> bool {

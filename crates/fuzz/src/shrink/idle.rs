@@ -9,7 +9,7 @@ const SECOND: Span = Span::secs(1);
 
 /// Returns candidates without the steps that start after the violation, which occurs `at` this time
 /// into the script. The first one also stops the clients then.
-pub(super) fn truncated(case: &ParsedCase, at: Span) -> Vec<ParsedCase> {
+pub(super) fn truncation_candidates(case: &ParsedCase, at: Span) -> Vec<ParsedCase> {
     let mut earlier = case.clone();
     earlier.steps.retain(|step| step.delay().is_none_or(|delay| delay <= at));
 
@@ -25,7 +25,7 @@ pub(super) fn truncated(case: &ParsedCase, at: Span) -> Vec<ParsedCase> {
 }
 
 /// Returns candidates in which the step at `index`, and everything after it, occurs sooner.
-pub(super) fn sooner(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
+pub(super) fn earlier_start_candidates(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
     let Some(start) = case.steps[index].delay() else { return Vec::new() };
 
     // Shifting by whole seconds keeps the phase of the nodes' cron ticks.
@@ -34,7 +34,7 @@ pub(super) fn sooner(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
     for kept_seconds in [1, 4, 12] {
         let removed_seconds = idle_seconds.saturating_sub(kept_seconds);
         if removed_seconds > 1 {
-            candidates.push(shifted(case, start, Span::secs(removed_seconds)));
+            candidates.push(shift_events(case, start, Span::secs(removed_seconds)));
         }
     }
     candidates
@@ -52,13 +52,13 @@ fn last_event_before(case: &ParsedCase, time: Span) -> Span {
 }
 
 /// Moves every event at or after `from` forward by `by`.
-fn shifted(case: &ParsedCase, from: Span, by: Span) -> ParsedCase {
+fn shift_events(case: &ParsedCase, from: Span, by: Span) -> ParsedCase {
     let shift = |time: Span| if time >= from { Span(time.0 - by.0) } else { time };
     case.map_entries(ending::start(case), |entry| {
         let Entry::Step { after, duration, step, .. } = entry else { return };
         if let Some(start) = *after {
             *after = Some(shift(start));
-            *duration = duration.map(|lasts| Span(shift(start + lasts).0 - shift(start).0));
+            *duration = duration.map(|duration| Span(shift(start + duration).0 - shift(start).0));
         } else if let Step::Wait(range) = step {
             *step = Step::wait(shift(range.low));
         }
@@ -81,15 +81,15 @@ mod tests {
 
     #[test]
     fn later_events_move_together() {
-        let candidates = sooner(&script(&STEPS), 1);
+        let candidates = earlier_start_candidates(&script(&STEPS), 1);
         let body = ["after 2s pause 7000 for 13s", "after 3500ms kill 7001 for 3s", "wait 15s"];
         assert_eq!(lines(&candidates[0]), [&body, &STEPS[3..]].concat());
-        assert!(sooner(&candidates[0], 1).is_empty());
+        assert!(earlier_start_candidates(&candidates[0], 1).is_empty());
     }
 
     #[test]
     fn steps_after_the_violation_are_removed() {
-        let candidates = truncated(&script(&STEPS), Span::millis(5_200));
+        let candidates = truncation_candidates(&script(&STEPS), Span::millis(5_200));
         assert_eq!(lines(&candidates[0]), [&[STEPS[0], "wait 7s"], &STEPS[3..]].concat());
     }
 }

@@ -27,7 +27,7 @@ mod times;
 
 pub(crate) use goal::ShrinkScope;
 
-use crate::causes::planted::PlantedBugs;
+use crate::causes::planted::InjectedBugs;
 use crate::causes::{self, ViolationCause, ViolationOrigin};
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::goal::{PredicateGoal, RunLength, ShrinkGoal};
@@ -42,24 +42,24 @@ use sim_scenario::step::{Entry, Step};
 
 /// The result of shrinking a test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shrunk {
+pub struct ShrunkCase {
     pub file: ScenarioFile,
     /// The number of candidates that were proposed.
-    pub proposals: u64,
+    pub candidates_tried: u64,
     pub cause: ViolationCause,
     /// The versions affected by the violation.
     pub versions: Vec<&'static str>,
     /// The harm in the replay of `file`.
     pub harm: Harm,
     /// The run of `file` on a real server, if it was shrunk there.
-    pub on_server: Option<ServerEvidence>,
+    pub server_evidence: Option<ServerEvidence>,
 }
 
-impl Shrunk {
+impl ShrunkCase {
     /// Tests the cause with fresh seeds, and adds the affected versions.
-    pub(crate) fn analysed(self, target: &Signature) -> Shrunk {
+    pub(crate) fn with_analysis(self, target: &Signature) -> ShrunkCase {
         let ViolationOrigin { cause, versions } = ViolationOrigin::of(&self.file, target);
-        Shrunk { cause, versions, ..self }
+        ShrunkCase { cause, versions, ..self }
     }
 }
 
@@ -75,19 +75,23 @@ pub enum Effort {
 ///
 /// Returns `None` if `file` does not trigger `target`.
 #[must_use]
-pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
-    Some(named(file, target, Effort::Thorough)?.analysed(target))
+pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<ShrunkCase> {
+    Some(shrink_and_classify(file, target, Effort::Thorough)?.with_analysis(target))
 }
 
 /// Like [`shrink`], but runs only the experiments that decide whether the result is new.
 #[must_use]
-pub fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> Option<Shrunk> {
+pub fn shrink_and_classify(
+    file: &ScenarioFile,
+    target: &Signature,
+    effort: Effort,
+) -> Option<ShrunkCase> {
     // A violation that needs a planted bug would often shrink to a more common one that does not.
     let mut file = file.clone();
-    if let Some(bugs) = PlantedBugs::of(&trial::load(&file).ok()?)
+    if let Some(bugs) = InjectedBugs::of(&trial::load(&file).ok()?)
         && let Some(shrunk) = minimise(&file, target, effort, Some(&bugs))
     {
-        if shrunk.cause.is_planted() {
+        if shrunk.cause.is_injected() {
             return Some(shrunk);
         }
         file = shrunk.file;
@@ -100,20 +104,23 @@ fn minimise(
     file: &ScenarioFile,
     target: &Signature,
     effort: Effort,
-    required: Option<&PlantedBugs>,
-) -> Option<Shrunk> {
+    required: Option<&InjectedBugs>,
+) -> Option<ShrunkCase> {
     let original = ParsedCase::new(file)?;
 
     // Check only the target. An invariant also needs an ending that lets the cluster settle.
     let focused = original.without_other_checks(target);
-    let prepared =
-        if target.promise().is_some() { Some(focused) } else { ending::settling(&focused) };
+    let prepared = if target.promise().is_some() {
+        Some(focused)
+    } else {
+        ending::with_settling_time(&focused)
+    };
 
     // A user's scenario may end during a violation that later goes away. It then keeps its ending.
     for case in prepared.into_iter().chain([original]) {
         // Stopping candidates early is much cheaper, but a few violations go away later.
-        for length in [RunLength::UntilDeadline, RunLength::Whole] {
-            let search = case.with_few_seeds().find_map(|case| {
+        for length in [RunLength::UntilDeadline, RunLength::Full] {
+            let search = case.seed_variants().find_map(|case| {
                 let plan = case.plan()?;
                 let (goal, failure) = ShrinkGoal::new(&plan, target, length, required)?;
                 goal.needs_bugs(&plan).then(|| ShrinkSearch::new(case, failure, goal))
@@ -136,32 +143,32 @@ fn run_passes(
     mut search: ShrinkSearch<ShrinkGoal<'_>>,
     target: &Signature,
     effort: Effort,
-) -> Option<Shrunk> {
-    search.isolate();
-    search.simplify_at_once();
+) -> Option<ShrunkCase> {
+    search.remove_unneeded_parts();
+    search.simplify_in_bulk();
     search.remove_fault_nodes();
     if effort == Effort::Thorough {
         search.simplify_thoroughly();
     }
 
     // Trimming the ending can make a step needless, and removing that step changes the ending.
-    let (mut case, mut harm) = ending::finish(search.case.clone(), target)?;
-    while let Some(shorter) = search.without_needless_steps(&case)
-        && let Some(finished) = ending::finish(shorter, target)
+    let (mut case, mut harm) = ending::trim_final_wait(search.case.clone(), target)?;
+    while let Some(shorter) = search.without_redundant_steps(&case)
+        && let Some(finished) = ending::trim_final_wait(shorter, target)
     {
         (case, harm) = finished;
     }
-    name_the_invariant(&mut case, target);
+    narrow_to_invariant(&mut case, target);
 
-    let cause = causes::name(&case.plan()?, target);
-    let proposals = search.proposals;
-    Some(Shrunk {
+    let cause = causes::classify(&case.plan()?, target);
+    let candidates_tried = search.candidates_tried;
+    Some(ShrunkCase {
         file: case.file(),
-        proposals,
+        candidates_tried,
         cause,
         versions: Vec::new(),
         harm,
-        on_server: None,
+        server_evidence: None,
     })
 }
 
@@ -175,8 +182,8 @@ pub(crate) fn shrink_while(
 ) -> (ScenarioFile, u64) {
     let Some(case) = ParsedCase::new(file) else { return (file.clone(), 0) };
     let mut search = ShrinkSearch::new(case, (), PredicateGoal { scope, accepts });
-    search.simplify_within(budget);
-    (search.case.file(), search.proposals)
+    search.simplify_within_budget(budget);
+    (search.case.file(), search.candidates_tried)
 }
 
 /// Returns a copy of `file` that is named after `target`, and expects only its invariant to hold.
@@ -185,7 +192,7 @@ pub(crate) fn focused_on(file: &ScenarioFile, target: &Signature) -> ScenarioFil
     if target.promise().is_some() {
         case.settings.title = Some(Located::new(target.to_string()));
     } else {
-        name_the_invariant(&mut case, target);
+        narrow_to_invariant(&mut case, target);
     }
     case.file()
 }
@@ -193,11 +200,11 @@ pub(crate) fn focused_on(file: &ScenarioFile, target: &Signature) -> ScenarioFil
 /// Returns true if `file` triggers `target` with its own seed or one of a few others.
 pub(crate) fn reproduces(file: &ScenarioFile, target: &Signature) -> bool {
     let Some(case) = ParsedCase::new(file) else { return false };
-    case.with_few_seeds().filter_map(|case| case.plan()).any(|plan| trial::violates(&plan, target))
+    case.seed_variants().filter_map(|case| case.plan()).any(|plan| trial::violates(&plan, target))
 }
 
 /// Sets the title to the signature, and narrows `expect invariants hold` to the violated invariant.
-fn name_the_invariant(case: &mut ParsedCase, target: &Signature) {
+fn narrow_to_invariant(case: &mut ParsedCase, target: &Signature) {
     *case = case.map_entries(case.steps.len(), |entry| {
         if let Entry::Step { step: Step::ExpectInvariants(invariants), .. } = entry
             && *invariants == Invariant::ALL
@@ -267,7 +274,7 @@ mod tests {
         let listing = [node(1, "0-8000"), node(2, "8001-16383")].join("\n");
         let cluster = format!("nodes = '''\n{listing}'''");
         let (plan, _) = read_on(&cluster, "after 3568ms kill cache-1:6379 for 6379ms");
-        let simpler = times::simpler_at(&plan, 0);
+        let simpler = times::simpler_durations_at(&plan, 0);
         assert_eq!(simpler[0].steps[0].text(), "after 3s kill cache-1:6379 for 6379ms");
     }
 }

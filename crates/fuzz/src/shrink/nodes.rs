@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use crate::generate::requests_before_a_move;
+use crate::generate::reshard_setup_requests;
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::renumber::{self, index_without};
 use sim_engine::network::NodeNo;
@@ -34,7 +34,7 @@ impl ClusterSize {
 
 /// Returns candidates with one fewer replica per master, or one fewer shard. The nodes in each step
 /// are renumbered, and steps that refer only to removed nodes are dropped.
-pub(super) fn smaller(case: &ParsedCase) -> Vec<ParsedCase> {
+pub(super) fn smaller_clusters(case: &ParsedCase) -> Vec<ParsedCase> {
     let Some(cluster) = &case.settings.cluster else { return Vec::new() };
     // The nodes at listed addresses would stay, as empty ones.
     if cluster.value.addresses.is_some() {
@@ -93,8 +93,8 @@ fn adjust_abort_point(mut entry: Entry, before: ClusterSize, now: ClusterSize) -
     if let Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. } = &mut entry
         && let CliRunMode::Aborted(number) = &mut cli.mode
     {
-        let saved_requests = requests_before_a_move(before.nodes())
-            .saturating_sub(requests_before_a_move(now.nodes()));
+        let saved_requests = reshard_setup_requests(before.nodes())
+            .saturating_sub(reshard_setup_requests(now.nodes()));
         let number_now = number.get().saturating_sub(saved_requests);
         *number = NonZeroU32::new(number_now).unwrap_or(NonZeroU32::MIN);
     }
@@ -132,7 +132,7 @@ mod tests {
         let cluster = "masters = 4\nreplicas-per-master = 1\nformed = true";
         let (plan, _) = read_on(cluster, &steps.join("', '"));
         // This candidate removes the first shard.
-        let smaller = &smaller(&plan)[1];
+        let smaller = &smaller_clusters(&plan)[1];
         let lines: Vec<&str> = smaller.steps.iter().map(ParsedStep::text).collect();
         let moved = "redis-cli --cluster add-node 127.0.0.1:7003 10.0.0.9:7002";
         assert_eq!(lines, ["move 7001 to 10.0.0.9:7002", moved]);

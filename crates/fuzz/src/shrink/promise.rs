@@ -21,9 +21,9 @@ use sim_store::time::Span;
 pub(super) struct PromiseGuard<'a> {
     target: &'a Signature,
     /// The minimum time between the end of the last fault and the promise.
-    recovery: Span,
+    recovery_time: Span,
     /// `None` if the promise cannot fail trivially.
-    original: Option<PromiseFailure>,
+    original_failure: Option<PromiseFailure>,
     /// Whether the promise holds once the faults are removed.
     needs_faults: bool,
 }
@@ -32,9 +32,9 @@ struct PromiseFailure {
     /// The value that the failed step observed.
     observed: String,
     /// The number of nodes that are down and paths that are impaired at that time.
-    open_faults: usize,
+    active_faults: usize,
     /// The number of running nodes that know no other node, and so are not part of the cluster.
-    lone_nodes: usize,
+    standalone_nodes: usize,
 }
 
 impl<'a> PromiseGuard<'a> {
@@ -48,21 +48,33 @@ impl<'a> PromiseGuard<'a> {
         let timeout = plan.nodes.iter().map(|node| node.config.node_timeout.span()).max()?;
         let recovery = recovery_time(plan, target).min(settling_bound(timeout));
         if forbids_lost_writes(plan, target) {
-            return Some(PromiseGuard { target, recovery, original: None, needs_faults: false });
+            return Some(PromiseGuard {
+                target,
+                recovery_time: recovery,
+                original_failure: None,
+                needs_faults: false,
+            });
         }
 
         let needs_faults = failure(&without_faults(plan), target, options).is_none();
-        Some(PromiseGuard { target, recovery, original: Some(original), needs_faults })
+        Some(PromiseGuard {
+            target,
+            recovery_time: recovery,
+            original_failure: Some(original),
+            needs_faults,
+        })
     }
 
     /// Returns true if `plan` breaks the promise, and not for a trivial reason.
     pub(super) fn accepts(&self, plan: &Plan, options: &Options) -> bool {
-        if recovery_time(plan, self.target) < self.recovery {
+        if recovery_time(plan, self.target) < self.recovery_time {
             return false;
         }
         let Some(found) = failure(plan, self.target, options) else { return false };
-        let Some(original) = &self.original else { return true };
-        if found.open_faults > original.open_faults || found.lone_nodes > original.lone_nodes {
+        let Some(original) = &self.original_failure else { return true };
+        if found.active_faults > original.active_faults
+            || found.standalone_nodes > original.standalone_nodes
+        {
             return false;
         }
 
@@ -96,24 +108,24 @@ fn forbids_lost_writes(plan: &Plan, target: &Signature) -> bool {
 
 /// Runs `plan`, and describes the moment at which it first breaks the promise `target`.
 fn failure(plan: &Plan, target: &Signature, options: &Options) -> Option<PromiseFailure> {
-    let finished = promise::failure(plan, target, options)?;
+    let finished = promise::find_failing_run(plan, target, options)?;
     let view = WorldView(&finished.world);
 
-    let is_down = |&node: &_| !view.is_up(node) && has_run(plan, node);
+    let is_down = |&node: &_| !view.is_up(node) && is_ever_started(plan, node);
     let is_alone = |&node: &_| view.is_up(node) && view.known_nodes(node) == Some(1);
     Some(PromiseFailure {
         observed: finished.summary.failure.as_ref()?.label.clone(),
-        open_faults: plan.roster.all().filter(is_down).count() + view.paths().impaired().count(),
-        lone_nodes: plan.roster.members().filter(is_alone).count(),
+        active_faults: plan.roster.all().filter(is_down).count() + view.paths().impaired().count(),
+        standalone_nodes: plan.roster.members().filter(is_alone).count(),
     })
 }
 
 /// Returns false for a spare node that no step starts.
-fn has_run(plan: &Plan, node: NodeNo) -> bool {
+fn is_ever_started(plan: &Plan, node: NodeNo) -> bool {
     let is_spare =
         plan.initial_cluster.is_some_and(|formation| u64::from(node.0) >= formation.nodes());
-    let starts_it = |step: &Step| matches!(step, Step::Process(ProcessAction::Start, nodes) if nodes.contains(&node));
-    !is_spare || plan.steps.iter().any(|planned| starts_it(&planned.step))
+    let starts_node = |step: &Step| matches!(step, Step::Process(ProcessAction::Start, nodes) if nodes.contains(&node));
+    !is_spare || plan.steps.iter().any(|planned| starts_node(&planned.step))
 }
 
 /// Removes the faults, and the later waits for a condition that they may have brought about.

@@ -164,7 +164,7 @@ fn renumber_fault(fault: &Fault, renaming: &Renaming<'_>) -> Option<Fault> {
             Fault::Trap((renaming.node(*from)?, renaming.node(*to)?, *kind), *trap)
         }
         Fault::Release(from, to) => Fault::Release(renaming.node(*from)?, renaming.node(*to)?),
-        Fault::SlowDisk(node, takes) => Fault::SlowDisk(renaming.node(*node)?, *takes),
+        Fault::SlowDisk(node, latency) => Fault::SlowDisk(renaming.node(*node)?, *latency),
         Fault::LoseConfig(node) => Fault::LoseConfig(renaming.node(*node)?),
         Fault::TearConfig(node) => Fault::TearConfig(renaming.node(*node)?),
         Fault::Snapshot(node) => Fault::Snapshot(renaming.node(*node)?),

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::shrink::candidate::ParsedCase;
-use crate::shrink::goal::{Goal, PredicateGoal, RunLength, ShrinkGoal, ShrinkScope};
+use crate::shrink::goal::{PredicateGoal, RunLength, ShrinkCondition, ShrinkGoal, ShrinkScope};
 use crate::shrink::{added, ending, idle, nodes, settings, targets, times};
 use crate::trial;
 use crate::trial::find_first::find_first;
@@ -14,49 +14,49 @@ use sim_runner::runner::cancellation;
 
 /// A test case with more steps than this, apart from waits and the ending, probably has some that
 /// only shift the timing.
-const SHORT: usize = 3;
+const SHORT_CASE_STEPS: usize = 3;
 /// The numbers of other seeds for such a test case, and for a thorough search that has stalled.
-const ISOLATING_SEEDS: usize = 2;
+const RETRY_SEEDS: usize = 2;
 const THOROUGH_SEEDS: usize = 6;
 
-pub(super) struct ShrinkSearch<G: Goal> {
+pub(super) struct ShrinkSearch<G: ShrinkCondition> {
     pub(super) case: ParsedCase,
     failure: G::Failure,
     pub(super) goal: G,
-    pub(super) proposals: u64,
+    pub(super) candidates_tried: u64,
     /// The number of seeds that a candidate gets besides its own.
-    other_seeds: usize,
+    extra_seeds: usize,
     /// The texts of the candidates so far. Later passes propose many of them again.
-    tried: BTreeSet<String>,
+    seen_candidates: BTreeSet<String>,
     /// The number of candidates that may still be checked.
     budget: usize,
 }
 
 impl ShrinkSearch<ShrinkGoal<'_>> {
     /// Removes the clients, steps and idle time that the violation does not need.
-    pub(super) fn isolate(&mut self) {
+    pub(super) fn remove_unneeded_parts(&mut self) {
         self.shorten_recovery();
         self.truncate();
         self.accept_first(settings::without_clients(&self.case));
         self.drop_steps(ending::start(&self.case).div_ceil(2));
-        self.accept_first(settings::without_background_tool(&self.case));
+        self.accept_first(settings::without_background_cli(&self.case));
         self.remove_idle_time();
 
-        if self.action_count() > SHORT {
-            self.other_seeds = ISOLATING_SEEDS;
+        if self.action_count() > SHORT_CASE_STEPS {
+            self.extra_seeds = RETRY_SEEDS;
             self.drop_steps(1);
-            self.other_seeds = 0;
+            self.extra_seeds = 0;
             self.remove_idle_time();
         }
     }
 
     /// Tries the simplifications that change many things with one candidate.
-    pub(super) fn simplify_at_once(&mut self) {
+    pub(super) fn simplify_in_bulk(&mut self) {
         if self.may_change_cluster() {
-            self.accept_first(settings::simpler(&self.case).into_iter().take(1).collect());
+            self.accept_first(settings::simpler_settings(&self.case).into_iter().take(1).collect());
         }
-        self.accept_repeatedly(added::fewer);
-        self.accept_first(times::all_rounded(&self.case, ending::start(&self.case)));
+        self.accept_repeatedly(added::candidates);
+        self.accept_first(times::rounded_candidates(&self.case, ending::start(&self.case)));
     }
 
     /// Repeats all passes until none makes progress, because each creates opportunities for others.
@@ -69,9 +69,9 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
                 break;
             }
 
-            self.other_seeds = THOROUGH_SEEDS;
+            self.extra_seeds = THOROUGH_SEEDS;
             let is_smaller = self.simplify_structure();
-            self.other_seeds = 0;
+            self.extra_seeds = 0;
             if !is_smaller {
                 break;
             }
@@ -79,10 +79,10 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
     }
 
     /// Removes single steps from `case` until none can be removed. Returns `None` if all are needed.
-    pub(super) fn without_needless_steps(&mut self, case: &ParsedCase) -> Option<ParsedCase> {
+    pub(super) fn without_redundant_steps(&mut self, case: &ParsedCase) -> Option<ParsedCase> {
         // Without a step, the violation may merely occur later.
-        self.goal.length = self.goal.length.max(RunLength::UntilQuiescent);
-        self.tried.clear();
+        self.goal.run_length = self.goal.run_length.max(RunLength::UntilQuiescent);
+        self.seen_candidates.clear();
         self.case = case.clone();
 
         while self.drop_steps(1) {}
@@ -98,13 +98,13 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
                 is_smaller = true;
             }
         }
-        self.accept_first(vec![targets::shortest_lines(&self.case)]);
+        self.accept_first(vec![targets::with_short_paths(&self.case)]);
         is_smaller
     }
 
     fn remove_nodes_at(&mut self, index: usize) -> bool {
         let mut is_smaller = false;
-        for removed in targets::groups(&self.case, index) {
+        for removed in targets::removable_groups(&self.case, index) {
             let candidate = targets::without_nodes(&self.case, index, &removed);
             is_smaller |= self.accept_first(Vec::from_iter(candidate));
         }
@@ -119,10 +119,10 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
         let mut is_smaller = self.accept_first(settings::without_clients(&self.case));
         is_smaller |= self.drop_steps(1);
         is_smaller |= self.remove_fault_nodes();
-        is_smaller |= self.accept_repeatedly(added::fewer);
+        is_smaller |= self.accept_repeatedly(added::candidates);
         if self.may_change_cluster() {
-            is_smaller |= self.accept_repeatedly(nodes::smaller);
-            is_smaller |= self.accept_repeatedly(settings::simpler);
+            is_smaller |= self.accept_repeatedly(nodes::smaller_clusters);
+            is_smaller |= self.accept_repeatedly(settings::simpler_settings);
         }
         is_smaller
     }
@@ -132,7 +132,7 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
         if self.goal.target.promise().is_some()
             && let Some(index) = ending::final_wait(&self.case)
         {
-            self.accept_repeatedly(|case| times::simpler_at(case, index));
+            self.accept_repeatedly(|case| times::simpler_durations_at(case, index));
         }
     }
 
@@ -144,7 +144,7 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
 
     fn truncate(&mut self) {
         if let Some(offset) = self.failure.offset {
-            self.accept_first(idle::truncated(&self.case, offset));
+            self.accept_first(idle::truncation_candidates(&self.case, offset));
         }
     }
 }
@@ -152,7 +152,7 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
 impl ShrinkSearch<PredicateGoal<'_>> {
     /// Runs each pass once, starting with those that make later candidates cheaper, and checks at
     /// most `budget` candidates. The result may not be minimal.
-    pub(super) fn simplify_within(&mut self, budget: usize) {
+    pub(super) fn simplify_within_budget(&mut self, budget: usize) {
         self.budget = budget;
         if self.goal.scope == ShrinkScope::Faults {
             self.drop_steps(1);
@@ -165,7 +165,7 @@ impl ShrinkSearch<PredicateGoal<'_>> {
             self.remove_idle_time();
         }
 
-        for propose in [settings::simpler, added::fewer, nodes::smaller] {
+        for propose in [settings::simpler_settings, added::candidates, nodes::smaller_clusters] {
             self.accept_repeatedly(propose);
         }
         // Each removal can make more steps redundant.
@@ -173,29 +173,29 @@ impl ShrinkSearch<PredicateGoal<'_>> {
     }
 }
 
-impl<G: Goal> ShrinkSearch<G> {
+impl<G: ShrinkCondition> ShrinkSearch<G> {
     pub(super) fn new(case: ParsedCase, failure: G::Failure, goal: G) -> Self {
-        let tried = BTreeSet::from([trial::text(&case.file())]);
+        let seen_candidates = BTreeSet::from([trial::text(&case.file())]);
         ShrinkSearch {
             case,
             failure,
             goal,
-            proposals: 0,
-            other_seeds: 0,
-            tried,
+            candidates_tried: 0,
+            extra_seeds: 0,
+            seen_candidates,
             budget: usize::MAX,
         }
     }
 
     fn remove_idle_time(&mut self) {
         for index in 0..ending::start(&self.case) {
-            self.accept_first(idle::sooner(&self.case, index));
+            self.accept_first(idle::earlier_start_candidates(&self.case, index));
         }
     }
 
     fn shorten_durations(&mut self) {
         for index in 0..ending::start(&self.case) {
-            self.accept_repeatedly(|case| times::simpler_at(case, index));
+            self.accept_repeatedly(|case| times::simpler_durations_at(case, index));
         }
     }
 
@@ -243,11 +243,11 @@ impl<G: Goal> ShrinkSearch<G> {
             return false;
         }
 
-        self.proposals += candidates.len() as u64;
-        if self.other_seeds > 0 {
+        self.candidates_tried += candidates.len() as u64;
+        if self.extra_seeds > 0 {
             candidates = candidates
                 .iter()
-                .flat_map(|case| case.with_few_seeds().take(1 + self.other_seeds))
+                .flat_map(|case| case.seed_variants().take(1 + self.extra_seeds))
                 .collect();
         }
         candidates.retain(|candidate| self.goal.allows(candidate, &self.case));
@@ -255,7 +255,7 @@ impl<G: Goal> ShrinkSearch<G> {
             .iter()
             .map(|case| trial::text(&case.file()))
             .enumerate()
-            .filter(|(_, text)| !self.tried.contains(text))
+            .filter(|(_, text)| !self.seen_candidates.contains(text))
             .take(self.budget)
             .collect();
 
@@ -268,7 +268,7 @@ impl<G: Goal> ShrinkSearch<G> {
         // Other threads may have run later candidates, but the result must not depend on that.
         let last_examined = found.as_ref().map_or(usize::MAX, |(index, _)| *index);
         for (_, text) in texts.into_iter().take_while(|(index, _)| *index <= last_examined) {
-            self.tried.insert(text);
+            self.seen_candidates.insert(text);
             self.budget -= 1;
         }
 

@@ -1,7 +1,7 @@
 //! Shrinking passes that simplify the parts of a scenario outside its script.
 
-use crate::base::script::starts_background_tool;
-use crate::generate::{OLDEST, TIMEOUT};
+use crate::base::script::starts_background_cli;
+use crate::generate::{DEFAULT_VERSION, NODE_TIMEOUT_DIRECTIVE};
 use crate::shrink::candidate::ParsedCase;
 use sim_scenario::file::{Directive, ScenarioFile};
 use sim_scenario::located::Located;
@@ -21,16 +21,16 @@ pub(super) fn without_clients(case: &ParsedCase) -> Vec<ParsedCase> {
 
 /// Returns a candidate without the redis-cli that runs in the background. Neither its start nor the
 /// wait for it is valid alone.
-pub(super) fn without_background_tool(case: &ParsedCase) -> Vec<ParsedCase> {
-    let is_tool = |step: &Step| starts_background_tool(step) || matches!(step, Step::WaitForCli(_));
+pub(super) fn without_background_cli(case: &ParsedCase) -> Vec<ParsedCase> {
+    let is_cli = |step: &Step| starts_background_cli(step) || matches!(step, Step::WaitForCli(_));
     let mut candidate = case.clone();
-    candidate.steps.retain(|step| !step.step().is_some_and(is_tool));
+    candidate.steps.retain(|step| !step.step().is_some_and(is_cli));
     vec![candidate]
 }
 
 /// Returns one candidate for each setting that can be removed or simplified. An extra candidate at
 /// the front applies all of these changes at once.
-pub(super) fn simpler(case: &ParsedCase) -> Vec<ParsedCase> {
+pub(super) fn simpler_settings(case: &ParsedCase) -> Vec<ParsedCase> {
     let mut candidates = Vec::new();
     let mut simplest = case.clone();
     for simplification in Simplification::all_for(&case.settings) {
@@ -52,7 +52,7 @@ const FIXED_LATENCY: &str = "1ms";
 /// A change to one setting.
 enum Simplification<'a> {
     RemoveNetwork,
-    FixLatency,
+    UseFixedLatency,
     RemoveStart,
     RemoveVersion,
     RemoveDirective(&'a Directive),
@@ -66,7 +66,7 @@ impl<'a> Simplification<'a> {
         if let Some(network) = &settings.network {
             all.push(Simplification::RemoveNetwork);
             if network.latency.as_ref().is_none_or(|latency| latency.value != FIXED_LATENCY) {
-                all.push(Simplification::FixLatency);
+                all.push(Simplification::UseFixedLatency);
             }
         }
 
@@ -75,7 +75,12 @@ impl<'a> Simplification<'a> {
                 all.push(Simplification::RemoveStart);
             }
             // The oldest version is the default.
-            if cluster.value.version.as_ref().is_some_and(|version| version.value == OLDEST) {
+            if cluster
+                .value
+                .version
+                .as_ref()
+                .is_some_and(|version| version.value == DEFAULT_VERSION)
+            {
                 all.push(Simplification::RemoveVersion);
             }
         }
@@ -95,7 +100,7 @@ impl<'a> Simplification<'a> {
     fn apply(&self, settings: &mut ScenarioFile) {
         match *self {
             Simplification::RemoveNetwork => settings.network = None,
-            Simplification::FixLatency => {
+            Simplification::UseFixedLatency => {
                 if let Some(network) = &mut settings.network {
                     network.latency = Some(Located::new(FIXED_LATENCY.to_owned()));
                 }
@@ -119,7 +124,7 @@ impl<'a> Simplification<'a> {
 }
 
 fn is_required(directive: &Directive, settings: &ScenarioFile) -> bool {
-    if directive.is(TIMEOUT) {
+    if directive.is(NODE_TIMEOUT_DIRECTIVE) {
         return true;
     }
 
@@ -139,12 +144,14 @@ mod tests {
         let text = "[cluster]\nmasters = 3\nformed = true\n[network]\nlatency = '5ms'\n\
                     [config]\ncluster-node-timeout = 2000\nappendonly = 'yes'\n\
                     [script]\nsteps = ['wait 1s']";
-        let candidates = simpler(&ParsedCase::new(&trial::parse(text).unwrap()).unwrap());
+        let candidates = simpler_settings(&ParsedCase::new(&trial::parse(text).unwrap()).unwrap());
         assert_eq!(candidates.len(), 4);
 
         let simplest = &candidates[0];
         assert!(simplest.settings.network.is_none());
-        assert!(matches!(&simplest.settings.config.0[..], [directive] if directive.is(TIMEOUT)));
-        assert!(simpler(simplest).is_empty());
+        assert!(
+            matches!(&simplest.settings.config.0[..], [directive] if directive.is(NODE_TIMEOUT_DIRECTIVE))
+        );
+        assert!(simpler_settings(simplest).is_empty());
     }
 }

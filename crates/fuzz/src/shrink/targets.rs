@@ -10,23 +10,23 @@ use sim_scenario::step::{Entry, Pattern, Renaming, Step};
 
 /// The maximum number of groups that a fault's nodes are split into. In a large cluster, each
 /// candidate therefore removes several nodes at once.
-const PARTS_MAX: usize = 12;
+const GROUPS_MAX: usize = 12;
 
 /// Returns the groups of nodes that a candidate may remove from the fault at `index`.
-pub(super) fn groups(case: &ParsedCase, index: usize) -> Vec<Vec<NodeNo>> {
+pub(super) fn removable_groups(case: &ParsedCase, index: usize) -> Vec<Vec<NodeNo>> {
     let parsed = &case.steps[index];
     let is_fault = parsed.entry.as_ref().and_then(FaultKind::of_entry).is_some();
     let nodes = Vec::from_iter(parsed.step().map(affected_nodes).unwrap_or_default());
     if !is_fault || nodes.len() < 2 {
         return Vec::new();
     }
-    nodes.chunks(nodes.len().div_ceil(PARTS_MAX)).map(<[NodeNo]>::to_vec).collect()
+    nodes.chunks(nodes.len().div_ceil(GROUPS_MAX)).map(<[NodeNo]>::to_vec).collect()
 }
 
 fn affected_nodes(step: &Step) -> BTreeSet<NodeNo> {
     if let Some(sides) = step.partition_groups() {
         let mut smaller_sides = sides.to_vec();
-        smaller_sides.remove(largest(sides));
+        smaller_sides.remove(largest_side(sides));
         return smaller_sides.into_iter().flatten().collect();
     }
     match step {
@@ -41,7 +41,7 @@ fn affected_nodes(step: &Step) -> BTreeSet<NodeNo> {
     }
 }
 
-fn largest(sides: &[Vec<NodeNo>]) -> usize {
+fn largest_side(sides: &[Vec<NodeNo>]) -> usize {
     (0..sides.len()).max_by_key(|&index| sides[index].len()).unwrap_or(0)
 }
 
@@ -56,7 +56,7 @@ pub(super) fn without_nodes(
         && let Some(sides) = step.partition_groups_mut()
     {
         // A node that no side lists would form a side of its own, so it joins the largest one.
-        let mut rest = sides.remove(largest(sides));
+        let mut rest = sides.remove(largest_side(sides));
         for side in sides.iter_mut() {
             rest.extend(side.extract_if(.., |node| removed.contains(node)));
         }
@@ -75,7 +75,7 @@ pub(super) fn without_nodes(
 }
 
 /// Returns a copy in which the paths of each fault have their shortest form.
-pub(super) fn shortest_lines(case: &ParsedCase) -> ParsedCase {
+pub(super) fn with_short_paths(case: &ParsedCase) -> ParsedCase {
     let mut steps = case.steps.clone();
     for parsed in &mut steps {
         if let Some(Step::Faults(_) | Step::Pattern(_)) = parsed.step()
@@ -96,8 +96,9 @@ mod tests {
 
     fn candidates(line: &str) -> Vec<String> {
         let (case, _) = read(line);
-        let all =
-            groups(&case, 0).into_iter().filter_map(|removed| without_nodes(&case, 0, &removed));
+        let all = removable_groups(&case, 0)
+            .into_iter()
+            .filter_map(|removed| without_nodes(&case, 0, &removed));
         all.map(|case| case.steps[0].text().to_owned()).collect()
     }
 

@@ -5,7 +5,7 @@ use sim_scenario::step::{Entry, Pattern, Step};
 use sim_store::time::Span;
 
 /// Returns candidates in which all durations before index `end` are rounded, the coarsest first.
-pub(super) fn all_rounded(case: &ParsedCase, end: usize) -> Vec<ParsedCase> {
+pub(super) fn rounded_candidates(case: &ParsedCase, end: usize) -> Vec<ParsedCase> {
     let mut candidates = Vec::new();
     for grain in [Span::secs(1), Span::millis(100)] {
         candidates.push(case.map_entries(end, |entry| round_durations(entry, grain)));
@@ -31,14 +31,14 @@ fn round(span: Span, grain: Span) -> Span {
 }
 
 /// Returns candidates with simpler durations in the step at `index`.
-pub(super) fn simpler_at(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
+pub(super) fn simpler_durations_at(case: &ParsedCase, index: usize) -> Vec<ParsedCase> {
     let Some(entry) = &case.steps[index].entry else { return Vec::new() };
-    simpler(entry).into_iter().filter_map(|entry| case.with_entry(index, entry)).collect()
+    simpler_timings(entry).into_iter().filter_map(|entry| case.with_entry(index, entry)).collect()
 }
 
 /// Returns variants of a step with a simpler start time, followed by variants with a simpler
 /// duration.
-fn simpler(entry: &Entry) -> Vec<Entry> {
+fn simpler_timings(entry: &Entry) -> Vec<Entry> {
     let Entry::Step { at, after, duration: lasts, start_offset, ref step } = *entry else {
         return Vec::new();
     };
@@ -94,9 +94,9 @@ fn with_simpler_duration(step: &Step) -> Vec<Step> {
 /// Returns simpler alternatives to a duration. Values rounded to a coarser unit come first,
 /// starting with the coarsest unit. A shorter value in the same unit comes last.
 fn simpler_spans(time: Span) -> Vec<Span> {
-    const GRAINS: [u64; 4] = [1_000_000, 100_000, 10_000, 1_000];
+    const ROUNDING_UNITS_US: [u64; 4] = [1_000_000, 100_000, 10_000, 1_000];
     let mut simpler = Vec::new();
-    for grain in GRAINS {
+    for grain in ROUNDING_UNITS_US {
         let units = time.0 / grain;
         if time.0.is_multiple_of(grain) {
             simpler.push(Span(round_number_below(units) * grain));
@@ -141,7 +141,11 @@ mod tests {
             let Entry::Step { after: read_after, .. } = &entry else { panic!("{text}") };
             assert_eq!(*read_after, after.map(Span::millis), "{text}");
             let times = [after, lasting_for].into_iter().flatten().map(Span::millis);
-            assert_eq!(simpler(&entry).len(), times.flat_map(simpler_spans).count(), "{text}");
+            assert_eq!(
+                simpler_timings(&entry).len(),
+                times.flat_map(simpler_spans).count(),
+                "{text}"
+            );
             let written = ParsedStep::of(entry, &plan.roster).unwrap();
             assert_eq!(written.text(), text);
         }
@@ -156,7 +160,7 @@ mod tests {
     #[test]
     fn durations_are_simplified_one_at_a_time() {
         let (plan, step) = read("after 3568ms pause 7004 for 1378ms");
-        let simpler = simpler(&step.entry.unwrap());
+        let simpler = simpler_timings(&step.entry.unwrap());
         let lines = simpler.into_iter().map(|entry| ParsedStep::of(entry, &plan.roster).unwrap());
         let lines: Vec<String> = lines.map(|step| step.text().to_owned()).collect();
         assert_eq!(lines[0], "after 3s pause 7004 for 1378ms");

@@ -13,24 +13,24 @@ use sim_runner::runner::{self, Options};
 use sim_scenario::file::ScenarioFile;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Aftermath {
+pub(crate) struct ReplayResult {
     /// The harm of the whole run.
     pub(crate) harm: Harm,
     /// The violations, each with the part of the harm that belongs to it.
     pub(crate) violations: BTreeMap<Signature, Harm>,
     /// The observation of the step that failed, such as `7 writes were refused`.
-    pub(crate) observed: Option<String>,
+    pub(crate) observed_value: Option<String>,
     pub(crate) is_partitioned: bool,
     /// The names of the members that have run, but have no process.
-    pub(crate) dead: Vec<String>,
+    pub(crate) dead_nodes: Vec<String>,
     /// True if most of the downtime affects only clients that do not switch to another master.
     pub(crate) is_served_elsewhere: bool,
 }
 
-impl Aftermath {
+impl ReplayResult {
     /// Runs `file` on the model, as `sim run` does, and describes the state in which it ends.
-    pub(crate) fn of(file: &ScenarioFile) -> Aftermath {
-        let Ok(plan) = trial::load(file) else { return Aftermath::default() };
+    pub(crate) fn of(file: &ScenarioFile) -> ReplayResult {
+        let Ok(plan) = trial::load(file) else { return ReplayResult::default() };
         let options = Options { judged: true, without_logs: true, ..Options::default() };
         let view = Rc::new(RefCell::new(View::default()));
         let finished =
@@ -57,13 +57,13 @@ impl Aftermath {
         for violation in report.violations() {
             violations.entry(Signature::of(violation)).or_insert_with(|| report.harm_of(violation));
         }
-        Aftermath {
+        ReplayResult {
             harm: report.harm(),
             violations,
-            observed: finished.summary.failure.map(|failure| failure.label),
+            observed_value: finished.summary.failure.map(|failure| failure.label),
             is_served_elsewhere,
             is_partitioned: world.graph().impaired().any(|(_, _, path)| path.cut),
-            dead: dead.map(|node| plan.roster.name(node)).collect(),
+            dead_nodes: dead.map(|node| plan.roster.name(node)).collect(),
         }
     }
 }

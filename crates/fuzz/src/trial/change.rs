@@ -15,35 +15,35 @@ use sim_store::rules::{Rule, Version};
 pub struct RuleChange {
     pub rule: Rule,
     /// True to enable the rule, false to disable it.
-    pub has: bool,
+    pub enabled: bool,
 }
 
 impl RuleChange {
     /// Returns two changes for every rule: one that enables it and one that disables it.
     pub fn all() -> impl Iterator<Item = RuleChange> {
         let rules = Rule::ALL.iter().filter(|rule| !rule.is_retired());
-        rules.flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
+        rules.flat_map(|&rule| [true, false].map(|enabled| RuleChange { rule, enabled }))
     }
 
     /// Parses a change such as `+no-vote-rate-limit`.
     #[must_use]
     pub fn named(text: &str) -> Option<RuleChange> {
         let name = text.strip_prefix(['+', '-'])?;
-        Some(RuleChange { rule: Rule::named(name)?, has: text.starts_with('+') })
+        Some(RuleChange { rule: Rule::named(name)?, enabled: text.starts_with('+') })
     }
 
     /// Applies the change to `version`, or returns `None` if the change has no effect. If two rules
     /// are mutually exclusive, enabling one disables the other. Reverting the change enables the
     /// other rule again.
     pub(crate) fn apply(self, version: Version) -> Option<Version> {
-        if version.has(self.rule) == self.has {
+        if version.has(self.rule) == self.enabled {
             return None;
         }
 
         let mut changed =
-            if self.has { version.with(self.rule) } else { version.without(self.rule) };
+            if self.enabled { version.with(self.rule) } else { version.without(self.rule) };
         if let Some(rival) = self.rule.conflicting_rule() {
-            if self.has {
+            if self.enabled {
                 changed = changed.without(rival);
             } else if version.overrides().any(|(rule, is_enabled)| rule == rival && !is_enabled) {
                 changed = changed.with(rival);
@@ -60,32 +60,33 @@ impl RuleChange {
             _ => None,
         });
         let mut versions = plan.nodes.iter().map(|node| node.config.version).chain(upgrades);
-        versions.any(|version| self.rule.is_in(version.release()) != self.has)
+        versions.any(|version| self.rule.is_in(version.release()) != self.enabled)
     }
 
     /// Returns the names of the versions that already include this change.
     #[must_use]
     pub fn versions(self) -> Vec<&'static str> {
-        let having = Version::ALL.iter().filter(|(_, version)| version.has(self.rule) == self.has);
-        having.map(|(name, _)| *name).collect()
+        let matching =
+            Version::ALL.iter().filter(|(_, version)| version.has(self.rule) == self.enabled);
+        matching.map(|(name, _)| *name).collect()
     }
 
     /// Returns the sign and the rule's display name, for use in reports.
     #[must_use]
     pub fn display_name(self) -> String {
-        format!("{}{}", if self.has { '+' } else { '-' }, self.rule.display_name())
+        format!("{}{}", if self.enabled { '+' } else { '-' }, self.rule.display_name())
     }
 }
 
 /// Formats the change with the rule's stable name, as campaigns store it.
 impl fmt::Display for RuleChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.has { '+' } else { '-' }, self.rule.name())
+        write!(f, "{}{}", if self.enabled { '+' } else { '-' }, self.rule.name())
     }
 }
 
 /// Yields `own` first, then the remaining seeds in `1..=others`.
-pub(crate) fn own_seed_and_others(own: u64, others: u64) -> impl Iterator<Item = u64> {
+pub(crate) fn seeds_starting_with(own: u64, others: u64) -> impl Iterator<Item = u64> {
     std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
 }
 
@@ -120,10 +121,10 @@ pub(crate) fn with_changes(plan: &Plan, changes: impl Iterator<Item = RuleChange
 /// that were applied, they include the rules that conflict with those.
 pub(crate) fn changes_between(plan: &Plan, changed: &Plan) -> Vec<RuleChange> {
     let mut changes: Vec<RuleChange> = RuleChange::all().collect();
-    changes.retain(|&RuleChange { rule, has }| {
+    changes.retain(|&RuleChange { rule, enabled }| {
         let mut nodes = plan.nodes.iter().zip(&changed.nodes);
         nodes.any(|(old, new)| {
-            old.config.version.has(rule) != has && new.config.version.has(rule) == has
+            old.config.version.has(rule) != enabled && new.config.version.has(rule) == enabled
         })
     });
     changes
@@ -161,6 +162,6 @@ mod tests {
         let change = RuleChange::named("+slots-are-handed-over").unwrap();
         let changed = change.apply(version).unwrap();
         assert!(changed.has(change.rule) && changed.conflicting_rules().is_none());
-        assert_eq!(RuleChange { has: false, ..change }.apply(changed), Some(version));
+        assert_eq!(RuleChange { enabled: false, ..change }.apply(changed), Some(version));
     }
 }

@@ -6,7 +6,9 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 
 use crate::trial::promise::PromiseLog;
-use crate::trial::{LoggedTrial, SIMULATED_EVENTS, TrialObserver, judge_runs, logged};
+use crate::trial::{
+    LoggedTrial, SIMULATED_EVENTS, TrialObserver, build_logged_trial, check_all_promises,
+};
 use sim_engine::world::World;
 use sim_runner::runner::{Options, PausedRun, ResumedRunResult, Sampler};
 use sim_scenario::plan::Plan;
@@ -17,7 +19,7 @@ pub(crate) struct Checkpoint {
     run: PausedRun,
     observer: Rc<RefCell<TrialObserver>>,
     /// The `expect` steps that have held.
-    met: BTreeSet<String>,
+    passed_expectations: BTreeSet<String>,
     next_step: usize,
 }
 
@@ -30,7 +32,7 @@ impl Checkpoint {
         let observer = Rc::new(RefCell::new(TrialObserver::default()));
         let run = PausedRun::start(plan, Box::new(Rc::clone(&observer)))?;
         count_events(0, &run.simulation().world);
-        Some(Checkpoint { run, observer, met: BTreeSet::new(), next_step: 0 })
+        Some(Checkpoint { run, observer, passed_expectations: BTreeSet::new(), next_step: 0 })
     }
 
     pub(crate) fn world(&self) -> &World {
@@ -44,7 +46,12 @@ impl Checkpoint {
     pub(crate) fn fork(&self) -> Checkpoint {
         let observer = Rc::new(RefCell::new(self.observer.borrow().clone()));
         let run = self.run.fork(Box::new(Rc::clone(&observer)));
-        Checkpoint { run, observer, met: self.met.clone(), next_step: self.next_step }
+        Checkpoint {
+            run,
+            observer,
+            passed_expectations: self.passed_expectations.clone(),
+            next_step: self.next_step,
+        }
     }
 
     /// Executes the steps before `end`. Returns `None` if one of them fails.
@@ -54,7 +61,7 @@ impl Checkpoint {
         self.run = self.run.run_steps(plan, self.next_step..end, &mut promises)?;
         count_events(events, self.world());
 
-        self.met.append(&mut promises.met);
+        self.passed_expectations.append(&mut promises.met_expectations);
         self.next_step = end;
         Some(self)
     }
@@ -72,22 +79,22 @@ impl Checkpoint {
         Some(self)
     }
 
-    /// Like [`judge_and_audit`](crate::trial::judge_and_audit), for a plan that goes on from here
+    /// Like [`run_case_with_audit`](crate::trial::run_case_with_audit), for a plan that goes on from here
     /// with the step at `first`.
-    pub(crate) fn judge(&self, plan: &Plan, first: usize) -> LoggedTrial {
-        judge_runs(plan, |plan, options| self.fork().finish(plan, first, options))
+    pub(crate) fn run_and_audit(&self, plan: &Plan, first: usize) -> LoggedTrial {
+        check_all_promises(plan, |plan, options| self.fork().finish(plan, first, options))
     }
 
     fn finish(self, plan: &Plan, first: usize, options: &Options) -> LoggedTrial {
         let events = self.world().stats().events;
-        let mut promises = PromiseLog::auditing(plan);
-        promises.met = self.met;
+        let mut promises = PromiseLog::with_audit(plan);
+        promises.met_expectations = self.passed_expectations;
 
         let ResumedRunResult { finished, has_running_redis_cli } =
             self.run.finish(plan, first, options, &mut promises);
         count_events(events, &finished.world);
-        let trial = logged(finished, self.observer.take(), promises);
-        LoggedTrial { redis_cli_hangs: has_running_redis_cli, ..trial }
+        let trial = build_logged_trial(finished, self.observer.take(), promises);
+        LoggedTrial { has_cli_hang: has_running_redis_cli, ..trial }
     }
 }
 

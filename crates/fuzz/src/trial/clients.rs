@@ -8,7 +8,7 @@ use sim_store::time::Time;
 
 /// The results of all workloads of a run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClientFigures {
+pub struct ClientImpact {
     pub longest_outage_ms: u64,
     /// The acknowledged writes that are lost, or that only stopped nodes have.
     pub lost_writes: u64,
@@ -17,37 +17,37 @@ pub struct ClientFigures {
     pub reverts_to_snapshot: bool,
 }
 
-impl ClientFigures {
+impl ClientImpact {
     /// Counts the losses from `start` on, and the outages that were not over by then. Returns `None`
     /// if no workload was audited.
     pub(crate) fn since(
         start: Time,
         workloads: &[WorkloadSummary],
         plan: &Plan,
-    ) -> Option<ClientFigures> {
+    ) -> Option<ClientImpact> {
         if workloads.is_empty() {
             return None;
         }
 
-        let mut figures = ClientFigures::default();
+        let mut impact = ClientImpact::default();
         for workload in workloads {
             for outage in workload.outages.iter().filter(|outage| outage.to > start) {
                 let length = outage.to.since(outage.from).as_millis();
-                figures.longest_outage_ms = figures.longest_outage_ms.max(length);
+                impact.longest_outage_ms = impact.longest_outage_ms.max(length);
             }
 
-            figures.lost_writes += workload.without_copy.unwrap_or(0);
+            impact.lost_writes += workload.without_copy.unwrap_or(0);
             for loss in &workload.losses {
                 let event = workload.events[loss.event];
                 if event.at < start {
                     continue;
                 }
-                figures.lost_writes += 1;
+                impact.lost_writes += 1;
                 if let WriteLossCause::Restart(node) = event.cause {
-                    figures.reverts_to_snapshot |= !plan.nodes[node.index()].config.appendonly;
+                    impact.reverts_to_snapshot |= !plan.nodes[node.index()].config.appendonly;
                 }
             }
         }
-        Some(figures)
+        Some(impact)
     }
 }

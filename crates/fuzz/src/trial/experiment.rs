@@ -13,14 +13,14 @@ use serde::{Deserialize, Serialize};
 use crate::trial;
 use crate::trial::change::with_seed;
 use crate::trial::signature::Signature;
-use crate::trial::statistics::fisher;
+use crate::trial::statistics::fisher_p_value;
 use sim_scenario::plan::Plan;
 
 /// Shrinking never uses these seeds, so it cannot have selected for them.
 const FIRST_SEED: u64 = 1_001;
 const SEEDS_MIN: u32 = 4;
 /// It takes more seeds to show that a failure is gone than to show that it is rarer.
-pub(crate) const ABSENCE_SEEDS: u32 = 16;
+pub(crate) const SEEDS_TO_CONFIRM_FIX: u32 = 16;
 pub(crate) const SEEDS_MAX: u32 = 64;
 /// With fewer failures than this, no difference is significant.
 const FAILURES_MIN: u32 = 8;
@@ -46,27 +46,27 @@ impl FailureCount {
 
 /// The numbers of failures without and with a change, on the same fresh seeds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Contrast {
+pub struct PairedFailures {
     pub seeds: u32,
     pub unchanged: u32,
     pub changed: u32,
 }
 
-impl Contrast {
+impl PairedFailures {
     /// Returns true if the change removes most failures, and chance cannot explain that.
     #[must_use]
-    pub fn helps(self) -> bool {
+    pub fn is_improvement(self) -> bool {
         self.changed * REDUCTION_MIN <= self.unchanged && self.p_value() <= ALPHA
     }
 
     fn is_decided(self) -> bool {
         let is_futile = self.changed >= 3 && self.changed * REDUCTION_MIN > self.unchanged;
-        is_futile || self.helps()
+        is_futile || self.is_improvement()
     }
 
     fn p_value(self) -> f64 {
         let seeds = self.seeds as usize;
-        fisher((self.changed as usize, seeds), (self.unchanged as usize, seeds))
+        fisher_p_value((self.changed as usize, seeds), (self.unchanged as usize, seeds))
     }
 }
 
@@ -102,7 +102,7 @@ impl<'a> Experiment<'a> {
 
     /// Measures how often the unchanged test case fails.
     #[must_use]
-    pub fn recurrence(&self) -> FailureCount {
+    pub fn measure_recurrence(&self) -> FailureCount {
         let mut seeds = FAILURES_MIN;
         loop {
             let count = FailureCount { failed: self.failures(seeds), seeds };
@@ -120,20 +120,20 @@ impl<'a> Experiment<'a> {
 
     /// Runs the test case without and with a change, until it is clear whether that helps.
     #[must_use]
-    pub fn compare(&self, changed: &Plan) -> Contrast {
-        let mut contrast = Contrast::default();
+    pub fn compare(&self, changed: &Plan) -> PairedFailures {
+        let mut paired = PairedFailures::default();
         loop {
-            contrast = self.extend(contrast, changed, (contrast.seeds * 2).max(SEEDS_MIN));
-            let unchanged = FailureCount { failed: contrast.unchanged, seeds: contrast.seeds };
-            if contrast.is_decided() || self.is_exhausted(unchanged) {
-                return contrast;
+            paired = self.extend(paired, changed, (paired.seeds * 2).max(SEEDS_MIN));
+            let unchanged = FailureCount { failed: paired.unchanged, seeds: paired.seeds };
+            if paired.is_decided() || self.is_exhausted(unchanged) {
+                return paired;
             }
         }
     }
 
     /// Runs a variant of the test case until it fails, or until it would probably have failed.
-    pub(crate) fn occurrence(&self, variant: &Plan) -> FailureCount {
-        let limit = self.recurrence().seeds.max(ABSENCE_SEEDS);
+    pub(crate) fn run_until_failure(&self, variant: &Plan) -> FailureCount {
+        let limit = self.measure_recurrence().seeds.max(SEEDS_TO_CONFIRM_FIX);
         let mut total = FailureCount { failed: 0, seeds: 0 };
         while total.failed == 0 && total.seeds < limit {
             let seeds = (total.seeds * 2).max(SEEDS_MIN);
@@ -143,10 +143,15 @@ impl<'a> Experiment<'a> {
     }
 
     /// Continues a comparison until it has at least this many seeds.
-    pub(crate) fn extend(&self, so_far: Contrast, changed: &Plan, seeds: u32) -> Contrast {
-        let seeds = seeds.max(so_far.seeds);
-        let more = self.failures_of(changed, so_far.seeds..seeds);
-        Contrast { seeds, unchanged: self.failures(seeds), changed: so_far.changed + more }
+    pub(crate) fn extend(
+        &self,
+        previous: PairedFailures,
+        changed: &Plan,
+        seeds: u32,
+    ) -> PairedFailures {
+        let seeds = seeds.max(previous.seeds);
+        let more = self.failures_of(changed, previous.seeds..seeds);
+        PairedFailures { seeds, unchanged: self.failures(seeds), changed: previous.changed + more }
     }
 
     /// Returns true if no seeds are left, or if they are unlikely to bring enough failures.
@@ -183,14 +188,16 @@ mod tests {
 
     #[test]
     fn only_a_large_and_significant_drop_helps() {
-        let helps = |seeds, unchanged, changed| Contrast { seeds, unchanged, changed }.helps();
+        let helps = |seeds, unchanged, changed| {
+            PairedFailures { seeds, unchanged, changed }.is_improvement()
+        };
         assert!(helps(8, 8, 0) && helps(40, 19, 0) && helps(16, 16, 3));
         assert!(!helps(4, 4, 0) && !helps(10, 1, 0) && !helps(20, 13, 12) && !helps(64, 64, 20));
     }
 
     #[test]
     fn p_value_matches_the_tea_tasting_experiment() {
-        let p_value = Contrast { seeds: 4, unchanged: 3, changed: 1 }.p_value();
+        let p_value = PairedFailures { seeds: 4, unchanged: 3, changed: 1 }.p_value();
         assert!((p_value - 17.0 / 70.0).abs() < 1e-12, "{p_value}");
     }
 
@@ -199,15 +206,15 @@ mod tests {
         let mut rng = Seed(1).small_stream(RngPurpose::TestCase, 0, 0);
         let mut false_claims = 0;
         for percent in (5..100).cycle().take(5_000) {
-            let mut contrast = Contrast::default();
-            while contrast.seeds < SEEDS_MAX && !contrast.is_decided() {
-                for _ in 0..contrast.seeds.max(SEEDS_MIN) {
-                    contrast.seeds += 1;
-                    contrast.unchanged += u32::from(rng.below(100) < percent);
-                    contrast.changed += u32::from(rng.below(100) < percent);
+            let mut paired = PairedFailures::default();
+            while paired.seeds < SEEDS_MAX && !paired.is_decided() {
+                for _ in 0..paired.seeds.max(SEEDS_MIN) {
+                    paired.seeds += 1;
+                    paired.unchanged += u32::from(rng.below(100) < percent);
+                    paired.changed += u32::from(rng.below(100) < percent);
                 }
             }
-            false_claims += u32::from(contrast.helps());
+            false_claims += u32::from(paired.is_improvement());
         }
         assert!(false_claims <= 5, "{false_claims}");
     }

@@ -13,7 +13,7 @@ use sim_store::time::Span;
 /// Returns the harm of running `file` on the model to the end of its script, as `sim run` does.
 #[must_use]
 pub fn of_scenario(file: &ScenarioFile) -> Harm {
-    let run = trial::load(file).map(|plan| trial::judge_to_the_end(&plan));
+    let run = trial::load(file).map(|plan| trial::run_case_to_end(&plan));
     run.map(|run| run.report.harm()).unwrap_or_default()
 }
 
@@ -24,21 +24,21 @@ pub(crate) fn of_failure(report: &Report, target: &Signature) -> Harm {
 
 /// The one figure that stands for the harm of a run. A greater value is worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum HarmFigure {
-    TwoMasters(Span),
+pub(crate) enum HarmMetric {
+    DualMasters(Span),
     Downtime(Span),
     /// The downtime of a run that ends during an outage.
-    StillDown(Span),
+    OngoingOutage(Span),
     LostWrites(u64),
 }
 
-impl HarmFigure {
+impl HarmMetric {
     /// Returns the figure that measures the violated property, or else the worst one.
-    pub(crate) fn of(harm: Harm, violation: &Signature) -> Option<HarmFigure> {
-        let lost = (harm.lost_writes > 0).then_some(HarmFigure::LostWrites(harm.lost_writes));
+    pub(crate) fn of(harm: Harm, violation: &Signature) -> Option<HarmMetric> {
+        let lost = (harm.lost_writes > 0).then_some(HarmMetric::LostWrites(harm.lost_writes));
         let two_masters =
-            (harm.dual_master_time.0 > 0).then_some(HarmFigure::TwoMasters(harm.dual_master_time));
-        let outage = if harm.is_down { HarmFigure::StillDown } else { HarmFigure::Downtime };
+            (harm.dual_master_time.0 > 0).then_some(HarmMetric::DualMasters(harm.dual_master_time));
+        let outage = if harm.is_down { HarmMetric::OngoingOutage } else { HarmMetric::Downtime };
         let down = (harm.downtime.0 > 0).then_some(outage(harm.downtime));
 
         if violation.violates(Invariant::Availability) && down.is_some() {
@@ -72,13 +72,16 @@ pub enum HarmKind {
     /// Acknowledged writes are lost without a violation of durability. Measured in writes.
     AllowedLoss,
     /// Two masters serve the same slot. Measured in microseconds.
-    TwoMasters,
+    #[serde(rename = "two-masters")]
+    DualMasters,
     /// Some slots are not served when the run ends. Measured in microseconds of downtime.
-    EndedDown,
+    #[serde(rename = "ended-down")]
+    OngoingOutage,
     /// Keys lose their last copy. Measured in keys.
     LostKeys,
     /// Keys end up where clients cannot read them. Measured in keys.
-    StrandedKeys,
+    #[serde(rename = "stranded-keys")]
+    UnreachableKeys,
 }
 
 impl HarmKind {
@@ -91,10 +94,10 @@ impl HarmKind {
         let stranded = report.data.stranded.len() as u64;
         let outcomes = [
             (lost_writes > 0 && is_allowed).then_some((HarmKind::AllowedLoss, lost_writes)),
-            (dual_master_time.0 > 0).then_some((HarmKind::TwoMasters, dual_master_time.0)),
-            is_down.then_some((HarmKind::EndedDown, downtime.0)),
+            (dual_master_time.0 > 0).then_some((HarmKind::DualMasters, dual_master_time.0)),
+            is_down.then_some((HarmKind::OngoingOutage, downtime.0)),
             (lost > 0).then_some((HarmKind::LostKeys, lost)),
-            (stranded > 0).then_some((HarmKind::StrandedKeys, stranded)),
+            (stranded > 0).then_some((HarmKind::UnreachableKeys, stranded)),
         ];
         outcomes.into_iter().flatten()
     }
@@ -107,12 +110,14 @@ pub struct HarmCount {
     /// The greatest size, in the unit of the [`HarmKind`].
     pub max: u64,
     /// The lowest seed that reaches `max`.
-    pub seed: u64,
+    #[serde(rename = "seed")]
+    pub worst_seed: u64,
 }
 
 impl HarmCount {
     pub(crate) fn merge(&mut self, other: HarmCount) {
-        let worse = std::cmp::max_by_key(*self, other, |count| (count.max, Reverse(count.seed)));
+        let worse =
+            std::cmp::max_by_key(*self, other, |count| (count.max, Reverse(count.worst_seed)));
         *self = HarmCount { cases: self.cases + other.cases, ..worse };
     }
 }

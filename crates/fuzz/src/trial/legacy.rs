@@ -172,7 +172,7 @@ const MESSAGES: &[(&str, &str)] = &[
 
 /// The IDs and messages of the kinds of violation that only earlier checkers reported.
 #[rustfmt::skip]
-const RETIRED: &[(&str, &str)] = &[
+const RETIRED_MESSAGES: &[(&str, &str)] = &[
     ("two-winners-one-by-minority", "two replicas won in the same epoch, one of them without a majority"),
     ("winner-not-above-takeover", "the winner's epoch is no higher than that of a master promoted by TAKEOVER"),
     ("master-unknown", "a replica does not know its master"),
@@ -238,12 +238,12 @@ const RETIRED: &[(&str, &str)] = &[
 
 /// Returns the message for a retired kind of violation.
 pub(crate) fn message(id: &str) -> Option<&'static str> {
-    RETIRED.iter().find(|(retired, _)| *retired == id).map(|(_, message)| *message)
+    RETIRED_MESSAGES.iter().find(|(retired, _)| *retired == id).map(|(_, message)| *message)
 }
 
 /// Returns the ID for the message of a retired kind of violation. Any other text is its own ID.
 pub(crate) fn id_of(message: &str) -> &str {
-    match RETIRED.iter().find(|(_, retired)| *retired == message) {
+    match RETIRED_MESSAGES.iter().find(|(_, retired)| *retired == message) {
         Some((id, _)) => id,
         None => message,
     }

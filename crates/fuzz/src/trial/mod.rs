@@ -21,8 +21,8 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use crate::trial::clients::ClientFigures;
-use crate::trial::coverage::Reached;
+pub use crate::trial::clients::ClientImpact;
+use crate::trial::coverage::CoverageCounter;
 pub use crate::trial::progress::PhaseProgress;
 pub use crate::trial::promise::broken_promises;
 use crate::trial::promise::{PromiseLog, failed_step, is_promise};
@@ -56,17 +56,17 @@ pub(crate) fn count_events(summary: &Summary) {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrialResult {
     pub ending: Ending,
-    pub broken: BTreeSet<Signature>,
+    pub violations: BTreeSet<Signature>,
     pub report: Report,
     /// The protocol decisions that the run exercised.
-    pub reached: Reached,
+    pub coverage: CoverageCounter,
     /// The `expect` steps that were checked and held.
-    pub held: BTreeSet<String>,
+    pub passed_expectations: BTreeSet<String>,
 }
 
 impl TrialResult {
     /// Returns true if a timeout, a limit or an impossible step ended the script.
-    pub(crate) fn is_cut_short(&self) -> bool {
+    pub(crate) fn is_aborted(&self) -> bool {
         matches!(self.ending, Ending::InVain | Ending::Limit | Ending::Impossible)
     }
 }
@@ -83,7 +83,7 @@ pub(crate) struct LoggedTrial {
     /// The time at which a fault last began or ended.
     pub(crate) last_fault_at: Time,
     /// Whether a redis-cli has not finished by the end. Only a search of failure domains sets this.
-    pub(crate) redis_cli_hangs: bool,
+    pub(crate) has_cli_hang: bool,
 }
 
 /// Validates a scenario by serialising and reloading it, so that errors have source locations.
@@ -115,7 +115,7 @@ pub(crate) fn load_nodes(file: &ScenarioFile) -> Option<Plan> {
 /// Returns the invariants named by the last `expect invariants` step, or all invariants if there is
 /// no such step.
 #[must_use]
-pub fn expected(plan: &Plan) -> Vec<Invariant> {
+pub fn expected_invariants(plan: &Plan) -> Vec<Invariant> {
     for planned in plan.steps.iter().rev() {
         if let Step::ExpectInvariants(invariants) = &planned.step {
             return invariants.clone();
@@ -139,31 +139,31 @@ pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
 
 /// Runs a test case, stopping early once the cluster is quiescent.
 #[must_use]
-pub fn judge(plan: &Plan) -> TrialResult {
+pub fn run_case(plan: &Plan) -> TrialResult {
     run(plan, &early_exit_options()).result
 }
 
-/// Like [`judge`], but also reports each failed `expect` step as a broken promise.
+/// Like [`run_case`], but also reports each failed `expect` step as a broken promise.
 #[must_use]
-pub fn judge_with_promises(plan: &Plan) -> TrialResult {
-    judge_and_log(plan).result
+pub fn run_case_with_promises(plan: &Plan) -> TrialResult {
+    run_case_with_log(plan).result
 }
 
-/// Like [`judge_with_promises`], but also returns the events of the run.
-pub(crate) fn judge_and_log(plan: &Plan) -> LoggedTrial {
+/// Like [`run_case_with_promises`], but also returns the events of the run.
+pub(crate) fn run_case_with_log(plan: &Plan) -> LoggedTrial {
     if !has_promises(plan) {
         return run(plan, &early_exit_options());
     }
-    judge_runs(plan, run)
+    check_all_promises(plan, run)
 }
 
-/// Like [`judge_and_log`], but also audits the workloads.
-pub(crate) fn judge_and_audit(plan: &Plan) -> LoggedTrial {
-    judge_runs(plan, run_and_audit)
+/// Like [`run_case_with_log`], but also audits the workloads.
+pub(crate) fn run_case_with_audit(plan: &Plan) -> LoggedTrial {
+    check_all_promises(plan, run_and_audit)
 }
 
 /// Calls `run` as often as it takes to judge every promise.
-fn judge_runs(plan: &Plan, run: impl Fn(&Plan, &Options) -> LoggedTrial) -> LoggedTrial {
+fn check_all_promises(plan: &Plan, run: impl Fn(&Plan, &Options) -> LoggedTrial) -> LoggedTrial {
     // The plan is rerun after each broken promise, so the last run gets furthest.
     let mut last_trial = None;
     let promises = broken_promises(plan, |plan| {
@@ -180,7 +180,7 @@ fn judge_runs(plan: &Plan, run: impl Fn(&Plan, &Options) -> LoggedTrial) -> Logg
     });
 
     let mut trial = last_trial.expect("`broken_promises` runs the plan at least once");
-    trial.result.broken.extend(promises);
+    trial.result.violations.extend(promises);
     trial
 }
 
@@ -188,7 +188,7 @@ pub(crate) fn has_promises(plan: &Plan) -> bool {
     plan.steps.iter().any(|planned| is_promise(&planned.step))
 }
 
-/// Returns the promise at which `sim run` stops, or else the first violation of an [`expected`]
+/// Returns the promise at which `sim run` stops, or else the first violation of an [`expected_invariants`]
 /// invariant.
 #[must_use]
 pub fn first_failure(plan: &Plan) -> Option<Signature> {
@@ -200,42 +200,43 @@ pub fn first_failure(plan: &Plan) -> Option<Signature> {
         return Some(Signature::of_promise(&failed.text));
     }
 
-    let expected = expected(plan);
+    let expected = expected_invariants(plan);
     result
-        .broken
+        .violations
         .into_iter()
         .find(|signature| expected.iter().any(|&invariant| signature.violates(invariant)))
 }
 
 /// Runs a test case to the end of its script, as `sim run` does.
 #[must_use]
-pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
+pub fn run_case_to_end(plan: &Plan) -> TrialResult {
     run(plan, &full_run_options()).result
 }
 
-/// Returns the `targets` that [`judge`] would report. Stops early once all of them have occurred.
-pub(crate) fn triggered(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
+/// Returns the `targets` that [`run_case`] would report. Stops early once all of them have occurred.
+pub(crate) fn triggered_violations(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
     // An analysis may have thousands of runs left, and each would still build its cluster.
     if cancellation::is_cancelled() {
         return BTreeSet::new();
     }
     if targets.iter().any(|target| target.promise().is_some()) {
-        let mut broken = judge_with_promises(plan).broken;
-        broken.retain(|signature| targets.contains(&signature));
-        return broken;
+        let mut violations = run_case_with_promises(plan).violations;
+        violations.retain(|signature| targets.contains(&signature));
+        return violations;
     }
 
-    let is_enough = |report: &Report| targets.iter().all(|target| target.find_in(report).is_some());
-    let report = run_until(plan, &early_exit_options(), &is_enough).report.unwrap_or_default();
+    let should_stop =
+        |report: &Report| targets.iter().all(|target| target.find_in(report).is_some());
+    let report = run_until(plan, &early_exit_options(), &should_stop).report.unwrap_or_default();
     targets.iter().copied().filter(|target| target.find_in(&report).is_some()).cloned().collect()
 }
 
 /// Returns true if running `plan` triggers `target`.
 pub(crate) fn violates(plan: &Plan, target: &Signature) -> bool {
     if target.promise().is_some() {
-        return promise::failure(plan, target, &early_exit_options()).is_some();
+        return promise::find_failing_run(plan, target, &early_exit_options()).is_some();
     }
-    !triggered(plan, &[target]).is_empty()
+    !triggered_violations(plan, &[target]).is_empty()
 }
 
 /// Like [`violates`], but exactly as `sim run` would report it. The kind of a violation can depend
@@ -248,13 +249,13 @@ pub(crate) fn replay_violates(plan: &Plan, target: &Signature) -> bool {
     run_until(plan, &full_run_options(), &has_target).report.as_ref().is_some_and(has_target)
 }
 
-/// Runs a test case until `is_enough` accepts the violations so far.
+/// Runs a test case until `should_stop` accepts the violations so far.
 pub(crate) fn run_until(
     plan: &Plan,
     options: &Options,
-    is_enough: &dyn Fn(&Report) -> bool,
+    should_stop: &dyn Fn(&Report) -> bool,
 ) -> Finished {
-    let finished = runner::run_until_violation(plan, options, None, is_enough);
+    let finished = runner::run_until_violation(plan, options, None, should_stop);
     count_events(&finished.summary);
     finished
 }
@@ -271,18 +272,18 @@ pub(crate) fn early_exit_options() -> Options {
 /// Counts the protocol decisions of a run and logs its events.
 #[derive(Clone, Default)]
 struct TrialObserver {
-    reached: Reached,
+    coverage: CoverageCounter,
     log: EventLog,
     last_fault_at: Time,
 }
 
 impl Observer for TrialObserver {
     fn subscription(&self) -> Subscription {
-        self.reached.subscription().union(self.log.subscription())
+        self.coverage.subscription().union(self.log.subscription())
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
-        self.reached.record(record, ids);
+        self.coverage.record(record, ids);
         self.log.record(record, ids);
         if let RecordPayload::Fault(_) = record.payload {
             self.last_fault_at = record.at;
@@ -296,7 +297,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> LoggedTrial {
 
 /// Like [`run`], but also audits the workloads.
 pub(crate) fn run_and_audit(plan: &Plan, options: &Options) -> LoggedTrial {
-    run_with(plan, options, PromiseLog::auditing(plan))
+    run_with(plan, options, PromiseLog::with_audit(plan))
 }
 
 fn run_with(plan: &Plan, options: &Options, mut promises: PromiseLog<'_>) -> LoggedTrial {
@@ -304,15 +305,25 @@ fn run_with(plan: &Plan, options: &Options, mut promises: PromiseLog<'_>) -> Log
     let finished =
         runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&observer))));
     count_events(&finished.summary);
-    logged(finished, observer.take(), promises)
+    build_logged_trial(finished, observer.take(), promises)
 }
 
-fn logged(finished: Finished, observer: TrialObserver, promises: PromiseLog<'_>) -> LoggedTrial {
-    let TrialObserver { reached, log, last_fault_at } = observer;
+fn build_logged_trial(
+    finished: Finished,
+    observer: TrialObserver,
+    promises: PromiseLog<'_>,
+) -> LoggedTrial {
+    let TrialObserver { coverage, log, last_fault_at } = observer;
     let report = finished.report.unwrap_or_default();
-    let broken = report.violations().map(Signature::of).collect();
+    let violations = report.violations().map(Signature::of).collect();
     let ending = finished.summary.ending;
-    let result = TrialResult { ending, broken, report, reached, held: promises.held(ending) };
+    let result = TrialResult {
+        ending,
+        violations,
+        report,
+        coverage,
+        passed_expectations: promises.passed_promises(ending),
+    };
     LoggedTrial {
         result,
         summary: finished.summary,
@@ -320,7 +331,7 @@ fn logged(finished: Finished, observer: TrialObserver, promises: PromiseLog<'_>)
         workloads: promises.workloads,
         schedule_start: promises.schedule_start,
         last_fault_at,
-        redis_cli_hangs: false,
+        has_cli_hang: false,
     }
 }
 
@@ -359,13 +370,16 @@ mod tests {
     }
 
     fn compare_targeted_runs(seeds: std::ops::Range<u64>) {
-        let campaign = Campaign { profile: Profile::default(), ground: None };
+        let campaign = Campaign { profile: Profile::default(), base: None };
         let mut checked = 0;
         for seed in seeds {
-            let plan = load(&campaign.plan(Seed(seed))).unwrap();
-            let (early, whole) = (judge(&plan).broken, judge_to_the_end(&plan).broken);
+            let plan = load(&campaign.generate_case(Seed(seed))).unwrap();
+            let (early, whole) = (run_case(&plan).violations, run_case_to_end(&plan).violations);
             for target in early.union(&whole) {
-                assert_eq!(triggered(&plan, &[target]).contains(target), early.contains(target));
+                assert_eq!(
+                    triggered_violations(&plan, &[target]).contains(target),
+                    early.contains(target)
+                );
                 checked += 1;
             }
         }

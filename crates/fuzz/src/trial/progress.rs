@@ -9,14 +9,14 @@ use sim_runner::runner::stopwatch::Stopwatch;
 #[derive(Default)]
 pub struct PhaseProgress {
     /// Starts with the first work, so that an estimate leaves out the preparation.
-    watch: OnceLock<Stopwatch>,
+    stopwatch: OnceLock<Stopwatch>,
     done: AtomicUsize,
     total: AtomicUsize,
 }
 
 impl PhaseProgress {
     pub(crate) fn add_work(&self, count: usize) {
-        self.watch.get_or_init(Stopwatch::start);
+        self.stopwatch.get_or_init(Stopwatch::start);
         self.total.fetch_add(count, Ordering::Relaxed);
     }
 
@@ -36,6 +36,6 @@ impl PhaseProgress {
 
     #[must_use]
     pub fn elapsed(&self) -> Duration {
-        self.watch.get().map_or(Duration::ZERO, |watch| watch.elapsed())
+        self.stopwatch.get().map_or(Duration::ZERO, |watch| watch.elapsed())
     }
 }

@@ -89,7 +89,11 @@ pub fn broken_promises(plan: &Plan, mut run: impl FnMut(&Plan) -> Summary) -> BT
 }
 
 /// Returns the run that fails at the step `target`, if there is one.
-pub(crate) fn failure(plan: &Plan, target: &Signature, options: &Options) -> Option<Finished> {
+pub(crate) fn find_failing_run(
+    plan: &Plan,
+    target: &Signature,
+    options: &Options,
+) -> Option<Finished> {
     let mut plan = without_invariant_steps(plan);
     while !cancellation::is_cancelled() {
         let finished = trial::run_until(&plan, options, &|_| false);
@@ -108,7 +112,7 @@ pub(crate) fn failure(plan: &Plan, target: &Signature, options: &Options) -> Opt
 }
 
 /// Returns the promises that `plan` breaks in the simulator.
-pub(crate) fn broken_in_model(plan: &Plan) -> BTreeSet<Signature> {
+pub(crate) fn broken_promises_in_model(plan: &Plan) -> BTreeSet<Signature> {
     let options = Options { without_logs: true, ..Options::default() };
     broken_promises(plan, |plan| runner::run(plan, &options, &mut Silence).summary)
 }
@@ -130,11 +134,11 @@ pub(crate) fn without_checks(plan: &Plan) -> Plan {
 /// A sink that records which promises a run has really checked.
 pub(crate) struct PromiseLog<'a> {
     plan: &'a Plan,
-    pub(super) met: BTreeSet<String>,
+    pub(super) met_expectations: BTreeSet<String>,
     /// `None` if no promise reads a counter, because looking for warnings takes time.
     warnings: Option<Vec<Diagnostic>>,
     /// Whether to fill in `workloads`, which takes an audit of all writes.
-    audits: bool,
+    should_audit: bool,
     pub(super) workloads: Vec<workload::WorkloadSummary>,
     pub(super) schedule_start: Option<Time>,
 }
@@ -144,34 +148,34 @@ impl<'a> PromiseLog<'a> {
         let warnings = plan.steps.iter().any(reads_counter).then(Vec::new);
         PromiseLog {
             plan,
-            met: BTreeSet::new(),
+            met_expectations: BTreeSet::new(),
             warnings,
-            audits: false,
+            should_audit: false,
             workloads: Vec::new(),
             schedule_start: None,
         }
     }
 
     /// Like [`PromiseLog::new`], but also records the results of the workloads.
-    pub(crate) fn auditing(plan: &'a Plan) -> PromiseLog<'a> {
-        PromiseLog { audits: true, ..PromiseLog::new(plan) }
+    pub(crate) fn with_audit(plan: &'a Plan) -> PromiseLog<'a> {
+        PromiseLog { should_audit: true, ..PromiseLog::new(plan) }
     }
 
     /// Returns the promises that held. A counter is left out if it had nothing to count, or if
     /// writes could not be read back.
-    pub(crate) fn held(&self, ending: Ending) -> BTreeSet<String> {
-        let mut held = BTreeSet::new();
+    pub(crate) fn passed_promises(&self, ending: Ending) -> BTreeSet<String> {
+        let mut passed = BTreeSet::new();
         for planned in self.plan.steps.iter().filter(|planned| is_promise(&planned.step)) {
             // The record of a step with placeholders has their values.
-            let is_met = self.met.contains(&planned.text)
+            let is_met = self.met_expectations.contains(&planned.text)
                 || (planned.has_runtime_placeholders && ending == Ending::Done);
             let has_warning =
                 self.warnings.iter().flatten().any(|warning| warning.span == planned.span);
             if is_met && !(reads_counter(planned) && has_warning) {
-                held.insert(planned.text.clone());
+                passed.insert(planned.text.clone());
             }
         }
-        held
+        passed
     }
 }
 
@@ -182,7 +186,7 @@ fn reads_counter(planned: &PlannedStep) -> bool {
 impl Sink for PromiseLog<'_> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let RecordEvent::Met(text) = &record.what {
-            self.met.insert(text.clone());
+            self.met_expectations.insert(text.clone());
         }
         ControlFlow::Continue(())
     }
@@ -198,7 +202,7 @@ impl Sink for PromiseLog<'_> {
 
 impl SinkHooks for PromiseLog<'_> {
     fn inspect_unfinished_workload(&mut self, workload: &WorkloadDriver, world: &World) {
-        if self.audits {
+        if self.should_audit {
             self.workloads.push(workload.summary(world));
         }
     }

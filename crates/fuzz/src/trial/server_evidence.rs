@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerEvidence {
     /// The product and its version.
-    pub server: String,
+    #[serde(rename = "server")]
+    pub server_label: String,
     /// The failure that `sim run` reports.
     pub failure: String,
     /// The output of `sim timeline`.

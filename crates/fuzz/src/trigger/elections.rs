@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::trigger::WeaknessTrigger as Trigger;
-use crate::trigger::history::{ClusterState, Unsynced};
+use crate::trigger::IssueTrigger as Trigger;
+use crate::trigger::history::{DetectorContext, UnsyncedReason};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::{Fault, RecordPayload};
 use sim_node::effect::Notice;
@@ -13,9 +13,9 @@ use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
 /// How long a manual failover stays in progress (§8.5).
-const MANUAL_FAILOVER: Span = Span::secs(5);
+const MANUAL_FAILOVER_TIMEOUT: Span = Span::secs(5);
 /// The number of needless failovers from which masters count as changing places repeatedly.
-const REPEATED: u32 = 3;
+const REPEATED_FAILOVERS_MIN: u32 = 3;
 
 #[derive(Debug, Clone, Copy)]
 struct VoteRequest {
@@ -31,59 +31,63 @@ struct Successor {
 
 /// The election state of one process.
 #[derive(Debug, Clone, Default)]
-struct Candidacy {
+struct NodeElectionState {
     last_request: Option<VoteRequest>,
     /// True from a vote request until the node wins or schedules another election.
-    is_requesting: bool,
+    is_awaiting_votes: bool,
     /// The number of consecutive elections in which some voter was unreachable.
-    cut_off_elections: u32,
+    partitioned_elections: u32,
     /// The voters that have not answered the latest request, which a fault may have delayed.
-    unreached_voters: BTreeSet<NodeNo>,
+    unreachable_voters: BTreeSet<NodeNo>,
     rank: u32,
     /// The siblings whose final offset has reached this replica.
-    heard_siblings: BTreeSet<NodeNo>,
-    /// True if a sibling was missing from `heard_siblings` at the latest vote request.
-    missed_sibling: bool,
+    siblings_with_known_offset: BTreeSet<NodeNo>,
+    /// True if a sibling was missing from `siblings_with_known_offset` at the latest vote request.
+    missed_sibling_offset: bool,
     /// The latest CLUSTER FAILOVER that the node accepted.
-    command: Option<(AdminCommand, Time)>,
-    has_yielded: bool,
+    failover_command: Option<(AdminCommand, Time)>,
+    has_paused_writes: bool,
     /// The latest reason why this replica could not start an election, until it syncs or wins.
-    old_data_reason: Option<Trigger>,
+    data_too_old_reason: Option<Trigger>,
     /// The masters for whose replicas this node denied a vote because they seemed to be up.
-    denied_for: BTreeSet<NodeIx>,
+    denied_as_master_up: BTreeSet<NodeIx>,
 }
 
 pub(super) struct ElectionHistory {
-    nodes: Vec<Candidacy>,
+    nodes: Vec<NodeElectionState>,
     /// The config epochs that nodes took without a vote.
-    unvoted_epochs: BTreeSet<(NodeNo, Epoch)>,
+    epochs_without_vote: BTreeSet<(NodeNo, Epoch)>,
     /// The epochs in which each node has requested votes, even before a restart.
-    requests: BTreeSet<(NodeNo, Epoch)>,
+    vote_requests: BTreeSet<(NodeNo, Epoch)>,
     /// For each replaced master, its latest successor. An entry outlasts the demotion, which a
     /// rival may not have seen.
     successors: BTreeMap<NodeIx, Successor>,
-    needless_failovers: u32,
+    spurious_failovers: u32,
 }
 
 impl ElectionHistory {
     pub(super) fn new(size: usize) -> ElectionHistory {
         ElectionHistory {
-            nodes: vec![Candidacy::default(); size],
-            unvoted_epochs: BTreeSet::new(),
-            requests: BTreeSet::new(),
+            nodes: vec![NodeElectionState::default(); size],
+            epochs_without_vote: BTreeSet::new(),
+            vote_requests: BTreeSet::new(),
             successors: BTreeMap::new(),
-            needless_failovers: 0,
+            spurious_failovers: 0,
         }
     }
 
     /// Records the triggers of known weaknesses that occur when a process starts, ends or resumes.
-    pub(super) fn process_event(&mut self, cluster: &mut ClusterState, event: &RecordPayload<'_>) {
+    pub(super) fn on_process_event(
+        &mut self,
+        cluster: &mut DetectorContext,
+        event: &RecordPayload<'_>,
+    ) {
         match *event {
             RecordPayload::Started { node, .. } => {
-                self.nodes[node.index()] = Candidacy::default();
+                self.nodes[node.index()] = NodeElectionState::default();
 
                 let predecessor_still_acts = cluster
-                    .all()
+                    .all_nodes()
                     .any(|old| cluster.node(old).successor == Some(node) && cluster.is_up(old));
                 if predecessor_still_acts && !cluster.is_replaced(node) {
                     cluster.fire(Trigger::UnannouncedWinnerRestarts, node);
@@ -91,7 +95,7 @@ impl ElectionHistory {
             }
             RecordPayload::Exited { node, .. } if cluster.claims_slots(node) => {
                 let is_unannounced =
-                    cluster.responsive().any(|peer| has_stale_epoch_of(cluster, peer, node));
+                    cluster.responsive_nodes().any(|peer| has_stale_epoch_of(cluster, peer, node));
                 if is_unannounced {
                     cluster.fire(Trigger::EpochUnannounced, node);
                 }
@@ -105,7 +109,12 @@ impl ElectionHistory {
 
     /// Updates the election state of `node` from one of its protocol decisions, and records the
     /// triggers of known weaknesses that the decision shows.
-    pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
+    pub(super) fn on_notice(
+        &mut self,
+        cluster: &mut DetectorContext,
+        node: NodeNo,
+        notice: &Notice,
+    ) {
         let state = &mut self.nodes[node.index()];
         let myself = cluster.view.node(node).id();
         match *notice {
@@ -116,10 +125,10 @@ impl ElectionHistory {
                 let skipped_delay = delay.0 == 0;
                 self.on_vote_request(cluster, node, epoch, skipped_delay);
             }
-            Notice::ElectionExpired { .. } if !state.unreached_voters.is_empty() => {
-                cluster.fire(Trigger::RequestMistimed, node);
+            Notice::ElectionExpired { .. } if !state.unreachable_voters.is_empty() => {
+                cluster.fire(Trigger::VoteRequestMistimed, node);
             }
-            Notice::VoteReceived { .. } if cluster.is_replica(node) && !state.is_requesting => {
+            Notice::VoteReceived { .. } if cluster.is_replica(node) && !state.is_awaiting_votes => {
                 cluster.fire(Trigger::UnrequestedVote, node);
             }
             Notice::Promoted { old_master, epoch, basis: evidence } => {
@@ -129,13 +138,13 @@ impl ElectionHistory {
                 self.successors.retain(|&replaced, _| Some(replaced) != myself);
             }
             Notice::DataTooOld { .. } => {
-                state.old_data_reason = Some(old_data_trigger(cluster, node))
+                state.data_too_old_reason = Some(data_too_old_trigger(cluster, node))
             }
-            Notice::MasterLink { up: true } => state.old_data_reason = None,
+            Notice::MasterLink { up: true } => state.data_too_old_reason = None,
             // The offset that the node has announced precedes the end of its master's stream.
             Notice::MasterLink { up: false } => {
                 for sibling in cluster.siblings(node) {
-                    self.nodes[sibling.index()].heard_siblings.remove(&node);
+                    self.nodes[sibling.index()].siblings_with_known_offset.remove(&node);
                 }
             }
             Notice::AdminCommandSucceeded(
@@ -153,13 +162,13 @@ impl ElectionHistory {
             Notice::State { ok: true, .. } if has_restarted_with_lost_slots(cluster, node) => {
                 cluster.fire(Trigger::ReplacedMasterRestarts, node);
             }
-            Notice::WritesPaused(_) => state.has_yielded = true,
+            Notice::WritesPaused(_) => state.has_paused_writes = true,
             Notice::Role { node: of, role: NodeRole::Replica(_) } if myself == Some(of) => {
-                if state.has_yielded {
+                if state.has_paused_writes {
                     cluster.fire(Trigger::PausedMasterDemoted, node);
                 }
-                state.has_yielded = false;
-                state.heard_siblings.clear();
+                state.has_paused_writes = false;
+                state.siblings_with_known_offset.clear();
             }
             Notice::ConfigEpoch { node: of, epoch } if myself == Some(of) => {
                 self.on_config_epoch(cluster, node, epoch);
@@ -168,15 +177,15 @@ impl ElectionHistory {
         }
     }
 
-    fn on_election_scheduled(&mut self, cluster: &ClusterState, node: NodeNo) {
+    fn on_election_scheduled(&mut self, cluster: &DetectorContext, node: NodeNo) {
         let state = &mut self.nodes[node.index()];
-        state.is_requesting = false;
-        state.old_data_reason = None;
+        state.is_awaiting_votes = false;
+        state.data_too_old_reason = None;
 
         // The candidate now sends its final offset to its siblings.
         for sibling in cluster.siblings(node) {
-            if cluster.delivers(node, sibling) {
-                self.nodes[sibling.index()].heard_siblings.insert(node);
+            if cluster.can_deliver(node, sibling) {
+                self.nodes[sibling.index()].siblings_with_known_offset.insert(node);
             }
         }
     }
@@ -185,18 +194,18 @@ impl ElectionHistory {
     /// the node's last election, or during another manual failover in the shard.
     fn on_failover_command(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         command: AdminCommand,
     ) {
         let state = &mut self.nodes[node.index()];
-        state.command = Some((command, cluster.now));
+        state.failover_command = Some((command, cluster.now));
         if state.is_within_retry_time(cluster, node) {
             cluster.fire(Trigger::SecondElection, node);
         }
 
         let overlaps = cluster
-            .all()
+            .all_nodes()
             .filter(|&other| other != node && cluster.shard(other) == cluster.shard(node))
             .any(|other| self.nodes[other.index()].manual_failover(cluster.now).is_some());
         if overlaps {
@@ -206,27 +215,27 @@ impl ElectionHistory {
 
     fn on_vote(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         voter: NodeNo,
         candidate: NodeIx,
         epoch: Epoch,
     ) {
         if let Some(replica) = cluster.view.named(candidate) {
-            self.nodes[replica.index()].unreached_voters.remove(&voter);
+            self.nodes[replica.index()].unreachable_voters.remove(&voter);
         }
 
-        if self.requests.contains(&(voter, epoch)) {
-            cluster.fire_everywhere(Trigger::CandidateVotes);
+        if self.vote_requests.contains(&(voter, epoch)) {
+            cluster.fire_cluster_wide(Trigger::CandidateAlsoVotes);
         }
-        if cluster.is_replaced(voter) || is_outranked_in_shard(cluster, voter) {
-            cluster.fire_everywhere(Trigger::ReplacedMasterVotes);
+        if cluster.is_replaced(voter) || is_superseded_in_shard(cluster, voter) {
+            cluster.fire_cluster_wide(Trigger::ReplacedMasterVotes);
         }
     }
 
     /// Examines the moment at which `node` marks `failed` as FAIL.
     fn on_fail(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         failed: NodeIx,
         evidence: FailEvidence,
@@ -234,12 +243,12 @@ impl ElectionHistory {
         let state = &mut self.nodes[node.index()];
 
         // Check whether a vote request has overtaken the FAIL message.
-        let has_denied_vote = state.denied_for.remove(&failed);
+        let has_denied_vote = state.denied_as_master_up.remove(&failed);
         if has_denied_vote
             && matches!(evidence, FailEvidence::Message(_))
             && let Some(master) = cluster.view.named(failed)
         {
-            cluster.fire(Trigger::RequestMistimed, master);
+            cluster.fire(Trigger::VoteRequestMistimed, master);
         }
 
         // A replica of the failed master now needs an election, but may not be ready for one.
@@ -247,27 +256,27 @@ impl ElectionHistory {
             if state.is_within_retry_time(cluster, node) {
                 cluster.fire(Trigger::SecondElection, node);
             }
-            if cluster.node(node).unsynced == Some(Unsynced::Demoted) {
+            if cluster.node(node).unsynced_reason == Some(UnsyncedReason::Demoted) {
                 cluster.fire(Trigger::SuccessorFailsEarly, node);
             }
         }
     }
 
     /// Fires the triggers that describe the final state.
-    pub(super) fn finish(&self, cluster: &mut ClusterState) {
-        for node in cluster.all() {
+    pub(super) fn finish(&self, cluster: &mut DetectorContext) {
+        for node in cluster.all_nodes() {
             let state = &self.nodes[node.index()];
-            if let Some(trigger) = state.old_data_reason {
+            if let Some(trigger) = state.data_too_old_reason {
                 cluster.fire(trigger, node);
                 // One lost request only delays a failover. If the voters were out of reach for
                 // several elections, it is the age of the data that keeps the shard down.
-                if state.cut_off_elections > 1 {
-                    cluster.retract(Trigger::RequestMistimed, node);
+                if state.partitioned_elections > 1 {
+                    cluster.retract(Trigger::VoteRequestMistimed, node);
                 }
             }
 
             if shares_epoch_with_dead_master(cluster, node) {
-                cluster.fire(Trigger::EpochTiesWithDead, node);
+                cluster.fire(Trigger::EpochCollisionWithDeadMaster, node);
             }
         }
     }
@@ -276,7 +285,7 @@ impl ElectionHistory {
     /// triggers. Its siblings are the other replicas of its master.
     fn on_vote_request(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         epoch: Epoch,
         skipped_delay: bool,
@@ -286,20 +295,20 @@ impl ElectionHistory {
             cluster.fire(Trigger::SplitVote, node);
         }
 
-        self.requests.insert((node, epoch));
+        self.vote_requests.insert((node, epoch));
         let state = &mut self.nodes[node.index()];
         state.last_request = Some(VoteRequest { epoch, at: cluster.now });
-        state.is_requesting = true;
-        state.missed_sibling =
-            siblings.iter().any(|sibling| !state.heard_siblings.contains(sibling));
+        state.is_awaiting_votes = true;
+        state.missed_sibling_offset =
+            siblings.iter().any(|sibling| !state.siblings_with_known_offset.contains(sibling));
 
         // Skipping the delay matters if a sibling has had no chance to compete.
         let Some(master_id) = cluster.master_of(node) else { return };
         if skipped_delay && state.manual_failover(cluster.now).is_none() {
             let has_unaware_sibling =
                 siblings.iter().any(|&sibling| !cluster.view.node(sibling).marks_failed(master_id));
-            if state.missed_sibling || has_unaware_sibling {
-                cluster.fire(Trigger::DelaySkipped, node);
+            if state.missed_sibling_offset || has_unaware_sibling {
+                cluster.fire(Trigger::ElectionDelaySkipped, node);
             }
         }
 
@@ -311,32 +320,37 @@ impl ElectionHistory {
     }
 
     /// Records which voters a request from `node` may not reach. Its own `master` does not count.
-    fn check_voters(&mut self, cluster: &mut ClusterState, node: NodeNo, master: Option<NodeNo>) {
-        let mut voters = cluster.owners();
+    fn check_voters(
+        &mut self,
+        cluster: &mut DetectorContext,
+        node: NodeNo,
+        master: Option<NodeNo>,
+    ) {
+        let mut voters = cluster.slot_owners();
         voters.retain(|&voter| Some(voter) != master);
 
         let state = &mut self.nodes[node.index()];
-        state.unreached_voters =
-            voters.iter().copied().filter(|&voter| !cluster.delivers(node, voter)).collect();
+        state.unreachable_voters =
+            voters.iter().copied().filter(|&voter| !cluster.can_deliver(node, voter)).collect();
 
         if voters.iter().all(|&voter| cluster.are_connected(node, voter)) {
-            state.cut_off_elections = 0;
+            state.partitioned_elections = 0;
         } else {
-            state.cut_off_elections += 1;
-            cluster.fire(Trigger::RequestMistimed, node);
+            state.partitioned_elections += 1;
+            cluster.fire(Trigger::VoteRequestMistimed, node);
         }
     }
 
     /// Records the known weaknesses that are triggered when `voter` denies a candidate its vote.
     fn on_denial(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         voter: NodeNo,
         candidate_id: NodeIx,
         reason: VoteDenial,
     ) {
         let Some(replica) = cluster.view.named(candidate_id) else { return };
-        self.nodes[replica.index()].unreached_voters.remove(&voter);
+        self.nodes[replica.index()].unreachable_voters.remove(&voter);
 
         let replica_view = cluster.view.node(replica);
         let role_seen_by_voter = replica_view.id().map(|id| cluster.view.node(voter).role_of(id));
@@ -345,40 +359,43 @@ impl ElectionHistory {
         }
 
         let trigger = match reason {
-            VoteDenial::StaleEpoch(_) | VoteDenial::AlreadyVoted => Trigger::EpochTaken,
-            VoteDenial::VotedRecently(_) => Trigger::DeniedTooSoon,
+            VoteDenial::StaleEpoch(_) | VoteDenial::AlreadyVoted => Trigger::EpochAlreadyUsed,
+            VoteDenial::VotedRecently(_) => Trigger::DeniedForRecentVote,
             VoteDenial::StaleSlotEpoch(..) => Trigger::DeniedForStaleEpoch,
             VoteDenial::IsMaster | VoteDenial::MasterUnknown => Trigger::DeniedForStaleRole,
-            VoteDenial::JustStarted => Trigger::RequestMistimed,
+            VoteDenial::JustStarted => Trigger::VoteRequestMistimed,
             VoteDenial::MasterUp => {
                 // This becomes a trigger only if a FAIL message arrives later.
                 if let Some(master) = cluster.master_of(replica) {
-                    self.nodes[voter.index()].denied_for.insert(master);
+                    self.nodes[voter.index()].denied_as_master_up.insert(master);
                 }
                 return;
             }
         };
         cluster.fire(trigger, replica);
 
-        let has_competition = matches!(trigger, Trigger::EpochTaken | Trigger::DeniedTooSoon);
+        let has_competition =
+            matches!(trigger, Trigger::EpochAlreadyUsed | Trigger::DeniedForRecentVote);
         if has_competition && self.nodes[replica.index()].manual_failover(cluster.now).is_some() {
             cluster.fire(Trigger::ManualFailoverDenied, replica);
         }
     }
 
     /// Examines a change to the config epoch of `node` itself.
-    fn on_config_epoch(&mut self, cluster: &mut ClusterState, node: NodeNo, epoch: Epoch) {
+    fn on_config_epoch(&mut self, cluster: &mut DetectorContext, node: NodeNo, epoch: Epoch) {
         let is_from_election = self.nodes[node.index()].has_requested(epoch);
         if is_from_election || epoch <= cluster.view.node(node).config_epoch() {
             return;
         }
-        self.unvoted_epochs.insert((node, epoch));
+        self.epochs_without_vote.insert((node, epoch));
 
         if cluster.is_replica(node) {
             return;
         }
-        let has_candidate =
-            cluster.siblings(node).iter().any(|replica| self.nodes[replica.index()].is_requesting);
+        let has_candidate = cluster
+            .siblings(node)
+            .iter()
+            .any(|replica| self.nodes[replica.index()].is_awaiting_votes);
         if cluster.is_replaced(node) || has_candidate {
             cluster.fire(Trigger::BumpDuringFailover, node);
         }
@@ -388,12 +405,12 @@ impl ElectionHistory {
     /// master, because it has missed that master's epoch.
     fn check_epoch(
         &self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         epoch: Epoch,
         is_takeover: bool,
     ) {
-        for rival in cluster.all() {
+        for rival in cluster.all_nodes() {
             let rival_epoch = cluster.view.node(rival).config_epoch();
             if rival == node || rival_epoch < epoch || cluster.is_replica(rival) {
                 continue;
@@ -403,7 +420,7 @@ impl ElectionHistory {
             let was_missed = if is_takeover {
                 has_stale_epoch_of(cluster, node, rival)
             } else {
-                self.unvoted_epochs.contains(&(rival, rival_epoch))
+                self.epochs_without_vote.contains(&(rival, rival_epoch))
             };
             if was_missed {
                 cluster.fire(Trigger::PromotedWithLowEpoch, node);
@@ -414,7 +431,7 @@ impl ElectionHistory {
     /// Records the known weaknesses that are triggered when `node` replaces the master `replaced`.
     fn on_promotion(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         replaced: NodeIx,
         is_takeover: bool,
@@ -442,15 +459,15 @@ impl ElectionHistory {
         self.record_successor(cluster, replaced, Successor { node, by_takeover: is_takeover });
 
         let state = &mut self.nodes[node.index()];
-        state.is_requesting = false;
-        state.old_data_reason = None;
+        state.is_awaiting_votes = false;
+        state.data_too_old_reason = None;
     }
 
     /// Examines a promotion by votes, which a manual failover may have requested.
-    fn on_election_won(&mut self, cluster: &mut ClusterState, node: NodeNo, replaced: NodeIx) {
+    fn on_election_won(&mut self, cluster: &mut DetectorContext, node: NodeNo, replaced: NodeIx) {
         let state = &self.nodes[node.index()];
         // The node has won although it has no open vote request.
-        if !state.is_requesting {
+        if !state.is_awaiting_votes {
             cluster.fire(Trigger::SecondElection, node);
         }
 
@@ -459,7 +476,8 @@ impl ElectionHistory {
             Some(AdminCommand::FailOver) => {
                 let view = cluster.view.node(node);
                 let old_master = cluster.view.named(replaced);
-                let has_yielded = old_master.is_some_and(|old| self.nodes[old.index()].has_yielded);
+                let has_yielded =
+                    old_master.is_some_and(|old| self.nodes[old.index()].has_paused_writes);
                 if !has_yielded && view.marks_failed(replaced) {
                     // The command never reached the master, which leaves an ordinary election.
                     self.on_automatic_failover(cluster, node, replaced);
@@ -475,29 +493,29 @@ impl ElectionHistory {
     /// ordinary election, as opposed to a manual failover.
     fn on_automatic_failover(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         replaced: NodeIx,
     ) {
         cluster.fire(Trigger::AutomaticFailover, node);
 
         let state = &self.nodes[node.index()];
-        if state.missed_sibling {
-            cluster.fire(Trigger::SiblingUnheard, node);
+        if state.missed_sibling_offset {
+            cluster.fire(Trigger::SiblingOffsetUnknown, node);
         }
         if state.rank > 0 {
             cluster.fire(Trigger::LowerRankWins, node);
         }
-        if keeps_a_replica(cluster, replaced, node) {
+        if old_master_keeps_replica(cluster, replaced, node) {
             cluster.fire(Trigger::LiveMasterReplaced, node);
         }
 
         // Only the masters' reports count, so a cut to another replica justifies no failover.
         let Some(old_master) = cluster.view.named(replaced) else { return };
-        if cluster.reaches_owners_and(old_master, node) {
-            self.needless_failovers += 1;
-            if self.needless_failovers >= REPEATED {
-                cluster.fire_everywhere(Trigger::RepeatedFailovers);
+        if cluster.reaches_owners_and_observer(old_master, node) {
+            self.spurious_failovers += 1;
+            if self.spurious_failovers >= REPEATED_FAILOVERS_MIN {
+                cluster.fire_cluster_wide(Trigger::RepeatedFailovers);
             }
         }
     }
@@ -505,7 +523,7 @@ impl ElectionHistory {
     /// Records the successor of a master, and checks for a TAKEOVER that races another promotion.
     fn record_successor(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         replaced: NodeIx,
         successor: Successor,
     ) {
@@ -514,18 +532,18 @@ impl ElectionHistory {
         });
         let takes_over_from_replica = successor.by_takeover && cluster.is_replica_id(replaced);
         if races_earlier_successor || takes_over_from_replica {
-            cluster.fire(Trigger::RivalTakeover, successor.node);
+            cluster.fire(Trigger::ConcurrentTakeover, successor.node);
         }
 
         self.successors.insert(replaced, successor);
     }
 }
 
-impl Candidacy {
+impl NodeElectionState {
     /// Returns the command of the manual failover that is in progress, if any.
     fn manual_failover(&self, now: Time) -> Option<AdminCommand> {
-        let (command, accepted_at) = self.command?;
-        (now.since(accepted_at) <= MANUAL_FAILOVER).then_some(command)
+        let (command, accepted_at) = self.failover_command?;
+        (now.since(accepted_at) <= MANUAL_FAILOVER_TIMEOUT).then_some(command)
     }
 
     /// Returns true if the latest vote request was for `epoch`.
@@ -534,14 +552,14 @@ impl Candidacy {
     }
 
     /// Returns true if the retry time of the previous election has not passed yet (§8.2).
-    fn is_within_retry_time(&self, cluster: &ClusterState, node: NodeNo) -> bool {
+    fn is_within_retry_time(&self, cluster: &DetectorContext, node: NodeNo) -> bool {
         let retry = cluster.node_timeout(node).times(4).max(Span::secs(4));
         self.last_request.is_some_and(|request| cluster.now.since(request.at) <= retry)
     }
 }
 
 /// Returns true if `peer` knows `master`, but with an older config epoch than the master has.
-fn has_stale_epoch_of(cluster: &ClusterState, peer: NodeNo, master: NodeNo) -> bool {
+fn has_stale_epoch_of(cluster: &DetectorContext, peer: NodeNo, master: NodeNo) -> bool {
     let peer_view = cluster.view.node(peer);
     let master_view = cluster.view.node(master);
     let Some(id) = master_view.id() else { return false };
@@ -549,7 +567,7 @@ fn has_stale_epoch_of(cluster: &ClusterState, peer: NodeNo, master: NodeNo) -> b
 }
 
 /// Returns true if the master that `winner` has replaced can go on replicating to another node.
-fn keeps_a_replica(cluster: &ClusterState, replaced: NodeIx, winner: NodeNo) -> bool {
+fn old_master_keeps_replica(cluster: &DetectorContext, replaced: NodeIx, winner: NodeNo) -> bool {
     let Some(old_master) = cluster.view.named(replaced) else { return false };
     for sibling in cluster.siblings(winner) {
         // A sibling that does not hear of the election reconnects to the old master once it can.
@@ -563,7 +581,7 @@ fn keeps_a_replica(cluster: &ClusterState, replaced: NodeIx, winner: NodeNo) -> 
     }
 
     // The old master's own predecessor can still rejoin as its replica.
-    cluster.all().any(|predecessor| {
+    cluster.all_nodes().any(|predecessor| {
         cluster.node(predecessor).successor == Some(old_master)
             && cluster.are_connected(old_master, predecessor)
             && cluster.are_cut(winner, predecessor)
@@ -572,45 +590,45 @@ fn keeps_a_replica(cluster: &ClusterState, replaced: NodeIx, winner: NodeNo) -> 
 
 /// Returns true if a sibling of `master` has won a later election for the same slots. Each of the two has
 /// replaced their common predecessor.
-fn is_outranked_in_shard(cluster: &ClusterState, master: NodeNo) -> bool {
+fn is_superseded_in_shard(cluster: &DetectorContext, master: NodeNo) -> bool {
     let epoch = |node| cluster.view.node(node).config_epoch();
-    cluster.all().any(|rival| {
+    cluster.all_nodes().any(|rival| {
         cluster.shard(rival) == cluster.shard(master)
             && cluster.claims_slots(rival)
             && epoch(rival) > epoch(master)
     })
 }
 
-fn has_restarted_with_lost_slots(cluster: &ClusterState, node: NodeNo) -> bool {
+fn has_restarted_with_lost_slots(cluster: &DetectorContext, node: NodeNo) -> bool {
     cluster.node(node).is_restarted && cluster.is_replaced(node) && cluster.claims_slots(node)
 }
 
-fn shares_epoch_with_dead_master(cluster: &ClusterState, node: NodeNo) -> bool {
+fn shares_epoch_with_dead_master(cluster: &DetectorContext, node: NodeNo) -> bool {
     if !cluster.is_up(node) || !cluster.claims_slots(node) {
         return false;
     }
 
     let epoch = cluster.view.node(node).config_epoch();
     cluster
-        .all()
+        .all_nodes()
         .filter(|&other| !cluster.is_up(other) && cluster.claims_slots(other))
         .any(|dead| cluster.view.node(dead).config_epoch() == epoch)
 }
 
-fn old_data_trigger(cluster: &ClusterState, replica: NodeNo) -> Trigger {
-    match cluster.node(replica).unsynced {
-        Some(Unsynced::Demoted) => Trigger::DemotedDataTooOld,
+fn data_too_old_trigger(cluster: &DetectorContext, replica: NodeNo) -> Trigger {
+    match cluster.node(replica).unsynced_reason {
+        Some(UnsyncedReason::Demoted) => Trigger::DemotedDataTooOld,
         Some(_) => Trigger::UnsyncedDataTooOld,
         None => Trigger::DisconnectedDataTooOld,
     }
 }
 
-fn unsynced_promotion_trigger(cluster: &ClusterState, replica: NodeNo) -> Option<Trigger> {
-    match cluster.node(replica).unsynced? {
-        Unsynced::Started => Some(Trigger::PromotedSinceStart),
-        Unsynced::Demoted => Some(Trigger::PromotedSinceDemotion),
-        Unsynced::Repointed => Some(Trigger::PromotedSinceReplicate),
-        Unsynced::Migrated => Some(Trigger::PromotedSinceMigration),
-        Unsynced::Followed => None,
+fn unsynced_promotion_trigger(cluster: &DetectorContext, replica: NodeNo) -> Option<Trigger> {
+    match cluster.node(replica).unsynced_reason? {
+        UnsyncedReason::Started => Some(Trigger::UnsyncedPromotionAfterStart),
+        UnsyncedReason::Demoted => Some(Trigger::UnsyncedPromotionAfterDemotion),
+        UnsyncedReason::ReplicateCommand => Some(Trigger::UnsyncedPromotionAfterReplicate),
+        UnsyncedReason::Migrated => Some(Trigger::UnsyncedPromotionAfterMigration),
+        UnsyncedReason::FollowedNewMaster => None,
     }
 }

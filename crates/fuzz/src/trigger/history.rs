@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::trigger::elections::ElectionHistory;
 use crate::trigger::members::MemberHistory;
 use crate::trigger::slots::MigrationHistory;
-use crate::trigger::{Triggers, WeaknessTrigger};
+use crate::trigger::{IssueTrigger, Triggers};
 use sim_engine::network::graph::{Path, Paths};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::View;
@@ -17,14 +17,14 @@ use sim_store::time::{Span, Time};
 
 /// The reason why a replica has not synced with its current master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Unsynced {
+pub(super) enum UnsyncedReason {
     Started,
     Demoted,
     /// It executed CLUSTER REPLICATE.
-    Repointed,
+    ReplicateCommand,
     Migrated,
     /// It followed a new master of its own accord, usually after a failover.
-    Followed,
+    FollowedNewMaster,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -32,9 +32,9 @@ pub(super) struct NodeHistory {
     /// True once the process has published the view that it started with.
     pub(super) has_initial_view: bool,
     pub(super) is_restarted: bool,
-    pub(super) unsynced: Option<Unsynced>,
+    pub(super) unsynced_reason: Option<UnsyncedReason>,
     /// The cause of the role change that the node is about to publish.
-    next_unsynced: Option<Unsynced>,
+    pending_unsynced_reason: Option<UnsyncedReason>,
     /// The node that has taken over from this one, while this one still acts as a master.
     pub(super) successor: Option<NodeNo>,
     /// The shards that the node has belonged to, ending with the current one. A shard is named
@@ -43,21 +43,21 @@ pub(super) struct NodeHistory {
 }
 
 /// The state that all detectors share. They see it as it was before the current event.
-pub(super) struct ClusterState {
+pub(super) struct DetectorContext {
     pub(super) now: Time,
     pub(super) view: View,
     paths: Paths,
     /// The paths on which messages are being held back.
-    held: BTreeSet<(NodeNo, NodeNo)>,
+    held_paths: BTreeSet<(NodeNo, NodeNo)>,
     /// For each path, the time of the last fault or repair before which it was cut.
-    restored: BTreeMap<(Site, Site), Time>,
+    restored_at: BTreeMap<(Site, Site), Time>,
     nodes: Vec<NodeHistory>,
     /// The triggers so far, each with its shard if it is local to one.
-    fired: BTreeSet<(WeaknessTrigger, Option<NodeNo>)>,
+    fired_triggers: BTreeSet<(IssueTrigger, Option<NodeNo>)>,
 }
 
 pub(super) struct ClusterHistory {
-    cluster: ClusterState,
+    cluster: DetectorContext,
     elections: ElectionHistory,
     migrations: MigrationHistory,
     members: MemberHistory,
@@ -66,14 +66,14 @@ pub(super) struct ClusterHistory {
 impl ClusterHistory {
     pub(super) fn new(size: usize) -> ClusterHistory {
         let node = |number| NodeHistory { shards: vec![NodeNo(number)], ..NodeHistory::default() };
-        let cluster = ClusterState {
+        let cluster = DetectorContext {
             now: Time(0),
             view: View::default(),
             paths: Paths::new(size as u32),
-            held: BTreeSet::new(),
-            restored: BTreeMap::new(),
+            held_paths: BTreeSet::new(),
+            restored_at: BTreeMap::new(),
             nodes: (0..size as u32).map(node).collect(),
-            fired: BTreeSet::new(),
+            fired_triggers: BTreeSet::new(),
         };
         ClusterHistory {
             cluster,
@@ -88,18 +88,18 @@ impl ClusterHistory {
         cluster.now = at;
         match *event {
             RecordPayload::Notice { node, ref notice } => {
-                self.members.notice(cluster, node, notice);
+                self.members.on_notice(cluster, node, notice);
                 if cluster.node(node).has_initial_view {
-                    self.elections.notice(cluster, node, notice);
-                    self.migrations.notice(cluster, node, notice);
+                    self.elections.on_notice(cluster, node, notice);
+                    self.migrations.on_notice(cluster, node, notice);
                 }
             }
             _ => {
-                self.elections.process_event(cluster, event);
-                self.members.process_event(cluster, event);
+                self.elections.on_process_event(cluster, event);
+                self.members.on_process_event(cluster, event);
             }
         }
-        cluster.absorb(event);
+        cluster.apply(event);
     }
 
     /// Adds the triggers that describe the final state, and returns those that concern `nodes`.
@@ -111,45 +111,46 @@ impl ClusterHistory {
         let is_affected = |shard: NodeNo| {
             nodes.is_empty() || nodes.iter().any(|&node| cluster.node(node).shards.contains(&shard))
         };
-        let fired = cluster.fired.iter().filter(|(_, shard)| shard.is_none_or(is_affected));
+        let fired =
+            cluster.fired_triggers.iter().filter(|(_, shard)| shard.is_none_or(is_affected));
         fired.map(|&(trigger, _)| trigger).collect()
     }
 }
 
-impl ClusterState {
+impl DetectorContext {
     /// Records a trigger in the shard of `node`.
-    pub(super) fn fire(&mut self, trigger: WeaknessTrigger, node: NodeNo) {
-        self.fired.insert((trigger, Some(self.shard(node))));
+    pub(super) fn fire(&mut self, trigger: IssueTrigger, node: NodeNo) {
+        self.fired_triggers.insert((trigger, Some(self.shard(node))));
     }
 
     /// Records a trigger that can affect any shard.
-    pub(super) fn fire_everywhere(&mut self, trigger: WeaknessTrigger) {
-        self.fired.insert((trigger, None));
+    pub(super) fn fire_cluster_wide(&mut self, trigger: IssueTrigger) {
+        self.fired_triggers.insert((trigger, None));
     }
 
     /// Discards a trigger in the shard of `node`.
-    pub(super) fn retract(&mut self, trigger: WeaknessTrigger, node: NodeNo) {
-        self.fired.remove(&(trigger, Some(self.shard(node))));
+    pub(super) fn retract(&mut self, trigger: IssueTrigger, node: NodeNo) {
+        self.fired_triggers.remove(&(trigger, Some(self.shard(node))));
     }
 
     /// Discards the triggers that describe the previous promotion in the shard of `node`. Once the
     /// shard's data has changed hands again, that promotion does not explain a loss.
     pub(super) fn drop_promotion_triggers(&mut self, node: NodeNo) {
         for trigger in [
-            WeaknessTrigger::SiblingUnheard,
-            WeaknessTrigger::LowerRankWins,
-            WeaknessTrigger::LiveMasterReplaced,
-            WeaknessTrigger::ForcedFailover,
-            WeaknessTrigger::PromotedSinceStart,
-            WeaknessTrigger::PromotedSinceDemotion,
-            WeaknessTrigger::PromotedSinceReplicate,
-            WeaknessTrigger::PromotedSinceMigration,
+            IssueTrigger::SiblingOffsetUnknown,
+            IssueTrigger::LowerRankWins,
+            IssueTrigger::LiveMasterReplaced,
+            IssueTrigger::ForcedFailover,
+            IssueTrigger::UnsyncedPromotionAfterStart,
+            IssueTrigger::UnsyncedPromotionAfterDemotion,
+            IssueTrigger::UnsyncedPromotionAfterReplicate,
+            IssueTrigger::UnsyncedPromotionAfterMigration,
         ] {
             self.retract(trigger, node);
         }
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = NodeNo> + use<> {
+    pub(super) fn all_nodes(&self) -> impl Iterator<Item = NodeNo> + use<> {
         (0..self.nodes.len() as u32).map(NodeNo)
     }
 
@@ -166,7 +167,7 @@ impl ClusterState {
         let is_sibling = |&other: &NodeNo| {
             other != node && self.is_replica(other) && self.shard(other) == self.shard(node)
         };
-        self.all().filter(is_sibling).collect()
+        self.all_nodes().filter(is_sibling).collect()
     }
 
     pub(super) fn is_replica(&self, node: NodeNo) -> bool {
@@ -197,17 +198,19 @@ impl ClusterState {
     }
 
     /// Returns the masters with slots that have not been replaced, including those that are down.
-    pub(super) fn owners(&self) -> Vec<NodeNo> {
-        self.all().filter(|&node| self.claims_slots(node) && !self.is_replaced(node)).collect()
+    pub(super) fn slot_owners(&self) -> Vec<NodeNo> {
+        self.all_nodes()
+            .filter(|&node| self.claims_slots(node) && !self.is_replaced(node))
+            .collect()
     }
 
-    pub(super) fn responsive(&self) -> impl Iterator<Item = NodeNo> {
-        self.all().filter(|&node| self.is_up(node))
+    pub(super) fn responsive_nodes(&self) -> impl Iterator<Item = NodeNo> {
+        self.all_nodes().filter(|&node| self.is_up(node))
     }
 
     /// Returns true if `node` is connected to all owners and to `observer`, as far as they are up.
-    pub(super) fn reaches_owners_and(&self, node: NodeNo, observer: NodeNo) -> bool {
-        let peers = self.owners().into_iter().chain([observer]);
+    pub(super) fn reaches_owners_and_observer(&self, node: NodeNo, observer: NodeNo) -> bool {
+        let peers = self.slot_owners().into_iter().chain([observer]);
         peers.filter(|&peer| self.is_up(peer)).all(|peer| self.are_connected(node, peer))
     }
 
@@ -226,17 +229,17 @@ impl ClusterState {
     }
 
     /// Returns true if no fault keeps a message from arriving at once.
-    pub(super) fn delivers(&self, from: NodeNo, to: NodeNo) -> bool {
+    pub(super) fn can_deliver(&self, from: NodeNo, to: NodeNo) -> bool {
         self.are_connected(from, to)
             && !self.is_recovering(from, to)
             && !self.is_recovering(to, from)
             && self.paths.between(from.into(), to.into()) == Path::default()
-            && !self.held.contains(&(from, to))
+            && !self.held_paths.contains(&(from, to))
     }
 
     /// Returns true shortly after a cut, when a link may still have to reconnect or to retransmit.
     fn is_recovering(&self, from: NodeNo, to: NodeNo) -> bool {
-        let restored = self.restored.get(&(from.into(), to.into()));
+        let restored = self.restored_at.get(&(from.into(), to.into()));
         restored.is_some_and(|&at| self.now.since(at) <= self.node_timeout(from))
     }
 
@@ -244,50 +247,52 @@ impl ClusterState {
         self.view.node(node).node_timeout().span()
     }
 
-    fn absorb(&mut self, event: &RecordPayload<'_>) {
+    fn apply(&mut self, event: &RecordPayload<'_>) {
         match *event {
             RecordPayload::Started { node, incarnation, .. } => {
                 let history = &mut self.nodes[node.index()];
                 history.has_initial_view = false;
                 history.is_restarted = incarnation > 0;
-                history.unsynced = Some(Unsynced::Started);
+                history.unsynced_reason = Some(UnsyncedReason::Started);
             }
-            RecordPayload::Fault(fault) => self.absorb_fault(fault),
-            RecordPayload::Notice { node, ref notice } => self.absorb_notice(node, notice),
+            RecordPayload::Fault(fault) => self.apply_fault(fault),
+            RecordPayload::Notice { node, ref notice } => self.apply_notice(node, notice),
             _ => {}
         }
         self.view.apply(event);
     }
 
-    fn absorb_fault(&mut self, fault: &Fault) {
+    fn apply_fault(&mut self, fault: &Fault) {
         let cut = self.paths.impaired().filter(|(_, _, path)| path.cut);
-        self.restored.extend(cut.map(|(from, to, _)| ((from, to), self.now)));
+        self.restored_at.extend(cut.map(|(from, to, _)| ((from, to), self.now)));
         fault.change_paths(&mut self.paths);
         match *fault {
-            Fault::Trap((from, to, _), _) => self.held.extend([(from, to)]),
-            Fault::Release(from, to) => self.held.retain(|&path| path != (from, to)),
+            Fault::Trap((from, to, _), _) => self.held_paths.extend([(from, to)]),
+            Fault::Release(from, to) => self.held_paths.retain(|&path| path != (from, to)),
             _ => {}
         }
     }
 
     /// Tracks the shard, the sync state and the successor of each node.
-    fn absorb_notice(&mut self, node: NodeNo, notice: &Notice) {
+    fn apply_notice(&mut self, node: NodeNo, notice: &Notice) {
         let history = &mut self.nodes[node.index()];
         match *notice {
             Notice::EndOfBatch => history.has_initial_view = true,
             // A replica can start before its master, whose ID is unknown until now.
             Notice::OwnId(name) if self.view.named(name).is_none() => {
                 let shard = self.shard(node);
-                for replica in self.all() {
+                for replica in self.all_nodes() {
                     if self.master_of(replica) == Some(name) {
                         self.nodes[replica.index()].shards.push(shard);
                     }
                 }
             }
-            Notice::MasterLink { up: true } => history.unsynced = None,
-            Notice::ReplicaMigrated { .. } => history.next_unsynced = Some(Unsynced::Migrated),
+            Notice::MasterLink { up: true } => history.unsynced_reason = None,
+            Notice::ReplicaMigrated { .. } => {
+                history.pending_unsynced_reason = Some(UnsyncedReason::Migrated)
+            }
             Notice::AdminCommandSucceeded(AdminCommand::Replicate) => {
-                history.next_unsynced = Some(Unsynced::Repointed);
+                history.pending_unsynced_reason = Some(UnsyncedReason::ReplicateCommand);
             }
             Notice::Promoted { old_master, .. } => {
                 if let Some(old) = self.view.named(old_master)
@@ -299,25 +304,25 @@ impl ClusterState {
             Notice::Role { node: of, role: NodeRole::Replica(master) }
                 if self.view.node(node).id() == Some(of) =>
             {
-                self.follow(node, master.and_then(|master| self.view.named(master)));
+                self.record_new_master(node, master.and_then(|master| self.view.named(master)));
             }
             _ => {}
         }
     }
 
     /// Records that `node` has become a replica of `master`.
-    fn follow(&mut self, node: NodeNo, master: Option<NodeNo>) {
+    fn record_new_master(&mut self, node: NodeNo, master: Option<NodeNo>) {
         let was_master = self.view.node(node).role() == NodeRole::Master;
         let history = &mut self.nodes[node.index()];
         history.successor = None;
 
         // Keep the most specific reason why the node has to sync.
-        if history.next_unsynced.is_some() {
-            history.unsynced = history.next_unsynced.take();
+        if history.pending_unsynced_reason.is_some() {
+            history.unsynced_reason = history.pending_unsynced_reason.take();
         } else if was_master {
-            history.unsynced = Some(Unsynced::Demoted);
-        } else if history.unsynced.is_none() {
-            history.unsynced = Some(Unsynced::Followed);
+            history.unsynced_reason = Some(UnsyncedReason::Demoted);
+        } else if history.unsynced_reason.is_none() {
+            history.unsynced_reason = Some(UnsyncedReason::FollowedNewMaster);
         }
 
         let Some(master) = master else { return };

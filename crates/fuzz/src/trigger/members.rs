@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::trigger::WeaknessTrigger as Trigger;
-use crate::trigger::history::ClusterState;
+use crate::trigger::IssueTrigger as Trigger;
+use crate::trigger::history::DetectorContext;
 use crate::trigger::quorum::{
-    flags_as_failing, is_stranded, keeps_stale_fail, master_count, miscounts, serves_by_miscount,
+    flags_as_failing, has_wrong_master_set, is_down_without_failover, keeps_stale_fail,
+    master_count, serves_with_wrong_quorum,
 };
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::{Fault, RecordPayload};
@@ -18,31 +19,31 @@ use sim_store::slot::owners::Owners;
 use sim_store::time::{Span, Time};
 
 /// How long a forgotten node stays blacklisted (§2.9).
-const BLACKLIST: Span = Span::secs(60);
+const BLACKLIST_TTL: Span = Span::secs(60);
 /// How long a restarted master takes to load its data and begin serving (§6.6), with a margin.
-const STARTUP: Span = Span::secs(3);
+const STARTUP_TIME: Span = Span::secs(3);
 
 #[derive(Debug, Clone, Default)]
 struct MemberState {
-    started: Option<Time>,
+    started_at: Option<Time>,
     /// The time of the latest completed sync with the master.
-    synced: Option<Time>,
+    synced_at: Option<Time>,
     /// The slot map and config epoch with which the previous process ended.
-    before_restart: Option<(Owners<NodeIx>, Epoch)>,
+    config_before_restart: Option<(Owners<NodeIx>, Epoch)>,
     /// True once the process has been in the `ok` state while it knew all masters.
     has_been_ok: bool,
     /// True if the node has been a master since it first knew a peer.
     was_master: bool,
     was_promoted: bool,
     was_powered_off: bool,
-    has_moved: bool,
+    has_changed_address: bool,
     former_ids: BTreeSet<NodeIx>,
     /// The time at which the node removed each peer that an administrator wanted forgotten.
-    forgotten: BTreeMap<NodeIx, Time>,
+    forgotten_at: BTreeMap<NodeIx, Time>,
     /// The failed masters whose FAIL broadcast could not reach this node.
-    missed_fails: BTreeSet<NodeIx>,
+    missed_fail_broadcasts: BTreeSet<NodeIx>,
     /// The peers that an earlier process had marked as FAIL when it ended.
-    earlier_fails: BTreeSet<NodeIx>,
+    fail_flags_before_restart: BTreeSet<NodeIx>,
 }
 
 pub(super) struct MemberHistory {
@@ -52,60 +53,78 @@ pub(super) struct MemberHistory {
     /// True once any node has been in a minority or has stalled.
     was_disrupted: bool,
     /// The last time at which network paths were restored.
-    healed: Option<Time>,
+    healed_at: Option<Time>,
 }
 
 impl MemberHistory {
     pub(super) fn new(size: usize) -> MemberHistory {
         let nodes = vec![MemberState::default(); size];
-        MemberHistory { nodes, forget_targets: BTreeSet::new(), was_disrupted: false, healed: None }
+        MemberHistory {
+            nodes,
+            forget_targets: BTreeSet::new(),
+            was_disrupted: false,
+            healed_at: None,
+        }
     }
 
     /// Examines a fault, or the start or end of a process.
-    pub(super) fn process_event(&mut self, cluster: &mut ClusterState, event: &RecordPayload<'_>) {
+    pub(super) fn on_process_event(
+        &mut self,
+        cluster: &mut DetectorContext,
+        event: &RecordPayload<'_>,
+    ) {
         match *event {
             RecordPayload::Started { node, .. } => {
                 let state = &mut self.nodes[node.index()];
-                state.started = Some(cluster.now);
+                state.started_at = Some(cluster.now);
                 state.has_been_ok = false;
-                if state.has_moved {
-                    cluster.fire_everywhere(Trigger::AddressChanges);
+                if state.has_changed_address {
+                    cluster.fire_cluster_wide(Trigger::AddressChanges);
                 }
             }
             RecordPayload::Exited { node, .. } if cluster.node(node).has_initial_view => {
                 let view = cluster.view.node(node);
                 let state = &mut self.nodes[node.index()];
-                state.before_restart = Some((view.slots().clone(), view.config_epoch()));
-                state.earlier_fails.extend(view.known().filter(|&peer| view.marks_failed(peer)));
+                state.config_before_restart = Some((view.slots().clone(), view.config_epoch()));
+                state
+                    .fail_flags_before_restart
+                    .extend(view.known().filter(|&peer| view.marks_failed(peer)));
             }
             RecordPayload::Fault(fault) => self.on_fault(cluster, fault),
             _ => {}
         }
     }
 
-    fn on_fault(&mut self, cluster: &mut ClusterState, fault: &Fault) {
+    fn on_fault(&mut self, cluster: &mut DetectorContext, fault: &Fault) {
         match *fault {
             Fault::PowerOff(node) => self.nodes[node.index()].was_powered_off = true,
             Fault::Move(node, _) => {
-                self.nodes[node.index()].has_moved = true;
-                if self.nodes.iter().filter(|state| state.has_moved).count() > 1 {
-                    cluster.fire_everywhere(Trigger::SeveralAddressesChange);
+                self.nodes[node.index()].has_changed_address = true;
+                if self.nodes.iter().filter(|state| state.has_changed_address).count() > 1 {
+                    cluster.fire_cluster_wide(Trigger::SeveralAddressesChange);
                 }
             }
             Fault::Heal | Fault::Mend(_) => {
-                self.healed = Some(cluster.now);
-                if cluster.all().any(|node| serves_by_miscount(cluster, node)) {
-                    cluster.fire_everywhere(Trigger::OutdatedMasterSet);
+                self.healed_at = Some(cluster.now);
+                if cluster.all_nodes().any(|node| serves_with_wrong_quorum(cluster, node)) {
+                    cluster.fire_cluster_wide(Trigger::OutdatedMasterSet);
                 }
             }
-            Fault::Clock(..) | Fault::ClockJump(..) => cluster.fire_everywhere(Trigger::ClockJumps),
+            Fault::Clock(..) | Fault::ClockJump(..) => {
+                cluster.fire_cluster_wide(Trigger::ClockJumps)
+            }
             _ => {}
         }
     }
 
     /// Updates the membership history of `node` from a notice, and records the known weaknesses
     /// that it triggers. A process's first batch of notices, up to `EndOfBatch`, is its initial view.
-    pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
+    pub(super) fn on_notice(
+        &mut self,
+        cluster: &mut DetectorContext,
+        node: NodeNo,
+        notice: &Notice,
+    ) {
         let state = &mut self.nodes[node.index()];
         let view = cluster.view.node(node);
         let has_initial_view = cluster.node(node).has_initial_view;
@@ -116,13 +135,13 @@ impl MemberHistory {
         match *notice {
             Notice::OwnId(id) if view.id().is_some_and(|old| old != id) => {
                 state.former_ids.extend(view.id());
-                state.before_restart = None;
-                state.forgotten.clear();
-                cluster.fire_everywhere(Trigger::IdChanges);
+                state.config_before_restart = None;
+                state.forgotten_at.clear();
+                cluster.fire_cluster_wide(Trigger::IdChanges);
             }
             Notice::EndOfBatch if !has_initial_view => self.on_initial_view(cluster, node),
             Notice::State { ok: true, reason: Coverage::Served { masters, .. } } => {
-                let knows_all_masters = masters as usize >= cluster.owners().len();
+                let knows_all_masters = masters as usize >= cluster.slot_owners().len();
                 if knows_all_masters {
                     state.has_been_ok = true;
                 }
@@ -135,25 +154,25 @@ impl MemberHistory {
                 let has_restarted_alone =
                     cluster.node(node).is_restarted && view.known().len() == 0;
                 if has_restarted_alone {
-                    cluster.fire_everywhere(Trigger::LoneNodeClaimsSlots);
+                    cluster.fire_cluster_wide(Trigger::LoneNodeClaimsSlots);
                 }
             }
             Notice::NodeAdded(peer) => self.on_peer_added(cluster, node, peer),
             Notice::MasterLink { up: true } => {
-                state.synced = Some(cluster.now);
+                state.synced_at = Some(cluster.now);
                 if has_initial_view && self.has_master_left_address(cluster, node) {
-                    cluster.fire(Trigger::SyncsFromStranger, node);
+                    cluster.fire(Trigger::SyncsFromWrongNode, node);
                 }
             }
-            _ if has_initial_view => self.notice_after_initial_view(cluster, node, notice),
+            _ if has_initial_view => self.on_notice_after_initial_view(cluster, node, notice),
             _ => {}
         }
     }
 
     /// Examines the notices that only count once `node` has published its initial view.
-    fn notice_after_initial_view(
+    fn on_notice_after_initial_view(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         notice: &Notice,
     ) {
@@ -164,16 +183,18 @@ impl MemberHistory {
             }
             Notice::AdminCommandReceived(AdminCommand::Forget(peer)) => {
                 self.forget_targets.insert(peer);
-                let is_actual_owner =
-                    cluster.view.named(peer).is_some_and(|peer| cluster.owners().contains(&peer));
+                let is_actual_owner = cluster
+                    .view
+                    .named(peer)
+                    .is_some_and(|peer| cluster.slot_owners().contains(&peer));
                 if view.owns_slots(peer) || is_actual_owner {
-                    cluster.fire_everywhere(Trigger::OwnerForgotten);
+                    cluster.fire_cluster_wide(Trigger::OwnerForgotten);
                 }
             }
             Notice::Forgotten(peer) if self.forget_targets.contains(&peer) => {
-                self.nodes[node.index()].forgotten.insert(peer, cluster.now);
+                self.nodes[node.index()].forgotten_at.insert(peer, cluster.now);
                 if view.owns_slots(peer) {
-                    cluster.fire_everywhere(Trigger::OwnerForgotten);
+                    cluster.fire_cluster_wide(Trigger::OwnerForgotten);
                 }
             }
             Notice::Promoted { .. } => self.on_promotion(cluster, node),
@@ -181,11 +202,11 @@ impl MemberHistory {
                 let reaches_old_master = view.master_link()
                     && cluster.view.named(from).is_some_and(|old| cluster.are_connected(node, old));
                 if !reaches_old_master {
-                    cluster.fire(Trigger::LeavesDeadMaster, node);
+                    cluster.fire(Trigger::ReplicaLeavesDeadMaster, node);
                 }
             }
-            Notice::Pfail { .. } if cluster.owners().len() == 1 => {
-                cluster.fire_everywhere(Trigger::SoleMasterSuspects);
+            Notice::Pfail { .. } if cluster.slot_owners().len() == 1 => {
+                cluster.fire_cluster_wide(Trigger::OnlyMasterFlagsPfail);
             }
             Notice::Fail { peer: about, evidence } => self.on_fail(cluster, node, about, evidence),
             Notice::FailCleared(peer)
@@ -195,69 +216,69 @@ impl MemberHistory {
             }
             Notice::Role { node: of, role } => self.on_role_change(cluster, node, of, role),
             Notice::ConfigEpoch { node: of, epoch } if epoch < view.config_epoch_of(of) => {
-                cluster.fire_everywhere(Trigger::StaleMessage);
+                cluster.fire_cluster_wide(Trigger::StaleMessage);
             }
             _ => {}
         }
     }
 
     /// Checks whether `node` has added itself, or a peer that it had forgotten, and why.
-    fn on_peer_added(&mut self, cluster: &mut ClusterState, node: NodeNo, peer: NodeIx) {
+    fn on_peer_added(&mut self, cluster: &mut DetectorContext, node: NodeNo, peer: NodeIx) {
         let state = &mut self.nodes[node.index()];
-        if state.former_ids.contains(&peer) && !state.has_moved {
-            cluster.fire_everywhere(Trigger::KnowsOwnFormerId);
+        if state.former_ids.contains(&peer) && !state.has_changed_address {
+            cluster.fire_cluster_wide(Trigger::AddsOwnFormerId);
         }
-        let Some(forgotten_at) = state.forgotten.remove(&peer) else { return };
+        let Some(forgotten_at) = state.forgotten_at.remove(&peer) else { return };
 
         if !cluster.node(node).has_initial_view && state.was_powered_off {
             // The peer comes from nodes.conf, so the blacklist plays no part.
-            cluster.fire_everywhere(Trigger::ConfigRolledBack);
+            cluster.fire_cluster_wide(Trigger::ConfigRolledBack);
             return;
         }
 
-        let has_restarted = state.started.is_some_and(|started| started >= forgotten_at);
-        let has_ban_expired = cluster.now.since(forgotten_at) >= BLACKLIST;
+        let has_restarted = state.started_at.is_some_and(|started| started >= forgotten_at);
+        let has_ban_expired = cluster.now.since(forgotten_at) >= BLACKLIST_TTL;
         if has_restarted {
-            cluster.fire_everywhere(Trigger::ForgetLostInRestart);
+            cluster.fire_cluster_wide(Trigger::ForgetLostInRestart);
         }
         if has_restarted || has_ban_expired {
-            cluster.fire_everywhere(Trigger::ForgetIncomplete);
+            cluster.fire_cluster_wide(Trigger::ForgetIncomplete);
         }
     }
 
-    fn on_promotion(&mut self, cluster: &mut ClusterState, node: NodeNo) {
+    fn on_promotion(&mut self, cluster: &mut DetectorContext, node: NodeNo) {
         self.nodes[node.index()].was_promoted = true;
 
         if cluster.view.node(node).id().is_some_and(|id| self.forget_targets.contains(&id)) {
-            cluster.fire_everywhere(Trigger::OwnerForgotten);
+            cluster.fire_cluster_wide(Trigger::OwnerForgotten);
         }
         if self.has_outdated_quorum(cluster, node) {
-            cluster.fire_everywhere(Trigger::OutdatedMasterSet);
+            cluster.fire_cluster_wide(Trigger::OutdatedMasterSet);
         }
     }
 
     /// Returns true if the master of `replica` has lost its ID, has stopped or has moved.
-    fn has_master_left_address(&self, cluster: &ClusterState, replica: NodeNo) -> bool {
+    fn has_master_left_address(&self, cluster: &DetectorContext, replica: NodeNo) -> bool {
         let Some(master_id) = cluster.master_of(replica) else { return false };
         let Some(master) = cluster.view.named(master_id) else { return true };
-        !cluster.view.node(master).is_running() || self.nodes[master.index()].has_moved
+        !cluster.view.node(master).is_running() || self.nodes[master.index()].has_changed_address
     }
 
     /// Returns true if the master of `replica` has restarted as a master since their last sync.
-    fn has_master_restarted_since_sync(&self, cluster: &ClusterState, replica: NodeNo) -> bool {
+    fn has_master_restarted_since_sync(&self, cluster: &DetectorContext, replica: NodeNo) -> bool {
         let Some(master_id) = cluster.master_of(replica) else { return false };
         let Some(master) = cluster.view.named(master_id) else { return false };
 
         let master_state = &self.nodes[master.index()];
         cluster.node(master).is_restarted
-            && master_state.started > self.nodes[replica.index()].synced
+            && master_state.started_at > self.nodes[replica.index()].synced_at
             && !master_state.was_promoted
     }
 
     /// Fires the triggers that describe the final state of the responsive nodes.
-    pub(super) fn finish(&self, cluster: &mut ClusterState) {
-        let owners = cluster.owners();
-        for node in cluster.all() {
+    pub(super) fn finish(&self, cluster: &mut DetectorContext) {
+        let owners = cluster.slot_owners();
+        for node in cluster.all_nodes() {
             if !cluster.is_up(node) {
                 continue;
             }
@@ -273,24 +294,31 @@ impl MemberHistory {
     }
 
     /// Checks for PFAIL and FAIL flags that are missing or stale at the end of the run.
-    fn check_final_failure_flags(&self, cluster: &mut ClusterState, node: NodeNo) {
+    fn check_final_failure_flags(&self, cluster: &mut DetectorContext, node: NodeNo) {
         let state = &self.nodes[node.index()];
-        for &failed in &state.missed_fails {
+        for &failed in &state.missed_fail_broadcasts {
             let has_slots = cluster.view.node(node).owns_slots(failed);
-            let trigger =
-                if has_slots { Trigger::MissedFail } else { Trigger::MissedFailWithoutSlots };
-            cluster.fire_everywhere(trigger);
+            let trigger = if has_slots {
+                Trigger::MissedFailBroadcast
+            } else {
+                Trigger::MissedFailWithoutSlots
+            };
+            cluster.fire_cluster_wide(trigger);
         }
         let view = cluster.view.node(node);
-        if state.earlier_fails.iter().any(|&peer| view.suspects(peer) && !view.owns_slots(peer)) {
-            cluster.fire_everywhere(Trigger::MissedFailWithoutSlots);
+        if state
+            .fail_flags_before_restart
+            .iter()
+            .any(|&peer| view.suspects(peer) && !view.owns_slots(peer))
+        {
+            cluster.fire_cluster_wide(Trigger::MissedFailWithoutSlots);
         }
         if state.was_powered_off
-            && cluster.responsive().any(|peer| flags_as_failing(cluster, peer, node))
+            && cluster.responsive_nodes().any(|peer| flags_as_failing(cluster, peer, node))
         {
-            cluster.fire_everywhere(Trigger::FlaggedAfterReboot);
+            cluster.fire_cluster_wide(Trigger::FlaggedAfterReboot);
         }
-        if is_stranded(cluster, node) {
+        if is_down_without_failover(cluster, node) {
             cluster.fire(Trigger::PartialPartition, node);
         }
         if keeps_stale_fail(cluster, node) {
@@ -300,30 +328,30 @@ impl MemberHistory {
 
     /// Records a trigger for each way in which `node`, whose ID is `id`, finally disagrees with
     /// its peers about the members of the cluster.
-    fn check_final_membership(&self, cluster: &mut ClusterState, node: NodeNo, id: NodeIx) {
+    fn check_final_membership(&self, cluster: &mut DetectorContext, node: NodeNo, id: NodeIx) {
         let view = cluster.view.node(node);
-        let is_one_sided = cluster.responsive().any(|peer| {
+        let is_one_sided = cluster.responsive_nodes().any(|peer| {
             let peer_view = cluster.view.node(peer);
             let knows_peer =
                 peer_view.id().is_some_and(|peer_id| peer_id != id && view.knows(peer_id));
             knows_peer && !peer_view.knows(id)
         });
-        let has_missed_forget = self.nodes[node.index()].forgotten.is_empty()
+        let has_missed_forget = self.nodes[node.index()].forgotten_at.is_empty()
             && self.forget_targets.iter().any(|&peer| peer != id && view.knows(peer));
 
         if is_one_sided {
-            cluster.fire_everywhere(Trigger::OneSidedMembership);
+            cluster.fire_cluster_wide(Trigger::OneSidedMembership);
         }
         if has_missed_forget {
-            cluster.fire_everywhere(Trigger::ForgetIncomplete);
+            cluster.fire_cluster_wide(Trigger::ForgetIncomplete);
         }
-        if serves_by_miscount(cluster, node) {
-            cluster.fire_everywhere(Trigger::OutdatedMasterSet);
+        if serves_with_wrong_quorum(cluster, node) {
+            cluster.fire_cluster_wide(Trigger::OutdatedMasterSet);
         }
     }
 
     /// Checks for a replica of a failed, empty master, and for a master that has just restarted.
-    fn check_final_role(&self, cluster: &mut ClusterState, node: NodeNo) {
+    fn check_final_role(&self, cluster: &mut DetectorContext, node: NodeNo) {
         // The master may have lost its slots, or gained this replica, after it failed.
         let view = cluster.view.node(node);
         if let Some(master) = cluster.master_of(node)
@@ -335,7 +363,7 @@ impl MemberHistory {
 
         let state = &self.nodes[node.index()];
         let has_just_restarted = cluster.node(node).is_restarted
-            && state.started.is_some_and(|started| cluster.now.since(started) <= STARTUP);
+            && state.started_at.is_some_and(|started| cluster.now.since(started) <= STARTUP_TIME);
         if has_just_restarted && !cluster.is_replica(node) && !state.was_promoted {
             cluster.fire(Trigger::RestartLosesData, node);
         }
@@ -345,19 +373,19 @@ impl MemberHistory {
     /// replica, or has forgotten a dead master that still owns slots.
     fn check_final_owner(
         &self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         owner: NodeNo,
         id: NodeIx,
         owners: &[NodeNo],
     ) {
         let has_replica = cluster
-            .responsive()
+            .responsive_nodes()
             .any(|peer| cluster.master_of(peer) == Some(id) && !cluster.are_cut(peer, owner));
         if !has_replica {
-            cluster.fire_everywhere(Trigger::OrphanedMaster);
+            cluster.fire_cluster_wide(Trigger::OrphanedMaster);
         }
 
-        for &forgotten in self.nodes[owner.index()].forgotten.keys() {
+        for &forgotten in self.nodes[owner.index()].forgotten_at.keys() {
             let Some(peer) = cluster.view.named(forgotten) else { continue };
             if owners.contains(&peer) && !cluster.is_up(peer) {
                 cluster.fire(Trigger::DeadOwnerForgotten, peer);
@@ -366,16 +394,16 @@ impl MemberHistory {
     }
 
     /// Examines the view with which a process has started.
-    fn on_initial_view(&mut self, cluster: &mut ClusterState, node: NodeNo) {
+    fn on_initial_view(&mut self, cluster: &mut DetectorContext, node: NodeNo) {
         let is_master = !cluster.is_replica(node);
         let state = &mut self.nodes[node.index()];
         state.was_promoted = false;
 
-        if let Some((old_slots, old_epoch)) = state.before_restart.take() {
+        if let Some((old_slots, old_epoch)) = state.config_before_restart.take() {
             let view = cluster.view.node(node);
             let has_lost_epoch = is_master && view.config_epoch() < old_epoch;
             if old_slots != *view.slots() || has_lost_epoch {
-                cluster.fire_everywhere(Trigger::ConfigRolledBack);
+                cluster.fire_cluster_wide(Trigger::ConfigRolledBack);
             }
         }
 
@@ -387,18 +415,18 @@ impl MemberHistory {
 
     /// Returns true if a partition has left `node` with the wrong set of masters. The view stays
     /// outdated for a moment after the partition heals.
-    fn has_outdated_quorum(&self, cluster: &ClusterState, node: NodeNo) -> bool {
+    fn has_outdated_quorum(&self, cluster: &DetectorContext, node: NodeNo) -> bool {
         let counted = cluster.view.node(node).voters().len();
-        let has_small_quorum = majority(counted) < majority(cluster.owners().len());
+        let has_small_quorum = majority(counted) < majority(cluster.slot_owners().len());
         let timeout = cluster.view.node(node).node_timeout().span();
-        let has_just_healed = self.healed.is_some_and(|at| cluster.now.since(at) <= timeout);
-        miscounts(cluster, node) || (has_just_healed && has_small_quorum)
+        let has_just_healed = self.healed_at.is_some_and(|at| cluster.now.since(at) <= timeout);
+        has_wrong_master_set(cluster, node) || (has_just_healed && has_small_quorum)
     }
 
     /// Examines the moment at which `node` marks `failed` as FAIL.
     fn on_fail(
         &mut self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         failed: NodeIx,
         evidence: FailEvidence,
@@ -411,42 +439,47 @@ impl MemberHistory {
             self.check_quorum(cluster, node, failed, needed as usize);
             self.record_missed_broadcast(cluster, node, failed);
         }
-        self.nodes[node.index()].missed_fails.remove(&failed);
+        self.nodes[node.index()].missed_fail_broadcasts.remove(&failed);
     }
 
     /// Records the known weaknesses that are triggered when `node` marks `failed` as FAIL on the
     /// basis of `quorum` failure reports.
     fn check_quorum(
         &self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         failed: NodeIx,
         quorum: usize,
     ) {
         if self.counts_slotless_report(cluster, node, failed) {
-            cluster.fire_everywhere(Trigger::SlotlessReport);
+            cluster.fire_cluster_wide(Trigger::SlotlessReport);
         }
 
-        let is_newcomer = !self.nodes[node.index()].has_been_ok;
-        if is_newcomer && quorum < majority(master_count(cluster)) {
-            cluster.fire_everywhere(Trigger::NewcomerMarksFail);
+        let is_new_node = !self.nodes[node.index()].has_been_ok;
+        if is_new_node && quorum < majority(master_count(cluster)) {
+            cluster.fire_cluster_wide(Trigger::NewNodeMarksFail);
         }
         if self.has_outdated_quorum(cluster, node) {
-            cluster.fire_everywhere(Trigger::OutdatedMasterSet);
+            cluster.fire_cluster_wide(Trigger::OutdatedMasterSet);
         }
 
         // The node is marked as FAIL although it is reachable, after an earlier stall or minority.
         if self.was_disrupted
             && let Some(failed_node) = cluster.view.named(failed)
-            && cluster.reaches_owners_and(failed_node, node)
+            && cluster.reaches_owners_and_observer(failed_node, node)
         {
-            cluster.fire_everywhere(Trigger::HealthyNodeFails);
+            cluster.fire_cluster_wide(Trigger::HealthyNodeMarkedFail);
         }
     }
 
     /// Returns true if `node` counts a report from a current or former master that has no slots.
-    fn counts_slotless_report(&self, cluster: &ClusterState, node: NodeNo, failed: NodeIx) -> bool {
-        let owners = cluster.owners();
+    fn counts_slotless_report(
+        &self,
+        cluster: &DetectorContext,
+        node: NodeNo,
+        failed: NodeIx,
+    ) -> bool {
+        let owners = cluster.slot_owners();
         let is_slotless = |reporter: NodeNo| {
             !owners.contains(&reporter) && self.nodes[reporter.index()].was_master
         };
@@ -460,11 +493,16 @@ impl MemberHistory {
     }
 
     /// Records the peers that the FAIL broadcast from `sender` does not reach at once.
-    fn record_missed_broadcast(&mut self, cluster: &ClusterState, sender: NodeNo, failed: NodeIx) {
+    fn record_missed_broadcast(
+        &mut self,
+        cluster: &DetectorContext,
+        sender: NodeNo,
+        failed: NodeIx,
+    ) {
         let failed_node = cluster.view.named(failed);
-        for peer in cluster.all().filter(|&peer| Some(peer) != failed_node) {
-            if !cluster.delivers(sender, peer) && !cluster.view.node(peer).marks_failed(failed) {
-                self.nodes[peer.index()].missed_fails.insert(failed);
+        for peer in cluster.all_nodes().filter(|&peer| Some(peer) != failed_node) {
+            if !cluster.can_deliver(sender, peer) && !cluster.view.node(peer).marks_failed(failed) {
+                self.nodes[peer.index()].missed_fail_broadcasts.insert(failed);
             }
         }
     }
@@ -472,7 +510,7 @@ impl MemberHistory {
     /// Examines a change to the role of `subject_id` in the view of `node`.
     fn on_role_change(
         &self,
-        cluster: &mut ClusterState,
+        cluster: &mut DetectorContext,
         node: NodeNo,
         subject_id: NodeIx,
         role: NodeRole,
@@ -498,18 +536,18 @@ impl MemberHistory {
         }
 
         if role != cluster.view.node(subject).role() {
-            cluster.fire_everywhere(Trigger::StaleMessage);
+            cluster.fire_cluster_wide(Trigger::StaleMessage);
             if role == NodeRole::Master && self.nodes[subject.index()].was_promoted {
-                cluster.fire_everywhere(Trigger::SuccessorSeenAsMaster);
+                cluster.fire_cluster_wide(Trigger::SuccessorSeenAsMaster);
             }
         }
     }
 }
 
 /// Returns true if `master` has slots, and is cut off from a majority of the masters that have any.
-fn is_in_minority(cluster: &ClusterState, master: NodeIx) -> bool {
+fn is_in_minority(cluster: &DetectorContext, master: NodeIx) -> bool {
     let Some(master) = cluster.view.named(master) else { return false };
-    let owners = cluster.owners();
+    let owners = cluster.slot_owners();
     let cut_off = owners.iter().filter(|&&owner| cluster.are_cut(master, owner)).count();
     owners.contains(&master) && cut_off >= majority(owners.len())
 }

@@ -18,14 +18,15 @@ use serde::{Deserialize, Serialize};
 
 pub use log::EventLog;
 
-pub type Triggers = BTreeSet<WeaknessTrigger>;
+pub type Triggers = BTreeSet<IssueTrigger>;
 
 /// An event without which a known weakness cannot show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum WeaknessTrigger {
+pub enum IssueTrigger {
     /// A node votes in the epoch in which it has requested votes itself.
-    CandidateVotes,
+    #[serde(rename = "candidate-votes")]
+    CandidateAlsoVotes,
     /// A replica needs an election less than four node timeouts after its previous one.
     SecondElection,
     /// A replica counts a vote that it has not requested in its current election.
@@ -33,25 +34,31 @@ pub enum WeaknessTrigger {
     /// Two replicas of one shard request votes in the same epoch.
     SplitVote,
     /// A vote is denied because another election or an epoch bump has used up the epoch.
-    EpochTaken,
+    #[serde(rename = "epoch-taken")]
+    EpochAlreadyUsed,
     /// A vote for a manual failover is denied because of another failover.
     ManualFailoverDenied,
     /// A vote is denied because the replica claims a slot with an outdated config epoch.
     DeniedForStaleEpoch,
     /// A vote is denied because of a recent vote for the same shard.
-    DeniedTooSoon,
+    #[serde(rename = "denied-too-soon")]
+    DeniedForRecentVote,
     /// A vote is denied by a master that is wrong about the replica's role or master.
     DeniedForStaleRole,
     /// A vote request arrives before the FAIL message, or while the voter is unreachable or starting.
-    RequestMistimed,
+    #[serde(rename = "request-mistimed")]
+    VoteRequestMistimed,
     /// A node that was unreachable during a FAIL broadcast has still not marked the master as FAIL.
-    MissedFail,
+    #[serde(rename = "missed-fail")]
+    MissedFailBroadcast,
     /// A master votes after it has been replaced.
     ReplacedMasterVotes,
     /// A replica skips the election delay before a sibling has announced that the master has failed.
-    DelaySkipped,
+    #[serde(rename = "delay-skipped")]
+    ElectionDelaySkipped,
     /// A replica is elected before it has received a sibling's final offset.
-    SiblingUnheard,
+    #[serde(rename = "sibling-unheard")]
+    SiblingOffsetUnknown,
     /// A replica is elected although it knows of a sibling with a higher offset.
     LowerRankWins,
     /// A replica is elected while the old master is running, and another replica can go on following that.
@@ -61,7 +68,8 @@ pub enum WeaknessTrigger {
     /// A replica is promoted by FORCE or TAKEOVER.
     ForcedFailover,
     /// A TAKEOVER and another promotion replace the same master.
-    RivalTakeover,
+    #[serde(rename = "rival-takeover")]
+    ConcurrentTakeover,
     /// A replica that has restarted is promoted by TAKEOVER.
     TakeoverAfterRestart,
     /// Two manual failovers in one shard overlap.
@@ -71,13 +79,17 @@ pub enum WeaknessTrigger {
     /// A manual failover completes while the replication link is down.
     FailoverWithoutLink,
     /// A replica that has not synced since it started is promoted.
-    PromotedSinceStart,
+    #[serde(rename = "promoted-since-start")]
+    UnsyncedPromotionAfterStart,
     /// A former master is promoted before it has synced with its successor.
-    PromotedSinceDemotion,
+    #[serde(rename = "promoted-since-demotion")]
+    UnsyncedPromotionAfterDemotion,
     /// A replica is promoted after CLUSTER REPLICATE, before it has synced with the new master.
-    PromotedSinceReplicate,
+    #[serde(rename = "promoted-since-replicate")]
+    UnsyncedPromotionAfterReplicate,
     /// A replica is promoted after replica migration, before it has synced with the new master.
-    PromotedSinceMigration,
+    #[serde(rename = "promoted-since-migration")]
+    UnsyncedPromotionAfterMigration,
     /// A former master that has not synced with its successor finds its data too old.
     DemotedDataTooOld,
     /// A replica that has not synced with its current master finds its data too old.
@@ -94,7 +106,8 @@ pub enum WeaknessTrigger {
     /// A master bumps its epoch while it is being replaced.
     BumpDuringFailover,
     /// A master has the same config epoch as a dead master of its shard.
-    EpochTiesWithDead,
+    #[serde(rename = "epoch-ties-with-dead")]
+    EpochCollisionWithDeadMaster,
     /// An election winner restarts as a master, and its predecessor does not know of the election.
     UnannouncedWinnerRestarts,
     /// A master resumes after it was replaced while paused.
@@ -105,11 +118,13 @@ pub enum WeaknessTrigger {
     RepeatedFailovers,
 
     /// CLUSTER SETSLOT assigns a slot to a replica.
-    SlotGivenToReplica,
+    #[serde(rename = "slot-given-to-replica")]
+    SlotAssignedToReplica,
     /// A replica executes CLUSTER ADDSLOTS or DELSLOTS.
     ReplicaChangesSlots,
     /// CLUSTER SETSLOT assigns a slot to a node that is not importing it.
-    SlotGivenWithoutImport,
+    #[serde(rename = "slot-given-without-import")]
+    SlotAssignedWithoutImport,
     /// The old owner of a reassigned slot has a config epoch at least as high as the new owner's.
     OldOwnerHasHigherEpoch,
     /// The old owner of an imported slot bumps its epoch, and some node assigns the slot back.
@@ -121,9 +136,11 @@ pub enum WeaknessTrigger {
     /// The source or target of a migration is replaced before its replica has seen the outcome.
     FailoverAfterMigration,
     /// Slots are migrated away from a master whose successor does not know of the migration.
-    MigrationFromReplaced,
+    #[serde(rename = "migration-from-replaced")]
+    MigrationFromReplacedMaster,
     /// Slots are migrated to a master that is replaced before its successor knows of the migration.
-    MigrationToReplaced,
+    #[serde(rename = "migration-to-replaced")]
+    MigrationToReplacedMaster,
     /// An atomic migration completes after the source's write pause has expired.
     SlowAtomicMigration,
     /// A node assigns a migrated slot to a successor of its old owner.
@@ -148,9 +165,11 @@ pub enum WeaknessTrigger {
     /// A master with slots has no running replica.
     OrphanedMaster,
     /// A replica migrates away from a master that is dead or unreachable.
-    LeavesDeadMaster,
+    #[serde(rename = "leaves-dead-master")]
+    ReplicaLeavesDeadMaster,
     /// A replica syncs from a node other than the master that it is configured to follow.
-    SyncsFromStranger,
+    #[serde(rename = "syncs-from-stranger")]
+    SyncsFromWrongNode,
     /// A master has just restarted, or a replica does a full resync because its master restarted.
     RestartLosesData,
     /// A node restarts as a master.
@@ -170,11 +189,14 @@ pub enum WeaknessTrigger {
     /// A report from a master without slots, or from a former master, counts towards a quorum.
     SlotlessReport,
     /// The only master with slots flags a node as PFAIL.
-    SoleMasterSuspects,
+    #[serde(rename = "sole-master-suspects")]
+    OnlyMasterFlagsPfail,
     /// A node that has not yet been in the `ok` state marks a peer as FAIL with too small a quorum.
-    NewcomerMarksFail,
+    #[serde(rename = "newcomer-marks-fail")]
+    NewNodeMarksFail,
     /// A healthy, reachable node is marked as FAIL after a partition or a stall.
-    HealthyNodeFails,
+    #[serde(rename = "healthy-node-fails")]
+    HealthyNodeMarkedFail,
     /// A node computes a majority from an outdated set of masters during or just after a partition.
     OutdatedMasterSet,
     /// A master is cut off from too many masters to serve, but from too few to be marked as FAIL.
@@ -201,5 +223,6 @@ pub enum WeaknessTrigger {
     /// A master takes a slot that it is importing, without a command, from a node that still claims it.
     StaleImportCompletes,
     /// A node adds the ID that it had before a reset as a peer, at its own address.
-    KnowsOwnFormerId,
+    #[serde(rename = "knows-own-former-id")]
+    AddsOwnFormerId,
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::trigger::history::ClusterState;
+use crate::trigger::history::DetectorContext;
 use sim_engine::network::NodeNo;
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 
 /// Returns the number of masters with slots, including the IDs that no process has any more.
-pub(super) fn master_count(cluster: &ClusterState) -> usize {
-    let owners = cluster.owners();
+pub(super) fn master_count(cluster: &DetectorContext) -> usize {
+    let owners = cluster.slot_owners();
     let voters = owners.iter().flat_map(|&owner| cluster.view.node(owner).voters());
     let lost: BTreeSet<NodeIx> =
         voters.filter(|&name| cluster.view.named(name).is_none()).collect();
@@ -18,14 +18,14 @@ pub(super) fn master_count(cluster: &ClusterState) -> usize {
 
 /// Returns true if `node` is a master that can neither serve nor be replaced: it suspects too many
 /// masters to be in the majority, but too few suspect it to mark it as FAIL.
-pub(super) fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
+pub(super) fn is_down_without_failover(cluster: &DetectorContext, node: NodeNo) -> bool {
     let view = cluster.view.node(node);
     if view.state_ok() {
         return false;
     }
 
     // A node that has lost nodes.conf claims slots, but under an ID that is not in the cluster.
-    let mut owners = cluster.owners();
+    let mut owners = cluster.slot_owners();
     owners.retain(|&owner| {
         owner == node || cluster.view.node(owner).id().is_some_and(|id| view.knows(id))
     });
@@ -44,7 +44,11 @@ pub(super) fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
 }
 
 /// Returns true if `observer` flags `subject` as PFAIL or FAIL.
-pub(super) fn flags_as_failing(cluster: &ClusterState, observer: NodeNo, subject: NodeNo) -> bool {
+pub(super) fn flags_as_failing(
+    cluster: &DetectorContext,
+    observer: NodeNo,
+    subject: NodeNo,
+) -> bool {
     let Some(id) = cluster.view.node(subject).id() else { return false };
     let view = cluster.view.node(observer);
     view.suspects(id) || view.marks_failed(id)
@@ -52,19 +56,19 @@ pub(super) fn flags_as_failing(cluster: &ClusterState, observer: NodeNo, subject
 
 /// Returns true if `node` marks a master as FAIL that it cannot reach, although it is connected to
 /// a peer that reaches that master and does not flag it.
-pub(super) fn keeps_stale_fail(cluster: &ClusterState, node: NodeNo) -> bool {
+pub(super) fn keeps_stale_fail(cluster: &DetectorContext, node: NodeNo) -> bool {
     let view = cluster.view.node(node);
     if view.state_ok() {
         return false;
     }
 
-    for owner in cluster.owners() {
+    for owner in cluster.slot_owners() {
         let Some(id) = cluster.view.node(owner).id() else { continue };
         if !view.marks_failed(id) || !cluster.are_cut(node, owner) {
             continue;
         }
 
-        for peer in cluster.all() {
+        for peer in cluster.all_nodes() {
             let is_bridge = cluster.are_connected(node, peer) && cluster.are_connected(peer, owner);
             if is_bridge && !cluster.view.node(peer).marks_failed(id) {
                 return true;
@@ -74,14 +78,16 @@ pub(super) fn keeps_stale_fail(cluster: &ClusterState, node: NodeNo) -> bool {
     false
 }
 
-pub(super) fn serves_by_miscount(cluster: &ClusterState, node: NodeNo) -> bool {
-    cluster.view.node(node).state_ok() && cluster.claims_slots(node) && miscounts(cluster, node)
+pub(super) fn serves_with_wrong_quorum(cluster: &DetectorContext, node: NodeNo) -> bool {
+    cluster.view.node(node).state_ok()
+        && cluster.claims_slots(node)
+        && has_wrong_master_set(cluster, node)
 }
 
 /// Returns true if `node` is cut off from a master, and counts different masters than that master.
-pub(super) fn miscounts(cluster: &ClusterState, node: NodeNo) -> bool {
+pub(super) fn has_wrong_master_set(cluster: &DetectorContext, node: NodeNo) -> bool {
     let counted = counted_masters(cluster, node);
-    let owners = cluster.owners();
+    let owners = cluster.slot_owners();
 
     // An ordinary failover on the other side only replaces a master that this node still counts.
     let reaches_former_owner = counted
@@ -98,6 +104,6 @@ pub(super) fn miscounts(cluster: &ClusterState, node: NodeNo) -> bool {
         .any(|&owner| cluster.are_cut(node, owner) && counted_masters(cluster, owner) != counted)
 }
 
-fn counted_masters(cluster: &ClusterState, node: NodeNo) -> BTreeSet<NodeIx> {
+fn counted_masters(cluster: &DetectorContext, node: NodeNo) -> BTreeSet<NodeIx> {
     BTreeSet::from_iter(cluster.view.node(node).voters())
 }

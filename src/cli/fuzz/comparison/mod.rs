@@ -15,7 +15,7 @@ use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
 use crate::cli::{input, jobs};
 use sim_fuzz::baseline::{
-    Build, BuildPair, ComparisonRun, ComparisonVerdict, EvidenceGap, SearchStages,
+    Build, BuildPair, ComparisonRun, ComparisonVerdict, InconclusiveReason, SearchStages,
 };
 use sim_fuzz::campaign::Campaign;
 use sim_scenario::units::plural;
@@ -43,7 +43,7 @@ pub(super) fn run(
     show::note_unsaved_input(args);
 
     let compares_behaviour =
-        builds.are_of_one_series() && (!suite.cases.is_empty() || !is_customised(args));
+        builds.is_same_series() && (!suite.cases.is_empty() || !is_customised(args));
     if args.comparison.failures_only && !compares_behaviour {
         input::warn(
             "`--failures-only` has no effect, because this run compares only failures anyway",
@@ -93,24 +93,24 @@ fn search_stages<'a>(
     campaign: &'a Campaign,
 ) -> CliResult<SearchStages<'a>> {
     // Random scenarios have their own clusters and faults.
-    let outcomes =
-        builds.are_of_one_series() && !is_customised(args) && !args.comparison.failures_only;
+    let compares_outcomes =
+        builds.is_same_series() && !is_customised(args) && !args.comparison.failures_only;
     if args.comparison.only != Some(ComparisonStage::Outcomes) {
-        return Ok(SearchStages { faults: Some(campaign), outcomes });
+        return Ok(SearchStages { fault_campaign: Some(campaign), compares_outcomes });
     }
 
-    if !builds.are_of_one_series() {
+    if !builds.is_same_series() {
         let message = "`--only outcomes` needs two programs of the same release series";
         return Err(CliError::usage(
             message,
             "to compare with the model, use `sim verify --random`",
         ));
     }
-    if !outcomes {
+    if !compares_outcomes {
         let message = "`--only outcomes` cannot be used with a base scenario, `--profile` or `--failures-only`";
         return Err(CliError::usage(message, "remove one of the options"));
     }
-    Ok(SearchStages { faults: None, outcomes })
+    Ok(SearchStages { fault_campaign: None, compares_outcomes })
 }
 
 fn is_customised(args: &SearchArgs) -> bool {
@@ -126,19 +126,21 @@ fn seeds(args: &SearchArgs) -> RangeInclusive<u64> {
 }
 
 fn exit_status(verdict: ComparisonVerdict) -> CliResult {
-    let gap = match verdict {
+    let reason = match verdict {
         ComparisonVerdict::Regression => return Ok(ExitStatus::Failure),
         ComparisonVerdict::Unconfirmed | ComparisonVerdict::NoneFound => {
             return Ok(ExitStatus::Success);
         }
-        ComparisonVerdict::Inconclusive(gap) => gap,
+        ComparisonVerdict::Inconclusive(reason) => reason,
     };
-    let hint = match gap {
-        EvidenceGap::Interrupted | EvidenceGap::UnfinishedSuite => "allow more time with `--for`",
+    let hint = match reason {
+        InconclusiveReason::Interrupted | InconclusiveReason::UnfinishedSuite => {
+            "allow more time with `--for`"
+        }
         _ => "replay any failures that the report lists, or allow more time with `--for`",
     };
     Err(CliError::Partial {
-        message: gap.to_string(),
+        message: reason.to_string(),
         hint: hint.to_owned(),
         exit_code: INCOMPLETE,
     })

@@ -37,7 +37,7 @@ impl ComparisonObserver for StagePrinter<'_, '_> {
         self.progress.position()
     }
 
-    fn shrinking(&mut self, id: &CaseId) {
+    fn on_shrink_start(&mut self, id: &CaseId) {
         // The message is only informational, so ignore write errors.
         let _ = writeln!(
             self.progress.above(&mut io::stderr()),
@@ -45,7 +45,7 @@ impl ComparisonObserver for StagePrinter<'_, '_> {
         );
     }
 
-    fn regression(&mut self, record: &CaseRecord) -> CliResult<()> {
+    fn on_regression(&mut self, record: &CaseRecord) -> CliResult<()> {
         self.output.regression(record, &self.progress)
     }
 }

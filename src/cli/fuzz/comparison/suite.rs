@@ -41,7 +41,7 @@ pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {
     } else {
         discover::scenarios(&options.suite)?
     };
-    let compares_replies = builds.are_of_one_series() && !options.failures_only;
+    let compares_replies = builds.is_same_series() && !options.failures_only;
     for path in discover::filter(&found, &options.filter)? {
         add(&mut suite, path, builds, compares_replies)?;
     }
@@ -83,7 +83,7 @@ fn add(
         None if compares_replies => {
             suite.cases.push((id, ComparedCase::with_replies(new, baseline)))
         }
-        None => suite.cases.push((id, ComparedCase::written(new, baseline))),
+        None => suite.cases.push((id, ComparedCase::as_written(new, baseline))),
     }
     Ok(())
 }

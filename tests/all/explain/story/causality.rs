@@ -107,8 +107,8 @@ fn check_suggested_questions(trace: &Trace<'_>, name: &str) {
 /// Returns the number of violations that were checked.
 fn check_generated(profile: &str, seed: u64) -> usize {
     let name = format!("sim fuzz --profile {profile} --show {seed}");
-    let campaign = Campaign { profile: Profile::named(profile).unwrap(), ground: None };
-    let text = replay::text(&campaign.plan(Seed(seed)));
+    let campaign = Campaign { profile: Profile::named(profile).unwrap(), base: None };
+    let text = replay::text(&campaign.generate_case(Seed(seed)));
     let plan = sim_scenario::load(&name, text.as_bytes(), &[]).unwrap();
     let trace = Trace::of(&plan, &options(), &mut Silence);
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use rayon::prelude::*;
 use redis_cluster_sim::internal::{Finding, Probe};
-use sim_fuzz::causes::known::Weakness;
-use sim_fuzz::causes::{Evidence, EvidenceDepth, ViolationCause};
+use sim_fuzz::causes::known::KnownIssue;
+use sim_fuzz::causes::{EvidenceDepth, ExperimentResults, ViolationCause};
 use sim_fuzz::trial;
 use sim_scenario::file::ScenarioFile;
 
@@ -55,15 +55,15 @@ fn named_causes(finding: &Finding) -> BTreeSet<&'static str> {
         violations = trial::first_failure(&trial::load(&file).unwrap()).into_iter().collect();
     } else {
         file = extended(finding);
-        violations = trial::judge_to_the_end(&trial::load(&file).unwrap()).broken;
+        violations = trial::run_case_to_end(&trial::load(&file).unwrap()).violations;
     }
 
     let mut causes = BTreeSet::new();
     for violation in &violations {
-        match Evidence::gather(&file, violation, EvidenceDepth::Cause)
-            .map(|evidence| evidence.cause)
+        match ExperimentResults::gather(&file, violation, EvidenceDepth::Cause)
+            .map(|results| results.cause)
         {
-            Some(ViolationCause::Known(weakness)) => causes.insert(weakness.cause().id.as_str()),
+            Some(ViolationCause::KnownIssue(issue)) => causes.insert(issue.cause().id.as_str()),
             _ => causes.insert("new"),
         };
     }
@@ -78,7 +78,7 @@ fn the_fuzzer_names_each_scenario_after_its_entry() {
         let named = named_causes(finding);
         let is_right = if WITHOUT_VIOLATION.contains(&finding.name.as_str()) {
             named.is_empty()
-        } else if Weakness::all().iter().any(|weakness| weakness.cause().id == entry) {
+        } else if KnownIssue::all().iter().any(|issue| issue.cause().id == entry) {
             named.contains(entry)
         } else {
             // The fuzzer cannot recognise a cause without variants, and must not blame another one.
@@ -96,9 +96,9 @@ fn released_causes_keep_their_keys_and_their_order() {
     let text = std::fs::read_to_string(common::path("tests/data/released_causes.txt")).unwrap();
     let released: Vec<&str> = text.lines().collect();
 
-    let mut keys: Vec<String> = Weakness::all()
+    let mut keys: Vec<String> = KnownIssue::all()
         .iter()
-        .map(|weakness| ViolationCause::Known(weakness).to_string())
+        .map(|issue| ViolationCause::KnownIssue(issue).to_string())
         .collect();
     keys.retain(|key| released.contains(&key.as_str()));
     assert_eq!(keys, released);

@@ -1,7 +1,7 @@
 //! Generates the tables and counts of findings in the manual and the README.
 
 use redis_cluster_sim::internal::{Finding, Measurement};
-use sim_fuzz::causes::catalogue::{RootCause, UpstreamReport, WeaknessKind};
+use sim_fuzz::causes::catalogue::{RootCause, RootCauseKind, UpstreamReport};
 
 use crate::fuzz::catalogue::{SERVERS, measurements};
 use crate::repository::generated_docs::table;
@@ -30,10 +30,10 @@ impl Class {
 
     fn of(cause: &RootCause) -> Class {
         match cause.kind {
-            WeaknessKind::DesignLimit => Class::DesignLimit,
-            WeaknessKind::OperatorError => Class::OperatorError,
+            RootCauseKind::DesignLimit => Class::DesignLimit,
+            RootCauseKind::OperatorError => Class::OperatorError,
             _ if !cause.reports.is_empty() => Class::ReportedBug,
-            _ if !cause.related.is_empty() => Class::RelatedBug,
+            _ if !cause.related_reports.is_empty() => Class::RelatedBug,
             _ => Class::UnreportedBug,
         }
     }
@@ -155,10 +155,11 @@ fn link(report: &UpstreamReport) -> String {
 
 fn cause_row(cause: &RootCause, measurements: &[Measurement]) -> String {
     let mut references: Vec<String> = cause.reports.iter().map(link).collect();
-    references.extend(cause.related.iter().map(|report| format!("related: {}", link(report))));
-    references.extend(cause.merged.iter().map(|report| format!("merged: {}", link(report))));
+    references
+        .extend(cause.related_reports.iter().map(|report| format!("related: {}", link(report))));
+    references.extend(cause.merged_fix.iter().map(|report| format!("merged: {}", link(report))));
     references.extend(cause.by_design.clone());
-    match &cause.see {
+    match &cause.reference {
         Some(url) if url.starts_with("https://") => references.push(format!("[manual]({url})")),
         Some(path) => references.push(format!("[details](../../{path})")),
         None => {}
@@ -172,7 +173,7 @@ fn scenario_row(finding: &Finding) -> String {
     let name = &finding.name;
     let scenario = finding.scenario();
     let mut title = scenario.title().to_owned();
-    if let Some(mistake) = &finding.cause().scenarios[name].mistake {
+    if let Some(mistake) = &finding.cause().scenarios[name].operator_error {
         title = format!("{title} (operator error: {mistake})");
     }
 

@@ -41,8 +41,8 @@ pub fn seeds(default: RangeInclusive<u64>) -> RangeInclusive<u64> {
 pub fn scenario(seed: u64, mut profile: Profile) -> (Plan, String) {
     let mut rng = Seed(seed).small_stream(RngPurpose::TestCase, 100, 0);
     profile.clients = 0;
-    profile.rest = Span::secs(20);
-    let file = Campaign { profile, ground: None }.plan(Seed(seed));
+    profile.quiet_period = Span::secs(20);
+    let file = Campaign { profile, base: None }.generate_case(Seed(seed));
     let generated = sim_fuzz::trial::load(&file).unwrap();
     let mut file: toml::Table = file.to_toml().unwrap().parse().unwrap();
 

@@ -238,5 +238,5 @@ fn a_replica_with_other_data_has_not_converged() {
 #[test]
 fn a_run_does_not_end_early_while_a_replica_differs() {
     let plan = crate::common::load("tests/data/finding_triggers/lost_slot_comes_back.toml", &[]);
-    assert_eq!(violations(&sim_fuzz::trial::judge(&plan).report), ["replica-data-differs"]);
+    assert_eq!(violations(&sim_fuzz::trial::run_case(&plan).report), ["replica-data-differs"]);
 }

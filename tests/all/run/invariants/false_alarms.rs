@@ -78,7 +78,7 @@ fn fsync_at_startup_is_not_a_fault() {
 #[ignore = "slow"]
 fn run_does_not_end_early_on_a_disagreement_that_heals() {
     // A clock jump delays the pings that clear a FAIL flag until after the deadline.
-    let campaign = Campaign { profile: Profile::default(), ground: None };
-    let plan = trial::load(&campaign.plan(Seed(70_203))).unwrap();
-    assert_eq!(trial::judge(&plan).broken, trial::judge_to_the_end(&plan).broken);
+    let campaign = Campaign { profile: Profile::default(), base: None };
+    let plan = trial::load(&campaign.generate_case(Seed(70_203))).unwrap();
+    assert_eq!(trial::run_case(&plan).violations, trial::run_case_to_end(&plan).violations);
 }

@@ -109,10 +109,10 @@ impl Observer for CheckerPair {
 fn harmless_faults_change_no_verdict_of_a_generated_case() {
     // A harmless value would replace the larger one that these kinds set on the same path or disk.
     let profile = b"[weights]\nslow-path = 0\nlossy-path = 0\nslow-disk = 0";
-    let campaign = Campaign { profile: Profile::read("profile", profile).unwrap(), ground: None };
+    let campaign = Campaign { profile: Profile::read("profile", profile).unwrap(), base: None };
     let mut violations = 0;
     for seed in 0..extended(90, 300) {
-        let plan = trial::load(&campaign.plan(Seed(seed))).unwrap();
+        let plan = trial::load(&campaign.generate_case(Seed(seed))).unwrap();
         let checker = || {
             let configs = plan.nodes.iter().map(|node| &node.config);
             PropertyChecker::new(Default::default(), Paths::new(plan.nodes.len() as u32), configs)

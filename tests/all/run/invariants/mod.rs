@@ -196,7 +196,7 @@ fn a_master_that_can_only_listen_stops_serving() {
 fn allowed_behaviour_violates_no_invariant() {
     for (path, text) in common::files_below("tests/data/no_violation", "toml") {
         let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
-        let expected = sim_fuzz::trial::expected(&plan);
+        let expected = sim_fuzz::trial::expected_invariants(&plan);
         let report = check_invariants(&text);
         let violation = report.violations().find(|it| expected.contains(&it.invariant));
         assert_eq!(violation, None, "{}", path.display());

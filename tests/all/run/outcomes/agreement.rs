@@ -79,9 +79,9 @@ fn commands_agree_on_known_outages() {
 #[test]
 #[ignore = "slow"]
 fn commands_agree_on_generated_scenarios() {
-    let campaign = Campaign { profile: Profile::default(), ground: None };
+    let campaign = Campaign { profile: Profile::default(), base: None };
     for seed in 0..scaled(4, extended(10, 30)) {
-        assert_commands_agree(&campaign.plan(Seed(seed)).to_toml().unwrap());
+        assert_commands_agree(&campaign.generate_case(Seed(seed)).to_toml().unwrap());
     }
 }
 
@@ -89,11 +89,11 @@ fn commands_agree_on_generated_scenarios() {
 #[test]
 #[ignore = "slow"]
 fn the_fuzzer_agrees_with_the_timeline() {
-    let campaign = Campaign { profile: Profile::default(), ground: None };
+    let campaign = Campaign { profile: Profile::default(), base: None };
     let mut wrong = Vec::new();
     for seed in 0..extended(40, 300) {
-        let plan = trial::load(&campaign.plan(Seed(seed))).unwrap();
-        let harm = trial::judge(&plan).report.harm();
+        let plan = trial::load(&campaign.generate_case(Seed(seed))).unwrap();
+        let harm = trial::run_case(&plan).report.harm();
         let downtime =
             Trace::of(&plan, &Options::default(), &mut Silence).service.clients.downtime();
         if harm.is_down != downtime.is_ongoing() || harm.downtime != downtime.total() {

@@ -1,7 +1,7 @@
 //! Generates the fuzzer's test cases, with further settings and faults that affect clients.
 
 use sim_fuzz::campaign::Campaign;
-use sim_fuzz::profile::{Profile, VariedSetting};
+use sim_fuzz::profile::{Profile, RandomisedSetting};
 use sim_scenario::plan::Plan;
 use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::slot::{Slot, split_evenly};
@@ -43,15 +43,15 @@ impl ProbedScenario {
         profile.node_timeouts = vec![Span::secs(1), Span::secs(2)];
         profile.longest_cut = 12;
         profile.settings.extend([
-            VariedSetting::new("min-replicas-to-write", ["0", "0", "0", "1"]),
-            VariedSetting::new("min-replicas-max-lag", ["10", "2"]),
-            VariedSetting::new("cluster-allow-reads-when-down", ["no", "no", "yes"]),
-            VariedSetting::new("cluster-replica-no-failover", ["no", "no", "no", "no", "yes"]),
-            VariedSetting::new("replica-serve-stale-data", ["yes", "yes", "no"]),
-            VariedSetting::new("key-load-delay", ["0", "0", "50000"]),
-            VariedSetting::new("lua-time-limit", ["300"]),
+            RandomisedSetting::new("min-replicas-to-write", ["0", "0", "0", "1"]),
+            RandomisedSetting::new("min-replicas-max-lag", ["10", "2"]),
+            RandomisedSetting::new("cluster-allow-reads-when-down", ["no", "no", "yes"]),
+            RandomisedSetting::new("cluster-replica-no-failover", ["no", "no", "no", "no", "yes"]),
+            RandomisedSetting::new("replica-serve-stale-data", ["yes", "yes", "no"]),
+            RandomisedSetting::new("key-load-delay", ["0", "0", "50000"]),
+            RandomisedSetting::new("lua-time-limit", ["300"]),
         ]);
-        let file = Campaign { profile, ground: None }.plan(Seed(seed));
+        let file = Campaign { profile, base: None }.generate_case(Seed(seed));
         let mut table: toml::Table = file.to_toml().unwrap().parse().unwrap();
         let masters = table["cluster"]["masters"].as_integer().unwrap() as u32;
 

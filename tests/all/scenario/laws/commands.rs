@@ -109,8 +109,8 @@ fn can_be_fuzzed(case: &Case) -> Verdict {
     require_equal("the fuzzer finds the script invalid", &false, &base.has_invalid_script())?;
     base.check(&profile, &plan.source).map_err(|rejected| refusal("the base", &rejected))?;
 
-    let campaign = Campaign { profile, ground: Some(base) };
-    sim_fuzz::trial::load(&campaign.plan(Seed(1)))
+    let campaign = Campaign { profile, base: Some(base) };
+    sim_fuzz::trial::load(&campaign.generate_case(Seed(1)))
         .map_err(|rejected| refusal("a test case", &rejected))?;
     Ok(())
 }

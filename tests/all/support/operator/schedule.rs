@@ -45,8 +45,8 @@ fn profile(version: &'static str) -> Profile {
     let mut profile = Profile::default();
     profile.version = Some(version);
     profile.clients = 0;
-    profile.steps = (4, 9);
-    profile.long_cuts = 0;
+    profile.faults_per_case = (4, 9);
+    profile.long_cut_percent = 0;
     profile.node_timeouts = vec![Span::secs(2)];
     profile.latencies.truncate(2);
     profile.set_weight(FaultKind::Kill, 20);
@@ -55,14 +55,14 @@ fn profile(version: &'static str) -> Profile {
     {
         profile.set_weight(kind, 6);
     }
-    for kind in FuzzedServer::UNSUPPORTED {
+    for kind in FuzzedServer::UNSUPPORTED_FAULTS {
         profile.set_weight(kind, 0);
     }
     profile
 }
 
 fn generate<'b>(seed: Seed, version: &'static str, backend: Backend<'b>) -> TestCluster<'b> {
-    let file = Campaign { profile: profile(version), ground: None }.plan(seed);
+    let file = Campaign { profile: profile(version), base: None }.generate_case(seed);
     let mut random = seed.stream(RngPurpose::Identity, 0, 0);
     let mut faults = Vec::new();
     let mut last_millis = 0;

@@ -1,40 +1,40 @@
 //! The faults and admin commands of a sequential script.
 
 use crate::model_check::generate::SETTINGS;
-use crate::model_check::generate::script::Script;
+use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::probes;
 use sim_node::config::Config;
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
-pub(super) type Action = fn(&mut Script);
+pub(super) type ScriptAction = fn(&mut ScriptGenerator);
 
 /// Each kind of action with its relative frequency.
-pub(super) const ACTIONS: [(Action, usize); 19] = [
-    (Script::interrupt_process, 8),
-    (Script::kill_permanently, 2),
-    (Script::restart, 3),
-    (Script::shutdown, 2),
-    (Script::partition, 5),
-    (Script::impair_path, 4),
-    (Script::failover, 8),
-    (Script::replicate, 4),
-    (Script::forget, 3),
-    (Script::meet, 1),
-    (Script::reset, 3),
-    (Script::bump_epoch, 2),
-    (Script::config_set, 3),
-    (Script::save_or_flush, 1),
-    (Script::inspect, 2),
-    (Script::migration, 7),
-    (Script::stray_setslot, 3),
-    (Script::add_or_delete_slot, 3),
-    (Script::access_data, 3),
+pub(super) const ACTIONS: [(ScriptAction, usize); 19] = [
+    (ScriptGenerator::interrupt_process, 8),
+    (ScriptGenerator::kill_permanently, 2),
+    (ScriptGenerator::restart, 3),
+    (ScriptGenerator::shutdown, 2),
+    (ScriptGenerator::partition, 5),
+    (ScriptGenerator::impair_path, 4),
+    (ScriptGenerator::failover, 8),
+    (ScriptGenerator::replicate, 4),
+    (ScriptGenerator::forget, 3),
+    (ScriptGenerator::meet, 1),
+    (ScriptGenerator::reset, 3),
+    (ScriptGenerator::bump_epoch, 2),
+    (ScriptGenerator::config_set, 3),
+    (ScriptGenerator::save_or_flush, 1),
+    (ScriptGenerator::inspect, 2),
+    (ScriptGenerator::migration, 7),
+    (ScriptGenerator::stray_setslot, 3),
+    (ScriptGenerator::add_or_delete_slot, 3),
+    (ScriptGenerator::access_data, 3),
 ];
 
-impl Script {
+impl ScriptGenerator {
     pub(super) fn interrupt_process(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         let verb = self.one_of(&["kill", "kill", "stop", "pause", "pause", "power-off"]);
         if self.killed.contains(&node) {
             return self.start("start", node);
@@ -46,7 +46,7 @@ impl Script {
     }
 
     fn kill_permanently(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         self.kill(node);
         self.await_failover(node);
     }
@@ -67,13 +67,13 @@ impl Script {
     fn await_failover(&mut self, node: u16) {
         if node == self.master() && !self.one_in(3) {
             self.wait(self.timeout.times(2) + Span::secs(1));
-            let successor = self.replica();
+            let successor = self.pick_replica();
             self.promote(successor);
         }
     }
 
     pub(super) fn restart(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         // On virtual time, a real server would be back before any peer has been refused.
         if self.is_wide && !self.killed.contains(&node) {
             self.steps.push(format!("stop {node}"));
@@ -83,16 +83,16 @@ impl Script {
     }
 
     fn shutdown(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         let option = self.one_of(&["", " save", " nosave", " now", " failover"]);
         self.send(node, &format!("shutdown{option}"));
         self.wait(Span::millis(200));
-        self.pause();
+        self.random_wait();
         self.start("start", node);
     }
 
     pub(super) fn partition(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         let is_alone = self.one_in(2);
         let all_nodes = self.nodes();
         let mut group = Vec::new();
@@ -111,8 +111,8 @@ impl Script {
     }
 
     fn impair_path(&mut self) {
-        let node = self.member();
-        let other = if self.one_in(2) { self.replica() } else { node };
+        let node = self.pick_member();
+        let other = if self.one_in(2) { self.pick_replica() } else { node };
         let other = if other == node { self.other_node(node) } else { other };
         let fault = match self.rng.below(5) {
             0 => format!("cut {node} <-> {other}"),
@@ -125,14 +125,14 @@ impl Script {
     }
 
     pub(super) fn failover(&mut self) {
-        let node = if self.one_in(10) { self.master() } else { self.replica() };
+        let node = if self.one_in(10) { self.master() } else { self.pick_replica() };
         let option = self.one_of(&["", "", " force", " takeover"]);
         self.send(node, &format!("cluster failover{option}"));
         self.promote(node);
     }
 
     pub(super) fn replicate(&mut self) {
-        let node = if self.one_in(5) { self.master() } else { self.replica() };
+        let node = if self.one_in(5) { self.master() } else { self.pick_replica() };
         let shard = if self.one_in(5) { self.shard } else { self.other_shard() };
         let master = if self.one_in(8) { self.any_node() } else { self.shards[shard][0] };
         self.send(node, &format!("cluster replicate {{{master}.id}}"));
@@ -143,10 +143,10 @@ impl Script {
     }
 
     pub(super) fn forget(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         if self.one_in(3) {
             self.kill(node);
-            self.pause();
+            self.random_wait();
         }
         let mut others = self.nodes();
         others.retain(|&other| other != node);
@@ -158,12 +158,12 @@ impl Script {
         }
         // Sometimes outlast the ban of 60 seconds.
         if self.one_in(8) {
-            self.unsettled = self.unsettled.max(Span::secs(60));
+            self.remaining_fault_time = self.remaining_fault_time.max(Span::secs(60));
         }
     }
 
     fn meet(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         self.meet_from(node);
     }
 
@@ -174,7 +174,7 @@ impl Script {
     }
 
     fn reset(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         // A master with keys refuses the command.
         if node == self.master() && !self.one_in(4) {
             self.send(node, "flushall");
@@ -182,18 +182,18 @@ impl Script {
         let mode = self.one_of(&["soft", "hard"]);
         self.send(node, &format!("cluster reset {mode}"));
         if !self.one_in(3) {
-            self.pause();
+            self.random_wait();
             self.meet_from(node);
         }
     }
 
     pub(super) fn bump_epoch(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         self.send(node, "cluster bumpepoch");
     }
 
     pub(super) fn config_set(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         let (name, values) = self.one_of(&SETTINGS);
         let mut values = values.to_vec();
         values.dedup();
@@ -208,15 +208,19 @@ impl Script {
     }
 
     pub(super) fn save_or_flush(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         let command = self.one_of(&["save", "bgsave", "flushall"]);
         self.send(node, command);
     }
 
     /// Reads a node's state in the middle of the script, which also compares timing.
     fn inspect(&mut self) {
-        let node = if self.one_in(2) { self.member() } else { self.any_node() };
-        let command = self.one_of(&[probes::NODES, probes::NODES, probes::REPLICATION]);
+        let node = if self.one_in(2) { self.pick_member() } else { self.any_node() };
+        let command = self.one_of(&[
+            probes::NODES_COMMAND,
+            probes::NODES_COMMAND,
+            probes::REPLICATION_INFO_COMMAND,
+        ]);
         self.send(node, command);
     }
 }

@@ -12,10 +12,10 @@ mod slots;
 mod wide;
 
 use crate::faults::kind::FaultKind;
-use crate::generate::{self as fuzzer, TIMEOUT, pick};
-use crate::model_check::generate::script::Script;
+use crate::generate::{self as fuzzer, NODE_TIMEOUT_DIRECTIVE, pick};
+use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::probes;
-use crate::profile::{Profile, VariedSetting};
+use crate::profile::{Profile, RandomisedSetting};
 use sim_engine::world::Fault;
 use sim_node::config::Config;
 use sim_scenario::diagnostic::Rejected;
@@ -27,7 +27,7 @@ use sim_store::rules::Version;
 use sim_store::time::Span;
 
 /// The numbers of masters, and of replicas for each.
-const SHAPES: [(u32, u32); 10] =
+const CLUSTER_SHAPES: [(u32, u32); 10] =
     [(3, 1), (3, 1), (3, 1), (3, 2), (3, 2), (3, 0), (4, 1), (2, 1), (2, 2), (1, 2)];
 /// Node timeouts in milliseconds.
 const TIMEOUTS: [u64; 4] = [1_000, 1_500, 2_000, 3_000];
@@ -55,7 +55,7 @@ const SETTINGS: [(&str, &[&str]); 16] = [
 
 /// The fuzzer's faults that need access to a server's internals or a second binary, or that crash a
 /// server on purpose. Later servers panic on a torn nodes.conf.
-const EXCLUDED: [FaultKind; 6] = [
+const EXCLUDED_FAULTS: [FaultKind; 6] = [
     FaultKind::TearConfig,
     FaultKind::LoseMessage,
     FaultKind::HoldMessage,
@@ -79,7 +79,7 @@ pub(crate) fn case(seed: Seed, version: &'static str, breadth: Breadth) -> Scena
     let mut rng = seed.small_stream(RngPurpose::TestCase, 10, breadth as u64);
     let mut file = match rng.below(if breadth == Breadth::Wide { 12 } else { 4 }) {
         0 => from_fuzzer(seed, version, breadth, rng),
-        _ => sequential(version, breadth, rng),
+        _ => sequential_scenario(version, breadth, rng),
     };
     if breadth == Breadth::Wide {
         file.title = Some(Located::new(format!("Wide random scenario {}", seed.0)));
@@ -88,7 +88,7 @@ pub(crate) fn case(seed: Seed, version: &'static str, breadth: Breadth) -> Scena
         file.network.get_or_insert_default().nagle = Some(Located::new(false));
     }
 
-    let varied = |(name, values): (&str, &[&str])| VariedSetting {
+    let varied = |(name, values): (&str, &[&str])| RandomisedSetting {
         name: name.to_owned(),
         values: values.iter().map(|&value| value.to_owned()).collect(),
     };
@@ -97,8 +97,8 @@ pub(crate) fn case(seed: Seed, version: &'static str, breadth: Breadth) -> Scena
 }
 
 /// Returns a scenario in which nothing happens.
-pub(super) fn idle(version: &str) -> ScenarioFile {
-    with_steps(formed(3, 1, version), vec!["wait 1s".to_owned()])
+pub(super) fn idle_scenario(version: &str) -> ScenarioFile {
+    with_steps(formed_cluster(3, 1, version), vec!["wait 1s".to_owned()])
 }
 
 /// Applies overrides to a scenario. If they change the version, directives that it lacks are
@@ -119,7 +119,7 @@ pub(super) fn with_overrides(
     Ok(changed)
 }
 
-fn formed(masters: u32, replicas: u32, version: &str) -> ScenarioFile {
+fn formed_cluster(masters: u32, replicas: u32, version: &str) -> ScenarioFile {
     let cluster = ClusterTable {
         masters: Located::new(masters),
         replicas_per_master: Some(Located::new(replicas)),
@@ -138,21 +138,25 @@ fn one_of<T: Copy>(rng: &mut SmallRngStream, values: &[T]) -> T {
     values[pick(rng, values.len())]
 }
 
-fn sequential(version: &'static str, breadth: Breadth, mut rng: SmallRngStream) -> ScenarioFile {
+fn sequential_scenario(
+    version: &'static str,
+    breadth: Breadth,
+    mut rng: SmallRngStream,
+) -> ScenarioFile {
     let is_wide = breadth == Breadth::Wide;
     let is_large = is_wide && rng.below(12) == 0;
     let (masters, replicas) =
-        one_of(&mut rng, if is_large { &wide::LARGE_SHAPES } else { &SHAPES });
+        one_of(&mut rng, if is_large { &wide::LARGE_SHAPES } else { &CLUSTER_SHAPES });
     let timeout = one_of(&mut rng, if is_wide { &wide::TIMEOUTS } else { &TIMEOUTS });
     let latency = one_of(&mut rng, &[None, None, Some("1ms..5ms"), Some("10ms..30ms")]);
-    let mut file = formed(masters, replicas, version);
-    file.config.0.push(Directive::new(TIMEOUT, timeout.to_string()));
+    let mut file = formed_cluster(masters, replicas, version);
+    file.config.0.push(Directive::new(NODE_TIMEOUT_DIRECTIVE, timeout.to_string()));
     file.network = latency.map(|latency| NetworkTable {
         latency: Some(Located::new(latency.to_owned())),
         ..NetworkTable::default()
     });
 
-    let mut script = Script::new(masters, replicas, Span::millis(timeout), version, rng);
+    let mut script = ScriptGenerator::new(masters, replicas, Span::millis(timeout), version, rng);
     let mut actions = actions::ACTIONS.to_vec();
     if is_wide {
         script.is_wide = true;
@@ -181,15 +185,15 @@ fn from_fuzzer(
     let mut profile = Profile::default();
     profile.node_timeouts = vec![Span::secs(1), Span::secs(2)];
     profile.clients = 0;
-    profile.rest = Span::secs(12);
+    profile.quiet_period = Span::secs(12);
     profile.version = Some(version);
     profile.settings.clear();
     if breadth == Breadth::Wide {
         let timeout = Span::secs(one_of(&mut rng, &[2, 5, 15]));
         profile.node_timeouts = vec![timeout];
-        profile.rest = profile.rest + timeout.times(3);
+        profile.quiet_period = profile.quiet_period + timeout.times(3);
     }
-    for kind in EXCLUDED {
+    for kind in EXCLUDED_FAULTS {
         profile.set_weight(kind, 0);
     }
 
@@ -204,7 +208,7 @@ fn from_fuzzer(
 
     // This script only supplies the writes, which need no replicas or node timeout.
     let masters = file.cluster.as_ref().map_or(1, |cluster| cluster.value.masters.value);
-    let mut writes = Script::new(masters, 0, Span::ZERO, version, rng);
+    let mut writes = ScriptGenerator::new(masters, 0, Span::ZERO, version, rng);
     writes.write_to_every_shard();
     let steps = [writes.steps, probes::lines(&file)].concat();
     with_steps(file, steps)

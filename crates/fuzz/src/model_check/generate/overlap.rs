@@ -1,34 +1,34 @@
 //! Slot migrations that overlap a second fault or command.
 
 use crate::generate::pick;
-use crate::model_check::generate::actions::Action;
-use crate::model_check::generate::script::Script;
+use crate::model_check::generate::actions::ScriptAction;
+use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::probes;
 use sim_store::rules::Since;
 use sim_store::time::Span;
 
 /// The actions that can hit the source's or the target's shard during a migration.
-const INTERRUPTIONS: [Action; 14] = [
-    Script::failover,
-    Script::replace_master,
-    Script::interrupt_process,
-    Script::restart,
-    Script::partition,
-    Script::hide_shard,
-    Script::hide_shard,
-    Script::gain_replica,
-    Script::replicate,
-    Script::forget,
-    Script::bump_epoch,
-    Script::config_set,
-    Script::save_or_flush,
-    Script::pause_clients,
+const INTERRUPTIONS: [ScriptAction; 14] = [
+    ScriptGenerator::failover,
+    ScriptGenerator::replace_master,
+    ScriptGenerator::interrupt_process,
+    ScriptGenerator::restart,
+    ScriptGenerator::partition,
+    ScriptGenerator::intercept_shard_messages,
+    ScriptGenerator::intercept_shard_messages,
+    ScriptGenerator::move_replica_to_shard,
+    ScriptGenerator::replicate,
+    ScriptGenerator::forget,
+    ScriptGenerator::bump_epoch,
+    ScriptGenerator::config_set,
+    ScriptGenerator::save_or_flush,
+    ScriptGenerator::pause_clients,
 ];
 
 #[derive(Debug, Clone, Copy)]
-enum Phase {
-    Import,
-    Export,
+enum SlotMigrationPhase {
+    SetImporting,
+    SetMigrating,
     MoveKeys,
     AssignOnTarget,
     AssignOnSource,
@@ -36,40 +36,42 @@ enum Phase {
 
 /// The indices of a slot and of two shards. The shards' masters can change between two phases.
 #[derive(Debug, Clone, Copy)]
-struct Route {
+struct SlotMovePlan {
     slot: usize,
     source: usize,
     target: usize,
 }
 
-impl Script {
+impl ScriptGenerator {
     pub(super) fn overlapped_migration(&mut self) {
         let interruption = self.one_of(&INTERRUPTIONS);
-        self.migrate_with(interruption);
+        self.migrate_with_interruption(interruption);
     }
 
     pub(super) fn failover_during_migration(&mut self) {
-        self.migrate_with(|script| {
+        self.migrate_with_interruption(|script| {
             if script.one_in(2) {
-                script.hide_shard();
+                script.intercept_shard_messages();
             }
             if script.one_in(3) { script.replace_master() } else { script.failover() }
         });
     }
 
-    fn route(&mut self) -> Route {
+    fn pick_slot_move(&mut self) -> SlotMovePlan {
         // An added shard may own only the first slot, and losing the last slot changes roles.
-        let slot = if self.one_in(3) { 0 } else { self.slot() };
+        let slot = if self.one_in(3) { 0 } else { self.pick_slot() };
         self.shard = self.slots[slot].shard;
-        Route { slot, source: self.shard, target: self.other_shard() }
+        SlotMovePlan { slot, source: self.shard, target: self.other_shard() }
     }
 
-    fn migrate_with(&mut self, interruption: Action) {
-        use Phase::{AssignOnSource, AssignOnTarget, Export, Import, MoveKeys};
+    fn migrate_with_interruption(&mut self, interruption: ScriptAction) {
+        use SlotMigrationPhase::{
+            AssignOnSource, AssignOnTarget, MoveKeys, SetImporting, SetMigrating,
+        };
 
-        let route = self.route();
-        let mut phases = vec![Import, Export, MoveKeys];
-        phases.extend(self.one_of::<&[Phase]>(&[
+        let plan = self.pick_slot_move();
+        let mut phases = vec![SetImporting, SetMigrating, MoveKeys];
+        phases.extend(self.one_of::<&[SlotMigrationPhase]>(&[
             &[AssignOnTarget, AssignOnSource],
             &[AssignOnTarget, AssignOnSource],
             &[AssignOnSource, AssignOnTarget],
@@ -80,43 +82,45 @@ impl Script {
 
         let position = self.one_of(&[0, 2, 2, 3, 3, 3, 4]).min(phases.len());
         for &phase in &phases[..position] {
-            self.run_phase(route, phase);
+            self.run_phase(plan, phase);
         }
-        self.interrupt(route, interruption);
+        self.interrupt(plan, interruption);
         for &phase in &phases[position..] {
-            self.run_phase(route, phase);
+            self.run_phase(plan, phase);
         }
     }
 
-    fn run_phase(&mut self, route: Route, phase: Phase) {
-        let number = self.slots[route.slot].number;
-        let source = self.master_of(route.source);
-        let target = self.master_of(route.target);
+    fn run_phase(&mut self, plan: SlotMovePlan, phase: SlotMigrationPhase) {
+        let number = self.slots[plan.slot].number;
+        let source = self.master_of(plan.source);
+        let target = self.master_of(plan.target);
         let setslot = |state, node| format!("cluster setslot {number} {state} {{{node}.id}}");
         match phase {
-            Phase::Import => self.send(target, &setslot("importing", source)),
-            Phase::Export => self.send(source, &setslot("migrating", target)),
-            Phase::MoveKeys => self.send(source, &self.migrate_command(route.slot, target)),
-            Phase::AssignOnSource => self.send(source, &setslot("node", target)),
-            Phase::AssignOnTarget => {
+            SlotMigrationPhase::SetImporting => self.send(target, &setslot("importing", source)),
+            SlotMigrationPhase::SetMigrating => self.send(source, &setslot("migrating", target)),
+            SlotMigrationPhase::MoveKeys => {
+                self.send(source, &self.migrate_command(plan.slot, target))
+            }
+            SlotMigrationPhase::AssignOnSource => self.send(source, &setslot("node", target)),
+            SlotMigrationPhase::AssignOnTarget => {
                 self.send(target, &setslot("node", target));
-                self.slots[route.slot].shard = route.target;
+                self.slots[plan.slot].shard = plan.target;
             }
         }
     }
 
     /// Runs an action on one of the two shards, and then looks at the slot from both.
-    fn interrupt(&mut self, route: Route, interruption: Action) {
-        self.shard = self.one_of(&[route.source, route.target]);
+    fn interrupt(&mut self, plan: SlotMovePlan, interruption: ScriptAction) {
+        self.shard = self.one_of(&[plan.source, plan.target]);
         interruption(self);
         let time = self.one_of(&[700, 700, 3_000]);
         self.wait(Span::millis(time));
 
-        for shard in [route.source, route.target] {
+        for shard in [plan.source, plan.target] {
             self.shard = shard;
-            let node = self.member();
-            self.send(node, probes::NODES);
-            self.access_slot(route.slot, node);
+            let node = self.pick_member();
+            self.send(node, probes::NODES_COMMAND);
+            self.access_slot(plan.slot, node);
         }
     }
 
@@ -126,10 +130,10 @@ impl Script {
             return self.overlapped_migration();
         }
 
-        let route = self.route();
-        let number = self.slots[route.slot].number;
-        let source = self.master_of(route.source);
-        let target = self.master_of(route.target);
+        let plan = self.pick_slot_move();
+        let number = self.slots[plan.slot].number;
+        let source = self.master_of(plan.source);
+        let target = self.master_of(plan.target);
         self.send(source, "config set rdb-key-save-delay 900000");
         if self.supports(Since::VALKEY) {
             let slots = format!("slotsrange {number} {number}");
@@ -139,15 +143,15 @@ impl Script {
         }
         self.wait(Span::millis(500));
         self.send(source, "config set rdb-key-save-delay 0");
-        self.write(route.slot);
+        self.write(plan.slot);
 
         let interruption = self.one_of(&INTERRUPTIONS);
-        self.interrupt(route, interruption);
-        self.slots[route.slot].shard = route.target;
+        self.interrupt(plan, interruption);
+        self.slots[plan.slot].shard = plan.target;
     }
 
     /// Moves a replica of another shard to the current one.
-    fn gain_replica(&mut self) {
+    fn move_replica_to_shard(&mut self) {
         let other = self.other_shard();
         let [_, .., replica] = self.shards[other][..] else { return };
         self.send(replica, &format!("cluster replicate {{{}.id}}", self.master()));

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use crate::generate::{FIRST_PORT, pick};
-use crate::model_check::generate::actions::Action;
+use crate::model_check::generate::actions::ScriptAction;
 use crate::model_check::generate::one_of;
-use crate::model_check::generate::slots::Migration;
-use crate::model_check::probes::cli;
+use crate::model_check::generate::slots::MigrationVariant;
+use crate::model_check::probes::cli_step;
 use sim_store::rng::SmallRngStream;
 use sim_store::rules::{Since, Version};
 use sim_store::shared_sort::SharedSort;
@@ -40,7 +40,7 @@ impl UsedSlot {
     }
 }
 
-pub(super) struct Script {
+pub(super) struct ScriptGenerator {
     pub(super) rng: SmallRngStream,
     pub(super) version: &'static str,
     pub(super) timeout: Span,
@@ -53,21 +53,21 @@ pub(super) struct Script {
     /// The nodes that stay down until a step starts them. A scenario must not signal them.
     pub(super) killed: BTreeSet<u16>,
     /// The time until the last fault ends.
-    pub(super) unsettled: Span,
+    pub(super) remaining_fault_time: Span,
     pub(super) is_wide: bool,
     pub(super) has_password: bool,
     pub(super) has_zones: bool,
-    writes: u32,
+    write_count: u32,
 }
 
-impl Script {
+impl ScriptGenerator {
     pub(super) fn new(
         masters: u32,
         replicas: u32,
         timeout: Span,
         version: &'static str,
         rng: SmallRngStream,
-    ) -> Script {
+    ) -> ScriptGenerator {
         // The masters have the first ports, followed by one replica of each master per round.
         let mut shards = Vec::new();
         for shard in 0..masters {
@@ -77,17 +77,17 @@ impl Script {
 
         let ranges = split_evenly(masters as usize).enumerate();
         let slots = ranges.filter_map(|(shard, range)| UsedSlot::find(shard, range)).collect();
-        Script {
+        ScriptGenerator {
             shards,
             slots,
             steps: Vec::new(),
             shard: 0,
             killed: BTreeSet::new(),
-            unsettled: Span::ZERO,
+            remaining_fault_time: Span::ZERO,
             is_wide: false,
             has_password: false,
             has_zones: false,
-            writes: 0,
+            write_count: 0,
             rng,
             version,
             timeout,
@@ -120,7 +120,7 @@ impl Script {
         if self.one_in(2) {
             let slot_index = 0;
             let new_shard = self.shards.len() - 1;
-            self.migrate_slot(slot_index, new_shard, Migration::Complete);
+            self.migrate_slot(slot_index, new_shard, MigrationVariant::Complete);
             self.wait(Span::secs(1));
         }
         added
@@ -133,7 +133,7 @@ impl Script {
     }
 
     /// Adds actions from a random subset of their kinds, so that some scripts repeat one kind.
-    pub(super) fn add_actions(&mut self, kinds: &[(Action, usize)]) {
+    pub(super) fn add_actions(&mut self, kinds: &[(ScriptAction, usize)]) {
         let mut enabled = Vec::new();
         while enabled.is_empty() {
             for &(action, weight) in kinds {
@@ -151,7 +151,7 @@ impl Script {
             }
             let action = self.one_of(&enabled);
             action(self);
-            self.pause();
+            self.random_wait();
             if self.one_in(2) {
                 self.access_data();
             }
@@ -160,12 +160,12 @@ impl Script {
 
     /// Ends the script with enough time for a failover and a delayed full resync.
     pub(super) fn finish(mut self) -> Vec<String> {
-        self.wait(self.unsettled + self.timeout.times(4) + Span::secs(7));
+        self.wait(self.remaining_fault_time + self.timeout.times(4) + Span::secs(7));
         self.steps
     }
 
     pub(super) fn send(&mut self, node: u16, command: &str) {
-        self.steps.push(cli(node, command));
+        self.steps.push(cli_step(node, command));
     }
 
     /// Sends several commands on one connection.
@@ -176,11 +176,11 @@ impl Script {
 
     pub(super) fn wait(&mut self, time: Span) {
         self.steps.push(format!("wait {time}"));
-        self.unsettled = Span(self.unsettled.0.saturating_sub(time.0));
+        self.remaining_fault_time = Span(self.remaining_fault_time.0.saturating_sub(time.0));
     }
 
     /// Waits for anything from no time to the duration of a failover.
-    pub(super) fn pause(&mut self) {
+    pub(super) fn random_wait(&mut self) {
         let failover = self.timeout.times(2) + Span::secs(2);
         let times = [Span::millis(50), Span::millis(500), Span::secs(1), self.timeout, failover];
         if !self.one_in(5) {
@@ -193,17 +193,21 @@ impl Script {
     pub(super) fn fault(&mut self, fault: &str) -> Span {
         // Without the offset, a command would often be sent at the instant of a restart. Its reply
         // would then depend on the startup time, which is zero for a real server on virtual time.
-        let lasts = Span(self.timeout.0 / 4 * self.one_of(&[1, 3, 6, 12, 16])) + Span::millis(130);
-        self.steps.push(format!("{fault} for {lasts}"));
-        self.unsettled = self.unsettled.max(lasts);
-        lasts
+        let duration =
+            Span(self.timeout.0 / 4 * self.one_of(&[1, 3, 6, 12, 16])) + Span::millis(130);
+        self.steps.push(format!("{fault} for {duration}"));
+        self.remaining_fault_time = self.remaining_fault_time.max(duration);
+        duration
     }
 
     /// Writes a new key, so that the surviving keys identify the surviving writes.
     pub(super) fn write(&mut self, slot: usize) {
-        self.writes += 1;
-        let key = format!("{}:{:02}", self.slots[slot].tag, self.writes);
-        self.send(self.shards[self.slots[slot].shard][0], &format!("set {key} {}", self.writes));
+        self.write_count += 1;
+        let key = format!("{}:{:02}", self.slots[slot].tag, self.write_count);
+        self.send(
+            self.shards[self.slots[slot].shard][0],
+            &format!("set {key} {}", self.write_count),
+        );
         self.slots[slot].keys.push(key);
     }
 
@@ -244,12 +248,12 @@ impl Script {
     }
 
     /// Picks a node in the current shard. The master is picked at least half of the time.
-    pub(super) fn member(&mut self) -> u16 {
-        if self.one_in(2) { self.master() } else { self.replica() }
+    pub(super) fn pick_member(&mut self) -> u16 {
+        if self.one_in(2) { self.master() } else { self.pick_replica() }
     }
 
     /// Picks a replica in the current shard, or the master if there is none.
-    pub(super) fn replica(&mut self) -> u16 {
+    pub(super) fn pick_replica(&mut self) -> u16 {
         match &self.shards[self.shard][..] {
             [master] => *master,
             members => one_of(&mut self.rng, &members[1..]),
@@ -263,7 +267,7 @@ impl Script {
     }
 
     /// Picks a slot, usually one of the current shard.
-    pub(super) fn slot(&mut self) -> usize {
+    pub(super) fn pick_slot(&mut self) -> usize {
         let in_shard = self.slots.iter().position(|slot| slot.shard == self.shard);
         if let Some(slot) = in_shard
             && !self.one_in(8)

@@ -1,22 +1,23 @@
 //! The slot operations, writes and reads of a sequential script.
 
 use crate::generate::pick;
-use crate::model_check::generate::script::Script;
+use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::generate::wide::PASSWORD;
 
 /// How a generated slot migration is carried out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Migration {
+pub(super) enum MigrationVariant {
     Complete,
     Faulty,
 }
 
-impl Script {
+impl ScriptGenerator {
     pub(super) fn migration(&mut self) {
-        let slot = self.slot();
+        let slot = self.pick_slot();
         self.shard = self.slots[slot].shard;
         let target = self.other_shard();
-        let migration = if self.one_in(3) { Migration::Complete } else { Migration::Faulty };
+        let migration =
+            if self.one_in(3) { MigrationVariant::Complete } else { MigrationVariant::Faulty };
         self.migrate_slot(slot, target, migration);
         if self.one_in(2) {
             self.shard = target;
@@ -29,7 +30,7 @@ impl Script {
         &mut self,
         slot_index: usize,
         target_shard: usize,
-        migration: Migration,
+        migration: MigrationVariant,
     ) {
         let number = self.slots[slot_index].number;
         let source = self.master_of(self.slots[slot_index].shard);
@@ -43,7 +44,7 @@ impl Script {
         }
         let assignment = (target, setslot("node", target));
         commands.extend([assignment.clone(), (source, setslot("node", target))]);
-        if migration == Migration::Faulty {
+        if migration == MigrationVariant::Faulty {
             let index = pick(&mut self.rng, commands.len());
             if self.one_in(2) {
                 commands.truncate(index.max(1));
@@ -70,10 +71,10 @@ impl Script {
 
     /// Sends a SETSLOT that is not part of a migration.
     pub(super) fn stray_setslot(&mut self) {
-        let slot = self.slot();
+        let slot = self.pick_slot();
         let shard = self.other_shard();
         let other = if self.one_in(6) { self.any_node() } else { self.master_of(shard) };
-        let node = if self.one_in(3) { other } else { self.member() };
+        let node = if self.one_in(3) { other } else { self.pick_member() };
         let named = if self.one_in(4) { self.master() } else { other };
         let state = match self.one_of(&["stable", "node", "node", "importing", "migrating"]) {
             "stable" => "stable".to_owned(),
@@ -84,13 +85,13 @@ impl Script {
 
     /// Sends CLUSTER DELSLOTS for one slot to some nodes, and then usually CLUSTER ADDSLOTS to one.
     pub(super) fn add_or_delete_slot(&mut self) {
-        let slot_index = self.slot();
+        let slot_index = self.pick_slot();
         let shard = self.other_shard();
         let number = self.slots[slot_index].number;
         let other_master = self.master_of(shard);
 
         let deleting_nodes = match self.rng.below(4) {
-            0 => vec![self.member()],
+            0 => vec![self.pick_member()],
             1 => vec![other_master],
             2 => vec![self.master(), other_master],
             _ => self.nodes(),
@@ -99,18 +100,18 @@ impl Script {
             self.send(node, &format!("cluster delslots {number}"));
         }
         if !self.one_in(3) {
-            self.pause();
-            let node = if self.one_in(3) { self.member() } else { other_master };
+            self.random_wait();
+            let node = if self.one_in(3) { self.pick_member() } else { other_master };
             self.send(node, &format!("cluster addslots {number}"));
         }
     }
 
     pub(super) fn access_data(&mut self) {
-        let slot = self.slot();
+        let slot = self.pick_slot();
         let keys = &self.slots[slot].keys;
         let key = keys[pick(&mut self.rng, keys.len())].clone();
         let missing = format!("{}:none", self.slots[slot].tag);
-        let node = if self.one_in(4) { self.any_node() } else { self.member() };
+        let node = if self.one_in(4) { self.any_node() } else { self.pick_member() };
         match self.rng.below(10) {
             0..=3 => self.write(slot),
             4 => self.send(node, &format!("get {key}")),

@@ -1,8 +1,8 @@
 //! The clusters, settings and actions that only [wide](super::Breadth::Wide) scenarios have.
 
-use crate::model_check::generate::actions::Action;
-use crate::model_check::generate::script::Script;
-use crate::model_check::probes::{BLOCKING, cli};
+use crate::model_check::generate::actions::ScriptAction;
+use crate::model_check::generate::script::ScriptGenerator;
+use crate::model_check::probes::{BLOCKING_COMMAND, cli_step};
 use sim_scenario::file::{Directive, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_store::rules::Since;
@@ -21,25 +21,25 @@ pub(super) const PASSWORD: &str = "secret";
 const ZONES: [&str; 3] = ["a", "b", "c"];
 
 /// Each kind of action with its relative frequency.
-pub(super) const ACTIONS: [(Action, usize); 15] = [
-    (Script::overlapped_migration, 16),
-    (Script::failover_during_migration, 16),
-    (Script::atomic_migration, 8),
-    (Script::change_persistence, 6),
-    (Script::change_credentials, 3),
-    (Script::zone_fault, 5),
-    (Script::kill_two_masters, 3),
-    (Script::unseen_action, 10),
-    (Script::repeated_failover, 6),
-    (Script::block_client, 4),
-    (Script::pause_clients, 2),
-    (Script::leave_shard, 2),
-    (Script::transaction, 2),
-    (Script::expire_key, 2),
-    (Script::request_slot_map, 4),
+pub(super) const ACTIONS: [(ScriptAction, usize); 15] = [
+    (ScriptGenerator::overlapped_migration, 16),
+    (ScriptGenerator::failover_during_migration, 16),
+    (ScriptGenerator::atomic_migration, 8),
+    (ScriptGenerator::change_persistence, 6),
+    (ScriptGenerator::change_credentials, 3),
+    (ScriptGenerator::zone_fault, 5),
+    (ScriptGenerator::kill_two_masters, 3),
+    (ScriptGenerator::change_topology_with_delay, 10),
+    (ScriptGenerator::repeated_failover, 6),
+    (ScriptGenerator::block_client, 4),
+    (ScriptGenerator::pause_clients, 2),
+    (ScriptGenerator::leave_shard, 2),
+    (ScriptGenerator::transaction, 2),
+    (ScriptGenerator::expire_key, 2),
+    (ScriptGenerator::request_slot_map, 4),
 ];
 
-impl Script {
+impl ScriptGenerator {
     /// Sometimes requires a password from clients and replicas.
     pub(super) fn add_password(&mut self, file: &mut ScenarioFile) {
         self.has_password = self.one_in(4);
@@ -71,7 +71,7 @@ impl Script {
 
     /// Changes a node's persistence at run time, and restarts it before it can be replaced.
     fn change_persistence(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         for _ in 0..=self.rng.below(3) {
             let command = self.one_of(&[
                 "config set appendonly yes",
@@ -86,7 +86,7 @@ impl Script {
             self.send(node, command);
             // On virtual time, a real child process takes no time.
             self.wait(Span::millis(300));
-            let slot = self.slot();
+            let slot = self.pick_slot();
             self.write(slot);
         }
 
@@ -100,12 +100,12 @@ impl Script {
 
     /// Makes a replica reconnect with a wrong password, which is usually corrected later.
     fn change_credentials(&mut self) {
-        let replica = self.replica();
+        let replica = self.pick_replica();
         self.send(replica, "config set masterauth wrong");
         self.send(replica, "client kill type master");
-        let slot = self.slot();
+        let slot = self.pick_slot();
         self.write(slot);
-        self.pause();
+        self.random_wait();
         if !self.one_in(3) {
             let password = if self.has_password { PASSWORD } else { "" };
             self.send(replica, &format!("config set masterauth '{password}'"));
@@ -132,8 +132,8 @@ impl Script {
     }
 
     /// Changes the topology while one node gets the shard's messages late, or in another order.
-    fn unseen_action(&mut self) {
-        self.hide_shard();
+    fn change_topology_with_delay(&mut self) {
+        self.intercept_shard_messages();
         self.change_topology();
         if self.one_in(2) {
             self.wait(Span::millis(500));
@@ -142,8 +142,8 @@ impl Script {
     }
 
     /// Keeps a node from hearing one or all members of the current shard.
-    pub(super) fn hide_shard(&mut self) {
-        let member = self.member();
+    pub(super) fn intercept_shard_messages(&mut self) {
+        let member = self.pick_member();
         let observer = self.other_node(member);
         let fault = match self.rng.below(4) {
             0 if !self.killed.contains(&observer) => format!("pause {observer}"),
@@ -154,13 +154,13 @@ impl Script {
     }
 
     fn change_topology(&mut self) {
-        let actions: [Action; 6] = [
-            Script::failover,
-            Script::failover,
-            Script::replace_master,
-            Script::replicate,
-            Script::migration,
-            Script::forget,
+        let actions: [ScriptAction; 6] = [
+            ScriptGenerator::failover,
+            ScriptGenerator::failover,
+            ScriptGenerator::replace_master,
+            ScriptGenerator::replicate,
+            ScriptGenerator::migration,
+            ScriptGenerator::forget,
         ];
         self.one_of(&actions)(self);
     }
@@ -172,7 +172,7 @@ impl Script {
         let master = self.master();
         self.kill(master);
         self.wait(self.timeout.times(2) + Span::secs(2));
-        let successor = self.replica();
+        let successor = self.pick_replica();
         self.promote(successor);
         if !self.one_in(3) {
             self.start("start", master);
@@ -193,24 +193,24 @@ impl Script {
 
     /// Changes the topology while a client is blocked on one of the shard's slots.
     fn block_client(&mut self) {
-        let slot = self.slot();
+        let slot = self.pick_slot();
         let seconds = self.timeout.as_millis() / 1_000 + 2;
-        let command = format!("{BLOCKING} {}:queue {seconds}", self.slots[slot].tag);
-        self.steps.push(format!("in background: {}", cli(self.master(), &command)));
+        let command = format!("{BLOCKING_COMMAND} {}:queue {seconds}", self.slots[slot].tag);
+        self.steps.push(format!("in background: {}", cli_step(self.master(), &command)));
         self.wait(Span::millis(200));
         self.change_topology();
         self.steps.push("wait for redis-cli within 10m".to_owned());
     }
 
     pub(super) fn pause_clients(&mut self) {
-        let node = self.member();
+        let node = self.pick_member();
         let time = self.one_of(&[700, 3_300]);
         self.send(node, &format!("client pause {time} write"));
     }
 
     fn leave_shard(&mut self) {
         if self.supports(Since::valkey(9, 0)) && self.one_in(2) {
-            let replica = self.replica();
+            let replica = self.pick_replica();
             return self.send(replica, "cluster replicate no one");
         }
 
@@ -222,7 +222,7 @@ impl Script {
     }
 
     fn expire_key(&mut self) {
-        let slot = self.slot();
+        let slot = self.pick_slot();
         self.write(slot);
         let key = self.slots[slot].keys.last().cloned().unwrap_or_default();
         let time = self.one_of(&[400, 2_300, 86_400_000]);
@@ -238,8 +238,8 @@ impl Script {
     }
 
     fn transaction(&mut self) {
-        let slot = self.slot();
-        let node = self.member();
+        let slot = self.pick_slot();
+        let node = self.pick_member();
         self.access_slot(slot, node);
     }
 }

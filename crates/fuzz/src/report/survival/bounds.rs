@@ -2,12 +2,12 @@
 
 use crate::base::BaseScenario;
 use crate::base::script::LineRole;
-use crate::campaign::exposure::Exposure;
-use crate::campaign::tally::Tally;
+use crate::campaign::exposure::ExposureResults;
+use crate::campaign::tally::CampaignStats;
 use crate::exhaustive::ScheduleSpace;
-use crate::exhaustive::survival::{KeylessShards, LossKind, Survival};
-use crate::report::layout::{indented, wrapped};
-use crate::report::shortened;
+use crate::exhaustive::survival::{KeylessShards, SurvivalFaultKind, SurvivalSearch};
+use crate::report::abbreviated_list;
+use crate::report::layout::{wrap, wrap_with_indents};
 use sim_scenario::units::{human_readable, plural};
 
 const INDENT: &str = "           ";
@@ -17,26 +17,30 @@ pub(in crate::report) struct SearchScope {
     tried: Vec<String>,
     not_tried: Vec<String>,
     /// The steps of the script that the faults replace.
-    replaced: Vec<String>,
+    replaced_steps: Vec<String>,
     /// Sentences on how to read the results.
     remarks: Vec<String>,
 }
 
 impl SearchScope {
-    pub(in crate::report) fn of(space: &ScheduleSpace, survival: &Survival, tally: &Tally) -> Self {
-        let mut scope = SearchScope::of_rows(space, survival);
-        scope.replaced = replaced_steps(space.base());
-        scope.add_earlier_harm(tally);
-        match &tally.exposure {
+    pub(in crate::report) fn of(
+        space: &ScheduleSpace,
+        survival: &SurvivalSearch,
+        stats: &CampaignStats,
+    ) -> Self {
+        let mut scope = SearchScope::from_cases(space, survival);
+        scope.replaced_steps = replaced_steps(space.base());
+        scope.add_setup_harm(stats);
+        match &stats.exposure {
             Some(exposure) => scope.add_script(exposure),
-            None if space.base().has_untouched_operation() => {
+            None if space.base().has_untested_operation() => {
                 scope.not_tried.insert(0, "faults during the script".to_owned());
             }
             None => {}
         }
 
-        let has_window = tally.exposure.as_ref().is_some_and(Exposure::is_exposed);
-        let loses_data = tally.own_loss().is_some();
+        let has_window = stats.exposure.as_ref().is_some_and(ExposureResults::is_exposed);
+        let loses_data = stats.fault_free_loss().is_some();
         if (has_window || loses_data) && !space.bounds().fails_on_exposure {
             let harm = if loses_data { "the script's own losses" } else { "exposure" };
             scope.remarks.push(format!("To fail for {harm}, use `--survive=script`."));
@@ -45,17 +49,20 @@ impl SearchScope {
     }
 
     /// Describes the test cases, without the faults during the script.
-    pub(in crate::report) fn of_rows(space: &ScheduleSpace, survival: &Survival) -> SearchScope {
+    pub(in crate::report) fn from_cases(
+        space: &ScheduleSpace,
+        survival: &SurvivalSearch,
+    ) -> SearchScope {
         let mut scope = SearchScope::default();
-        let length = human_readable(survival.cut_length);
+        let length = human_readable(survival.cut_duration);
         let faults = format!("kills, restarts, and whole and partial cuts of at least {length}");
         let when = if space.base().procedure.is_some() { "after the script, " } else { "" };
-        let seeds = plural(space.bounds().grids[0].runs as usize, "seed");
+        let seeds = plural(space.bounds().grids[0].runs_per_schedule as usize, "seed");
         scope.tried.push(format!("{when}{faults}, with {seeds}"));
 
         if survival.has_all_partitions {
             scope.tried.push("all two-way splits".to_owned());
-        } else if survival.has(LossKind::Partition) {
+        } else if survival.has_kind(SurvivalFaultKind::Partition) {
             scope.tried.push("a sample of the two-way splits".to_owned());
         }
         if survival.has_all_partitions || survival.partial_cuts().next().is_some() {
@@ -65,15 +72,20 @@ impl SearchScope {
         let others =
             "two faults in a row, power loss, pauses, slow links, cuts that affect only clients";
         scope.not_tried.push(others.to_owned());
-        for domain in &survival.whole {
+        for domain in &survival.cluster_wide_domains {
             scope.not_tried.push(format!("{}, which holds the whole cluster", domain.label()));
         }
-        for &unit in &space.bounds().survive {
-            if survival.domains.iter().chain(&survival.whole).all(|domain| domain.unit != unit) {
+        for &unit in &space.bounds().survival_units {
+            if survival
+                .domains
+                .iter()
+                .chain(&survival.cluster_wide_domains)
+                .all(|domain| domain.unit != unit)
+            {
                 scope.not_tried.push(format!("{unit}, of which the scenario has none"));
             }
         }
-        for KeylessShards { workload, count } in &survival.keyless {
+        for KeylessShards { workload, count } in &survival.keyless_shards {
             let shards = plural(*count, "shard");
             scope.remarks.push(format!("Workload {workload} has no key in {shards}."));
         }
@@ -81,31 +93,34 @@ impl SearchScope {
     }
 
     /// Adds remarks on the harm that the setup steps have done.
-    fn add_earlier_harm(&mut self, tally: &Tally) {
+    fn add_setup_harm(&mut self, stats: &CampaignStats) {
         // A procedure has a row with these figures.
-        if tally.written.is_none() && tally.cases.values().any(|case| case.has_earlier_harm) {
+        if stats.fault_free_runs.is_none()
+            && stats.case_results.values().any(|case| case.has_harm_before_fault)
+        {
             let remark =
                 "The figures leave out the lost writes and finished outages from before the fault.";
             self.remarks.push(remark.to_owned());
         }
 
-        let starting_down = tally.cases.values().filter(|case| case.starts_down).count();
+        let starting_down =
+            stats.case_results.values().filter(|case| case.was_down_before_fault).count();
         if starting_down > 0 {
             self.remarks.push(format!(
                 "In {starting_down} of {}, some slots were already down before the fault, and that \
                  outage is counted.",
-                plural(tally.cases.len(), "test case")
+                plural(stats.case_results.len(), "test case")
             ));
         }
     }
 
-    fn add_script(&mut self, exposure: &Exposure) {
+    fn add_script(&mut self, exposure: &ExposureResults) {
         let shards = if exposure.is_sampled { ", in the shards that change" } else { "" };
-        let points = plural(exposure.points, "point");
+        let points = plural(exposure.point_count, "point");
         self.tried
             .insert(0, format!("kills, restarts and cut-offs at {points} of the script{shards}"));
         self.not_tried.insert(0, "later steps after a fault".to_owned());
-        if exposure.is_cut_short {
+        if exposure.timed_out {
             let reason = exposure.stop_reason();
             self.not_tried.insert(0, format!("the rest of the script, because {reason}"));
         } else if exposure.is_exposed() && !exposure.is_complete() {
@@ -116,37 +131,42 @@ impl SearchScope {
             self.not_tried.push("during the script, the faults that fail in other rows".to_owned());
         }
 
-        if !exposure.unjudged_lines.is_empty() {
-            let lines = Vec::from_iter(&exposure.unjudged_lines);
+        if !exposure.inconclusive_lines.is_empty() {
+            let lines = Vec::from_iter(&exposure.inconclusive_lines);
             let noun = if lines.len() == 1 { "line" } else { "lines" };
             self.remarks.push(format!(
                 "If the script stops after {noun} {}, a promise fails without a fault, so none is \
                  blamed for that.",
-                shortened(&lines)
+                abbreviated_list(&lines)
             ));
         }
     }
 
-    fn lists(&self) -> Vec<(&'static str, String)> {
+    fn labelled_lists(&self) -> Vec<(&'static str, String)> {
         let mut lists =
             vec![("Tried:", self.tried.join("; ")), ("Not tried:", self.not_tried.join("; "))];
-        if !self.replaced.is_empty() {
-            lists.push(("Replaced:", shortened(&self.replaced)));
+        if !self.replaced_steps.is_empty() {
+            lists.push(("Replaced:", abbreviated_list(&self.replaced_steps)));
         }
         lists
     }
 
     pub(in crate::report) fn sentences(&self) -> Vec<String> {
-        let lists = self.lists().into_iter().map(|(name, items)| format!("{name} {items}."));
+        let lists =
+            self.labelled_lists().into_iter().map(|(name, items)| format!("{name} {items}."));
         lists.chain(self.remarks.iter().cloned()).collect()
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for (name, items) in self.lists() {
-            lines.extend(indented(&items, &format!("{name:width$}", width = INDENT.len()), INDENT));
+        for (name, items) in self.labelled_lists() {
+            lines.extend(wrap_with_indents(
+                &items,
+                &format!("{name:width$}", width = INDENT.len()),
+                INDENT,
+            ));
         }
-        lines.extend(self.remarks.iter().flat_map(|remark| wrapped(remark)));
+        lines.extend(self.remarks.iter().flat_map(|remark| wrap(remark)));
         lines
     }
 }

@@ -2,12 +2,14 @@
 
 use std::cmp::Reverse;
 
-use crate::campaign::exposure::{Example, Exposure, Reason, ScriptFault, Window};
-use crate::report::exhaustive::alternatives;
-use crate::report::harm::rounded;
-use crate::report::layout::{COLUMNS, indented, wrapped};
-use crate::report::shortened;
-use crate::report::survival::table::{RowResult, aligned, has_table};
+use crate::campaign::exposure::{
+    ExampleCase, ExposureReason, ExposureResults, ExposureWindow, ScriptFault,
+};
+use crate::report::abbreviated_list;
+use crate::report::exhaustive::join_with_or;
+use crate::report::harm::format_rounded;
+use crate::report::layout::{COLUMNS, wrap, wrap_with_indents};
+use crate::report::survival::table::{RowResult, align_rows, has_table};
 use crate::report::survival::{ScriptReport, numbered_step};
 use sim_runner::story::narration::capitalize;
 use sim_scenario::units::plural;
@@ -18,8 +20,8 @@ use sim_store::time::Span;
 const WINDOWS_MAX: usize = 3;
 
 impl<'a> ScriptReport<'a> {
-    pub(super) fn exposure(&self) -> Option<&'a Exposure> {
-        self.report.tally.exposure.as_ref()
+    pub(super) fn exposure(&self) -> Option<&'a ExposureResults> {
+        self.report.stats.exposure.as_ref()
     }
 
     /// Returns the row for a promise, if the faults during the script have checked it.
@@ -38,7 +40,8 @@ impl<'a> ScriptReport<'a> {
         for promise in self.exposure().iter().flat_map(|exposure| &exposure.promises) {
             let mut own = self.report.verdict.promises.iter();
             if !own.any(|result| has_table(result) && result.step() == promise) {
-                tables.push((promise.as_str(), aligned(Vec::from_iter(self.script_row(promise)))));
+                tables
+                    .push((promise.as_str(), align_rows(Vec::from_iter(self.script_row(promise)))));
             }
         }
         tables
@@ -48,7 +51,7 @@ impl<'a> ScriptReport<'a> {
     pub(super) fn brief_windows(&self) -> Vec<Vec<String>> {
         let windows = self.exposure().map_or(&[][..], |exposure| &exposure.windows);
         let mut shown = Vec::from_iter(0..windows.len());
-        shown.retain(|&index| windows[index].repeats.is_none());
+        shown.retain(|&index| windows[index].duplicate_of.is_none());
         let has_more = shown.len() > WINDOWS_MAX;
         shown.shared_sort_by_key(|&index| Reverse(windows[index].duration_us.unwrap_or(u64::MAX)));
         shown.truncate(WINDOWS_MAX);
@@ -56,7 +59,7 @@ impl<'a> ScriptReport<'a> {
 
         let mut paragraphs = Vec::new();
         for index in shown {
-            let repeats = windows.iter().filter(|other| other.repeats == Some(index));
+            let repeats = windows.iter().filter(|other| other.duplicate_of == Some(index));
             paragraphs.push(self.paragraph(&windows[index], &Vec::from_iter(repeats)));
         }
         if has_more {
@@ -70,11 +73,11 @@ impl<'a> ScriptReport<'a> {
         windows.map(|window| self.paragraph(window, &[])).collect()
     }
 
-    fn paragraph(&self, window: &Window, repeats: &[&Window]) -> Vec<String> {
-        let text = self.window_text(window) + &repetitions(window, repeats);
+    fn paragraph(&self, window: &ExposureWindow, repeats: &[&ExposureWindow]) -> Vec<String> {
+        let text = self.window_text(window) + &describe_duplicates(window, repeats);
 
         let mut lines = numbered_step(window.first_line, &window.step);
-        lines.extend(indented(&text, "  ", "  "));
+        lines.extend(wrap_with_indents(&text, "  ", "  "));
         lines.extend(self.report.context.replay.lines(&window.example.id.to_string(), COLUMNS));
         lines
     }
@@ -83,7 +86,7 @@ impl<'a> ScriptReport<'a> {
     pub(super) fn outage_during_script(&self) -> Vec<String> {
         let outages = self.exposure().map_or(&[][..], |exposure| &exposure.outages);
         let [first, others @ ..] = outages else { return Vec::new() };
-        let mut lines = wrapped(
+        let mut lines = wrap(
             "However, not all slots are served again after some faults during the script. To count \
              that as exposure, add `expect slots are served`:",
         );
@@ -92,13 +95,13 @@ impl<'a> ScriptReport<'a> {
     }
 
     pub(super) fn hang_during_script(&self) -> Vec<String> {
-        let Some(hang) = self.exposure().and_then(|exposure| exposure.hang.as_ref()) else {
+        let Some(hang) = self.exposure().and_then(|exposure| exposure.first_hang.as_ref()) else {
             return Vec::new();
         };
-        let Example { domain, fault, line, .. } = hang;
-        let fault = participle(*fault);
+        let ExampleCase { domain, fault, line, .. } = hang;
+        let fault = fault_participle(*fault);
         let mut lines =
-            wrapped(&format!("If {domain} is {fault} at line {line}, redis-cli can keep waiting."));
+            wrap(&format!("If {domain} is {fault} at line {line}, redis-cli can keep waiting."));
         lines.extend(self.report.context.replay.lines(&hang.id.to_string(), COLUMNS));
         lines
     }
@@ -111,9 +114,9 @@ impl<'a> ScriptReport<'a> {
         Some((format!("{verdict}: {details}"), windows.collect()))
     }
 
-    fn row_result(&self, exposure: &Exposure, windows: &[&Window]) -> RowResult {
+    fn row_result(&self, exposure: &ExposureResults, windows: &[&ExposureWindow]) -> RowResult {
         if let [window] = windows {
-            return RowResult::new("exposed", self.extent_and_seeds(window));
+            return RowResult::new("exposed", self.describe_range_and_seeds(window));
         }
         if let Some(first) = windows.first() {
             let last_line = windows.iter().map(|window| window.last_line).max().unwrap_or_default();
@@ -124,23 +127,23 @@ impl<'a> ScriptReport<'a> {
             );
         }
 
-        let cases = plural(exposure.cases, "fault");
-        if exposure.is_cut_short {
+        let cases = plural(exposure.case_count, "fault");
+        if exposure.timed_out {
             return RowResult::new("unknown", format!("{} after {cases}", exposure.stop_reason()));
         }
         if let Some(line) = exposure.failed_line {
             return RowResult::new("unknown", format!("line {line} fails with these clients"));
         }
-        if let Some(line) = exposure.closed_lines.first() {
+        if let Some(line) = exposure.uninjectable_lines.first() {
             return RowResult::new("unknown", format!("no fault could interrupt line {line}"));
         }
-        if exposure.aborted > 0 {
+        if exposure.aborted_cases > 0 {
             return RowResult::new(
                 "unknown",
-                format!("not checked for {} of {cases}", exposure.aborted),
+                format!("not checked for {} of {cases}", exposure.aborted_cases),
             );
         }
-        if exposure.cases == 0 {
+        if exposure.case_count == 0 {
             return RowResult::new("unknown", "no fault was left to inject");
         }
         let others = if exposure.omits_fatal_losses {
@@ -148,14 +151,17 @@ impl<'a> ScriptReport<'a> {
         } else {
             ""
         };
-        RowResult::new("ok", format!("{cases} at {}{others}", plural(exposure.points, "point")))
+        RowResult::new(
+            "ok",
+            format!("{cases} at {}{others}", plural(exposure.point_count, "point")),
+        )
     }
 
-    fn extent_and_seeds(&self, window: &Window) -> String {
-        let extent = extent(window);
-        match (self.written(), window.seeds, window.example.id.seed) {
+    fn describe_range_and_seeds(&self, window: &ExposureWindow) -> String {
+        let extent = describe_range(window);
+        match (self.fault_free_runs(), window.seed_count, window.example.id.seed) {
             (Some(written), Some(seeds), _) => {
-                format!("{extent}, with {seeds} of {} seeds", written.seeds)
+                format!("{extent}, with {seeds} of {} seeds", written.seed_count)
             }
             (Some(_), None, Some(seed)) => format!("{extent}, found with seed {seed}"),
             _ => extent,
@@ -163,15 +169,17 @@ impl<'a> ScriptReport<'a> {
     }
 
     /// States when a window is open, why, and whose loss is fatal in it.
-    pub(super) fn window_text(&self, window: &Window) -> String {
-        let mut text = capitalize(&self.extent_and_seeds(window));
+    pub(super) fn window_text(&self, window: &ExposureWindow) -> String {
+        let mut text = capitalize(&self.describe_range_and_seeds(window));
         let reason = window.reason.as_ref();
-        if let Some(weakness) = reason.and_then(|reason| weakness(reason, &window.example.domain)) {
-            let when = if window.has_one_reason { "" } else { "for part of that time, " };
-            text += &format!(": {when}{weakness}");
+        if let Some(issue) =
+            reason.and_then(|reason| describe_redundancy_gap(reason, &window.example.domain))
+        {
+            let when = if window.has_single_reason { "" } else { "for part of that time, " };
+            text += &format!(": {when}{issue}");
         }
-        text += &format!(". {}", fatal_faults(window));
-        if let Some(Reason::Replay(sentences)) = reason {
+        text += &format!(". {}", describe_fatal_faults(window));
+        if let Some(ExposureReason::Replay(sentences)) = reason {
             text += &format!(" {sentences}");
         }
         text
@@ -179,29 +187,29 @@ impl<'a> ScriptReport<'a> {
 }
 
 /// Returns a sentence on the windows that repeat `window`, with a leading space, or nothing.
-fn repetitions(window: &Window, repeats: &[&Window]) -> String {
+fn describe_duplicates(window: &ExposureWindow, repeats: &[&ExposureWindow]) -> String {
     if repeats.is_empty() {
         return String::new();
     }
     let mut places = Vec::new();
     for other in repeats {
-        let mut place = shortened(&other.domains);
+        let mut place = abbreviated_list(&other.domains);
         if other.first_line != window.first_line {
             place += &format!(" (line {})", other.first_line);
         }
         places.push(place);
     }
-    format!(" Likewise for {}.", shortened(&places))
+    format!(" Likewise for {}.", abbreviated_list(&places))
 }
 
-fn extent(window: &Window) -> String {
+fn describe_range(window: &ExposureWindow) -> String {
     let Some(micros) = window.duration_us else {
-        let end = if window.is_cut_short { "until the search ended" } else { "on" };
+        let end = if window.timed_out { "until the search ended" } else { "on" };
         return format!("from line {} {end}", window.first_line);
     };
     let lines = line_range(window.first_line, window.last_line);
     let length = Span::millis(micros.div_ceil(1_000));
-    format!("{lines}, for about {}", rounded(length))
+    format!("{lines}, for about {}", format_rounded(length))
 }
 
 fn line_range(first: usize, last: usize) -> String {
@@ -209,62 +217,64 @@ fn line_range(first: usize, last: usize) -> String {
 }
 
 /// Returns a clause on the weakness of the layout. `domain` is the one that the example loses.
-fn weakness(reason: &Reason, domain: &str) -> Option<String> {
+fn describe_redundancy_gap(reason: &ExposureReason, domain: &str) -> Option<String> {
     Some(match reason {
-        Reason::NoReplica { master, migrated: Some((replica, other)), .. } => {
+        ExposureReason::NoReplica { master, migrated_replica: Some((replica, other)), .. } => {
             format!("{master} has no synced replica, because {replica} has migrated to {other}")
         }
-        Reason::NoReplica { master, misplaced: Some((replica, between)), .. } => {
+        ExposureReason::NoReplica {
+            master, misplaced_replica: Some((replica, between)), ..
+        } => {
             format!("{master} has no synced replica, because {replica} still replicates {between}")
         }
-        Reason::NoReplica { master, synced: Some(replica), .. } => {
+        ExposureReason::NoReplica { master, synced_replica: Some(replica), .. } => {
             format!("until {replica} has synced, {master} has no synced replica")
         }
-        Reason::NoReplica { master, .. } => format!("{master} has no synced replica"),
-        Reason::NoOtherReplica { master } => {
+        ExposureReason::NoReplica { master, .. } => format!("{master} has no synced replica"),
+        ExposureReason::NoOtherReplica { master } => {
             format!("{master} has no synced replica outside {domain}")
         }
-        Reason::LastReplica { replica } => {
+        ExposureReason::LastReplica { replica } => {
             format!("the master of {replica} is down, and has no replica besides {domain}")
         }
-        Reason::NoMajority { masters, down: 0, lost, is_node } => {
+        ExposureReason::NoMajority { masters, down: 0, lost, is_node } => {
             let verb = if *is_node { "is" } else { "has" };
             format!("{domain} {verb} {lost} of the {masters} masters, and the rest are no majority")
         }
-        Reason::NoMajority { masters, down, .. } => {
+        ExposureReason::NoMajority { masters, down, .. } => {
             let verb = if *down == 1 { "is" } else { "are" };
             format!(
                 "{down} of the {masters} masters {verb} down, so no majority is left without {domain}"
             )
         }
-        Reason::MovingSlots => "a slot migration is starting or running".to_owned(),
-        Reason::Replay(_) => return None,
+        ExposureReason::MovingSlots => "a slot migration is starting or running".to_owned(),
+        ExposureReason::Replay(_) => return None,
     })
 }
 
 /// States whose loss is fatal in a window, and the harm in its replay.
-fn fatal_faults(window: &Window) -> String {
-    let Example { domain, fault, broken, is_down, lost_writes, .. } = &window.example;
+fn describe_fatal_faults(window: &ExposureWindow) -> String {
+    let ExampleCase { domain, fault, failed_promise, is_down, lost_writes, .. } = &window.example;
     let harm = match (is_down, lost_writes) {
         (true, _) => "the outage never ends".to_owned(),
-        (false, 0) => format!("`{}` fails", broken.as_deref().unwrap_or_default()),
+        (false, 0) => format!("`{}` fails", failed_promise.as_deref().unwrap_or_default()),
         (false, 1) => "1 write is lost".to_owned(),
         (false, _) => format!("{lost_writes} writes are lost"),
     };
     let domains = if window.domains.len() > 3 {
-        shortened(&window.domains)
+        abbreviated_list(&window.domains)
     } else {
-        alternatives(&window.domains)
+        join_with_or(&window.domains)
     };
-    let faults = alternatives(window.faults.iter().map(|&fault| noun(fault)));
-    let mut cause = format!("{domain} is {} and ", participle(*fault));
+    let faults = join_with_or(window.faults.iter().map(|&fault| fault_noun(fault)));
+    let mut cause = format!("{domain} is {} and ", fault_participle(*fault));
     if window.domains.len() == 1 && window.faults.len() == 1 {
         cause.clear();
     }
     format!("A {faults} of {domains} can be fatal: in the replay, {cause}{harm}.")
 }
 
-fn noun(fault: ScriptFault) -> &'static str {
+fn fault_noun(fault: ScriptFault) -> &'static str {
     match fault {
         ScriptFault::Kill => "kill",
         ScriptFault::Restart => "restart",
@@ -272,7 +282,7 @@ fn noun(fault: ScriptFault) -> &'static str {
     }
 }
 
-fn participle(fault: ScriptFault) -> &'static str {
+fn fault_participle(fault: ScriptFault) -> &'static str {
     match fault {
         ScriptFault::Kill => "killed",
         ScriptFault::Restart => "restarted",

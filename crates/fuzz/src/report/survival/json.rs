@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::campaign::exposure::Window;
+use crate::campaign::exposure::ExposureWindow;
 use crate::campaign::verdict::PromiseResult;
-use crate::exhaustive::survival::LossKind;
-use crate::report::survival::{OutageMeasure, ScriptReport, SurvivalReport, Tested};
+use crate::exhaustive::survival::SurvivalFaultKind;
+use crate::report::survival::{FaultCases, OutageMeasure, ScriptReport, SurvivalReport};
 use sim_engine::network::NodeNo;
 
 impl SurvivalReport<'_> {
@@ -13,13 +13,14 @@ impl SurvivalReport<'_> {
     pub(in crate::report) fn domain_records(&self) -> Value {
         let mut records = Vec::new();
         for domain in &self.survival.domains {
-            let mut record = self.results(&self.losses_of(domain));
-            record["kind"] = json!(domain.unit.singular());
+            let mut record = self.results(&self.cases_of_domain(domain));
+            record["kind"] = json!(domain.unit.singular_name());
             record["name"] = json!(domain.name);
 
-            let restarts =
-                self.tested(|loss| loss.kind == LossKind::Restart && loss.nodes == domain.nodes);
-            record["restart"] = if self.survival.has(LossKind::Restart) {
+            let restarts = self.cases_matching(|loss| {
+                loss.kind == SurvivalFaultKind::Restart && loss.nodes == domain.nodes
+            });
+            record["restart"] = if self.survival.has_kind(SurvivalFaultKind::Restart) {
                 self.results(&restarts)
             } else {
                 Value::Null
@@ -31,36 +32,36 @@ impl SurvivalReport<'_> {
 
     /// Returns a record for each one-way or bridged cut.
     pub(in crate::report) fn partial_cut_records(&self) -> Value {
-        let Some(base) = &self.campaign.ground else { return Value::Null };
+        let Some(base) = &self.campaign.base else { return Value::Null };
         let names = |nodes: &[NodeNo]| {
             Value::from_iter(nodes.iter().map(|node| &*base.topology().roster[node.index()].0))
         };
 
         let mut records = Vec::new();
         for cut in self.survival.partial_cuts() {
-            let tested = self.cases_of(cut);
-            let (from, to) = cut.ends();
-            let mut record = self.results(&tested);
+            let cases = self.cases_of(cut);
+            let (from, to) = cut.senders_and_receivers();
+            let mut record = self.results(&cases);
             record["shape"] = json!(cut.kind.partial_shape());
             record["from"] = names(from);
             record["to"] = names(to);
-            record["awaits_heal"] = json!(tested.awaits_heal());
-            record["seed"] = json!(tested.cases.first().map(|(seed, _)| seed.0));
+            record["awaits_heal"] = json!(cases.is_down_until_heal());
+            record["seed"] = json!(cases.cases.first().map(|(seed, _)| seed.0));
             records.push(record);
         }
         records.into()
     }
 
-    fn results(&self, tested: &Tested<'_>) -> Value {
+    fn results(&self, cases: &FaultCases<'_>) -> Value {
         let promises = self.report.verdict.promises.iter().map(PromiseResult::step);
-        let stays_down = tested.stays_down();
-        let is_endless = stays_down || tested.awaits_heal();
+        let stays_down = cases.stays_down();
+        let is_endless = stays_down || cases.is_down_until_heal();
         json!({
-            "cases": tested.cases.len(),
-            "failed_promises": promises.filter(|step| tested.failures(step) > 0).collect::<Value>(),
+            "cases": cases.cases.len(),
+            "failed_promises": promises.filter(|step| cases.failures(step) > 0).collect::<Value>(),
             "stays_down": stays_down,
-            "longest_outage_ms": self.longest_outage(tested, OutageMeasure::Clients).filter(|_| !is_endless),
-            "lost_writes": tested.most_lost(),
+            "longest_outage_ms": self.longest_outage(cases, OutageMeasure::Clients).filter(|_| !is_endless),
+            "lost_writes": cases.max_lost_writes(),
         })
     }
 }
@@ -69,7 +70,7 @@ impl ScriptReport<'_> {
     /// Returns the results of the faults during the script, if they have run.
     pub(in crate::report) fn exposure_record(&self) -> Option<Value> {
         let exposure = self.exposure()?;
-        let window = |window: &Window| {
+        let window = |window: &ExposureWindow| {
             json!({
                 "step": window.step,
                 "first_line": window.first_line,
@@ -80,29 +81,29 @@ impl ScriptReport<'_> {
                 "failed_promises": window.promises,
                 "text": self.window_text(window),
                 "id": window.example.id.to_string(),
-                "seeds": window.seeds,
+                "seeds": window.seed_count,
             })
         };
         Some(json!({
             "promises": exposure.promises,
-            "points": exposure.points,
-            "cases": exposure.cases,
+            "points": exposure.point_count,
+            "cases": exposure.case_count,
             "complete": exposure.is_complete(),
             "windows": exposure.windows.iter().map(window).collect::<Value>(),
             "outages": exposure.outages.iter().map(window).collect::<Value>(),
-            "hang": exposure.hang.as_ref().map(|hang| hang.id.to_string()),
+            "hang": exposure.first_hang.as_ref().map(|hang| hang.id.to_string()),
         }))
     }
 
     /// Returns the results of a procedure as written, and of the cluster that it leaves.
     pub(in crate::report) fn procedure_record(&self) -> Option<Value> {
-        let written = self.written()?;
-        let failure = written.failure.as_ref().map(|failure| &failure.place);
-        let failure = failure.or(written.unfinished.as_ref());
-        let loss = self.report.tally.own_loss();
+        let written = self.fault_free_runs()?;
+        let failure = written.failure.as_ref().map(|failure| &failure.location);
+        let failure = failure.or(written.intermittent_failure.as_ref());
+        let loss = self.report.stats.fault_free_loss();
         Some(json!({
-            "seeds": written.seeds,
-            "failed_seeds": failure.map_or(0, |failure| failure.seeds),
+            "seeds": written.seed_count,
+            "failed_seeds": failure.map_or(0, |failure| failure.seed_count),
             "failed_line": failure.map(|failure| failure.line),
             "longest_outage_ms": written.harm.as_ref().map(|harm| harm.longest_outage_us.div_ceil(1_000)),
             "lost_keys": written.harm.as_ref().map(|_| loss.map_or(0, |loss| loss.keys)),

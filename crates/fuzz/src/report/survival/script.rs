@@ -1,7 +1,7 @@
 //! The results that concern the script. They need only the tally, so they can also be reported for a
 //! campaign of an earlier version.
 
-use crate::campaign::exposure::{Example, Exposure};
+use crate::campaign::exposure::{ExampleCase, ExposureResults};
 use crate::campaign::verdict::CampaignStatus;
 use crate::report::CampaignReport;
 use crate::report::survival::SurvivalReport;
@@ -23,14 +23,14 @@ impl<'a> ScriptReport<'a> {
 
     /// Returns the verdict on a script that fails without any fault.
     pub(super) fn failure_headline(&self) -> Option<String> {
-        let failure = self.written_failure()?;
+        let failure = self.fault_free_failure()?;
         let verb = if failure.promise.is_some() { "breaks a promise" } else { "fails" };
         Some(format!("FAILED: the script {verb} without any fault"))
     }
 
     /// Returns the verdict on a script whose harm outlasts it.
     pub(super) fn lasting_harm_headline(&self) -> Option<String> {
-        if let Some(loss) = self.own_loss() {
+        if let Some(loss) = self.describe_fault_free_loss() {
             return Some(format!("LOSES DATA without any fault: {loss}"));
         }
         Some(format!("EXPOSED after the script: {}", self.exposure_after_script()?))
@@ -41,18 +41,21 @@ impl<'a> ScriptReport<'a> {
         if let Some(failure) = self.failure_headline() {
             return Some(failure);
         }
-        if !matches!(self.report.status(), CampaignStatus::Exposed | CampaignStatus::Passed) {
+        if !matches!(
+            self.report.status(),
+            CampaignStatus::FatalFaultDuringScript | CampaignStatus::Passed
+        ) {
             return None;
         }
-        let is_exposed = self.exposure().is_some_and(Exposure::is_exposed);
+        let is_exposed = self.exposure().is_some_and(ExposureResults::is_exposed);
         self.lasting_harm_headline()
             .or_else(|| is_exposed.then(|| "EXPOSED during the script".to_owned()))
     }
 
     /// Returns a paragraph for each failure, loss and window.
     pub(in crate::report) fn paragraphs(&self, is_full: bool) -> Vec<Vec<String>> {
-        let mut paragraphs = Vec::from_iter(self.written_paragraph());
-        paragraphs.push(self.own_loss_paragraph());
+        let mut paragraphs = Vec::from_iter(self.fault_free_paragraph());
+        paragraphs.push(self.fault_free_loss_paragraph());
         paragraphs.extend(if is_full { self.all_windows() } else { self.brief_windows() });
         paragraphs.extend([self.outage_during_script(), self.hang_during_script()]);
         paragraphs.retain(|paragraph| !paragraph.is_empty());
@@ -65,11 +68,13 @@ impl<'a> ScriptReport<'a> {
         if self.report.status() == CampaignStatus::BrokenPromise {
             return None;
         }
-        let window = self.exposure()?.windows.iter().find(|window| window.stays_open())?;
-        let Example { domain, id, .. } = &window.example;
-        let seeds = match (self.written(), window.seeds) {
+        let window = self.exposure()?.windows.iter().find(|window| window.never_closes())?;
+        let ExampleCase { domain, id, .. } = &window.example;
+        let seeds = match (self.fault_free_runs(), window.seed_count) {
             (None, _) => String::new(),
-            (Some(written), Some(seeds)) => format!("with {seeds} of {} seeds, ", written.seeds),
+            (Some(written), Some(seeds)) => {
+                format!("with {seeds} of {} seeds, ", written.seed_count)
+            }
             (Some(_), None) => format!("with seed {}, ", id.seed?),
         };
         Some(format!("{seeds}it leaves a cluster in which a fault of {domain} is fatal"))

@@ -1,32 +1,32 @@
 //! The table of `--survive`, which has the result of one promise for each kind of fault.
 
-use crate::base::promises::PromiseCheck;
+use crate::base::promises::PromiseCoverage;
 use crate::campaign::script::ScriptResult;
-use crate::campaign::tally::CaseOutcome;
+use crate::campaign::tally::SurvivalCaseResult;
 use crate::campaign::verdict::PromiseResult;
 use crate::exhaustive::PartitionUnit;
-use crate::exhaustive::survival::{Loss, LossKind};
-use crate::report::harm::rounded;
-use crate::report::layout::indented;
-use crate::report::shortened;
-use crate::report::survival::{OutageMeasure, SurvivalReport, Tested, held};
+use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
+use crate::report::abbreviated_list;
+use crate::report::harm::format_rounded;
+use crate::report::layout::wrap_with_indents;
+use crate::report::survival::{FaultCases, OutageMeasure, SurvivalReport, promise_passed};
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
-const BOTH_SIDES: &str = " (clients on both sides)";
-const SURVIVING_SIDE: &str = " (clients on the surviving side)";
-const ONLY_IN_SCRIPT: &str = "    checked only where the script has it, and not after a fault";
-const REVERTS_TO_SNAPSHOT: &str =
+const BOTH_SIDES_NOTE: &str = " (clients on both sides)";
+const SURVIVING_SIDE_NOTE: &str = " (clients on the surviving side)";
+const SCRIPT_ONLY_NOTE: &str = "    checked only where the script has it, and not after a fault";
+const SNAPSHOT_REVERT_NOTE: &str =
     "a master's shard LOSES every write since the last snapshot (set `appendonly yes`)";
 
 /// The faults of one row.
 struct RowCases<'a> {
     subject: String,
-    all: Vec<Tested<'a>>,
+    faults: Vec<FaultCases<'a>>,
     /// The place of the clients, which limits the meaning of "no write lost".
-    clients: &'static str,
+    client_placement: &'static str,
 }
 
 pub(super) struct RowResult {
@@ -53,7 +53,7 @@ impl<'a> SurvivalReport<'a> {
         if self.report.verdict.script == Some(ScriptResult::Passed) {
             for result in promises {
                 if tables.iter().all(|&(promise, _)| promise != result.step()) {
-                    tables.push((result.step(), vec![ONLY_IN_SCRIPT.to_owned()]));
+                    tables.push((result.step(), vec![SCRIPT_ONLY_NOTE.to_owned()]));
                 }
             }
         }
@@ -68,7 +68,7 @@ impl<'a> SurvivalReport<'a> {
         let mut lines = Vec::new();
         while let Some((_, table)) = tables.first().cloned() {
             for (promise, _) in tables.extract_if(.., |(_, other)| *other == table) {
-                lines.extend(indented(promise, "  ", "      "));
+                lines.extend(wrap_with_indents(promise, "  ", "      "));
             }
             lines.extend(table);
         }
@@ -77,94 +77,102 @@ impl<'a> SurvivalReport<'a> {
 
     fn table(&self, result: &PromiseResult) -> Vec<String> {
         let mut rows = Vec::new();
-        for cases in self.whole_faults(result) {
-            rows.push((cases.subject.clone(), self.judge(&cases, result)));
+        for cases in self.full_fault_rows(result) {
+            rows.push((cases.subject.clone(), self.evaluate_row(&cases, result)));
         }
         let cuts = Vec::from_iter(self.survival.partial_cuts());
         if !cuts.is_empty() {
             let subject = self.subject("partly cut off", "partial cuts");
-            rows.push((subject, self.judge_partial_cuts(&cuts, result)));
+            rows.push((subject, self.evaluate_partial_cuts(&cuts, result)));
         }
 
         let during = self.script.script_row(result.step());
-        match self.script.written_row() {
-            Some(written) => aligned(std::iter::once(written).chain(during).chain(rows).collect()),
-            None => aligned(rows.into_iter().chain(during).collect()),
+        match self.script.fault_free_row() {
+            Some(written) => {
+                align_rows(std::iter::once(written).chain(during).chain(rows).collect())
+            }
+            None => align_rows(rows.into_iter().chain(during).collect()),
         }
     }
 
     /// Returns the subject of a row, which is `faults` if these follow a procedure.
     fn subject(&self, plain: &str, faults: &str) -> String {
-        if self.script.written().is_some() {
+        if self.script.fault_free_runs().is_some() {
             format!("after it: {faults}")
         } else {
             plain.to_owned()
         }
     }
 
-    fn counted_subject(&self, count: usize, noun: &str) -> String {
+    fn subject_with_count(&self, count: usize, noun: &str) -> String {
         let all = plural(count, noun);
         self.subject(&format!("each of {all}"), &all)
     }
 
     /// Returns a row for each kind of domain, one for the partitions and one for the restarts.
-    fn whole_faults(&self, result: &PromiseResult) -> Vec<RowCases<'a>> {
+    fn full_fault_rows(&self, result: &PromiseResult) -> Vec<RowCases<'a>> {
         let concerns_data = result.promise.concerns_data;
         let mut rows = Vec::new();
         for unit in self.units() {
             let domains = self.survival.domains.iter().filter(|domain| domain.unit == unit);
-            let all = Vec::from_iter(domains.map(|domain| self.losses_of(domain)));
-            let subject = self.counted_subject(all.len(), unit.singular());
-            let clients = if concerns_data { BOTH_SIDES } else { SURVIVING_SIDE };
-            rows.push(RowCases { subject, all, clients });
+            let faults = Vec::from_iter(domains.map(|domain| self.cases_of_domain(domain)));
+            let subject = self.subject_with_count(faults.len(), unit.singular_name());
+            let client_placement =
+                if concerns_data { BOTH_SIDES_NOTE } else { SURVIVING_SIDE_NOTE };
+            rows.push(RowCases { subject, faults, client_placement });
         }
 
         if concerns_data {
-            let partitions = self.survival.of_kind(LossKind::Partition);
-            let all = Vec::from_iter(partitions.map(|loss| self.cases_of(loss)));
-            let subject = self.counted_subject(all.len(), "partition");
-            rows.push(RowCases { subject, all, clients: BOTH_SIDES });
+            let partitions = self.survival.of_kind(SurvivalFaultKind::Partition);
+            let faults = Vec::from_iter(partitions.map(|fault| self.cases_of(fault)));
+            let subject = self.subject_with_count(faults.len(), "partition");
+            rows.push(RowCases { subject, faults, client_placement: BOTH_SIDES_NOTE });
         }
 
         let mut restarts = Vec::new();
-        for loss in self.survival.of_kind(LossKind::Restart) {
-            let name = self.survival.domain(loss).map(|domain| match domain.unit {
+        for fault in self.survival.of_kind(SurvivalFaultKind::Restart) {
+            let name = self.survival.domain(fault).map(|domain| match domain.unit {
                 PartitionUnit::Node => domain.name.clone(),
                 PartitionUnit::Host | PartitionUnit::Zone => domain.label(),
             });
-            restarts.push(Tested { name, ..self.cases_of(loss) });
+            restarts.push(FaultCases { name, ..self.cases_of(fault) });
         }
         if !restarts.is_empty() {
             let subject = self.subject("restarted at once", "restarts");
-            rows.push(RowCases { subject, all: restarts, clients: "" });
+            rows.push(RowCases { subject, faults: restarts, client_placement: "" });
         }
         rows
     }
 
-    fn judge(&self, row: &RowCases<'_>, result: &PromiseResult) -> RowResult {
+    fn evaluate_row(&self, row: &RowCases<'_>, result: &PromiseResult) -> RowResult {
         let step = result.step();
-        let failing = Vec::from_iter(row.all.iter().filter(|tested| tested.failures(step) > 0));
+        let failing = Vec::from_iter(row.faults.iter().filter(|cases| cases.failures(step) > 0));
         if !failing.is_empty() {
             let verb = if failing.len() == 1 { "fails" } else { "fail" };
-            let names = Vec::from_iter(failing.iter().filter_map(|tested| tested.name.as_ref()));
-            let mut parts = vec![shortened(&names), self.worst_harm(&failing, row.clients, result)];
+            let names = Vec::from_iter(failing.iter().filter_map(|cases| cases.name.as_ref()));
+            let mut parts = vec![
+                abbreviated_list(&names),
+                self.worst_harm(&failing, row.client_placement, result),
+            ];
             parts.retain(|part| !part.is_empty());
             return RowResult::new(&format!("{} {verb}", failing.len()), parts.join(": "));
         }
 
         let is_checked =
-            |tested: &Tested<'_>| tested.cases.iter().any(|(_, case)| held(case, step));
-        let unchecked = row.all.iter().filter(|tested| !is_checked(tested)).count();
+            |cases: &FaultCases<'_>| cases.cases.iter().any(|(_, case)| promise_passed(case, step));
+        let unchecked = row.faults.iter().filter(|cases| !is_checked(cases)).count();
         if unchecked > 0 {
             return RowResult::new("unknown", format!("not checked for {unchecked}"));
         }
 
-        if let Some(result) = self.judge_unchecked_kills(row, result) {
+        if let Some(result) = self.evaluate_unchecked_kills(row, result) {
             return result;
         }
 
-        let mut details = self.worst_harm(&Vec::from_iter(&row.all), row.clients, result);
-        let has_lasting_outage = row.all.iter().any(|one| one.stays_down() || one.awaits_heal());
+        let mut details =
+            self.worst_harm(&Vec::from_iter(&row.faults), row.client_placement, result);
+        let has_lasting_outage =
+            row.faults.iter().any(|one| one.stays_down() || one.is_down_until_heal());
         if !result.promise.concerns_data && has_lasting_outage {
             details.insert_str(0, "but ");
         }
@@ -172,66 +180,72 @@ impl<'a> SurvivalReport<'a> {
     }
 
     /// Returns the result of a row in which the promise was not checked after some kill.
-    fn judge_unchecked_kills(
+    fn evaluate_unchecked_kills(
         &self,
         row: &RowCases<'_>,
         result: &PromiseResult,
     ) -> Option<RowResult> {
-        let is_unchecked = |&(seed, case): &(Seed, &CaseOutcome)| {
-            self.survival.loss(seed).kind == LossKind::Kill && !held(case, result.step())
+        let is_unchecked = |&(seed, case): &(Seed, &SurvivalCaseResult)| {
+            self.survival.loss(seed).kind == SurvivalFaultKind::Kill
+                && !promise_passed(case, result.step())
         };
         let unchecked =
-            Vec::from_iter(row.all.iter().filter(|tested| tested.cases.iter().any(is_unchecked)));
+            Vec::from_iter(row.faults.iter().filter(|cases| cases.cases.iter().any(is_unchecked)));
         if unchecked.is_empty() {
             return None;
         }
 
-        let names = Vec::from_iter(unchecked.iter().filter_map(|tested| tested.name.as_ref()));
-        let mut details = format!("{}: a kill can leave it unchecked", shortened(&names));
-        let has_lost = unchecked.iter().any(|tested| tested.most_lost() > Some(0));
+        let names = Vec::from_iter(unchecked.iter().filter_map(|cases| cases.name.as_ref()));
+        let mut details = format!("{}: a kill can leave it unchecked", abbreviated_list(&names));
+        let has_lost = unchecked.iter().any(|cases| cases.max_lost_writes() > Some(0));
         if result.promise.concerns_data && has_lost {
-            details += &format!(", {}", self.worst_harm(&unchecked, row.clients, result));
+            details += &format!(", {}", self.worst_harm(&unchecked, row.client_placement, result));
         }
         Some(RowResult::new("unknown", details))
     }
 
     /// Judges the cuts that check the promise. For the others, it only states whether service returns.
-    fn judge_partial_cuts(&self, cuts: &[&Loss], result: &PromiseResult) -> RowResult {
-        let mut checked = RowCases { subject: String::new(), all: Vec::new(), clients: BOTH_SIDES };
+    fn evaluate_partial_cuts(&self, cuts: &[&SurvivalFault], result: &PromiseResult) -> RowResult {
+        let mut checked = RowCases {
+            subject: String::new(),
+            faults: Vec::new(),
+            client_placement: BOTH_SIDES_NOTE,
+        };
         let mut observed = Vec::new();
         for cut in cuts {
             if result.promise.concerns_data || self.survival.counts_outage(cut) {
-                checked.all.push(self.cases_of(cut));
+                checked.faults.push(self.cases_of(cut));
             } else {
                 observed.push(self.cases_of(cut));
             }
         }
 
         let total = plural(cuts.len(), "cut");
-        if checked.all.iter().any(|tested| tested.failures(result.step()) > 0) {
-            let RowResult { verdict, details } = self.judge(&checked, result);
+        if checked.faults.iter().any(|cases| cases.failures(result.step()) > 0) {
+            let RowResult { verdict, details } = self.evaluate_row(&checked, result);
             let separator = if details.is_empty() { "" } else { ": " };
             return RowResult::new(&verdict, format!("of {total}{separator}{details}"));
         }
         if observed.is_empty() {
-            return self.judge(&checked, result);
+            return self.evaluate_row(&checked, result);
         }
 
-        let all = Vec::from_iter(checked.all.iter().chain(&observed));
-        let untried = all.iter().filter(|tested| tested.cases.is_empty()).count();
+        let all = Vec::from_iter(checked.faults.iter().chain(&observed));
+        let untried = all.iter().filter(|cases| cases.cases.is_empty()).count();
         if untried > 0 {
             return RowResult::new("unknown", format!("not checked for {untried}"));
         }
-        let down = all.iter().filter(|tested| tested.stays_down() || tested.awaits_heal()).count();
+        let down =
+            all.iter().filter(|cases| cases.stays_down() || cases.is_down_until_heal()).count();
         if down > 0 {
             let details = format!("of {total}: service does not return during the cut");
             return RowResult::new(&format!("{down} down"), details);
         }
-        RowResult::new("recovers", self.worst_harm(&all, BOTH_SIDES, result))
+        RowResult::new("recovers", self.worst_harm(&all, BOTH_SIDES_NOTE, result))
     }
 
     /// Describes the worst outage and loss, as far as they bear on a promise.
-    fn worst_harm(&self, all: &[&Tested<'_>], clients: &str, result: &PromiseResult) -> String {
+    fn worst_harm(&self, all: &[&FaultCases<'_>], clients: &str, result: &PromiseResult) -> String {
         let mut parts = Vec::new();
         if !result.promise.concerns_data {
             parts.extend(self.worst_outage(all, result));
@@ -240,10 +254,10 @@ impl<'a> SurvivalReport<'a> {
         // Another promise may have the figure in its own rows.
         let mut others = self.report.verdict.promises.iter().filter(|other| has_table(other));
         if result.promise.concerns_data || !others.any(|other| other.promise.concerns_data) {
-            match all.iter().filter_map(|tested| tested.most_lost()).max() {
-                Some(0) if self.report.tally.writes.acknowledged == 0 => {}
-                Some(_) if all.iter().any(|tested| tested.reverts_to_snapshot()) => {
-                    parts.push(REVERTS_TO_SNAPSHOT.to_owned());
+            match all.iter().filter_map(|cases| cases.max_lost_writes()).max() {
+                Some(0) if self.report.stats.writes.acknowledged == 0 => {}
+                Some(_) if all.iter().any(|cases| cases.reverts_to_snapshot()) => {
+                    parts.push(SNAPSHOT_REVERT_NOTE.to_owned());
                 }
                 Some(0) => parts.push(format!("no write lost{clients}")),
                 Some(lost) => parts.push(format!("up to {} lost", plural(lost as usize, "write"))),
@@ -253,9 +267,9 @@ impl<'a> SurvivalReport<'a> {
         parts.join(", ")
     }
 
-    fn worst_outage(&self, all: &[&Tested<'_>], result: &PromiseResult) -> Option<String> {
-        let endless = all.iter().filter(|tested| tested.stays_down()).count();
-        let until_heal = all.iter().filter(|tested| tested.awaits_heal()).count();
+    fn worst_outage(&self, all: &[&FaultCases<'_>], result: &PromiseResult) -> Option<String> {
+        let endless = all.iter().filter(|cases| cases.stays_down()).count();
+        let until_heal = all.iter().filter(|cases| cases.is_down_until_heal()).count();
         for (count, text) in [
             (endless, "the outage never ends"),
             (until_heal, "service does not return during the cut"),
@@ -268,26 +282,26 @@ impl<'a> SurvivalReport<'a> {
             }
         }
 
-        let measure = match result.promise.check {
-            PromiseCheck::Counter => OutageMeasure::Clients,
+        let measure = match result.promise.coverage {
+            PromiseCoverage::Counter => OutageMeasure::Clients,
             _ => OutageMeasure::Service,
         };
-        let millis = all.iter().filter_map(|tested| self.longest_outage(tested, measure)).max()?;
-        Some(format!("longest outage {}", rounded(Span::millis(millis))))
+        let millis = all.iter().filter_map(|cases| self.longest_outage(cases, measure)).max()?;
+        Some(format!("longest outage {}", format_rounded(Span::millis(millis))))
     }
 }
 
 /// Returns false for an `expect` step that no test case checks after its fault, unless it has failed.
 pub(super) fn has_table(result: &PromiseResult) -> bool {
-    match result.promise.check {
-        PromiseCheck::ScriptOnly => false,
-        PromiseCheck::BeforeFaults => result.is_broken(),
+    match result.promise.coverage {
+        PromiseCoverage::ScriptOnly => false,
+        PromiseCoverage::BeforeFaults => result.is_broken(),
         _ => true,
     }
 }
 
 /// Formats rows, each of which has a subject, as a table.
-pub(super) fn aligned(rows: Vec<(String, RowResult)>) -> Vec<String> {
+pub(super) fn align_rows(rows: Vec<(String, RowResult)>) -> Vec<String> {
     let subject_width = rows.iter().map(|(subject, _)| subject.len()).max().unwrap_or(0);
     let verdict_width = rows.iter().map(|(_, row)| row.verdict.len()).max().unwrap_or(0);
     let mut lines = Vec::new();
@@ -296,7 +310,7 @@ pub(super) fn aligned(rows: Vec<(String, RowResult)>) -> Vec<String> {
         if details.is_empty() {
             lines.push(prefix.trim_end().to_owned());
         } else {
-            lines.extend(indented(&details, &prefix, &" ".repeat(prefix.len())));
+            lines.extend(wrap_with_indents(&details, &prefix, &" ".repeat(prefix.len())));
         }
     }
     lines
