@@ -1,7 +1,7 @@
 //! Benchmarks `sim whatif` on one core: one fault with its advice, and `kill each host`.
 
 use sim_advice::trial::TrialRunner;
-use sim_advice::whatif::{Each, WhatifQuestion};
+use sim_advice::whatif::{TargetKind, WhatifQuestion};
 use sim_scenario::draft;
 
 /// The same allocator as the `sim` executable.
@@ -18,7 +18,7 @@ fn question(fault: &str) -> WhatifQuestion<'static> {
         faults: vec![fault.to_owned()],
         redis_conf: None,
         zones: Vec::new(),
-        set: Vec::new(),
+        overrides: Vec::new(),
         rate: 200,
         runs: 10,
         files: &|_| Err(String::new()),
@@ -27,17 +27,19 @@ fn question(fault: &str) -> WhatifQuestion<'static> {
 
 fn on_one_core<T>(answer: impl FnOnce(&TrialRunner<'_>) -> T) -> T {
     let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
-    answer(&TrialRunner { pool: &pool, done: &|| () })
+    answer(&TrialRunner { pool: &pool, on_run_done: &|| () })
 }
 
 #[divan::bench(sample_count = 5)]
 fn reboot_host() -> usize {
     let question = question("reboot host 10.0.0.5");
-    on_one_core(|runner| question.answer(runner)).unwrap().advice.len()
+    on_one_core(|runner| question.predict(runner)).unwrap().advice.len()
 }
 
 #[divan::bench(sample_count = 5)]
 fn kill_each_host() -> usize {
     let question = question("kill each host");
-    on_one_core(|runner| question.answer_cases(&question.cases(Each::Host), runner)).unwrap().len()
+    on_one_core(|runner| question.predict_cases(&question.cases(TargetKind::Host), runner))
+        .unwrap()
+        .len()
 }

@@ -48,10 +48,10 @@ pub(super) fn explained(plan: &Plan, halt: Halt) -> Error {
 
 #[cfg(not(target_family = "wasm"))]
 fn cause_of(plan: &Plan, failure: &Diagnostic) -> String {
-    use sim_advice::traffic::audited_story;
+    use sim_advice::traffic::audited_trace;
     use sim_runner::report::{cause, width::Width};
 
-    cause::describe(plan, plan.header.seed, failure, audited_story, Width::default())
+    cause::describe(plan, plan.header.seed, failure, audited_trace, Width::default())
 }
 
 /// The browser build lacks the audit of clients, which a cause may need.

@@ -21,7 +21,7 @@ enum Input {
 /// Reads a whole cluster or, failing that, the symptoms in the texts.
 fn read(texts: &[(usize, &str)]) -> Result<Input, Vec<ListingError>> {
     match Diagnosis::read(texts) {
-        Ok(diagnosis) => match Excerpt::of_false_merge(texts, &diagnosis) {
+        Ok(diagnosis) => match Excerpt::from_inconsistent_merge(texts, &diagnosis) {
             Some(excerpt) => Ok(Input::Partial(excerpt)),
             None => Ok(Input::Complete(Box::new(diagnosis))),
         },
@@ -40,7 +40,7 @@ pub(super) fn can_report(texts: &[(usize, &str)]) -> bool {
 /// Adds evidence from the logs to `diagnosis`: whether they contain warnings, and whether the last
 /// failure of each node left its replicas wiped or too stale to be elected.
 fn add_log_evidence(diagnosis: &mut Diagnosis, logs: &LogAnalysis) {
-    if !logs.is_otherwise_clear() {
+    if !logs.has_no_other_problems() {
         diagnosis.add_log_warnings();
     }
 
@@ -53,8 +53,9 @@ fn add_log_evidence(diagnosis: &mut Diagnosis, logs: &LogAnalysis) {
         let Some(incident) = last_incident else { continue };
 
         if incident.wiped_replica {
-            diagnosis.add_staleness(node.id, Staleness::Wiped);
-        } else if incident.outcome == FailoverOutcome::DataTooOld && incident.back_at.is_none() {
+            diagnosis.add_staleness(node.id, Staleness::SyncedFromEmptyMaster);
+        } else if incident.outcome == FailoverOutcome::DataTooOld && incident.returned_at.is_none()
+        {
             diagnosis.add_staleness(node.id, Staleness::DataTooOld);
         }
     }

@@ -13,7 +13,7 @@ use crate::cli::existing::invalid_version;
 use crate::cli::input::{self, BYTES_MAX, note, warn};
 use crate::cli::load::name;
 use crate::cli::output::{OutputFile, OutputKind};
-use sim_advice::incident::{LogAnalysis, LogError, LogReader, REPLAY_HEADER, Reenactment};
+use sim_advice::incident::{IncidentScenario, LogAnalysis, LogError, LogReader, REPLAY_HEADER};
 use sim_advice::report::incident::IncidentReport;
 use sim_runner::report::write_json_line;
 use sim_scenario::draft;
@@ -189,19 +189,19 @@ fn add_remainders(
     let (listings, others): (Vec<_>, Vec<_>) =
         remainders.into_iter().partition(|(_, text)| listing_error([text]).is_none());
     for (file_index, text) in listings {
-        reader.hand_over(file_index);
+        reader.mark_remainder_handled(file_index);
         files.push(text);
     }
 
     for (file_index, text) in others {
         let Some(error) = listing_error(files.iter().chain([&text])) else {
-            reader.hand_over(file_index);
+            reader.mark_remainder_handled(file_index);
             files.push(text);
             continue;
         };
         // Without any complete listing, an excerpt is still worth a report.
         if files.is_empty() && has_symptoms(&text) {
-            reader.hand_over(file_index);
+            reader.mark_remainder_handled(file_index);
             files.push(text);
             continue;
         }
@@ -303,7 +303,7 @@ fn write_scenario(
         None => analysis.origin.map_or(Version::newest(), Origin::version),
     };
 
-    let Some(scenario) = Reenactment::of(analysis, cluster, version) else {
+    let Some(scenario) = IncidentScenario::of(analysis, cluster, version) else {
         let message = "cannot write a scenario, because the logs do not show how a master failed";
         let hint = "run the command without `--scenario` to see what is missing";
         return Err(CliError::usage(message, hint));

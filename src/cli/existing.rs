@@ -10,7 +10,7 @@ use crate::cli::load::{listing, name, print_diagnostics, print_notes};
 use sim_advice::diagnosis::Diagnosis;
 use sim_advice::report::diagnosis::PossibleOutage;
 use sim_advice::report::diagnosis::placement::caveats;
-use sim_advice::settings::{self, SettingsAccount};
+use sim_advice::settings::{self, SettingsNotes};
 use sim_advice::start::Credentials;
 use sim_scenario::listing::{ListedCluster, Origin};
 use sim_scenario::plan::Plan;
@@ -75,7 +75,7 @@ pub(super) struct ConfigFile {
     default_origin: Option<Origin>,
     /// The options of a Helm chart's pods.
     pub(super) pods: Option<PodOptions>,
-    pub(super) account: SettingsAccount,
+    pub(super) account: SettingsNotes,
 }
 
 impl ConfigFile {
@@ -88,7 +88,7 @@ impl ConfigFile {
             origin: None,
             default_origin: None,
             pods: None,
-            account: SettingsAccount::default(),
+            account: SettingsNotes::default(),
         };
 
         // A read error is reported when the settings are loaded.
@@ -123,7 +123,7 @@ impl ConfigFile {
         self.origin = converted.origin.map(|origin| (path, origin));
         self.default_origin = converted.default_origin;
         self.pods = converted.pods;
-        self.account = converted.account;
+        self.account = converted.settings_notes;
         Ok(())
     }
 
@@ -154,7 +154,7 @@ impl ConfigFile {
         if self.converted.is_some()
             && let Some(node) = plan.nodes.first()
         {
-            let changed = settings::changed(&node.config);
+            let changed = settings::changed_directives(&node.config);
             let changed = if changed.is_empty() { "none".to_owned() } else { changed.join(", ") };
             note(&format!("settings that differ from the defaults: {changed}"));
         }
@@ -235,8 +235,8 @@ fn apply_settings(diagnosis: &mut Diagnosis, config: &ConfigFile, version: &str)
         .map_err(CliError::Rejected)?;
     config.print_diagnostics(&plan);
 
-    let account = config.account.completed(&plan, diagnosis.cluster());
-    diagnosis.set_unknown_settings(Vec::from_iter(account.not_understood));
+    let notes = config.account.with_ignored_directives(&plan, diagnosis.cluster());
+    diagnosis.set_unknown_settings(Vec::from_iter(notes.unrecognised));
     diagnosis.set_credentials(&Credentials::read(config.name.as_deref(), config, &[]));
     diagnosis.set_directives(settings::non_default(&plan.nodes[0].config));
     Ok(())

@@ -11,7 +11,7 @@ use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::{RealServers, run_error};
 use crate::cli::terminal::width;
 use crate::cli::warnings::print_run_notes;
-use sim_advice::traffic::audited_story;
+use sim_advice::traffic::audited_trace;
 use sim_engine::invariants::Report;
 use sim_runner::report::cause;
 use sim_runner::report::invariants::ViolationReport;
@@ -56,7 +56,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
         let _ = write!(
             err,
             "{}",
-            cause::describe(&plan, plan.header.seed, failure, audited_story, width())
+            cause::describe(&plan, plan.header.seed, failure, audited_trace, width())
         );
     }
     let status = report_violations(args, &plan, summary.ending, report, err);

@@ -9,7 +9,7 @@ use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::RealServers;
 use crate::cli::terminal::width;
-use sim_advice::traffic::audited_story;
+use sim_advice::traffic::audited_trace;
 use sim_runner::report::timeline::{SVG_NODES_MAX, TimelineReport};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Silence, Sink};
@@ -114,7 +114,7 @@ pub(super) fn record<'a>(
     recording: &RecordingOptions,
 ) -> Trace<'a> {
     let progress = &Progress::of_run(plan, options.until);
-    audited_story(plan, options, recording, &mut ProgressSink { sink: Silence, progress })
+    audited_trace(plan, options, recording, &mut ProgressSink { sink: Silence, progress })
 }
 
 /// Runs a plan on real servers and derives its events from the trace.

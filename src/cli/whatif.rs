@@ -15,11 +15,13 @@ use crate::cli::vary::{varied, without_each};
 use sim_advice::diagnosis::Diagnosis;
 use sim_advice::report::diagnosis::{PossibleOutage, concerns, placement};
 use sim_advice::report::whatif::{
-    Cases, NODE_TIMEOUT, RULES, Varied, WhatifCaseResult, WhatifReport, csv, down_already,
-    is_down_already, json, may_be_down,
+    CaseTable, NODE_TIMEOUT, RULES, VariedSettingTable, WhatifCaseResult, WhatifReport, csv,
+    is_already_down, json, write_already_down, write_possible_outage,
 };
-use sim_advice::settings::SettingsAccount;
-use sim_advice::whatif::{Answer, Each, TrialRunner, WhatifQuestion, as_typed, pods};
+use sim_advice::settings::SettingsNotes;
+use sim_advice::whatif::{
+    Prediction, TargetKind, TrialRunner, WhatifQuestion, group_arguments, pods,
+};
 use sim_runner::report::shell;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::read_files_for_analysis;
@@ -62,15 +64,15 @@ pub(super) fn run(
 
     let mut question = WhatifQuestion {
         cluster,
-        faults: as_typed(&args.faults),
+        faults: group_arguments(&args.faults),
         redis_conf: config.name.clone(),
         zones: existing::zones(&args.zone)?,
-        set: args.set.iter().cloned().chain(version.map(version_key)).collect(),
+        overrides: args.set.iter().cloned().chain(version.map(version_key)).collect(),
         rate: args.rate,
         runs: args.runs.unwrap_or(RUNS),
         files: &|name: &str| FileSource::read(&config, name),
     };
-    let has_many_cases = args.without_each || question.each().is_some();
+    let has_many_cases = args.without_each || question.target_kind().is_some();
     if args.runs.is_none() && has_many_cases {
         question.runs = RUNS_PER_CASE;
     }
@@ -99,7 +101,7 @@ fn report_unusable_listing(
     if args.format == WhatifFormat::Text
         && let Ok(diagnosis) = draft::read_all(files, Diagnosis::read)
     {
-        let has_reported = down_already(&diagnosis, width(), out)?;
+        let has_reported = write_already_down(&diagnosis, width(), out)?;
         if has_reported {
             return Ok(ExitStatus::Success);
         }
@@ -116,7 +118,7 @@ fn report_possible_outage(
     if args.format != WhatifFormat::Text {
         return Err(existing::possible_outage_error(&args.nodes, outage));
     }
-    may_be_down(outage, width(), out)?;
+    write_possible_outage(outage, width(), out)?;
     Ok(ExitStatus::Success)
 }
 
@@ -185,7 +187,7 @@ struct WhatifRun<'a> {
     args: &'a WhatifArgs,
     question: &'a WhatifQuestion<'a>,
     pool: &'a rayon::ThreadPool,
-    settings: &'a SettingsAccount,
+    settings: &'a SettingsNotes,
 }
 
 impl WhatifRun<'_> {
@@ -201,25 +203,26 @@ impl WhatifRun<'_> {
             Some(all) => format!("{done} of {all} runs"),
             None => format!("{done} runs"),
         });
-        answer(&TrialRunner { pool: self.pool, done: &|| progress.increment() })
+        answer(&TrialRunner { pool: self.pool, on_run_done: &|| progress.increment() })
     }
 
-    fn account_for_settings(&self, answer: &mut Answer) {
-        answer.settings = self.settings.completed(&answer.plan, &self.question.cluster);
+    fn account_for_settings(&self, prediction: &mut Prediction) {
+        prediction.settings =
+            self.settings.with_ignored_directives(&prediction.plan, &self.question.cluster);
     }
 
     /// Simulates the single case or the comparison that the arguments describe.
     fn answer(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-        match (self.question.each(), &self.args.vary) {
+        match (self.question.target_kind(), &self.args.vary) {
             (Some(_), Some(vary)) => {
                 let message = format!("`--vary {vary}` cannot be combined with `each`");
                 Err(CliError::usage(message, "name a single host, zone or master instead"))
             }
-            (Some(each), None) => {
+            (Some(kind), None) => {
                 if self.args.without_each {
                     warn("`--without-each` is ignored with `each`; name a single target instead");
                 }
-                self.compare_targets(each, out, err)
+                self.compare_targets(kind, out, err)
             }
             (None, Some(vary)) => self.compare_values(vary, out, err),
             (None, None) if self.args.without_each => self.compare_rules(out, err),
@@ -230,27 +233,28 @@ impl WhatifRun<'_> {
     /// Simulates the fault, tests mitigations, and prints the report.
     fn answer_single(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
         let runs = self.question.runs as usize;
-        let mut answer = self
-            .with_progress(Some(runs), |runner| self.question.answer_without_advice(runner))
+        let mut prediction = self
+            .with_progress(Some(runs), |runner| self.question.predict_without_advice(runner))
             .map_err(CliError::Rejected)?;
-        self.account_for_settings(&mut answer);
-        let status = print_run_failure(&answer, err);
+        self.account_for_settings(&mut prediction);
+        let status = print_run_failure(&prediction, err);
         if status != ExitStatus::Success {
             return Ok(status);
         }
 
         let unknown_total = None;
-        self.with_progress(unknown_total, |runner| self.question.advise(runner, &mut answer));
-        for error in answer.untested.iter().filter_map(|rejected| rejected.diagnostics.first()) {
+        self.with_progress(unknown_total, |runner| self.question.advise(runner, &mut prediction));
+        for error in prediction.untested.iter().filter_map(|rejected| rejected.diagnostics.first())
+        {
             note(&format!("a mitigation was not tested: {}: {}", error.message, error.label));
         }
 
         if self.args.format != WhatifFormat::Text {
-            let result = WhatifCaseResult { name: self.question.faults.join("; "), answer };
+            let result = WhatifCaseResult { name: self.question.faults.join("; "), prediction };
             return self.write_records(&[result], out);
         }
-        let report = WhatifReport { question: self.question, answer: &answer };
-        report.text_about(&name(&self.args.nodes), width(), out)?;
+        let report = WhatifReport { question: self.question, prediction: &prediction };
+        report.write_text_for_listing(&name(&self.args.nodes), width(), out)?;
         Ok(ExitStatus::Success)
     }
 
@@ -278,8 +282,9 @@ impl WhatifRun<'_> {
         self.with_progress(Some(runs), |runner| {
             let mut results = Vec::new();
             for (name, question) in questions {
-                let answer = question.answer_without_advice(runner).map_err(CliError::Rejected)?;
-                results.push(WhatifCaseResult { name: name.clone(), answer });
+                let prediction =
+                    question.predict_without_advice(runner).map_err(CliError::Rejected)?;
+                results.push(WhatifCaseResult { name: name.clone(), prediction });
             }
             Ok(results)
         })
@@ -295,8 +300,8 @@ impl WhatifRun<'_> {
     ) -> CliResult {
         let mut worst_status = ExitStatus::Success;
         for case in results.iter_mut() {
-            self.account_for_settings(&mut case.answer);
-            let status = print_run_failure(&case.answer, err);
+            self.account_for_settings(&mut case.prediction);
+            let status = print_run_failure(&case.prediction, err);
             worst_status = worst_status.max(status);
         }
         if worst_status != ExitStatus::Success {
@@ -313,37 +318,37 @@ impl WhatifRun<'_> {
     /// Simulates the fault on each host, zone or master, and prints a comparison.
     fn compare_targets(
         &self,
-        target_kind: Each,
+        target_kind: TargetKind,
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
     ) -> CliResult {
         let cases = self.question.cases(target_kind);
         if cases.is_empty() {
-            let message = format!("the cluster has no {} to test", target_kind.word());
+            let message = format!("the cluster has no {} to test", target_kind.keyword());
             let hint = "define a zone with `--zone a=10.0.0.1,10.0.1.*`";
             return Err(CliError::usage(message, hint));
         }
 
         let unknown_total = None;
-        let answers = self
-            .with_progress(unknown_total, |runner| self.question.answer_cases(&cases, runner))
+        let predictions = self
+            .with_progress(unknown_total, |runner| self.question.predict_cases(&cases, runner))
             .map_err(CliError::Rejected)?;
         let mut results = Vec::new();
-        for (case, answer) in cases.iter().zip(answers) {
-            results.push(WhatifCaseResult { name: case.name.clone(), answer });
+        for (case, prediction) in cases.iter().zip(predictions) {
+            results.push(WhatifCaseResult { name: case.name.clone(), prediction });
         }
 
         self.print_all(&mut results, out, err, |results, out| {
             // The table suggests a command to run next.
             let inputs = self.quoted_inputs();
-            let example = if is_down_already(results) {
+            let example = if is_already_down(results) {
                 // `sim diagnose` takes all files as positional arguments.
                 format!("sim diagnose {}", inputs.replace(" --with ", " "))
             } else {
                 let worst = &cases[worst_case(results)];
                 format!("sim whatif {inputs} {}", shell::join(&worst.faults))
             };
-            Cases { kind: target_kind.word(), tried: results, example }.table_within(width(), out)
+            CaseTable { kind: target_kind.keyword(), results, example }.table_within(width(), out)
         })
     }
 
@@ -386,7 +391,7 @@ impl WhatifRun<'_> {
 
     fn question_with(&self, setting: String) -> WhatifQuestion<'_> {
         let mut question = self.question.clone();
-        question.set.push(setting);
+        question.overrides.push(setting);
         question
     }
 
@@ -407,7 +412,8 @@ impl WhatifRun<'_> {
                 }
                 questions.iter().map(|(_, question)| question.stall_failovers(runner)).collect()
             });
-            Varied { key, tried: results, hasty: &stall_failovers }.table_within(width(), out)
+            VariedSettingTable { key, results, false_failovers: &stall_failovers }
+                .table_within(width(), out)
         })
     }
 }
@@ -416,29 +422,29 @@ impl WhatifRun<'_> {
 fn worst_case(results: &[WhatifCaseResult]) -> usize {
     results
         .iter()
-        .position(|case| !case.answer.trial.shards_losing_keys().is_empty())
-        .or_else(|| results.iter().position(|case| !case.answer.is_survived()))
-        .or_else(|| results.iter().position(|case| case.answer.needs_a_return()))
-        .or_else(|| results.iter().position(|case| case.answer.needs_healing()))
+        .position(|case| !case.prediction.trial.shards_losing_keys().is_empty())
+        .or_else(|| results.iter().position(|case| !case.prediction.is_survived()))
+        .or_else(|| results.iter().position(|case| case.prediction.needs_restart()))
+        .or_else(|| results.iter().position(|case| case.prediction.needs_healing()))
         .unwrap_or(0)
 }
 
 /// Prints the caveats for which CSV has no columns.
 fn warn_about_csv(tried: &[WhatifCaseResult]) {
-    for name in tried.iter().take(1).flat_map(|case| &case.answer.settings.not_understood) {
+    for name in tried.iter().take(1).flat_map(|case| &case.prediction.settings.unrecognised) {
         warn(&format!("not understood in --config: {name}"));
     }
-    for case in tried.iter().filter(|case| pods::stalled_runs(&case.answer.trial) > 0) {
+    for case in tried.iter().filter(|case| pods::stalled_runs(&case.prediction.trial) > 0) {
         warn(&format!("{}: the replacement of the pods stalls", case.name));
     }
 }
 
 /// Prints an error that prevented the simulation from completing, such as a fault that matched no
 /// node.
-fn print_run_failure(answer: &Answer, err: &mut dyn io::Write) -> ExitStatus {
-    match answer.trial.failure() {
+fn print_run_failure(prediction: &Prediction, err: &mut dyn io::Write) -> ExitStatus {
+    match prediction.trial.failure() {
         Some(failure) => {
-            print_failure(err, &answer.plan, failure);
+            print_failure(err, &prediction.plan, failure);
             ExitStatus::Failure
         }
         None => ExitStatus::Success,

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use anstream::adapter::strip_str;
 
-use sim_advice::traffic::audited_story;
+use sim_advice::traffic::audited_trace;
 use sim_runner::report::phases;
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::why::{SuggestionsReport, WhyReport};
@@ -37,7 +37,7 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
     let question = Question::parse(query, plan).map_err(|rejected| reason(&rejected))?;
     let judged = question.needs_checker();
     let options = Options { without_logs: true, judged, ..Options::default() };
-    let trace = audited_story(plan, &options, &question.recording_options(), &mut Silence);
+    let trace = audited_trace(plan, &options, &question.recording_options(), &mut Silence);
     let answer = why::answer(&trace, &question, None)
         .map_err(|error| format!("{}; {}", error.message, error.hint))?;
 
@@ -52,7 +52,7 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
 fn suggest_questions(plan: &Plan) -> Result<String, String> {
     let options = Options { without_logs: true, judged: true, ..Options::default() };
     let recording = RecordingOptions { records_rejections: true, ..RecordingOptions::default() };
-    let trace = audited_story(plan, &options, &recording, &mut Silence);
+    let trace = audited_trace(plan, &options, &recording, &mut Silence);
 
     let prompts = why::suggested_questions(&trace);
     let report = SuggestionsReport {
@@ -68,7 +68,7 @@ fn suggest_questions(plan: &Plan) -> Result<String, String> {
 /// Answers `SIM TIMELINE`.
 pub(super) fn timeline(plan: &Plan) -> Result<String, String> {
     let options = Options { without_logs: true, ..Options::default() };
-    let trace = audited_story(plan, &options, &RecordingOptions::default(), &mut Silence);
+    let trace = audited_trace(plan, &options, &RecordingOptions::default(), &mut Silence);
     let timeline = Timeline::of(&trace);
     let report = TimelineReport { trace: &trace, timeline: &timeline, from: None, to: None };
     let mut out = Vec::new();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::cli::error::{CliError, ExitStatus};
 use crate::cli::terminal::width;
 use crate::cli::test::seeds::FailedSeeds;
-use sim_advice::traffic::audited_story;
+use sim_advice::traffic::audited_trace;
 use sim_runner::report::{cause, snapshot};
 use sim_runner::runner::SeedDifference;
 use sim_runner::sweep::Seeds;
@@ -71,7 +71,7 @@ impl CaseOutcome {
         match self {
             CaseOutcome::Seeds(failed) => failed.first.add_cause(plan, failed.seeds[0]),
             CaseOutcome::WrongExit { error: Some(error), .. } => {
-                for line in cause::describe_run(plan, seed, audited_story, width()).lines() {
+                for line in cause::describe_run(plan, seed, audited_trace, width()).lines() {
                     error.push('\n');
                     error.push_str(line);
                 }

@@ -75,15 +75,15 @@ impl InjectedFault {
         let window = WorkWindow {
             shards: &self.shards,
             victim: self.victim,
-            is_victim_gone: !matches!(status, ProcessStatus::Running | ProcessStatus::Blocked),
-            began: self.began,
-            recovered: recovered_at,
-            ended: ended_at,
+            is_victim_down: !matches!(status, ProcessStatus::Running | ProcessStatus::Blocked),
+            began_at: self.began,
+            recovered_at,
+            ended_at,
         };
 
         measurement.fault_us = Some(recovered_at.since(self.began).as_micros());
         measurement.watched_us = ended_at.since(recovered_at).as_micros();
-        measurement.work = Some(audit.work(&window));
+        measurement.work = Some(audit.work_profile(&window));
     }
 }
 
@@ -127,7 +127,8 @@ impl FaultDriver {
                 self.obstacle = Some("the command reset the cluster after the fault".to_owned());
                 return ControlFlow::Break(());
             }
-            self.audit = Rc::new(RefCell::new(TrafficAudit::joining(session.world())));
+            self.audit =
+                Rc::new(RefCell::new(TrafficAudit::for_running_simulation(session.world())));
             session.observe(Box::new(Rc::clone(&self.audit)));
             self.launched = now;
             self.next_check = now;
@@ -238,7 +239,7 @@ impl FaultDriver {
         let ended = session.now();
         let recovered = self.recovered();
         let stage = self.stage();
-        self.audit.borrow_mut().end_clients();
+        self.audit.borrow_mut().mark_clients_exited();
 
         // Only the end of the fault decides which writes survive.
         if stage == FaultStage::DuringFault {

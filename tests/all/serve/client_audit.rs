@@ -38,7 +38,7 @@ impl Audited {
         let text = format!("{header}[script]\nsteps = ['wait until cluster ok']");
         let file = sim_scenario::parse("session", text.as_bytes(), &[]).unwrap();
         let mut session = LiveSession::begin(&file, &load).unwrap();
-        let audit = Rc::new(RefCell::new(TrafficAudit::joining(session.world())));
+        let audit = Rc::new(RefCell::new(TrafficAudit::for_running_simulation(session.world())));
         session.observe(Box::new(Rc::clone(&audit)));
         Audited { session, audit }
     }
@@ -221,7 +221,11 @@ fn a_retry_counts_only_if_the_traffic_shows_it() {
         run.call_in_vain(unanswered);
         run.call(7002, after);
         let writes = run.writes();
-        assert_eq!((writes.twice, writes.maybe_twice), expected, "{unanswered:?} {after:?}");
+        assert_eq!(
+            (writes.duplicates, writes.possible_duplicates),
+            expected,
+            "{unanswered:?} {after:?}"
+        );
     }
 }
 
@@ -270,7 +274,11 @@ fn a_retry_is_judged_by_its_effect_on_the_data() {
     for (commands, between, expected) in cases {
         let writes = retried(commands, between);
         assert!(writes.acknowledged >= 3, "{commands:?}");
-        assert_eq!((writes.twice, writes.maybe_twice), expected, "{commands:?} {between:?}");
+        assert_eq!(
+            (writes.duplicates, writes.possible_duplicates),
+            expected,
+            "{commands:?} {between:?}"
+        );
     }
 }
 
@@ -292,7 +300,7 @@ fn the_declined_retry_of_an_unseen_claim_is_reported() {
         (&["EVAL return(redis.call('setnx',KEYS[1],1)) 1 {a}#"], 0),
     ];
     for (commands, expected) in cases {
-        assert_eq!(retried(commands, &[]).unseen_claims, expected, "{commands:?}");
+        assert_eq!(retried(commands, &[]).unseen_conditional_writes, expected, "{commands:?}");
     }
 }
 
@@ -301,12 +309,12 @@ fn an_unseen_lease_counts_until_it_is_acquired_again() {
     let acquire = "SET a me NX PX 3000";
     let mut run = Audited::new("");
     run.call_in_vain(&[acquire]);
-    assert_eq!(run.writes().unseen_claims, 0);
+    assert_eq!(run.writes().unseen_conditional_writes, 0);
     run.call(7002, &[acquire]);
-    assert_eq!(run.writes().first_unseen_claim.as_deref(), Some("SET a"));
+    assert_eq!(run.writes().first_unseen_conditional_write.as_deref(), Some("SET a"));
     run.steps(&["wait 3s"]);
     run.call(7002, &[acquire, acquire]);
-    assert_eq!(run.writes().unseen_claims, 0);
+    assert_eq!(run.writes().unseen_conditional_writes, 0);
 }
 
 #[test]
@@ -327,7 +335,7 @@ fn repeating_the_acknowledged_part_of_a_pipeline_is_a_duplicate() {
     run.steps(&["wait 500ms"]);
     run.call(7002, &["SET a 4"]);
     run.call(7000, &["RPUSH b 4", "RPUSH b 5"]);
-    assert_eq!(run.writes().first_twice.as_deref(), Some("RPUSH b"));
+    assert_eq!(run.writes().first_duplicate.as_deref(), Some("RPUSH b"));
 }
 
 #[test]
@@ -338,7 +346,11 @@ fn a_counter_that_is_repeated_with_a_failed_pipeline_is_undecided() {
         run.call_in_vain(&["SET a 1"]);
         run.call(7000, &["INCR b"]);
         run.call(7002, &[next]);
-        assert_eq!((run.writes().twice, run.writes().maybe_twice), (0, undecided), "{next}");
+        assert_eq!(
+            (run.writes().duplicates, run.writes().possible_duplicates),
+            (0, undecided),
+            "{next}"
+        );
     }
 }
 
@@ -349,7 +361,7 @@ fn a_lost_delivery_counts_until_a_client_receives_the_element() {
         run.call(7002, &["RPUSH a 1 2 3"]);
         run.call_in_vain(&[take]);
         run.call(7002, &[take]);
-        assert_eq!((run.writes().undelivered, run.writes().maybe_twice), (1, 0), "{take}");
+        assert_eq!((run.writes().undelivered, run.writes().possible_duplicates), (1, 0), "{take}");
         run.call(7002, &["LRANGE {a}taken 0 -1"]);
         assert_eq!(run.writes().undelivered, 0, "{take}");
     }
@@ -368,7 +380,7 @@ fn retrying_a_write_that_was_lost_is_not_a_duplicate() {
     run.call(7005, &["RPUSH a 4"]);
     let writes = run.writes();
     assert_eq!((writes.acknowledged, writes.lost.len()), (4, 0));
-    assert_eq!((writes.twice, writes.maybe_twice), (0, 0));
+    assert_eq!((writes.duplicates, writes.possible_duplicates), (0, 0));
 }
 
 #[test]
@@ -414,12 +426,12 @@ fn profile(workers: &[Worker], fault: Option<&str>) -> WorkProfile {
         clients.push(client);
     }
     let shards = ShardLayout::of(run.session.world());
-    let began = run.session.now();
+    let began_at = run.session.now();
     if let Some(fault) = fault {
         run.fail_over(fault);
         run.steps(&["wait 100ms"]);
     }
-    let recovered = run.session.now();
+    let recovered_at = run.session.now();
     for (client, worker) in clients.iter_mut().zip(workers) {
         if let Some(commands) = fault.and(worker.reconnect) {
             *client = run.connect(7005);
@@ -435,12 +447,12 @@ fn profile(workers: &[Worker], fault: Option<&str>) -> WorkProfile {
     let window = WorkWindow {
         shards: &shards,
         victim: NodeNo(2),
-        is_victim_gone: fault.is_some(),
-        began,
-        recovered,
-        ended: run.session.now(),
+        is_victim_down: fault.is_some(),
+        began_at,
+        recovered_at,
+        ended_at: run.session.now(),
     };
-    run.audit.borrow().work(&window)
+    run.audit.borrow().work_profile(&window)
 }
 
 fn recovery(workers: &[Worker], fault: &str) -> WorkRecovery {
@@ -462,7 +474,10 @@ fn recovery_is_the_first_success_on_the_new_master() {
     assert_eq!(span.as_millis() / 100, 5);
     let stuck = Worker { reconnect: None, ..PRODUCER };
     assert_fails(&[stuck], "pause 7002", "RPUSH on `a` kept getting no reply");
-    assert_eq!(recovery(&[Worker { work: &[], ..PRODUCER }], "pause 7002"), WorkRecovery::Silent);
+    assert_eq!(
+        recovery(&[Worker { work: &[], ..PRODUCER }], "pause 7002"),
+        WorkRecovery::NoTraffic
+    );
 }
 
 #[test]
@@ -493,22 +508,22 @@ fn a_new_error_of_rare_work_is_no_recovery() {
         let shards = ShardLayout::of(run.session.world());
         run.call(7002, &["INCR {a}reports"]);
         run.call(7002, disturbance);
-        let began = run.session.now();
+        let began_at = run.session.now();
         run.steps(&["wait 3s"]);
         run.call(7002, &["INCR {a}reports", "GET a"]);
         run.steps(&["wait 8s"]);
         let window = WorkWindow {
             shards: &shards,
             victim: NodeNo(2),
-            is_victim_gone: false,
-            began,
-            recovered: began,
-            ended: run.session.now(),
+            is_victim_down: false,
+            began_at,
+            recovered_at: began_at,
+            ended_at: run.session.now(),
         };
-        run.audit.borrow().work(&window)
+        run.audit.borrow().work_profile(&window)
     };
     let recovery = profile(&["SET {a}reports none"]).recovery(&profile(&[]), false);
-    let WorkRecovery::Doubtful(stalled) = &recovery else { panic!("{recovery:?}") };
+    let WorkRecovery::Inconclusive(stalled) = &recovery else { panic!("{recovery:?}") };
     assert_eq!(stalled[0].to_string(), "INCR on `{a}reports` last got ERR");
 }
 
@@ -542,23 +557,23 @@ fn recovery_can_be_judged_without_a_baseline() {
     let mut run = Audited::new("");
     let stuck = run.connect(7002);
     run.send(stuck, &["SET a 1"]);
-    let (shards, began) = (ShardLayout::of(run.session.world()), run.session.now());
+    let (shards, began_at) = (ShardLayout::of(run.session.world()), run.session.now());
     run.fail_over("pause 7002");
     run.steps(&["wait 100ms"]);
-    let (world, recovered) = (run.session.world(), run.session.now());
+    let (world, recovered_at) = (run.session.world(), run.session.now());
     assert!(ShardLayout::of(world).is_healthy(world));
     let recovery = |run: &Audited| {
-        let (victim, ended) = (NodeNo(2), run.session.now());
+        let (victim, ended_at) = (NodeNo(2), run.session.now());
         run.audit.borrow().recovery(&FaultWindow {
             shards: &shards,
             victim,
-            began,
-            recovered,
-            ended,
+            began_at,
+            recovered_at,
+            ended_at,
         })
     };
     run.call(7000, &["SET b 1"]);
-    assert_eq!(recovery(&run), ClientRecovery::Silent);
+    assert_eq!(recovery(&run), ClientRecovery::NoTraffic);
     run.send(stuck, &["SET a 2"]);
     run.steps(&["wait 3s"]);
     assert_eq!(recovery(&run), ClientRecovery::Failing);

@@ -142,16 +142,17 @@ fn compare(cluster: &RandomCluster, fault: &str) {
         faults: vec![fault.to_owned()],
         redis_conf: None,
         zones: Vec::new(),
-        set: vec![TIMEOUT.to_owned()],
+        overrides: vec![TIMEOUT.to_owned()],
         rate: 100,
         runs: 1,
         files: &no_files,
     };
-    let answer = question.answer_without_advice(&TrialRunner { pool: &pool(), done: &|| () });
+    let answer =
+        question.predict_without_advice(&TrialRunner { pool: &pool(), on_run_done: &|| () });
     let answer = answer.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let observed = run_scenario(&answer.plan);
     let shown = format!("{fault}\n{}", cluster.listing);
-    let lost = answer.trial.lost().worst();
+    let lost = answer.trial.lost_writes().worst();
     // The runs differ in their traffic, so a few writes fall on the other side of the fault. The
     // trial also takes a snapshot after a second, which saves up to 100 writes.
     let slack = 5 + lost / 10;
@@ -159,7 +160,7 @@ fn compare(cluster: &RandomCluster, fault: &str) {
     let expected = lost.saturating_sub(slack)..=lost + slack + saved;
     assert!(expected.contains(&observed.lost), "{lost}, {}: {shown}", observed.lost);
     let mut missed = Vec::new();
-    for shard in answer.hit.iter().chain(&answer.others).copied() {
+    for shard in answer.affected_masters.iter().chain(&answer.unaffected_masters).copied() {
         let slots = &answer.plan.masters[shard].slots;
         let (first, last) = slots.runs().next().expect("slots");
         assert!(cluster.shards.contains(&(first.number(), last.number())));
@@ -170,7 +171,7 @@ fn compare(cluster: &RandomCluster, fault: &str) {
         if is_over {
             // The clients time out on a paused master, and do not return to it if it was replaced.
             let predicted = if fault.starts_with("pause") {
-                answer.trial.results()[0].shards[shard].details.if_switching
+                answer.trial.results()[0].shards[shard].details.for_switching_client
             } else {
                 answer.trial.outage(&[shard]).worst()
             };
@@ -184,7 +185,7 @@ fn compare(cluster: &RandomCluster, fault: &str) {
     // affected.
     if missed.iter().any(|(_, lasted)| *lasted == Span::ZERO) {
         for (shard, lasted) in missed.into_iter().filter(|(_, lasted)| *lasted > Span::secs(1)) {
-            assert!(answer.hit.contains(&shard), "{lasted:?}, shard {shard}: {shown}");
+            assert!(answer.affected_masters.contains(&shard), "{lasted:?}, shard {shard}: {shown}");
         }
     }
 }

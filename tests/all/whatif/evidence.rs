@@ -6,7 +6,9 @@ use sim_advice::report::diagnosis::DiagnosisReport;
 use sim_advice::report::diagnosis::concerns::write_unsimulated;
 use sim_advice::report::whatif::{WhatifCaseResult, json};
 use sim_advice::trial;
-use sim_advice::whatif::{Advice, Answer, Each, FaultOutcome, Reason, TrialRunner};
+use sim_advice::whatif::{
+    Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, TrialRunner,
+};
 use sim_scenario::file::{Directive, Directives};
 use sim_store::rng::Seed;
 
@@ -41,24 +43,24 @@ fn link_down(seconds: i64, keys: u32) -> String {
     )
 }
 
-fn predict(listing: &str, fault: &str) -> (Answer, String) {
+fn predict(listing: &str, fault: &str) -> (Prediction, String) {
     report(&ask(listing, &[fault], &[SHORT_TIMEOUT]))
 }
 
-fn record(answer: Answer) -> Value {
+fn record(prediction: Prediction) -> Value {
     let mut out = Vec::new();
-    json(&[WhatifCaseResult { name: String::new(), answer }], &mut out).unwrap();
+    json(&[WhatifCaseResult { name: String::new(), prediction }], &mut out).unwrap();
     serde_json::from_slice(&out).unwrap()
 }
 
 #[test]
 #[ignore = "slow"]
 fn replica_that_never_synced_does_not_replace_its_master() {
-    let (answer, text) = predict(UNSYNCED, "kill 127.0.0.13:26112");
+    let (prediction, text) = predict(UNSYNCED, "kill 127.0.0.13:26112");
     assert_contains(&text, &["does NOT recover", "promotion loses ALL KEYS of slots 10923-16383"]);
     assert!(!text.contains("cluster failover") && !text.contains("masterauth"), "{text}");
 
-    let record = record(answer);
+    let record = record(prediction);
     assert_eq!(record["verdict"], "stuck");
     assert_eq!(record["observed"][1], "no AOF on 6 nodes");
 }
@@ -78,14 +80,17 @@ fn only_evidence_that_is_not_simulated_gets_a_warning() {
 #[test]
 #[ignore = "slow"]
 fn recently_disconnected_replica_is_elected_without_the_data_that_it_missed() {
-    let (answer, text) = predict(&with_info(&[(REPLICA, &link_down(15, 9))]), KILL_MASTER);
-    assert_eq!(answer.verdict, FaultOutcome::Recovers);
-    assert!(answer.trial.lost().median() > 0 && answer.trial.kept().median() == 12, "{text}");
+    let (prediction, text) = predict(&with_info(&[(REPLICA, &link_down(15, 9))]), KILL_MASTER);
+    assert_eq!(prediction.verdict, FaultOutcome::Recovers);
+    assert!(
+        prediction.trial.lost_writes().median() > 0 && prediction.trial.kept_keys().median() == 12,
+        "{text}"
+    );
     assert_contains(&text, &["LOSES every write", "for 15 s", "2 other replicas in sync"]);
     assert!(!text.contains("cluster failover"), "{text}");
 
-    let (answer, text) = predict(&with_info(&[(REPLICA, &link_down(5, 0))]), KILL_MASTER);
-    assert_eq!(answer.trial.shards_losing_keys(), [0], "{text}");
+    let (prediction, text) = predict(&with_info(&[(REPLICA, &link_down(5, 0))]), KILL_MASTER);
+    assert_eq!(prediction.trial.shards_losing_keys(), [0], "{text}");
     assert_contains(&text, &["An empty replica is promoted"]);
 }
 
@@ -103,8 +108,9 @@ fn any_evidence_of_an_old_copy_prevents_the_failover() {
         with_info(&[(MASTER, syncing)]),
         with_info(&[(MASTER, "# Keyspace\ndb0:keys=9"), (REPLICA, "# Keyspace")]),
     ] {
-        let (answer, text) = predict(&listing, KILL_MASTER);
-        let is_stuck = matches!(answer.verdict, FaultOutcome::Stuck(Reason::NotPromoted(_)));
+        let (prediction, text) = predict(&listing, KILL_MASTER);
+        let is_stuck =
+            matches!(prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::NotPromoted(_)));
         assert!(is_stuck && !text.contains("cluster failover"), "{listing}{text}");
     }
 }
@@ -120,15 +126,18 @@ fn replica_at_an_unlisted_address_leaves_the_link_unknown() {
 #[test]
 #[ignore = "slow"]
 fn takeover_is_not_advised_if_it_lets_a_stale_replica_win() {
-    let (answer, text) = predict(&with_info(&[(REPLICA, &link_down(1, 9))]), KILL_TWO_MASTERS);
-    assert!(matches!(answer.verdict, FaultOutcome::Stuck(Reason::NoMajority { .. })), "{text}");
+    let (prediction, text) = predict(&with_info(&[(REPLICA, &link_down(1, 9))]), KILL_TWO_MASTERS);
+    assert!(
+        matches!(prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::NoMajority { .. })),
+        "{text}"
+    );
     assert!(!text.contains("cluster failover"), "{text}");
 }
 
 #[test]
 #[ignore = "slow"]
 fn manual_failover_needs_evidence_or_a_check() {
-    let (answer, text) = predict(SIX_HOSTS, KILL_TWO_MASTERS);
+    let (prediction, text) = predict(SIX_HOSTS, KILL_TWO_MASTERS);
     assert_contains(
         &text,
         &[
@@ -138,7 +147,7 @@ fn manual_failover_needs_evidence_or_a_check() {
         ],
     );
     assert_eq!(text.matches("Stop unless").count(), text.matches("cluster failover").count());
-    assert_eq!(record(answer)["advice"][0]["checks"].as_array().unwrap().len(), 2);
+    assert_eq!(record(prediction)["advice"][0]["checks"].as_array().unwrap().len(), 2);
 
     let (_, text) = predict(&with_info(&[(REPLICA, "master_link_status:up")]), KILL_MASTER);
     assert!(text.contains("cluster failover") && !text.contains("Stop unless"), "{text}");
@@ -148,8 +157,8 @@ fn manual_failover_needs_evidence_or_a_check() {
 #[ignore = "slow"]
 fn observed_aof_applies_unless_it_is_overridden() {
     let crash = ["kill 127.0.0.11:26020 for 2s"];
-    let (answer, text) = report(&ask(AOF, &crash, &[]));
-    assert_eq!(answer.trial.lost().worst(), 0);
+    let (prediction, text) = report(&ask(AOF, &crash, &[]));
+    assert_eq!(prediction.trial.lost_writes().worst(), 0);
     assert_contains(&text, &["Observed: 3 replicas connected; AOF on 6 nodes."]);
     assert!(!text.contains("no AOF") && !text.contains("appendonly"), "{text}");
 
@@ -158,8 +167,8 @@ fn observed_aof_applies_unless_it_is_overridden() {
         ("node.26020.config.appendonly=no", true, "no AOF on 1 other node"),
         ("node.26021.config.appendonly=no", false, "AOF on 5 nodes"),
     ] {
-        let (answer, text) = report(&ask(AOF, &crash, &[set]));
-        assert_eq!(answer.trial.lost().worst() > 0, loses_writes, "{set}");
+        let (prediction, text) = report(&ask(AOF, &crash, &[set]));
+        assert_eq!(prediction.trial.lost_writes().worst() > 0, loses_writes, "{set}");
         assert_contains(&text, &[stated]);
     }
 }
@@ -177,18 +186,20 @@ fn writes_lost_despite_aof_are_not_blamed_on_a_snapshot() {
 #[ignore = "slow"]
 fn aof_is_advised_if_info_shows_that_it_is_off() {
     let listing = with_info(&[(MASTER, "aof_enabled:0")]);
-    let (answer, text) = report(&ask(&listing, &["kill 10.1.0.11:6379 for 1s"], &[]));
-    assert!(matches!(answer.advice.last(), Some(Advice::AppendOnly { .. })), "{text}");
+    let (prediction, text) = report(&ask(&listing, &["kill 10.1.0.11:6379 for 1s"], &[]));
+    assert!(matches!(prediction.advice.last(), Some(Advice::AppendOnly { .. })), "{text}");
 }
 
 #[test]
 fn shards_in_different_states_do_not_share_their_runs() {
     for reply in sample(1, [(REPLICA, "master_link_status:down"), (MASTER, "aof_enabled:1")]) {
         let question = ask(&with_info(&[reply]), &["kill each master"], &[SHORT_TIMEOUT]);
-        let cases = question.cases(Each::Master);
-        let answers =
-            question.answer_cases(&cases, &TrialRunner { pool: &pool(), done: &|| () }).unwrap();
-        let shared: Vec<_> = answers.iter().map(|answer| answer.same_as.as_ref()).collect();
+        let cases = question.cases(TargetKind::Master);
+        let predictions = question
+            .predict_cases(&cases, &TrialRunner { pool: &pool(), on_run_done: &|| () })
+            .unwrap();
+        let shared: Vec<_> =
+            predictions.iter().map(|prediction| prediction.equivalent_case.as_ref()).collect();
         assert_eq!(shared, [None, None, Some(&cases[1].name)]);
     }
 }
@@ -211,7 +222,7 @@ fn a_scenario_file_reproduces_the_starting_state() {
          {{ ip = '10.1.1.15', port = 6379, member = true, config.masterauth = 'link-is-down' }},\n]",
         question.cluster.to_string()
     );
-    let saved = sim_scenario::load("saved.toml", text.as_bytes(), &question.set).unwrap();
+    let saved = sim_scenario::load("saved.toml", text.as_bytes(), &question.overrides).unwrap();
 
     let (run, world) = trial::run(&generated, Seed(1));
     assert!(run.failure.is_none() && run.shards[0].promoted.is_some());
@@ -220,8 +231,8 @@ fn a_scenario_file_reproduces_the_starting_state() {
 
 #[test]
 fn managed_service_gets_no_commands() {
-    let (answer, text) = predict(&SIX_HOSTS.replace("@16379", "@1122"), KILL_TWO_MASTERS);
-    assert!(answer.advice.is_empty() && !text.contains("redis-cli"), "{text}");
+    let (prediction, text) = predict(&SIX_HOSTS.replace("@16379", "@1122"), KILL_TWO_MASTERS);
+    assert!(prediction.advice.is_empty() && !text.contains("redis-cli"), "{text}");
     assert_contains(&text, &["the support of Amazon ElastiCache"]);
 }
 
@@ -313,9 +324,12 @@ fn failover_to_a_replica_with_unexpected_errors_needs_a_check() {
         write_unsimulated(&Diagnosis::read(&[(0, &listing)]).unwrap(), &mut warning).unwrap();
         assert_eq!(warning.is_empty(), count == 0);
 
-        let (answer, text) = predict(&listing, "stop 10.1.0.11:6379");
+        let (prediction, text) = predict(&listing, "stop 10.1.0.11:6379");
         assert_contains(&text, &["cluster failover"]);
         assert_eq!(text.contains("may have skipped"), count > 0, "{text}");
-        assert_eq!(record(answer)["advice"].to_string().contains("may have skipped"), count > 0);
+        assert_eq!(
+            record(prediction)["advice"].to_string().contains("may have skipped"),
+            count > 0
+        );
     }
 }

@@ -10,7 +10,9 @@ mod pods;
 mod state;
 
 use sim_advice::report::whatif::WhatifReport;
-use sim_advice::whatif::{Advice, Answer, Each, FaultOutcome, Reason, TrialRunner, WhatifQuestion};
+use sim_advice::whatif::{
+    Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, TrialRunner, WhatifQuestion,
+};
 use sim_runner::sweep::{Measure, Sweep};
 use sim_scenario::draft;
 use sim_store::rng::Seed;
@@ -36,36 +38,37 @@ fn question(fault: &str, runs: u32) -> WhatifQuestion<'static> {
         faults: vec![fault.to_owned()],
         redis_conf: None,
         zones: Vec::new(),
-        set: Vec::new(),
+        overrides: Vec::new(),
         rate: 100,
         runs,
         files: &no_files,
     }
 }
 
-fn answer(question: &WhatifQuestion<'_>) -> Answer {
-    let answer = question.answer(&TrialRunner { pool: &pool(), done: &|| () });
-    let answer = answer.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
-    assert!(answer.trial.failure().is_none(), "{:?}", answer.trial.failure());
-    answer
+fn answer(question: &WhatifQuestion<'_>) -> Prediction {
+    let prediction = question.predict(&TrialRunner { pool: &pool(), on_run_done: &|| () });
+    let prediction = prediction.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
+    assert!(prediction.trial.failure().is_none(), "{:?}", prediction.trial.failure());
+    prediction
 }
 
 /// Returns the steps that an operator would run for each piece of recovery advice.
-fn recovery_steps(answer: &Answer) -> Vec<Vec<String>> {
+fn recovery_steps(prediction: &Prediction) -> Vec<Vec<String>> {
     let restart = || {
-        let names: Vec<String> = answer.down.iter().map(|&node| answer.plan.name(node)).collect();
+        let names: Vec<String> =
+            prediction.down.iter().map(|&node| prediction.plan.name(node)).collect();
         format!("start {}", names.join(" "))
     };
-    let each = answer.advice.iter().filter_map(|advice| match advice {
+    let each = prediction.advice.iter().filter_map(|advice| match advice {
         Advice::TakeOver { replicas, .. } => {
             let command = |&node: &_| {
-                let address = answer.plan.roster.address(node);
+                let address = prediction.plan.roster.address(node);
                 let (host, port) = (address.ip(), address.port());
                 format!("redis-cli -h {host} -p {port} cluster failover takeover")
             };
             Some(replicas.iter().map(command).collect())
         }
-        Advice::Start { .. } | Advice::StartSoon(_) => Some(vec![restart()]),
+        Advice::Start { .. } | Advice::RestartSoon(_) => Some(vec![restart()]),
         _ => None,
     });
     each.collect()
@@ -74,9 +77,9 @@ fn recovery_steps(answer: &Answer) -> Vec<Vec<String>> {
 /// Applies each piece of recovery advice in a separate scenario and asserts that the cluster
 /// recovers with every seed.
 fn try_advice(fault: &str, seeds: &str) {
-    let answer = answer(&question(fault, 4));
-    let recoveries = recovery_steps(&answer);
-    assert!(!recoveries.is_empty(), "{fault}: {:?}", answer.advice);
+    let prediction = answer(&question(fault, 4));
+    let recoveries = recovery_steps(&prediction);
+    assert!(!recoveries.is_empty(), "{fault}: {:?}", prediction.advice);
     for steps in recoveries {
         let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
         let text = format!(
@@ -105,48 +108,51 @@ fn advice_works_with_many_seeds() {
 #[test]
 #[ignore = "slow"]
 fn losing_half_of_the_masters_loses_the_quorum() {
-    let answer = answer(&question("kill host 10.0.0.3", 3));
-    assert_eq!(answer.verdict, FaultOutcome::Stuck(Reason::NoMajority { left: 3, of: 6 }));
+    let prediction = answer(&question("kill host 10.0.0.3", 3));
+    assert_eq!(
+        prediction.verdict,
+        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 3, total: 6 })
+    );
     let [
         Advice::TakeOver { replicas, lost, .. },
-        Advice::DoNotStart { lost: harm, is_fine_with_aof },
+        Advice::AvoidRestart { lost: harm, is_safe_with_aof },
         Advice::FailOverFirst { replicas: first, outage, .. },
         Advice::MoveMasters(moved),
-    ] = answer.advice.as_slice()
+    ] = prediction.advice.as_slice()
     else {
-        panic!("{:?}", answer.advice)
+        panic!("{:?}", prediction.advice)
     };
     assert_eq!(
-        replicas.iter().map(|&node| answer.plan.name(node)).collect::<Vec<_>>(),
+        replicas.iter().map(|&node| prediction.plan.name(node)).collect::<Vec<_>>(),
         ["10.0.0.1:6380"]
     );
-    assert!(lost.worst() == 0 && harm.median() > 0 && *is_fine_with_aof && moved.len() == 1);
+    assert!(lost.worst() == 0 && harm.median() > 0 && *is_safe_with_aof && moved.len() == 1);
     assert_eq!(first.len(), 3);
 
     // This release keeps holding writes after a manual failover, until the old master is killed.
-    assert_eq!(answer.plan.version().title(), "Redis 6.2.3");
+    assert_eq!(prediction.plan.version().title(), "Redis 6.2.3");
     assert!((100..500).contains(&outage.worst().as_millis()), "{outage:?}");
 }
 
 #[test]
 #[ignore = "slow"]
 fn losing_a_whole_shard_loses_its_slots() {
-    let answer = answer(&question("kill host 10.0.0.4", 3));
+    let prediction = answer(&question("kill host 10.0.0.4", 3));
     assert!(
-        matches!(&answer.verdict, FaultOutcome::Stuck(Reason::NoHeir(masters)) if masters.len() == 1)
+        matches!(&prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::NoEligibleReplica(masters)) if masters.len() == 1)
     );
-    let advice = answer.advice.as_slice();
+    let advice = prediction.advice.as_slice();
     assert!(
         matches!(
             advice,
-            [Advice::Start { .. }, Advice::ServeTheRest { .. }, Advice::MoveReplica(..)]
+            [Advice::Start { .. }, Advice::DisableFullCoverage { .. }, Advice::MoveReplica(..)]
         ),
         "{advice:?}"
     );
 }
 
 /// Runs a what-if analysis of a fault on the given listing.
-fn of_listing(listing: &str, fault: &str, runs: u32) -> Answer {
+fn of_listing(listing: &str, fault: &str, runs: u32) -> Prediction {
     let cluster = draft::cluster("nodes.txt", listing.as_bytes()).unwrap();
     answer(&WhatifQuestion { cluster, ..question(fault, runs) })
 }
@@ -157,9 +163,10 @@ const THREE_HOSTS: &str = include_str!("../../data/whatif/three-hosts.txt");
 const A_DEAD_PROCESS: &str = include_str!("../../data/whatif/a-dead-process.txt");
 
 /// Returns the names of the masters that the fault affects.
-fn hit(answer: &Answer) -> Vec<String> {
-    let masters = answer.hit.iter().map(|&shard| answer.plan.masters[shard].node);
-    masters.map(|node| answer.plan.name(node)).collect()
+fn hit(prediction: &Prediction) -> Vec<String> {
+    let masters =
+        prediction.affected_masters.iter().map(|&shard| prediction.plan.masters[shard].node);
+    masters.map(|node| prediction.plan.name(node)).collect()
 }
 
 #[test]
@@ -167,11 +174,15 @@ fn short_outage_affects_only_its_own_shard() {
     let cases =
         ["restart 10.0.0.1:6379", "kill 10.0.0.1:6379 for 5s", "pause 10.0.0.1:6379 for 5s"];
     for fault in sample(1, cases) {
-        let answer = of_listing(THREE_HOSTS, fault, scaled(1, 3));
-        assert_eq!(answer.verdict, FaultOutcome::Recovers, "{fault}");
-        assert_eq!(hit(&answer), ["10.0.0.1:6379"], "{fault}");
-        assert_eq!(answer.trial.outage(&answer.others).worst(), Span::ZERO, "{fault}");
-        let first = &answer.advice[..];
+        let prediction = of_listing(THREE_HOSTS, fault, scaled(1, 3));
+        assert_eq!(prediction.verdict, FaultOutcome::Recovers, "{fault}");
+        assert_eq!(hit(&prediction), ["10.0.0.1:6379"], "{fault}");
+        assert_eq!(
+            prediction.trial.outage(&prediction.unaffected_masters).worst(),
+            Span::ZERO,
+            "{fault}"
+        );
+        let first = &prediction.advice[..];
         assert!(matches!(first, [Advice::FailOverFirst { .. }, ..] | []), "{fault}: {first:?}");
     }
 }
@@ -180,30 +191,30 @@ fn short_outage_affects_only_its_own_shard() {
 #[ignore = "slow"]
 fn a_fault_is_judged_after_it_is_over() {
     let mut question = question("power-off host 10.0.0.4 for 2m", 2);
-    question.set = vec!["config.cluster-node-timeout=2000".to_owned()];
-    let answer = answer(&question);
-    assert_eq!(answer.verdict, FaultOutcome::Recovers);
-    assert!(answer.trial.outage(&answer.hit).median() > Span::secs(120));
-    let starts = |advice: &Advice| matches!(advice, Advice::Start { .. } | Advice::StartSoon(_));
-    assert!(!answer.advice.iter().any(starts), "it starts by itself: {:?}", answer.advice);
+    question.overrides = vec!["config.cluster-node-timeout=2000".to_owned()];
+    let prediction = answer(&question);
+    assert_eq!(prediction.verdict, FaultOutcome::Recovers);
+    assert!(prediction.trial.outage(&prediction.affected_masters).median() > Span::secs(120));
+    let starts = |advice: &Advice| matches!(advice, Advice::Start { .. } | Advice::RestartSoon(_));
+    assert!(!prediction.advice.iter().any(starts), "it starts by itself: {:?}", prediction.advice);
 }
 
 #[test]
 #[ignore = "slow"]
 fn killing_all_nodes_does_not_recover() {
     for fault in ["kill all", "stop all", "power-off all"] {
-        let answer = of_listing(THREE_HOSTS, fault, 3);
-        let expected = FaultOutcome::Stuck(Reason::NoMajority { left: 0, of: 3 });
-        assert_eq!(answer.verdict, expected, "{fault}");
+        let prediction = of_listing(THREE_HOSTS, fault, 3);
+        let expected = FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 0, total: 3 });
+        assert_eq!(prediction.verdict, expected, "{fault}");
     }
 }
 
 #[test]
 #[ignore = "slow"]
 fn failed_node_stays_down() {
-    let answer = of_listing(A_DEAD_PROCESS, "power-off host 10.0.0.1 for 5s", 2);
-    assert!(answer.trial.always_recovered());
-    assert_eq!(answer.down.len(), 1, "only the one that was down before");
+    let prediction = of_listing(A_DEAD_PROCESS, "power-off host 10.0.0.1 for 5s", 2);
+    assert!(prediction.trial.always_recovered());
+    assert_eq!(prediction.down.len(), 1, "only the one that was down before");
     assert!(of_listing(A_DEAD_PROCESS, "kill 10.0.0.1:6379", 1).targets_only_down_nodes());
 }
 
@@ -215,11 +226,14 @@ fn masters_without_slots_are_advised_to_get_some() {
         2222222222222222222222222222222222222222 10.0.0.2:6379@16379 slave 1111111111111111111111111111111111111111 0 0 2 connected\n\
         3333333333333333333333333333333333333333 10.0.0.3:6379@16379 master - 0 0 3 connected\n\
         4444444444444444444444444444444444444444 10.0.0.4:6379@16379 master - 0 0 4 connected\n";
-    let answer = of_listing(listing, "kill 10.0.0.1:6379", 2);
-    assert_eq!(answer.verdict, FaultOutcome::Stuck(Reason::NoMajority { left: 0, of: 1 }));
-    let has = |wanted: fn(&Advice) -> bool| answer.advice.iter().any(wanted);
-    assert!(has(|advice| matches!(advice, Advice::SpreadSlots(_))), "{:?}", answer.advice);
-    assert!(!has(|advice| matches!(advice, Advice::MoveMasters(_))), "{:?}", answer.advice);
+    let prediction = of_listing(listing, "kill 10.0.0.1:6379", 2);
+    assert_eq!(
+        prediction.verdict,
+        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 0, total: 1 })
+    );
+    let has = |wanted: fn(&Advice) -> bool| prediction.advice.iter().any(wanted);
+    assert!(has(|advice| matches!(advice, Advice::SpreadSlots(_))), "{:?}", prediction.advice);
+    assert!(!has(|advice| matches!(advice, Advice::MoveMasters(_))), "{:?}", prediction.advice);
 }
 
 #[test]
@@ -227,28 +241,28 @@ fn masters_without_slots_are_advised_to_get_some() {
 fn losing_only_replicas_has_no_effect() {
     assert_eq!(
         answer(&question("kill host 10.0.0.2", scaled(1, 3))).verdict,
-        FaultOutcome::Unnoticed
+        FaultOutcome::NoImpact
     );
 }
 
 #[test]
 #[ignore = "slow"]
 fn minority_partition_loses_writes() {
-    let answer = answer(&question("partition host 10.0.0.5 | rest", 3));
-    assert_eq!(answer.verdict, FaultOutcome::Recovers);
-    assert!(answer.trial.lost().median() > 100, "{:?}", answer.trial.lost());
+    let prediction = answer(&question("partition host 10.0.0.5 | rest", 3));
+    assert_eq!(prediction.verdict, FaultOutcome::Recovers);
+    assert!(prediction.trial.lost_writes().median() > 100, "{:?}", prediction.trial.lost_writes());
     assert!(
-        matches!(answer.advice.as_slice(), [Advice::MinReplicas { .. }]),
+        matches!(prediction.advice.as_slice(), [Advice::MinReplicas { .. }]),
         "{:?}",
-        answer.advice
+        prediction.advice
     );
 }
 
 #[test]
 fn each_host_expands_to_every_host() {
     let question = question("kill each host", 1);
-    assert_eq!(question.each(), Some(Each::Host));
-    let cases = question.cases(Each::Host);
+    assert_eq!(question.target_kind(), Some(TargetKind::Host));
+    let cases = question.cases(TargetKind::Host);
     assert_eq!((cases.len(), cases[5].faults[0].as_str()), (6, "kill host 10.0.0.6"));
 }
 
@@ -258,8 +272,9 @@ fn outages_last_as_long_as_a_sweep_measures() {
     let fault = "kill host 10.0.0.5";
     let mut question = question(fault, 10);
     question.rate = 200;
-    let answer =
-        question.answer_without_advice(&TrialRunner { pool: &pool(), done: &|| () }).unwrap();
+    let prediction = question
+        .predict_without_advice(&TrialRunner { pool: &pool(), on_run_done: &|| () })
+        .unwrap();
     let text = format!(
         "[cluster]\nnodes = '''\n{NODES}'''\n[script]\nsteps = [\"wait 5s..7s\", \"{fault}\", \"wait 60s\"]\n"
     );
@@ -270,7 +285,7 @@ fn outages_last_as_long_as_a_sweep_measures() {
     let promotion = results.distribution(0);
     for per_cent in [0, 50, 100] {
         let (seen, measured) = (
-            answer.trial.outage(&answer.hit).percentile(per_cent),
+            prediction.trial.outage(&prediction.affected_masters).percentile(per_cent),
             promotion.percentile(per_cent).unwrap(),
         );
         // The two use different random streams, so only their distributions agree.
@@ -280,9 +295,9 @@ fn outages_last_as_long_as_a_sweep_measures() {
 }
 
 /// Renders an answer as plain text.
-fn render(question: &WhatifQuestion<'_>, answer: &Answer) -> String {
+fn render(question: &WhatifQuestion<'_>, prediction: &Prediction) -> String {
     let mut out = Vec::new();
-    WhatifReport { question, answer }.text(&mut out).unwrap();
+    WhatifReport { question, prediction }.text(&mut out).unwrap();
     anstream::adapter::strip_str(&String::from_utf8(out).unwrap()).to_string()
 }
 
@@ -292,12 +307,12 @@ fn hostnames_from_the_listing_are_kept() {
     let named = THREE_HOSTS.replace("10.0.0.", "cache-");
     let cluster = draft::cluster("nodes.txt", named.as_bytes()).unwrap();
     let mut question = WhatifQuestion { cluster, ..question("kill host cache-1", 1) };
-    question.set = vec!["config.cluster-node-timeout=2000".to_owned()];
-    let answer = answer(&question);
-    let text = render(&question, &answer);
+    question.overrides = vec!["config.cluster-node-timeout=2000".to_owned()];
+    let prediction = answer(&question);
+    let text = render(&question, &prediction);
     assert!(text.contains("redis-cli -h cache-") && !text.contains("198.18."), "{text}");
     question.faults = vec!["kill each host".to_owned()];
-    let cases = question.cases(question.each().unwrap());
+    let cases = question.cases(question.target_kind().unwrap());
     let names: Vec<&str> = cases.iter().map(|case| case.name.as_str()).collect();
     assert_eq!(names, ["cache-1", "cache-2", "cache-3"]);
     assert_eq!(cases[0].faults, ["kill host cache-1"]);
@@ -320,10 +335,10 @@ fn existing_outage_is_reported_first() {
         .collect();
     let cluster = draft::cluster("nodes.txt", down.as_bytes()).unwrap();
     let mut question = WhatifQuestion { cluster, ..question("kill host 10.0.0.1", 1) };
-    question.set = vec!["config.cluster-node-timeout=2000".to_owned()];
-    let answer = answer(&question);
-    assert_eq!(answer.verdict, FaultOutcome::DownAlready);
-    let text = render(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
+    question.overrides = vec!["config.cluster-node-timeout=2000".to_owned()];
+    let prediction = answer(&question);
+    assert_eq!(prediction.verdict, FaultOutcome::AlreadyDown);
+    let text = render(&question, &prediction).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.starts_with("Redis is already down"), "{text}");
     assert!(text.contains("1 of 3 slot-owning masters left, there is no quorum"), "{text}");
     assert!(text.contains("cluster failover takeover"), "{text}");
@@ -335,7 +350,7 @@ fn a_mitigation_that_cannot_be_tested_is_an_error() {
     let mut question = question("kill host 10.0.0.5", 1);
     assert!(answer(&question).untested.is_empty());
     // This limit leaves enough time to simulate the fault, but not to test a mitigation.
-    question.set = vec!["limit=130s".to_owned()];
+    question.overrides = vec!["limit=130s".to_owned()];
     let untested = answer(&question).untested;
     assert!(untested[0].diagnostics[0].message.contains("time limit"), "{untested:?}");
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use sim_advice::whatif::{Advice, FaultOutcome, Reason, WhatifQuestion};
+use sim_advice::whatif::{Advice, FaultOutcome, NoRecoveryReason, WhatifQuestion};
 use sim_scenario::draft;
 use sim_store::time::Span;
 
@@ -12,8 +12,8 @@ use crate::support::process::sim_command;
 /// Builds a question with a node timeout of two seconds to keep the run short.
 fn of(listing: &str, fault: &str) -> WhatifQuestion<'static> {
     let cluster = draft::cluster("nodes.txt", listing.as_bytes()).unwrap();
-    let set = vec!["config.cluster-node-timeout=2000".to_owned()];
-    WhatifQuestion { cluster, set, ..question(fault, 1) }
+    let overrides = vec!["config.cluster-node-timeout=2000".to_owned()];
+    WhatifQuestion { cluster, overrides, ..question(fault, 1) }
 }
 
 /// Returns the printed answer with its whitespace collapsed.
@@ -43,8 +43,8 @@ fn a_reboot_takes_minutes_where_the_only_replica_is_down() {
     let question = of(&down, "reboot host 10.0.0.1");
     let answer = answer(&question);
     assert_eq!(hit(&answer), ["10.0.0.1:6379"]);
-    let minutes = answer.trial.outage(&answer.hit).worst().as_millis() / 60_000;
-    assert_eq!(minutes, 3, "{:?}", answer.trial.outage(&answer.hit));
+    let minutes = answer.trial.outage(&answer.affected_masters).worst().as_millis() / 60_000;
+    assert_eq!(minutes, 3, "{:?}", answer.trial.outage(&answer.affected_masters));
     let text = render(&question, &answer);
     assert!(text.starts_with("Redis recovers as soon as 10.0.0.1:6379 is back"), "{text}");
 }
@@ -72,7 +72,10 @@ fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
         vars currentEpoch 6 lastVoteEpoch 0\n";
     for fault in ["kill 10.0.0.1:6379", "kill 10.0.0.2:6379"] {
         let answer = answer(&of(two, fault));
-        assert_eq!(answer.verdict, FaultOutcome::Stuck(Reason::NoMajority { left: 1, of: 2 }));
+        assert_eq!(
+            answer.verdict,
+            FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 1, total: 2 })
+        );
         let first = answer.advice.first();
         assert!(matches!(first, Some(Advice::TakeOver { .. })), "{fault}: {:?}", answer.advice);
     }
@@ -120,8 +123,10 @@ fn nofailover_replica_needs_failover_force() {
         THREE_HOSTS.replace("10.0.0.2:6380@16380 slave", "10.0.0.2:6380@16380 slave,nofailover");
     let question = of(&never, "kill 10.0.0.1:6379");
     let answer = answer(&question);
-    assert!(matches!(&answer.verdict, FaultOutcome::Stuck(Reason::NoHeir(all)) if all.len() == 1));
-    assert!(matches!(answer.advice[..], [Advice::Force { .. }, ..]), "{:?}", answer.advice);
+    assert!(
+        matches!(&answer.verdict, FaultOutcome::Stuck(NoRecoveryReason::NoEligibleReplica(all)) if all.len() == 1)
+    );
+    assert!(matches!(answer.advice[..], [Advice::ForceFailover { .. }, ..]), "{:?}", answer.advice);
     let text = render(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains("its only replica has automatic failover disabled"), "{text}");
     assert!(text.contains("redis-cli -h 10.0.0.2 -p 6380 cluster failover force"), "{text}");
@@ -131,7 +136,7 @@ fn nofailover_replica_needs_failover_force() {
 #[ignore = "slow"]
 fn data_loss_on_restart_advises_aof() {
     let answer = answer(&of(THREE_HOSTS, "kill 10.0.0.1:6379 for 1s"));
-    assert!(answer.trial.lost().median() > 0);
+    assert!(answer.trial.lost_writes().median() > 0);
     let advice = answer.advice.last();
     assert!(matches!(advice, Some(Advice::AppendOnly { lost }) if lost.worst() == 0), "{advice:?}");
 }
@@ -142,7 +147,8 @@ fn data_loss_on_restart_advises_aof() {
 fn a_recovery_is_counted_from_the_fault() {
     let question = of(THREE_HOSTS, "partition 10.0.0.1:6379 10.0.0.2:6379 | rest");
     let answer = answer(&question);
-    let all: Vec<usize> = answer.hit.iter().chain(&answer.others).copied().collect();
+    let all: Vec<usize> =
+        answer.affected_masters.iter().chain(&answer.unaffected_masters).copied().collect();
     let (lasts, over) =
         (answer.trial.outage(&all).worst(), answer.trial.recovered_after(&all).worst());
     assert!(over > lasts + Span::secs(1), "{over:?} {lasts:?}");

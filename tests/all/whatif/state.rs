@@ -4,7 +4,8 @@
 use std::fmt::Write as _;
 
 use sim_advice::whatif::{
-    Advice, Answer, CredentialError, Each, FaultOutcome, Reason, TrialRunner, WhatifQuestion,
+    Advice, CredentialError, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, TrialRunner,
+    WhatifQuestion,
 };
 use sim_scenario::draft;
 use sim_store::time::Span;
@@ -21,14 +22,20 @@ const NO_SNAPSHOTS: &str = "config.save=";
 pub(super) fn ask(listing: &str, faults: &[&str], set: &[&str]) -> WhatifQuestion<'static> {
     let owned = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect();
     let cluster = draft::cluster("nodes.txt", listing.as_bytes()).unwrap();
-    WhatifQuestion { cluster, faults: owned(faults), set: owned(set), rate: 20, ..question("", 1) }
+    WhatifQuestion {
+        cluster,
+        faults: owned(faults),
+        overrides: owned(set),
+        rate: 20,
+        ..question("", 1)
+    }
 }
 
 /// Returns the answer, and its report with the whitespace collapsed.
-pub(super) fn report(question: &WhatifQuestion<'_>) -> (Answer, String) {
-    let answer = answer(question);
-    let text = render(question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
-    (answer, text)
+pub(super) fn report(question: &WhatifQuestion<'_>) -> (Prediction, String) {
+    let prediction = answer(question);
+    let text = render(question, &prediction).split_whitespace().collect::<Vec<_>>().join(" ");
+    (prediction, text)
 }
 
 #[track_caller]
@@ -40,9 +47,9 @@ pub(super) fn assert_contains(text: &str, parts: &[&str]) {
 
 #[test]
 fn restart_without_persistence_wipes_the_shard() {
-    let (answer, text) = report(&ask(SIX_HOSTS, &["restart 10.1.0.11:6379"], &[NO_SNAPSHOTS]));
-    assert_eq!(answer.trial.shards_losing_keys(), [0]);
-    let keys = answer.trial.results()[0].shards[0].keys;
+    let (prediction, text) = report(&ask(SIX_HOSTS, &["restart 10.1.0.11:6379"], &[NO_SNAPSHOTS]));
+    assert_eq!(prediction.trial.shards_losing_keys(), [0]);
+    let keys = prediction.trial.results()[0].shards[0].keys;
     assert_eq!((keys.written, keys.kept, keys.stranded), (4, 0, 0));
     let loss = "ALL keys of slots 0-5460 (1/3 of the slots) are LOST";
     assert_contains(&text, &[loss, "wipes the replicas", "appendonly yes", "a restart takes 2 s"]);
@@ -50,18 +57,18 @@ fn restart_without_persistence_wipes_the_shard() {
 
 #[test]
 fn crash_with_snapshots_loses_only_recent_writes() {
-    let (answer, text) = report(&ask(SIX_HOSTS, &["kill 10.1.0.11:6379 for 1s"], &[]));
-    assert!(answer.trial.lost().median() > 0 && !text.contains("LOST"), "{text}");
-    assert_eq!(answer.trial.kept().median(), 12);
+    let (prediction, text) = report(&ask(SIX_HOSTS, &["kill 10.1.0.11:6379 for 1s"], &[]));
+    assert!(prediction.trial.lost_writes().median() > 0 && !text.contains("LOST"), "{text}");
+    assert_eq!(prediction.trial.kept_keys().median(), 12);
 }
 
 #[test]
 #[ignore = "slow"]
 fn advice_that_loses_keys_says_so_first() {
     let faults = ["kill 10.1.0.11:6379 10.1.1.12:6379"];
-    let (answer, text) = report(&ask(SIX_HOSTS, &faults, &[NO_SNAPSHOTS, SHORT_TIMEOUT]));
-    let [Advice::TakeOver { .. }, Advice::LosesKeys(shards), Advice::DoNotStart { .. }, ..] =
-        answer.advice.as_slice()
+    let (prediction, text) = report(&ask(SIX_HOSTS, &faults, &[NO_SNAPSHOTS, SHORT_TIMEOUT]));
+    let [Advice::TakeOver { .. }, Advice::LosesKeys(shards), Advice::AvoidRestart { .. }, ..] =
+        prediction.advice.as_slice()
     else {
         panic!("{text}")
     };
@@ -77,8 +84,8 @@ fn restarts_in_turn_are_separate_outages() {
         "after 10s restart 10.1.1.12:6379",
         "after 20s restart 10.1.0.11:6379",
     ];
-    let (answer, text) = report(&ask(SIX_HOSTS, &faults, &[]));
-    assert_eq!(answer.outage_groups(), [[2], [1], [0]]);
+    let (prediction, text) = report(&ask(SIX_HOSTS, &faults, &[]));
+    assert_eq!(prediction.outage_groups(), [[2], [1], [0]]);
     assert_contains(&text, &["3 separate outages", "1/3 of the slots are unavailable at once"]);
     assert!(!text.contains("CLUSTERDOWN"), "{text}");
 }
@@ -89,12 +96,15 @@ fn master_that_returns_without_its_disk() {
     let faults =
         ["kill 10.1.0.11:6379", "lose disk 10.1.0.11:6379", "after 2s start 10.1.0.11:6379"];
     let (valkey, text) = report(&ask(SIX_HOSTS, &faults, &["cluster.version=valkey-9.1"]));
-    assert_eq!((&valkey.verdict, valkey.trial.kept().median()), (&FaultOutcome::Recovers, 12));
+    assert_eq!((&valkey.verdict, valkey.trial.kept_keys().median()), (&FaultOutcome::Recovers, 12));
     assert!(valkey.trial.outage(&[0]).worst() < Span::secs(4), "{text}");
 
     let set = ["cluster.version=8.10", "config.cluster-node-timeout=5000"];
     let (redis, text) = report(&ask(SIX_HOSTS, &faults, &set));
-    assert!(matches!(redis.verdict, FaultOutcome::Stuck(Reason::Strangers(_))), "{text}");
+    assert!(
+        matches!(redis.verdict, FaultOutcome::Stuck(NoRecoveryReason::NewNodeIds(_))),
+        "{text}"
+    );
     let force = "redis-cli -h 10.1.0.14 -p 6379 cluster failover force";
     assert_contains(&text, &["are LOST", "with a new ID", force, "lost keys do not come back"]);
 }
@@ -105,16 +115,18 @@ fn nodes_that_all_move_at_once_need_meet() {
     let hosts = ["0.11", "1.12", "2.13", "0.14", "1.15", "2.16"];
     let faults = hosts.map(|host| format!("restart 10.1.{host}:6379 at 10.2.{host}"));
     let faults = faults.each_ref().map(String::as_str);
-    let (answer, text) = report(&ask(SIX_HOSTS, &faults, &[SHORT_TIMEOUT]));
-    assert!(matches!(&answer.verdict, FaultOutcome::Stuck(Reason::Moved(all)) if all.len() == 6));
+    let (prediction, text) = report(&ask(SIX_HOSTS, &faults, &[SHORT_TIMEOUT]));
+    assert!(
+        matches!(&prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::AddressesChanged(all)) if all.len() == 6)
+    );
     assert_contains(&text, &["never find each other", "cluster meet 10.2.2.16 6379"]);
 }
 
 #[test]
 fn a_fault_can_depend_on_an_earlier_one() {
     let faults = ["stop 10.1.0.14:6379", "lose disk 10.1.0.14:6379", "start 10.1.0.14:6379"];
-    let answer = answer(&ask(SIX_HOSTS, &faults, &[SHORT_TIMEOUT]));
-    assert_eq!(answer.trial.results()[0].nodes.iter().filter(|it| it.is_stranger).count(), 1);
+    let prediction = answer(&ask(SIX_HOSTS, &faults, &[SHORT_TIMEOUT]));
+    assert_eq!(prediction.trial.results()[0].nodes.iter().filter(|it| it.has_new_id).count(), 1);
 }
 
 #[test]
@@ -129,8 +141,11 @@ fn earlier_failover_explains_a_later_loss_of_quorum() {
 #[test]
 fn min_replicas_to_write_is_an_outage() {
     let set = [SHORT_TIMEOUT, "config.min-replicas-to-write=1"];
-    let (answer, text) = report(&ask(SIX_HOSTS, &["kill 10.1.0.14:6379"], &set));
-    assert!(matches!(answer.verdict, FaultOutcome::Stuck(Reason::TooFewReplicas(_))), "{text}");
+    let (prediction, text) = report(&ask(SIX_HOSTS, &["kill 10.1.0.14:6379"], &set));
+    assert!(
+        matches!(prediction.verdict, FaultOutcome::Stuck(NoRecoveryReason::TooFewReplicas(_))),
+        "{text}"
+    );
     assert_contains(&text, &["NOREPLICAS", "Restart 10.1.0.14:6379"]);
 }
 
@@ -150,8 +165,8 @@ fn replicas_must_be_able_to_authenticate() {
     }
     assert_eq!(check("requirepass a", &["config.masterauth=yes"]), Ok(()));
     let set = [SHORT_TIMEOUT, "config.requirepass=a", "config.masterauth=a"];
-    let answer = answer(&ask(SIX_HOSTS, &["kill 10.1.0.11:6379"], &set));
-    assert!(answer.trial.always_recovered() && answer.trial.kept().median() == 12);
+    let prediction = answer(&ask(SIX_HOSTS, &["kill 10.1.0.11:6379"], &set));
+    assert!(prediction.trial.always_recovered() && prediction.trial.kept_keys().median() == 12);
 }
 
 #[test]
@@ -180,17 +195,20 @@ fn advice_for_kubernetes_uses_kubectl() {
     }
 }
 
-fn each_host(question: &WhatifQuestion<'_>) -> Vec<Answer> {
-    let runner = TrialRunner { pool: &pool(), done: &|| () };
-    question.answer_cases(&question.cases(Each::Host), &runner).unwrap()
+fn each_host(question: &WhatifQuestion<'_>) -> Vec<Prediction> {
+    let runner = TrialRunner { pool: &pool(), on_run_done: &|| () };
+    question.predict_cases(&question.cases(TargetKind::Host), &runner).unwrap()
 }
 
 #[test]
 #[ignore = "slow"]
 fn only_equivalent_hosts_share_their_runs() {
     let same_as = |listing: &str, faults: &[&str]| -> Vec<String> {
-        let answers = each_host(&ask(listing, faults, &[SHORT_TIMEOUT]));
-        answers.into_iter().map(|answer| answer.same_as.unwrap_or_default()).collect()
+        let predictions = each_host(&ask(listing, faults, &[SHORT_TIMEOUT]));
+        predictions
+            .into_iter()
+            .map(|prediction| prediction.equivalent_case.unwrap_or_default())
+            .collect()
     };
     let unique = same_as(NODES, &["kill each host"]);
     assert_eq!(unique[2..4], ["", ""], "the two hosts that cannot be lost are unlike the others");
@@ -233,15 +251,16 @@ fn shared_runs_give_the_answer_of_a_direct_simulation() {
     let mut shared = 0;
     for (masters, hosts, offset) in [(5, 5, 1), (6, 4, 1), (4, 4, 0), (4, 2, 1), (7, 5, 2)] {
         let question = ask(&ring(masters, hosts, offset), &["kill each host"], &[SHORT_TIMEOUT]);
-        for (case, merged) in question.cases(Each::Host).into_iter().zip(each_host(&question)) {
+        for (case, merged) in question.cases(TargetKind::Host).into_iter().zip(each_host(&question))
+        {
             let direct = answer(&WhatifQuestion { faults: case.faults, ..question.clone() });
-            let facts = |it: &Answer| {
+            let facts = |it: &Prediction| {
                 let promoted: Vec<_> =
-                    it.hit.iter().map(|&shard| it.trial.promoted(shard)).collect();
-                (it.verdict.clone(), it.hit.clone(), it.down.clone(), promoted)
+                    it.affected_masters.iter().map(|&shard| it.trial.promoted(shard)).collect();
+                (it.verdict.clone(), it.affected_masters.clone(), it.down.clone(), promoted)
             };
             assert_eq!(facts(&merged), facts(&direct), "{masters} masters, host {}", case.name);
-            shared += usize::from(merged.same_as.is_some());
+            shared += usize::from(merged.equivalent_case.is_some());
         }
     }
     assert!(shared >= 10, "{shared}");
@@ -250,8 +269,11 @@ fn shared_runs_give_the_answer_of_a_direct_simulation() {
 #[test]
 #[ignore = "slow"]
 fn one_master_of_a_hundred_affects_one_per_cent() {
-    let (answer, text) = report(&ask(&ring(100, 200, 100), &["kill host 10.0.0.1"], &[]));
-    assert_eq!(answer.hit, [0]);
-    assert!(answer.trial.outage(&answer.others).worst() < Span::secs(3), "{text}");
+    let (prediction, text) = report(&ask(&ring(100, 200, 100), &["kill host 10.0.0.1"], &[]));
+    assert_eq!(prediction.affected_masters, [0]);
+    assert!(
+        prediction.trial.outage(&prediction.unaffected_masters).worst() < Span::secs(3),
+        "{text}"
+    );
     assert_contains(&text, &["Until then, 1 % of the slots are unavailable"]);
 }

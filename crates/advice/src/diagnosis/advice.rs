@@ -8,11 +8,11 @@ use sim_store::slot::SlotSet;
 /// A problem and its part of the plan. The remedies of all findings are meant to be applied in
 /// order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct DiagnosisFinding {
     /// The problem.
-    pub trouble: Problem,
+    pub problem: Problem,
     /// The remedy, or `None` if the problem needs none of its own or no tested remedy resolved it.
-    pub remedy: Option<Remedy>,
+    pub remedy: Option<TestedRemedy>,
     /// The error that prevented a remedy from being tested.
     pub error: Option<RemedyError>,
     /// The reason why no remedy was looked for.
@@ -41,9 +41,9 @@ impl From<Box<Rejected>> for RemedyError {
 
 /// A remedy that resolved a problem in simulation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Remedy {
+pub struct TestedRemedy {
     /// The kind of the first branch.
-    pub way: RemedyKind,
+    pub kind: RemedyKind,
     /// The shell commands of the first branch of each step.
     pub commands: Vec<String>,
     /// The steps. In each, the operator follows the first branch whose case applies. The repair of a
@@ -53,15 +53,15 @@ pub struct Remedy {
     pub histories: Vec<&'static str>,
 }
 
-impl Remedy {
+impl TestedRemedy {
     pub(super) fn new(
         steps: Vec<Vec<AdviceBranch>>,
         histories: Vec<&'static str>,
-    ) -> Option<Remedy> {
+    ) -> Option<TestedRemedy> {
         let first_branches = steps.iter().filter_map(|step| step.first());
-        let kind = first_branches.clone().next()?.way;
+        let kind = first_branches.clone().next()?.kind;
         let commands = first_branches.flat_map(|branch| branch.commands.clone()).collect();
-        Some(Remedy { way: kind, commands, steps, histories })
+        Some(TestedRemedy { kind, commands, steps, histories })
     }
 }
 
@@ -69,7 +69,7 @@ impl Remedy {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdviceBranch {
     /// The kind of remedy.
-    pub way: RemedyKind,
+    pub kind: RemedyKind,
     /// The situation that this branch is for.
     pub case: Option<BranchCase>,
     /// The test for whether the node in `case` has a copy at all.
@@ -88,7 +88,7 @@ pub struct AdviceBranch {
 impl AdviceBranch {
     pub(super) fn new(kind: RemedyKind, commands: Vec<String>) -> AdviceBranch {
         AdviceBranch {
-            way: kind,
+            kind,
             case: None,
             condition: None,
             master: None,
@@ -118,7 +118,7 @@ pub enum BranchCase {
     /// No node has a copy of the shard.
     NoCopy,
     /// The stopped nodes will never return.
-    IsGone,
+    PermanentlyDown,
 }
 
 /// The copies that a step can erase, with the commands that assess and save them.
@@ -138,9 +138,9 @@ pub struct Safeguard {
     /// The commands that copy missing keys from a standalone server to the cluster.
     pub restores: Vec<String>,
     /// The commands that prevent elections during the step.
-    pub holds: Vec<String>,
+    pub election_blocks: Vec<String>,
     /// The commands that allow them again.
-    pub releases: Vec<String>,
+    pub election_unblocks: Vec<String>,
 }
 
 impl Safeguard {
@@ -153,8 +153,8 @@ impl Safeguard {
             checks: Vec::new(),
             backups: Vec::new(),
             restores: Vec::new(),
-            holds: Vec::new(),
-            releases: Vec::new(),
+            election_blocks: Vec::new(),
+            election_unblocks: Vec::new(),
         }
     }
 
@@ -175,8 +175,8 @@ impl Safeguard {
                     append_new(&mut other.checks, &guard.checks);
                     append_new(&mut other.backups, &guard.backups);
                     append_new(&mut other.restores, &guard.restores);
-                    append_new(&mut other.holds, &guard.holds);
-                    append_new(&mut other.releases, &guard.releases);
+                    append_new(&mut other.election_blocks, &guard.election_blocks);
+                    append_new(&mut other.election_unblocks, &guard.election_unblocks);
                 }
             }
         }
@@ -195,24 +195,24 @@ pub(super) fn append_new<T: Clone + PartialEq>(list: &mut Vec<T>, items: &[T]) {
 /// The order in which the repairs of all shards are printed and simulated. Before the first, the
 /// operator inspects and backs up every shard, prevents elections and starts the chosen nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Phase {
+pub(crate) enum RepairPhase {
     /// Reconnects a master that was started.
-    BringBack,
+    Restart,
     Promote,
     Readmit,
-    GiveUp,
+    AbandonData,
 }
 
-impl Phase {
+impl RepairPhase {
     /// Returns `None` for a kind that does not repair a shard.
-    pub(crate) fn of(kind: RemedyKind) -> Option<Phase> {
+    pub(crate) fn of(kind: RemedyKind) -> Option<RepairPhase> {
         match kind {
-            RemedyKind::Start => Some(Phase::BringBack),
+            RemedyKind::Start => Some(RepairPhase::Restart),
             RemedyKind::Promote | RemedyKind::TakeOver | RemedyKind::StartReplica => {
-                Some(Phase::Promote)
+                Some(RepairPhase::Promote)
             }
-            RemedyKind::Adopt => Some(Phase::Readmit),
-            RemedyKind::Reassign => Some(Phase::GiveUp),
+            RemedyKind::Readmit => Some(RepairPhase::Readmit),
+            RemedyKind::Reassign => Some(RepairPhase::AbandonData),
             _ => None,
         }
     }
@@ -229,19 +229,19 @@ pub enum SafetyTest {
     /// The masters of these replicas must not have restarted from older data. INFO is inconclusive.
     NoRollback,
     /// The data of each replica must fit its `maxmemory`.
-    Memory,
+    FitsMaxmemory,
     /// There is no test, only a backup.
-    Backup,
+    BackupOnly,
     /// The nodes must not have writes that the cluster lacks.
-    Files,
+    NoNewerDataOnDisk,
     /// The losers of a dispute must not have writes that the winner lacks.
     DisputedWrites,
     /// The keys of each unowned slot must be on one master.
-    OneHolder,
+    KeysOnOneMaster,
     /// The masters that do not get some slots must not have keys in them.
-    KeysInSlots,
+    NoKeysInOtherSlots,
     /// The replicas of failing masters must have automatic failover disabled.
-    Election,
+    FailoverDisabled,
     /// All keys of an open slot must be on the node that receives its new keys.
     OpenSlotCounts,
     /// Each replica must have a link to its master before it is promoted.
@@ -249,24 +249,24 @@ pub enum SafetyTest {
     /// No slot may be open, apart from those that the input shows.
     NoOtherOpenSlots,
     /// A master must claim no more slots than the input shows.
-    Claims,
+    NoExtraSlotClaims,
     /// The nodes.conf of a stopped node must not outrank the owners of its former slots.
-    SavedClaims,
+    NoSavedSlotClaims,
     /// The nodes must be empty.
     NoKeys,
     /// The nodes outside a shard must not have its most recent copy.
-    OtherHolders,
+    NoCopyOutsideShard,
     /// The nodes that count as down must not be running.
-    Stopped,
+    NodesStopped,
     /// All keys must be in database 0.
-    OneDatabase,
+    OnlyDatabaseZero,
     /// The masters of these stopped replicas must not have restarted or been promoted since.
-    MasterHistory,
+    MasterUnchanged,
     /// A master seems to have lost keys. These nodes stay stopped until the cluster has their writes.
     MissingKeys,
     /// The replicas that move to another shard must have automatic failover disabled until they
     /// have synced.
-    FirstSync,
+    NoFailoverBeforeSync,
 }
 
 /// Evidence that a replica lacks recent writes of its failed master.
@@ -278,7 +278,7 @@ pub enum Staleness {
     /// A replica logged that its data is too old for a failover.
     DataTooOld,
     /// The logs show that a replica copied the master after it had restarted without data.
-    Wiped,
+    SyncedFromEmptyMaster,
 }
 
 /// Keys that are lost, or that may be.
@@ -306,7 +306,7 @@ pub enum RemedyKind {
     /// Do nothing; the problem resolves itself.
     Wait,
     /// Get another node's listing before taking any action.
-    Ask,
+    CollectListing,
     /// Restart the stopped processes.
     Start,
     /// Promote replicas with CLUSTER FAILOVER TAKEOVER, which needs no votes.
@@ -314,11 +314,11 @@ pub enum RemedyKind {
     /// Promote replicas that have automatic failover disabled.
     Promote,
     /// Enable automatic failover on replicas.
-    Allow,
+    EnableFailover,
     /// Run `redis-cli --cluster fix`.
-    Fix,
+    ClusterFix,
     /// Bump the slot owner's config epoch, so that every node accepts its claim.
-    Claim,
+    BumpEpoch,
     /// Assign the unowned slots to a master.
     AddSlots,
     /// Reconnect nodes with CLUSTER MEET.
@@ -338,15 +338,15 @@ pub enum RemedyKind {
     /// Start a replica whose master is gone, and promote it.
     StartReplica,
     /// Readmit a master that has kept its keys but lost its nodes.conf.
-    Adopt,
+    Readmit,
     /// Give up a shard's keys, and assign its slots to another master.
     Reassign,
     /// Assign unowned slots to the masters that have their keys.
-    Cover,
+    AssignUnownedSlots,
     /// Join a node that knows no peer, as a replica.
     Join,
     /// Get CLUSTER NODES, because the commands need values that the input lacks.
-    Identify,
+    CollectNodeIds,
     /// Change nothing, because the repair failed in simulation.
     Untested,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::diagnosis::evidence::author;
+use crate::diagnosis::evidence::queried_node;
 use crate::diagnosis::symptoms::name;
 use sim_runner::story::narration::slots_phrase;
 use sim_scenario::listing::{ListedEntry, ListedHealth, NodeListing};
@@ -13,7 +13,7 @@ pub(super) fn is_repeat(first: &NodeListing, second: &NodeListing) -> bool {
     if !is_complete_reply(first) || !is_complete_reply(second) {
         return false;
     }
-    author(first).is_some() && author(first) == author(second)
+    queried_node(first).is_some() && queried_node(first) == queried_node(second)
 }
 
 fn is_complete_reply(listing: &NodeListing) -> bool {
@@ -21,7 +21,7 @@ fn is_complete_reply(listing: &NodeListing) -> bool {
 }
 
 /// Describes each member whose state differs between successive listings of one node.
-pub(super) fn find(listings: &[NodeListing]) -> Vec<String> {
+pub(super) fn describe_changes(listings: &[NodeListing]) -> Vec<String> {
     let mut changes = Vec::new();
     for (index, before) in listings.iter().enumerate() {
         let Some(after) = listings[index + 1..].iter().find(|later| is_repeat(before, later))

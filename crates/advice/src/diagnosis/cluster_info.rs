@@ -6,15 +6,17 @@ use sim_store::slot::SLOTS;
 
 /// Returns the symptoms in all replies, each with the fields that show it.
 pub(super) fn symptoms(evidences: &[Evidence]) -> Vec<(Symptom, String)> {
-    let fields =
-        Vec::from_iter(evidences.iter().filter(|evidence| position(&evidence.kind).is_some()));
+    let fields = Vec::from_iter(
+        evidences.iter().filter(|evidence| field_position(&evidence.kind).is_some()),
+    );
     // Servers print the fields in a fixed order, so a step back starts another reply.
-    let replies = fields.chunk_by(|previous, next| position(&previous.kind) < position(&next.kind));
-    replies.flat_map(of_reply).collect()
+    let replies = fields
+        .chunk_by(|previous, next| field_position(&previous.kind) < field_position(&next.kind));
+    replies.flat_map(reply_symptoms).collect()
 }
 
 /// Returns the place of a field in a reply, or `None` for any other signal.
-pub(super) fn position(kind: &EvidenceKind) -> Option<u8> {
+pub(super) fn field_position(kind: &EvidenceKind) -> Option<u8> {
     match kind {
         EvidenceKind::ClusterUp | EvidenceKind::ClusterDown => Some(0),
         EvidenceKind::AssignedSlots(_) => Some(1),
@@ -29,7 +31,7 @@ pub(super) fn position(kind: &EvidenceKind) -> Option<u8> {
 }
 
 /// Returns the symptoms in one CLUSTER INFO reply, each with the line that shows it.
-fn of_reply(fields: &[&Evidence]) -> Vec<(Symptom, String)> {
+fn reply_symptoms(fields: &[&Evidence]) -> Vec<(Symptom, String)> {
     let has = |kind| fields.iter().any(|field| field.kind == kind);
     let all_slots = usize::from(SLOTS);
     let is_alone = has(EvidenceKind::KnownNodes(1));
@@ -47,7 +49,7 @@ fn of_reply(fields: &[&Evidence]) -> Vec<(Symptom, String)> {
             EvidenceKind::KnownNodes(1) if has(EvidenceKind::AssignedSlots(0)) => {
                 Symptom::NeverJoined
             }
-            EvidenceKind::KnownNodes(1) => Symptom::Alone,
+            EvidenceKind::KnownNodes(1) => Symptom::NoPeers,
             EvidenceKind::AssignedSlots(0) if !is_alone => Symptom::NoSlots,
             EvidenceKind::AssignedSlots(count) if count < all_slots && !is_alone => {
                 Symptom::UnassignedSlots
@@ -55,7 +57,7 @@ fn of_reply(fields: &[&Evidence]) -> Vec<(Symptom, String)> {
             EvidenceKind::SuspectedSlots if is_minority => Symptom::Minority,
             EvidenceKind::SuspectedSlots => Symptom::Suspected,
             EvidenceKind::FailedSlots => Symptom::FailedMaster,
-            EvidenceKind::MessagesReceived(0) if expects_messages => Symptom::SilentBus,
+            EvidenceKind::MessagesReceived(0) if expects_messages => Symptom::NoBusMessages,
             _ => continue,
         };
         found.push((symptom, field.quote.clone()));

@@ -14,7 +14,7 @@ use sim_store::slot::{SLOTS, SlotSet};
 #[non_exhaustive]
 pub enum Concern {
     /// A warning, an error or a counter, with the number of its occurrences.
-    Signal(Evidence, usize),
+    Evidence(Evidence, usize),
     /// These nodes are listed as `disconnected`, without a PFAIL or FAIL flag.
     Disconnected(Vec<NodeId>),
     /// The listings show different roles or masters for these nodes.
@@ -25,7 +25,7 @@ pub enum Concern {
     LogWarnings,
     /// A symptom that no problem describes, with one piece of its evidence.
     Symptom(Symptom, String),
-    Gap(EvidenceGap),
+    MissingEvidence(MissingEvidence),
     /// The settings keep these replicas from syncing, and no INFO shows their links up.
     Credentials(CredentialError, Vec<NodeId>),
     /// The queried node lists itself at a private address, and all peers at public ones.
@@ -35,7 +35,7 @@ pub enum Concern {
 /// A reason why input without any sign of trouble still does not show a healthy cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum EvidenceGap {
+pub enum MissingEvidence {
     /// No listing shows which nodes are running.
     CurrentState,
     /// No listing has a `myself` entry, so lines are missing.
@@ -53,19 +53,19 @@ impl Diagnosis {
     /// Returns the evidence of trouble that `problems` do not explain.
     #[must_use]
     pub fn concerns(&self, problems: &[Problem]) -> Vec<Concern> {
-        let mut concerns = self.symptoms_beyond(problems);
+        let mut concerns = self.unexplained_symptoms(problems);
         if let Some(error) = self.credential_error {
             let replicas = self.unsynced_replicas();
             if !replicas.is_empty() {
                 concerns.push(Concern::Credentials(error, replicas));
             }
         }
-        let private = self.ids(|node| node.facts.has_private_own_address);
+        let private = self.matching_ids(|node| node.facts.has_private_own_address);
         concerns.extend(private.into_iter().map(Concern::PrivateAddress));
-        concerns.extend(self.evidence_gaps(problems).into_iter().map(Concern::Gap));
+        concerns.extend(self.evidence_gaps(problems).into_iter().map(Concern::MissingEvidence));
         for (evidence, count) in count_distinct(&self.signals) {
             if !self.is_explained(evidence, problems) {
-                concerns.push(Concern::Signal(evidence.clone(), count));
+                concerns.push(Concern::Evidence(evidence.clone(), count));
             }
         }
 
@@ -96,7 +96,7 @@ impl Diagnosis {
     /// Returns the replicas of running masters that any evidence shows as empty or disconnected.
     pub(crate) fn unsynced_replicas(&self) -> Vec<NodeId> {
         let state = self.starting_state();
-        self.ids(|node| state.disconnection(node.address).is_some())
+        self.matching_ids(|node| state.disconnection(node.address).is_some())
     }
 
     /// Returns the lines that were not understood and do not look like errors, with their counts.
@@ -109,8 +109,9 @@ impl Diagnosis {
     }
 
     /// Returns the symptoms that point to a cause which `problems` do not name.
-    fn symptoms_beyond(&self, problems: &[Problem]) -> Vec<Concern> {
-        let has_moved_nodes = problems.iter().any(|problem| matches!(problem, Problem::Moved(_)));
+    fn unexplained_symptoms(&self, problems: &[Problem]) -> Vec<Concern> {
+        let has_moved_nodes =
+            problems.iter().any(|problem| matches!(problem, Problem::AddressChanged(_)));
         let has_suspects =
             problems.iter().any(|problem| matches!(problem, Problem::Suspected { .. }));
 
@@ -127,7 +128,7 @@ impl Diagnosis {
                 | Symptom::RebalanceUnfinished
                 | Symptom::MigrationFailed => true,
                 // Changed addresses already explain why no messages arrive.
-                Symptom::SilentBus => !has_moved_nodes,
+                Symptom::NoBusMessages => !has_moved_nodes,
                 Symptom::Isolated => has_suspects,
                 _ => false,
             };
@@ -140,43 +141,43 @@ impl Diagnosis {
     }
 
     /// Returns true if unowned slots could also be due to lines that were not pasted.
-    pub(crate) fn may_lack_lines(&self) -> bool {
-        let listed = EvidenceKind::AssignedSlots(usize::from(SLOTS - self.survey.unowned.len()));
+    pub(crate) fn may_be_incomplete(&self) -> bool {
+        let listed = EvidenceKind::AssignedSlots(usize::from(SLOTS - self.merged.unowned.len()));
         let is_confirmed = self.signals.iter().any(|evidence| evidence.kind == listed);
         self.views.len() == 1 && !is_confirmed
     }
 
     /// Returns the ways in which the input falls short of proving that the cluster is healthy.
-    fn evidence_gaps(&self, problems: &[Problem]) -> Vec<EvidenceGap> {
-        let mut gaps = Vec::new();
+    fn evidence_gaps(&self, problems: &[Problem]) -> Vec<MissingEvidence> {
+        let mut evidences = Vec::new();
         if self.views.is_empty() {
-            return gaps;
+            return evidences;
         }
         if !self.views.iter().any(NodeListing::shows_current_state) {
-            gaps.push(EvidenceGap::CurrentState);
+            evidences.push(MissingEvidence::CurrentState);
         }
         if self.views.iter().all(NodeListing::lacks_own_entry) {
-            gaps.push(EvidenceGap::OwnEntry);
+            evidences.push(MissingEvidence::OwnEntry);
         }
 
         // Every report lists unrecognised input at its end, so it only needs a mention here if
         // nothing else prevents an all-clear.
         if problems.is_empty() {
             if !self.ignored_lines().is_empty() {
-                gaps.push(EvidenceGap::UnknownText);
+                evidences.push(MissingEvidence::UnknownText);
             }
             if !self.cluster().deployment.unknown_settings.is_empty() {
-                gaps.push(EvidenceGap::UnknownSettings);
+                evidences.push(MissingEvidence::UnknownSettings);
             }
         }
-        gaps
+        evidences
     }
 
     /// Returns true if `evidence` is routine, or adds nothing to the listings and `problems`.
     fn is_explained(&self, evidence: &Evidence, problems: &[Problem]) -> bool {
-        let mut listings = self.views.iter().chain(&self.outsiders);
+        let mut listings = self.views.iter().chain(&self.non_members);
         let has_uncovered_slots =
-            !self.survey.unowned.is_empty() || self.shards().any(|master| !master.is_up);
+            !self.merged.unowned.is_empty() || self.shards().any(|master| !master.is_up);
 
         match evidence.kind {
             EvidenceKind::ClusterUp
@@ -200,7 +201,7 @@ impl Diagnosis {
                 has_uncovered_slots || listings.any(|listing| failing_owners(listing) > 0)
             }
             EvidenceKind::AssignedSlots(count) => {
-                count == usize::from(SLOTS - self.survey.unowned.len())
+                count == usize::from(SLOTS - self.merged.unowned.len())
                     || listings.any(|listing| usize::from(listing.assigned_slots().len()) == count)
             }
             EvidenceKind::KnownNodes(count) => {
@@ -213,14 +214,14 @@ impl Diagnosis {
             // The listing that follows this summary shows the same.
             EvidenceKind::EmptyMaster | EvidenceKind::NoReplica => !problems.is_empty(),
             EvidenceKind::Disagreement => {
-                problems.iter().any(|problem| matches!(problem, Problem::TwoOwners { .. }))
+                problems.iter().any(|problem| matches!(problem, Problem::ConflictingOwners { .. }))
             }
             EvidenceKind::OpenSlots => problems.iter().any(|problem| {
-                matches!(problem, Problem::OpenSlots(_) | Problem::OpenOnReplica(..))
+                matches!(problem, Problem::OpenSlots(_) | Problem::OpenSlotOnReplica(..))
             }),
             EvidenceKind::ConnectionFailed(ref host, port) => {
                 self.is_known_to_be_down(host, port)
-                    || symptoms::of_signal(evidence, &self.signals).is_some()
+                    || symptoms::evidence_symptom(evidence, &self.signals).is_some()
             }
             EvidenceKind::NotInSync => evidence.node.is_some_and(|node| {
                 self.is_known_to_be_out_of_sync(node, problems)
@@ -250,7 +251,7 @@ impl Diagnosis {
     fn is_about_failed_master(&self, warning: &str) -> bool {
         let Some((_, id)) = warning.split_once(" of unknown node ID ") else { return false };
         let Ok(id) = id.trim_end_matches('.').parse() else { return false };
-        self.node(id).is_some_and(|master| !master.is_up) || self.survey.suspected.contains(&id)
+        self.node(id).is_some_and(|master| !master.is_up) || self.merged.suspected.contains(&id)
     }
 
     fn is_known_to_be_out_of_sync(&self, replica: NodeId, problems: &[Problem]) -> bool {
@@ -301,7 +302,7 @@ impl Diagnosis {
                 disconnected.insert(entry.id);
             }
         }
-        self.ids(|node| {
+        self.matching_ids(|node| {
             node.is_up && disconnected.contains(&node.id) && !flagged.contains(&node.id)
         })
     }
@@ -311,7 +312,9 @@ impl Diagnosis {
         for entry in self.entries().filter(|entry| !entry.flags.is_transient()) {
             masters.entry(entry.id).or_default().insert(entry.master);
         }
-        self.ids(|node| node.is_up && masters.get(&node.id).is_some_and(|listed| listed.len() > 1))
+        self.matching_ids(|node| {
+            node.is_up && masters.get(&node.id).is_some_and(|listed| listed.len() > 1)
+        })
     }
 
     fn partly_assigned_slots(&self) -> SlotSet {
@@ -342,11 +345,11 @@ pub(super) fn count_distinct(evidences: &[Evidence]) -> Vec<(&Evidence, usize)> 
 fn explains_different_views(problem: &Problem) -> bool {
     matches!(
         problem,
-        Problem::Moved(_)
+        Problem::AddressChanged(_)
             | Problem::Unreachable(_)
             | Problem::Forgotten { .. }
-            | Problem::TwoOwners { .. }
-            | Problem::Stranger { .. }
+            | Problem::ConflictingOwners { .. }
+            | Problem::MissingPeers { .. }
     )
 }
 

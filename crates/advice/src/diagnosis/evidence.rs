@@ -19,7 +19,7 @@ const SKEW_FACTOR: usize = 4;
 
 /// Undoes the assumptions that the survey makes so that a cluster can be simulated, and moves each
 /// node that is known to be running but unreachable to the address of its pod.
-pub(super) fn correct(listings: &mut MergedListings, views: &[NodeListing]) {
+pub(super) fn undo_assumptions(listings: &mut MergedListings, views: &[NodeListing]) {
     if let [lone_node] = &listings.cluster.nodes[..]
         && lone_node.facts.is_address_unknown
     {
@@ -68,7 +68,7 @@ pub(super) fn confirm_suspects(
 }
 
 /// Orders the nodes by address, so that the advice does not depend on the order of a listing's lines.
-pub(super) fn sort(listings: &mut MergedListings, views: &mut [NodeListing]) {
+pub(super) fn sort_by_address(listings: &mut MergedListings, views: &mut [NodeListing]) {
     listings.without_address.sort_unstable();
     listings.stale_entries.sort_unstable();
     listings.cluster.nodes.shared_sort_by_key(|node| {
@@ -116,7 +116,7 @@ pub(super) fn address_in(entry: &ListedEntry) -> Option<SocketAddr> {
     Some(SocketAddr::new(ip, entry.port))
 }
 
-pub(super) fn author(view: &NodeListing) -> Option<NodeId> {
+pub(super) fn queried_node(view: &NodeListing) -> Option<NodeId> {
     view.queried_node()
 }
 
@@ -136,7 +136,10 @@ impl Diagnosis {
     }
 
     /// Returns the IDs of the running nodes with an entry for which `is_affected` returns true.
-    fn with_entry(&self, is_affected: impl Fn(&ListedNode, &ListedEntry) -> bool) -> Vec<NodeId> {
+    fn ids_with_matching_entry(
+        &self,
+        is_affected: impl Fn(&ListedNode, &ListedEntry) -> bool,
+    ) -> Vec<NodeId> {
         let running: BTreeMap<NodeId, &ListedNode> = self
             .cluster()
             .nodes
@@ -151,27 +154,27 @@ impl Diagnosis {
                 affected.insert(entry.id);
             }
         }
-        self.ids(|node| affected.contains(&node.id))
+        self.matching_ids(|node| affected.contains(&node.id))
     }
 
-    pub(super) fn ids(&self, is_wanted: impl Fn(&ListedNode) -> bool) -> Vec<NodeId> {
+    pub(super) fn matching_ids(&self, is_wanted: impl Fn(&ListedNode) -> bool) -> Vec<NodeId> {
         self.cluster().nodes.iter().filter(|node| is_wanted(node)).map(|node| node.id).collect()
     }
 
-    pub(super) fn lone_node(&self) -> Option<NodeId> {
+    pub(super) fn isolated_node(&self) -> Option<NodeId> {
         let [only] = &self.cluster().nodes[..] else { return None };
-        if self.survey.unowned.is_empty() || !self.survey.stale_entries.is_empty() {
+        if self.merged.unowned.is_empty() || !self.merged.stale_entries.is_empty() {
             return None;
         }
         Some(only.id)
     }
 
-    pub(super) fn orphans(&self) -> Vec<NodeId> {
-        self.ids(|node| node.facts.has_unknown_master)
+    pub(super) fn replicas_of_unknown_master(&self) -> Vec<NodeId> {
+        self.matching_ids(|node| node.facts.has_unknown_master)
     }
 
-    pub(super) fn outsider_name(&self, id: NodeId) -> Option<String> {
-        let view = self.outsiders.iter().find(|view| author(view) == Some(id))?;
+    pub(super) fn non_member_name(&self, id: NodeId) -> Option<String> {
+        let view = self.non_members.iter().find(|view| queried_node(view) == Some(id))?;
         let NodeAccess { host, port, pod } = endpoint_of(view)?;
         match pod {
             Some(pod) => Some(pod),
@@ -181,10 +184,10 @@ impl Diagnosis {
     }
 
     /// Returns the number of keys in the INFO of a node outside the cluster.
-    pub(crate) fn keys_of_outsider(&self, id: NodeId) -> Option<u64> {
-        self.outsiders
+    pub(crate) fn non_member_keys(&self, id: NodeId) -> Option<u64> {
+        self.non_members
             .iter()
-            .find(|view| author(view) == Some(id))?
+            .find(|view| queried_node(view) == Some(id))?
             .isolated_node_info
             .as_ref()?
             .keys
@@ -192,60 +195,72 @@ impl Diagnosis {
 
     /// Returns the slots that a node outside the cluster claims.
     #[must_use]
-    pub fn claims_of_outsider(&self, id: NodeId) -> Option<&SlotSet> {
-        let mut entries = self.outsiders.iter().flat_map(|view| &view.entries);
+    pub fn non_member_claims(&self, id: NodeId) -> Option<&SlotSet> {
+        let mut entries = self.non_members.iter().flat_map(|view| &view.entries);
         entries.find(|entry| entry.id == id && !entry.slots.is_empty()).map(|entry| &entry.slots)
     }
 
     /// Returns the running nodes that a peer looks for at another address, or at none.
-    pub(super) fn moved(&self) -> Vec<NodeId> {
-        self.with_entry(|node, entry| {
+    pub(super) fn moved_nodes(&self) -> Vec<NodeId> {
+        self.ids_with_matching_entry(|node, entry| {
             let is_elsewhere = address_in(entry).is_some_and(|address| address != node.address);
             entry.flags.noaddr || (is_elsewhere && entry.flags.is_failing())
         })
     }
 
     /// Returns the nodes that produced a listing, but that no other listing shows as healthy.
-    pub(super) fn unreachable(&self) -> Vec<NodeId> {
-        let authors: BTreeSet<NodeId> = self.views.iter().filter_map(author).collect();
-        let mut nodes =
-            self.with_entry(|_, entry| entry.flags.is_failing() && authors.contains(&entry.id));
-        let moved = self.moved();
-        nodes.retain(|id| !moved.contains(id) && !self.is_reached(*id));
+    pub(super) fn unreachable_nodes(&self) -> Vec<NodeId> {
+        let queried_nodes: BTreeSet<NodeId> = self.views.iter().filter_map(queried_node).collect();
+        let mut nodes = self.ids_with_matching_entry(|_, entry| {
+            entry.flags.is_failing() && queried_nodes.contains(&entry.id)
+        });
+        let moved = self.moved_nodes();
+        nodes.retain(|id| !moved.contains(id) && !self.is_reachable_by_peer(*id));
         nodes
     }
 
     pub(super) fn reachability(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
-        push_if_any(&mut problems, Problem::Moved, self.moved());
-        push_if_any(&mut problems, Problem::Unreachable, self.unreachable());
+        push_if_nonempty(&mut problems, Problem::AddressChanged, self.moved_nodes());
+        push_if_nonempty(&mut problems, Problem::Unreachable, self.unreachable_nodes());
         problems
     }
 
     /// Returns the problems with the replication, membership, address or load of single nodes.
     pub(super) fn node_problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
-        push_if_any(&mut problems, Problem::Loading, self.loading_nodes());
-        push_if_any(&mut problems, Problem::LinkDown, self.disconnected_replicas());
-        push_if_any(&mut problems, Problem::Chained, self.chained_replicas());
+        push_if_nonempty(&mut problems, Problem::Loading, self.loading_nodes());
+        push_if_nonempty(&mut problems, Problem::LinkDown, self.disconnected_replicas());
+        push_if_nonempty(&mut problems, Problem::ChainedReplicas, self.chained_replicas());
 
         // If there are unowned slots, the orphans are reported as `Problem::Forgotten`.
-        if self.survey.unowned.is_empty() {
-            push_if_any(&mut problems, Problem::Orphans, self.orphans());
+        if self.merged.unowned.is_empty() {
+            push_if_nonempty(
+                &mut problems,
+                Problem::UnknownMaster,
+                self.replicas_of_unknown_master(),
+            );
         }
 
-        let mut outsiders = Vec::new();
-        append_new(&mut outsiders, &Vec::from_iter(self.outsiders.iter().filter_map(author)));
-        push_if_any(&mut problems, Problem::Outsiders, outsiders);
-        push_if_any(&mut problems, Problem::OwnAddress, self.nodes_with_wrong_own_address());
+        let mut non_members = Vec::new();
+        append_new(
+            &mut non_members,
+            &Vec::from_iter(self.non_members.iter().filter_map(queried_node)),
+        );
+        push_if_nonempty(&mut problems, Problem::NotJoined, non_members);
+        push_if_nonempty(
+            &mut problems,
+            Problem::WrongOwnAddress,
+            self.nodes_with_wrong_own_address(),
+        );
         if let Some(master) = self.skewed_master() {
-            problems.push(Problem::Skewed(master));
+            problems.push(Problem::SkewedSlots(master));
         }
         problems
     }
 
     fn loading_nodes(&self) -> Vec<NodeId> {
-        self.ids(|node| {
+        self.matching_ids(|node| {
             let in_info = node.facts.info.as_ref().and_then(|info| info.is_loading);
             node.is_up && (node.facts.is_loading || in_info == Some(true))
         })
@@ -253,7 +268,7 @@ impl Diagnosis {
 
     /// Returns the replicas whose link is down although their master is up.
     fn disconnected_replicas(&self) -> Vec<NodeId> {
-        self.ids(|node| {
+        self.matching_ids(|node| {
             let is_link_up = node.facts.info.as_ref().and_then(|info| info.is_link_up);
             is_link_up == Some(false) && self.master_of(node).is_some_and(|master| master.is_up)
         })
@@ -261,7 +276,7 @@ impl Diagnosis {
 
     /// Returns the replicas that some listing shows as replicating another replica.
     fn chained_replicas(&self) -> Vec<NodeId> {
-        self.with_entry(|node, entry| {
+        self.ids_with_matching_entry(|node, entry| {
             if node.master().is_none() || entry.master == node.master() {
                 return false;
             }
@@ -271,8 +286,8 @@ impl Diagnosis {
     }
 
     fn nodes_with_wrong_own_address(&self) -> Vec<NodeId> {
-        let moved = self.moved();
-        self.with_entry(|node, entry| {
+        let moved = self.moved_nodes();
+        self.ids_with_matching_entry(|node, entry| {
             entry.flags.myself
                 && address_in(entry).is_some_and(|address| address != node.address)
                 && !moved.contains(&node.id)
@@ -295,14 +310,14 @@ impl Diagnosis {
             return Vec::new();
         }
 
-        let orphans = self.orphans();
-        let has_unowned_slots = !self.survey.unowned.is_empty();
+        let orphans = self.replicas_of_unknown_master();
+        let has_unowned_slots = !self.merged.unowned.is_empty();
         let mut risks = Vec::new();
-        for problem in self.layout() {
+        for problem in self.layout_problems() {
             match problem {
-                Problem::Empty(mut ids) => {
+                Problem::EmptyMasters(mut ids) => {
                     ids.retain(|id| !orphans.contains(id));
-                    push_if_any(&mut risks, Problem::Empty, ids);
+                    push_if_nonempty(&mut risks, Problem::EmptyMasters, ids);
                 }
                 // These rely on a count of masters, which misses the former owners of the
                 // unowned slots.
@@ -315,7 +330,7 @@ impl Diagnosis {
 }
 
 /// Adds a problem of the given kind, unless it affects no node.
-pub(super) fn push_if_any(
+pub(super) fn push_if_nonempty(
     problems: &mut Vec<Problem>,
     kind: fn(Vec<NodeId>) -> Problem,
     affected: Vec<NodeId>,

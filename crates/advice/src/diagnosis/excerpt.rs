@@ -1,7 +1,7 @@
 //! Examines input without a complete listing, such as CLUSTER INFO alone or a truncated paste.
 
 use crate::diagnosis::concerns::count_distinct;
-use crate::diagnosis::symptoms::{self, Symptom, Symptoms};
+use crate::diagnosis::symptoms::{self, Symptom, SymptomEvidence};
 use crate::diagnosis::{Diagnosis, changes, cluster_info, shared_addresses};
 use sim_scenario::listing::{
     self, Evidence, EvidenceKind, ListingError, ListingErrorKind, NodeListing,
@@ -10,11 +10,11 @@ use sim_scenario::listing::{
 /// The symptoms in input from which no cluster can be modelled. It never justifies an all-clear.
 #[derive(Debug)]
 pub struct Excerpt {
-    pub symptoms: Symptoms,
+    pub symptoms: SymptomEvidence,
     /// The lines that are neither routine nor evidence of a symptom, with their counts.
     pub other_lines: Vec<(String, usize)>,
     /// The first error in a listing and its line number, if the input has a listing at all.
-    pub defect: Option<(ListingErrorKind, usize)>,
+    pub parse_error: Option<(ListingErrorKind, usize)>,
 }
 
 impl Excerpt {
@@ -44,7 +44,7 @@ impl Excerpt {
         }
 
         if let Some(line) = line_number(texts, error.span.start) {
-            excerpt.defect = Some((error.problem.clone(), line));
+            excerpt.parse_error = Some((error.problem.clone(), line));
         }
         Some(excerpt)
     }
@@ -52,12 +52,15 @@ impl Excerpt {
     /// Examines the texts of `diagnosis` if the merge describes a cluster that never existed: one
     /// node's listings differ, or masters that share an address were treated as replaced.
     #[must_use]
-    pub fn of_false_merge(texts: &[(usize, &str)], diagnosis: &Diagnosis) -> Option<Excerpt> {
+    pub fn from_inconsistent_merge(
+        texts: &[(usize, &str)],
+        diagnosis: &Diagnosis,
+    ) -> Option<Excerpt> {
         let has_address_conflict = shared_addresses::explains_lost_addresses(
             &diagnosis.views,
-            &diagnosis.survey.without_address,
+            &diagnosis.merged.without_address,
         );
-        if !has_address_conflict && changes::find(&diagnosis.views).is_empty() {
+        if !has_address_conflict && changes::describe_changes(&diagnosis.views).is_empty() {
             return None;
         }
         let (listings, evidences) = listing::fragments(texts);
@@ -74,7 +77,7 @@ impl Excerpt {
         evidences: &[Evidence],
         has_address_conflict: bool,
     ) -> Option<Excerpt> {
-        let changes = changes::find(&listings);
+        let changes = changes::describe_changes(&listings);
 
         // Only the last listing from each node shows its current state.
         let mut latest = Vec::new();
@@ -88,7 +91,7 @@ impl Excerpt {
             symptoms.insert(Symptom::ViewChanged, changes);
         }
         if has_address_conflict {
-            let shared = shared_addresses::find(&latest);
+            let shared = shared_addresses::describe_shared_addresses(&latest);
             if !shared.is_empty() {
                 symptoms.insert(Symptom::SharedAddress, shared);
             }
@@ -99,10 +102,10 @@ impl Excerpt {
 
         let mut other_lines = Vec::new();
         for (evidence, count) in count_distinct(evidences) {
-            let is_cluster_info_field = cluster_info::position(&evidence.kind).is_some();
+            let is_cluster_info_field = cluster_info::field_position(&evidence.kind).is_some();
             let is_interpreted = is_cluster_info_field
                 || matches!(evidence.kind, EvidenceKind::Redirected(..))
-                || symptoms::of_signal(evidence, evidences).is_some();
+                || symptoms::evidence_symptom(evidence, evidences).is_some();
             if is_interpreted {
                 continue;
             }
@@ -114,7 +117,7 @@ impl Excerpt {
                 other_lines.push((evidence.quote.clone(), count));
             }
         }
-        Some(Excerpt { symptoms, other_lines, defect: None })
+        Some(Excerpt { symptoms, other_lines, parse_error: None })
     }
 }
 

@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom, ShardRepair};
-use crate::diagnosis::staging::{CopyState, STATES, Staging};
+use crate::diagnosis::staging::{CopyState, HistorySetup, STATES};
 use crate::diagnosis::{Diagnosis, Staleness};
 use crate::trial;
 use sim_engine::world::Fault;
@@ -41,7 +41,7 @@ impl Diagnosis {
 
         let is_claimant = shard.claimant.is_some();
         let mut histories = Vec::new();
-        for mut states in combinations(possible_by_copy.len()) {
+        for mut states in state_combinations(possible_by_copy.len()) {
             // Replace each state that the input rules out with the most recent possible one.
             for (state, possible) in states.iter_mut().zip(&possible_by_copy) {
                 if !possible.contains(state) {
@@ -57,7 +57,7 @@ impl Diagnosis {
         // A master that is flagged as failing may also still be running behind a partition.
         let may_be_partitioned = shard.symptom == MasterSymptom::Failing
             && shard.claimant.is_none()
-            && !shard.live.is_empty();
+            && !shard.live_replicas.is_empty();
         if may_be_partitioned {
             let mut states: Vec<CopyState> =
                 possible_by_copy.iter().map(|possible| possible[0]).collect();
@@ -96,7 +96,7 @@ impl Diagnosis {
         // identify a replica, so they only count against a shard's only one.
         let is_behind = self.can_be_elected(shard, node)
             || self.lost_link_earlier(shard, node)
-            || (shard.live.len() == 1 && self.staleness(shard).is_some());
+            || (shard.live_replicas.len() == 1 && self.staleness(shard).is_some());
         let mut states = vec![CopyState::Stale];
         if !is_behind {
             states.insert(0, CopyState::Current);
@@ -120,7 +120,9 @@ impl Diagnosis {
     }
 
     pub(super) fn staleness(&self, shard: &BrokenShard) -> Option<Staleness> {
-        if let Some(replica) = shard.live.iter().find(|node| self.lost_link_earlier(shard, node)) {
+        if let Some(replica) =
+            shard.live_replicas.iter().find(|node| self.lost_link_earlier(shard, node))
+        {
             return Some(Staleness::LinkLostEarlier(replica.id));
         }
         let (_, logged) =
@@ -129,14 +131,14 @@ impl Diagnosis {
     }
 
     fn lost_link_earlier(&self, shard: &BrokenShard, replica: &ListedNode) -> bool {
-        match (link_down_seconds(replica), self.silent_seconds(shard.master.id)) {
+        match (link_down_seconds(replica), self.seconds_since_pong(shard.master.id)) {
             (Some(link_down), Some(silence)) => link_down > silence + COLLECTION_SECS,
             _ => false,
         }
     }
 
     /// Returns the longest time since a node's last pong in any listing.
-    pub(super) fn silent_seconds(&self, id: NodeId) -> Option<u64> {
+    pub(super) fn seconds_since_pong(&self, id: NodeId) -> Option<u64> {
         let silences = self.views.iter().filter_map(|view| {
             // The most recent pong from any node approximates the time of the listing.
             let now = view.entries.iter().map(|entry| entry.details.pong_received).max()?;
@@ -164,7 +166,7 @@ pub(crate) fn has_never_connected(replica: &ListedNode) -> bool {
 }
 
 /// Returns the assignments of states to `copies` copies that are worth simulating.
-fn combinations(copies: usize) -> Vec<Vec<CopyState>> {
+fn state_combinations(copies: usize) -> Vec<Vec<CopyState>> {
     let mut all = Vec::new();
     if copies <= INDEPENDENT_COPIES {
         // Enumerate every assignment by counting in base 3, with one digit per copy.
@@ -199,19 +201,21 @@ impl ShardHistory {
         }
     }
 
-    pub(super) fn newest(&self) -> CopyState {
+    pub(super) fn newest_state(&self) -> CopyState {
         self.states.iter().copied().max().unwrap_or(CopyState::Empty)
     }
 
     /// Returns true if the operator would find the condition of `repair` to hold.
-    pub(super) fn indicates(&self, shard: &BrokenShard, repair: ShardRepair) -> bool {
-        if repair == ShardRepair::Adopt && !self.is_claimant {
+    pub(super) fn meets_condition_of(&self, shard: &BrokenShard, repair: ShardRepair) -> bool {
+        if repair == ShardRepair::Readmit && !self.is_claimant {
             return false;
         }
-        let Some(kept) = shard.kept_by(repair) else { return self.newest() == CopyState::Empty };
+        let Some(kept) = shard.source_node(repair) else {
+            return self.newest_state() == CopyState::Empty;
+        };
         let mut copies = shard.copies().zip(&self.states);
-        self.newest() != CopyState::Empty
-            && copies.any(|(node, state)| node.id == kept.id && *state == self.newest())
+        self.newest_state() != CopyState::Empty
+            && copies.any(|(node, state)| node.id == kept.id && *state == self.newest_state())
     }
 
     /// Returns the report's names for the features of the history.
@@ -237,40 +241,40 @@ impl ShardHistory {
 }
 
 /// Breaks each shard as in its history. `down` are all nodes that the listings show as down.
-pub(super) fn stage(
-    staging: &mut Staging,
+pub(super) fn set_up_histories(
+    setup: &mut HistorySetup,
     shards: &[(&BrokenShard, &ShardHistory)],
     down: &[SocketAddr],
 ) {
-    prepare_disks(staging, shards);
+    prepare_disks(setup, shards);
 
-    staging.mark_fault();
+    setup.mark_fault();
     for (shard, _) in shards {
         if shard.symptom == MasterSymptom::Unassigned {
-            staging.unassign(&shard.slots);
+            setup.unassign(&shard.slots);
         }
     }
-    cut_off_or_kill(staging, shards, down);
+    cut_off_or_kill(setup, shards, down);
 
     for (shard, history) in shards {
-        reload_replicas(staging, shard, history);
+        reload_replicas(setup, shard, history);
         if let Some(address) = shard.claimant.filter(|_| history.is_claimant) {
-            start_claimant(staging, shard, address);
+            start_claimant(setup, shard, address);
         }
     }
 
-    let mut running = staging.addresses();
+    let mut running = setup.addresses();
     running.retain(|address| !down.contains(address));
     for (shard, _) in shards {
         if shard.is_forgotten_by_any() {
-            staging.send(&running, &argv!["cluster", "forget", shard.master.id]);
+            setup.send(&running, &argv!["cluster", "forget", shard.master.id]);
         }
     }
-    staging.wait_for_detection();
+    setup.wait_for_detection();
 }
 
 /// Saves each copy in the state that the history of its shard assigns to it.
-fn prepare_disks(staging: &mut Staging, shards: &[(&BrokenShard, &ShardHistory)]) {
+fn prepare_disks(setup: &mut HistorySetup, shards: &[(&BrokenShard, &ShardHistory)]) {
     let mut copies = Vec::new();
     let mut first_slots = Vec::new();
     for (shard, history) in shards {
@@ -279,12 +283,12 @@ fn prepare_disks(staging: &mut Staging, shards: &[(&BrokenShard, &ShardHistory)]
         }
         first_slots.extend(shard.slots.iter().next());
     }
-    staging.save_copies(&copies, &first_slots);
+    setup.save_copies(&copies, &first_slots);
 }
 
 /// Isolates the masters whose history is a partition, and kills the other nodes in `down`.
 fn cut_off_or_kill(
-    staging: &mut Staging,
+    setup: &mut HistorySetup,
     shards: &[(&BrokenShard, &ShardHistory)],
     down: &[SocketAddr],
 ) {
@@ -294,51 +298,52 @@ fn cut_off_or_kill(
         .map(|(shard, _)| shard.master.address)
         .collect();
     if !cut_off.is_empty() {
-        let group = cut_off.iter().map(|address| staging.node(*address)).collect();
-        staging.script.push(Fault::Partition(vec![group]));
-        staging.is_partitioned = true;
+        let group = cut_off.iter().map(|address| setup.node(*address)).collect();
+        setup.script.push(Fault::Partition(vec![group]));
+        setup.is_partitioned = true;
     }
 
     let killed: Vec<_> = down.iter().copied().filter(|node| !cut_off.contains(node)).collect();
-    staging.process(ProcessAction::Kill, &killed);
+    setup.push_process_action(ProcessAction::Kill, &killed);
 }
 
 /// Restarts the replicas that are not current from their snapshots. Like a replica whose link has
 /// long been down, they then consider their data too old for an election.
-fn reload_replicas(staging: &mut Staging, shard: &BrokenShard, history: &ShardHistory) {
+fn reload_replicas(setup: &mut HistorySetup, shard: &BrokenShard, history: &ShardHistory) {
     let is_replaced = shard.symptom == MasterSymptom::Replaced;
     let current = history.nodes_in(shard, CopyState::Current);
-    let mut replicas: Vec<SocketAddr> = shard.live.iter().map(|node| node.address).collect();
+    let mut replicas: Vec<SocketAddr> =
+        shard.live_replicas.iter().map(|node| node.address).collect();
     replicas.retain(|address| is_replaced || !current.contains(address));
-    staging.process(ProcessAction::Kill, &replicas);
+    setup.push_process_action(ProcessAction::Kill, &replicas);
 
     // Peers set `noaddr` once a node with another ID has answered at the master's address.
     if is_replaced {
         let master = shard.master.address;
-        staging.inject(Fault::Snapshot, master);
-        staging.inject(Fault::LoseDisk, master);
-        staging.process(ProcessAction::Start, &[master]);
-        staging.wait(1);
-        staging.process(ProcessAction::Kill, &[master]);
-        staging.inject(Fault::Restore, master);
+        setup.inject(Fault::Snapshot, master);
+        setup.inject(Fault::LoseDisk, master);
+        setup.push_process_action(ProcessAction::Start, &[master]);
+        setup.wait(1);
+        setup.push_process_action(ProcessAction::Kill, &[master]);
+        setup.inject(Fault::Restore, master);
     }
-    staging.process(ProcessAction::Start, &replicas);
+    setup.push_process_action(ProcessAction::Start, &replicas);
 }
 
 /// Starts the master without its identity, and with the claims that its listing shows.
-fn start_claimant(staging: &mut Staging, shard: &BrokenShard, address: SocketAddr) {
+fn start_claimant(setup: &mut HistorySetup, shard: &BrokenShard, address: SocketAddr) {
     let master = shard.master.address;
-    staging.claimants.push((staging.node(master), address));
-    staging.inject(Fault::LoseConfig, master);
-    staging.inject(|node| Fault::Move(node, address), master);
-    staging.process(ProcessAction::Start, &[master]);
+    setup.claimants.push((setup.node(master), address));
+    setup.inject(Fault::LoseConfig, master);
+    setup.inject(|node| Fault::Move(node, address), master);
+    setup.push_process_action(ProcessAction::Start, &[master]);
 
-    if let Some(unclaimed) = shard.unclaimed() {
+    if let Some(unclaimed) = shard.unclaimed_slots() {
         for slot in trial::key_slots(&shard.slots) {
-            staging.send(&[address], &argv!["cluster", "delslots", slot]);
+            setup.send(&[address], &argv!["cluster", "delslots", slot]);
         }
         let mut words = argv!["cluster", "addslots"];
         words.extend(shard.slots.without(&unclaimed).iter().map(|slot| slot.to_string()));
-        staging.send(&[address], &words);
+        setup.send(&[address], &words);
     }
 }

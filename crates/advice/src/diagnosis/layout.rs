@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::diagnosis::evidence::push_if_any;
+use crate::diagnosis::evidence::push_if_nonempty;
 use crate::diagnosis::{Diagnosis, Problem, is_slotless_master};
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
@@ -13,17 +13,17 @@ pub(super) const MIN_MASTERS: usize = 3;
 
 impl Diagnosis {
     /// Returns the risks in the placement of nodes, followed by the nodes that serve no purpose.
-    pub(super) fn layout(&self) -> Vec<Problem> {
+    pub(super) fn layout_problems(&self) -> Vec<Problem> {
         let mut problems = self.redundancy_problems();
         problems.extend(self.zone_problems());
 
-        let down = self.ids(|node| {
+        let down = self.matching_ids(|node| {
             !node.is_up && node.slots().is_none() && !self.is_reported_with_master(node)
         });
-        let empty = self.ids(|node| node.is_up && is_slotless_master(node));
-        push_if_any(&mut problems, Problem::Down, down);
-        push_if_any(&mut problems, Problem::Empty, empty);
-        push_if_any(&mut problems, Problem::Leftovers, self.survey.stale_entries.clone());
+        let empty = self.matching_ids(|node| node.is_up && is_slotless_master(node));
+        push_if_nonempty(&mut problems, Problem::Down, down);
+        push_if_nonempty(&mut problems, Problem::EmptyMasters, empty);
+        push_if_nonempty(&mut problems, Problem::StaleEntries, self.merged.stale_entries.clone());
         problems
     }
 
@@ -40,22 +40,22 @@ impl Diagnosis {
         if hosts.len() == 1 {
             // The nodes of a managed service may share the address of a load balancer.
             if self.cluster().deployment.managed.is_none() {
-                problems.push(Problem::OneHost(located[0].address.ip()));
+                problems.push(Problem::SingleHost(located[0].address.ip()));
             }
         } else if self.shards().count() < MIN_MASTERS {
             let masters = self.shards().map(|master| master.id).collect();
-            push_if_any(&mut problems, Problem::FewMasters, masters);
+            push_if_nonempty(&mut problems, Problem::FewMasters, masters);
         } else if !are_hosts_ambiguous {
             problems.extend(self.masters_on_one_host());
         }
 
-        push_if_any(&mut problems, Problem::NoReplica, self.masters_without_replica());
-        push_if_any(&mut problems, Problem::NoFailover, self.masters_with_failover_disabled());
+        push_if_nonempty(&mut problems, Problem::NoReplica, self.masters_without_replica());
+        push_if_nonempty(&mut problems, Problem::NoFailover, self.masters_with_failover_disabled());
 
         if hosts.len() > 1 && !are_hosts_ambiguous {
             for master in self.shards().filter(|master| self.shares_host_with_all_replicas(master))
             {
-                problems.push(Problem::ReplicasOnItsHost(master.id));
+                problems.push(Problem::ReplicasOnMasterHost(master.id));
             }
         }
         problems
@@ -67,7 +67,7 @@ impl Diagnosis {
 
     fn masters_with_failover_disabled(&self) -> Vec<NodeId> {
         self.shards()
-            .filter(|master| master.is_up && !self.held_back(&[master.id]).is_empty())
+            .filter(|master| master.is_up && !self.nofailover_replicas(&[master.id]).is_empty())
             .filter(|master| self.replicas(master.id).all(|replica| replica.nofailover))
             .map(|master| master.id)
             .collect()
@@ -82,8 +82,8 @@ impl Diagnosis {
     fn is_reported_with_master(&self, node: &ListedNode) -> bool {
         let Some(master) = self.master_of(node) else { return false };
         master.slots().is_some()
-            && self.is_lost(master)
-            && !self.survey.without_address.contains(&master.id)
+            && self.is_shard_down(master)
+            && !self.merged.without_address.contains(&master.id)
     }
 
     /// Returns true if several members have a loopback address. A single one may only be the
@@ -97,7 +97,7 @@ impl Diagnosis {
     pub(crate) fn has_host(&self, node: &ListedNode) -> bool {
         let is_alone = self.cluster().nodes.len() == 1;
         is_alone
-            || (!node.facts.is_address_unknown && !self.survey.without_address.contains(&node.id))
+            || (!node.facts.is_address_unknown && !self.merged.without_address.contains(&node.id))
     }
 
     /// Finds a host whose failure would leave the masters without a quorum.
@@ -113,6 +113,6 @@ impl Diagnosis {
             return None;
         }
         let host = self.node(*masters.first()?)?.address.ip();
-        Some(Problem::MastersOnOneHost { host, masters, of: total })
+        Some(Problem::MastersOnOneHost { host, masters, total })
     }
 }

@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview, UnsafeStep};
 use crate::diagnosis::staging::absent_node;
 use crate::diagnosis::{
-    AdviceBranch, BranchCase, Deferral, Diagnosis, Finding, KeyLoss, Problem, Remedy, RemedyKind,
-    is_slotless_master,
+    AdviceBranch, BranchCase, Deferral, Diagnosis, DiagnosisFinding, KeyLoss, Problem, RemedyKind,
+    TestedRemedy, is_slotless_master,
 };
 use crate::remedy::Action;
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
@@ -24,7 +24,7 @@ struct MaintenancePlan {
 
 impl Diagnosis {
     /// Plans each remedy for the layout that the earlier ones produce, and tests them together.
-    pub(super) fn plan_maintenance(&self, findings: &mut [Finding]) {
+    pub(super) fn plan_maintenance(&self, findings: &mut [DiagnosisFinding]) {
         let layout = self.cluster().clone();
         let mut plan = MaintenancePlan { problems: Vec::new(), actions: Vec::new(), layout };
         let risks = self.risks();
@@ -32,21 +32,21 @@ impl Diagnosis {
 
         for finding in findings.iter_mut().filter(|finding| finding.is_deferred()) {
             // A node ignores claims on a slot that it is importing, until the slot is closed.
-            if let Problem::TwoOwners { slots, .. } = &finding.trouble
+            if let Problem::ConflictingOwners { slots, .. } = &finding.problem
                 && slots.without(&open_slots).is_empty()
             {
                 continue;
             }
 
             let mut predicted = Diagnosis::of(&plan.layout);
-            predicted.survey.stale_entries.clone_from(&self.survey.stale_entries);
+            predicted.merged.stale_entries.clone_from(&self.merged.stale_entries);
             predicted.directives.clone_from(&self.directives);
 
             // The earlier remedies may have removed a risk from the layout, or a part of it.
-            let remaining = if risks.contains(&finding.trouble) && !plan.actions.is_empty() {
-                predicted.risks().into_iter().find(|risk| is_same(risk, &finding.trouble))
+            let remaining = if risks.contains(&finding.problem) && !plan.actions.is_empty() {
+                predicted.risks().into_iter().find(|risk| is_same_problem(risk, &finding.problem))
             } else {
-                Some(finding.trouble.clone())
+                Some(finding.problem.clone())
             };
 
             match remaining {
@@ -61,7 +61,7 @@ impl Diagnosis {
     fn extend_plan(
         &self,
         plan: &mut MaintenancePlan,
-        finding: &mut Finding,
+        finding: &mut DiagnosisFinding,
         problem: Problem,
         predicted: &Diagnosis,
     ) {
@@ -69,7 +69,7 @@ impl Diagnosis {
             // The masters can often be spread once the stopped nodes are back.
             let may_wait = matches!(problem, Problem::MastersOnOneHost { .. });
             if !may_wait || self.cluster().nodes.iter().all(|node| node.is_up) {
-                finding.settle_without_remedy();
+                finding.set_no_remedy();
             }
             return;
         };
@@ -80,7 +80,7 @@ impl Diagnosis {
 
         let fallback = self.fallback(&problem);
         let problems = [&plan.problems[..], &[problem]].concat();
-        let review = SafetyReview::new(self).after(&plan.actions, predicted);
+        let review = SafetyReview::new(self).with_earlier_actions(&plan.actions, predicted);
         for (kind, actions) in std::iter::once(proposal).chain(fallback) {
             // The finding stays deferred if no proposal is safe before the next listing.
             if plan.conflicts_with(&actions) {
@@ -88,25 +88,26 @@ impl Diagnosis {
             }
             let steps = match self.maintenance_steps(&review, kind, &actions) {
                 Ok(steps) => steps,
-                Err(step) if step.dangers.is_empty() => continue,
+                Err(step) if step.failed_checks.is_empty() => continue,
                 Err(step) => return finding.request_input(step.branch()),
             };
 
             // The commands cannot be printed if they need node IDs that the input lacks.
-            if let Some(step) = steps.iter().find(|step| step[0].way == RemedyKind::Identify) {
+            if let Some(step) = steps.iter().find(|step| step[0].kind == RemedyKind::CollectNodeIds)
+            {
                 finding.request_input(step[0].clone());
                 return;
             }
 
             // Simulate the whole plan, since remedies can interfere with each other.
-            let works = self.maintenance_works(&problems, &plan.followed_by(&actions));
+            let works = self.verify_maintenance(&problems, &plan.actions_with(&actions));
             if works != Ok(true) {
-                finding.settle(works.map(|_| None));
+                finding.set_result(works.map(|_| None));
                 continue;
             }
 
             let tested_histories = vec!["the listed state"];
-            finding.settle(Ok(Remedy::new(steps, tested_histories)));
+            finding.set_result(Ok(TestedRemedy::new(steps, tested_histories)));
             for action in actions {
                 self.predict(&mut plan.layout, &action);
                 plan.actions.push(action);
@@ -132,17 +133,19 @@ impl Diagnosis {
         }
 
         let sources = Vec::from_iter(self.open_slots_of_masters().iter().map(|open| open.from));
-        let failed_importers = self.ids(|node| {
+        let failed_importers = self.matching_ids(|node| {
             !node.is_up && node.master().is_none() && !sources.contains(&Some(node.id))
         });
         let mut branch = review.approve(kind, actions.to_vec())?.branch().clone();
-        branch.loss = match branch.way {
-            RemedyKind::AddSlots | RemedyKind::Cover => Some(KeyLoss::KeysOfStoppedNodes),
-            RemedyKind::Fix if !failed_importers.is_empty() => Some(KeyLoss::SinceFailover),
+        branch.loss = match branch.kind {
+            RemedyKind::AddSlots | RemedyKind::AssignUnownedSlots => {
+                Some(KeyLoss::KeysOfStoppedNodes)
+            }
+            RemedyKind::ClusterFix if !failed_importers.is_empty() => Some(KeyLoss::SinceFailover),
             _ => None,
         };
 
-        match self.removal(review, &branch) {
+        match self.removal_alternative(review, &branch) {
             Some(alternative) => steps.push(vec![branch, alternative]),
             None => steps.push(vec![branch]),
         }
@@ -150,15 +153,19 @@ impl Diagnosis {
     }
 
     /// Returns the alternative to a restart, for nodes that no longer exist.
-    fn removal(&self, review: &SafetyReview<'_>, restart: &AdviceBranch) -> Option<AdviceBranch> {
+    fn removal_alternative(
+        &self,
+        review: &SafetyReview<'_>,
+        restart: &AdviceBranch,
+    ) -> Option<AdviceBranch> {
         let via = self.entry_point()?;
         let actions =
             restart.starts.iter().map(|&id| Action::ForgetEverywhere { via, id }).collect();
         let step = review.approve(RemedyKind::Forget, actions).ok()?;
-        if step.actions().is_empty() || self.maintenance_works(&[], step.actions()) != Ok(true) {
+        if step.actions().is_empty() || self.verify_maintenance(&[], step.actions()) != Ok(true) {
             return None;
         }
-        Some(AdviceBranch { case: Some(BranchCase::IsGone), ..step.branch().clone() })
+        Some(AdviceBranch { case: Some(BranchCase::PermanentlyDown), ..step.branch().clone() })
     }
 
     /// Applies the expected effect of an action to a layout, and drops the INFO that it outdates.
@@ -222,7 +229,7 @@ impl MaintenancePlan {
         actions.iter().filter_map(reassigned_node).any(|node| changed.contains(&node))
     }
 
-    fn followed_by(&self, actions: &[Action]) -> Vec<Action> {
+    fn actions_with(&self, actions: &[Action]) -> Vec<Action> {
         [&self.actions, actions].concat()
     }
 }
@@ -258,9 +265,9 @@ fn reassigned_node(action: &Action) -> Option<SocketAddr> {
 }
 
 /// Returns true if `predicted` is what remains of `listed`.
-fn is_same(predicted: &Problem, listed: &Problem) -> bool {
+fn is_same_problem(predicted: &Problem, listed: &Problem) -> bool {
     match listed {
-        Problem::ReplicasOnItsHost(_) => predicted == listed,
+        Problem::ReplicasOnMasterHost(_) => predicted == listed,
         _ => discriminant(predicted) == discriminant(listed),
     }
 }

@@ -36,18 +36,18 @@ mod tests;
 mod views;
 mod zones;
 
-pub(crate) use advice::Phase;
+pub(crate) use advice::RepairPhase;
 pub use advice::{
-    AdviceBranch, BranchCase, Deferral, Finding, KeyLoss, Precondition, Remedy, RemedyError,
-    RemedyKind, Safeguard, SafetyTest, Staleness,
+    AdviceBranch, BranchCase, Deferral, DiagnosisFinding, KeyLoss, Precondition, RemedyError,
+    RemedyKind, Safeguard, SafetyTest, Staleness, TestedRemedy,
 };
-pub use concerns::{Concern, EvidenceGap};
+pub use concerns::{Concern, MissingEvidence};
 pub use excerpt::Excerpt;
 pub(crate) use history::{has_never_connected, link_down_seconds};
 pub use options::ZoneError;
-pub(crate) use safety::Shortfall;
+pub(crate) use safety::KeyLossEvidence;
 pub(crate) use service::Availability;
-pub use symptoms::{Symptom, Symptoms};
+pub use symptoms::{Symptom, SymptomEvidence};
 pub use zones::{ZoneProblem, ZoneRisk};
 
 use std::collections::BTreeSet;
@@ -65,12 +65,12 @@ use sim_store::slot::{Slot, SlotSet};
 /// The node listings collected from a cluster, and the combined view derived from them.
 #[derive(Debug)]
 pub struct Diagnosis {
-    survey: MergedListings,
+    merged: MergedListings,
     views: Vec<NodeListing>,
     signals: Vec<Evidence>,
     has_log_warnings: bool,
     /// The listings of nodes that know no peer, and that no member knows.
-    outsiders: Vec<NodeListing>,
+    non_members: Vec<NodeListing>,
     /// The server version used to test remedies.
     version: &'static str,
     /// The redis.conf directives used to test remedies.
@@ -84,9 +84,9 @@ pub struct Diagnosis {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
     /// The only listing is from a node that knows no peer and does not own all slots.
-    Lone(NodeId),
+    IsolatedNode(NodeId),
     /// These nodes are running at new addresses, and their peers look for them elsewhere.
-    Moved(Vec<NodeId>),
+    AddressChanged(Vec<NodeId>),
     /// These nodes are running, but every other listing flags them as failing.
     Unreachable(Vec<NodeId>),
     /// The master of these replicas was forgotten before a failover, so its slots have no owner.
@@ -95,62 +95,62 @@ pub enum Problem {
     NoMajority {
         down: Vec<NodeId>,
         /// The number of masters that own slots.
-        of: usize,
+        total: usize,
     },
     /// These masters are down, and so are all of their replicas.
-    NoHeir(Vec<NodeId>),
+    NoLiveReplica(Vec<NodeId>),
     /// These masters are down, and their replicas have not been promoted yet.
-    NotReplacedYet(Vec<NodeId>),
+    FailoverPending(Vec<NodeId>),
     /// These masters are down, and their live replicas have `cluster-replica-no-failover` set.
-    HeldBack(Vec<NodeId>),
+    FailoverDisabled(Vec<NodeId>),
     /// The queried node no longer knows this peer's address (`noaddr`).
     LostAddress(NodeId),
     /// These slots have no owner.
-    Unowned(SlotSet),
+    UnownedSlots(SlotSet),
     /// A node flags peers as PFAIL, and no other listing shows whether they are up.
     Suspected {
-        asked: Option<NodeId>,
+        queried: Option<NodeId>,
         /// The peers flagged as PFAIL.
         suspects: Vec<NodeId>,
     },
     /// A node flags some peers as PFAIL, but another node's listing shows that they are up.
-    CutLink {
+    BrokenBusLink {
         /// The queried node, if its listing has a `myself` entry.
-        asked: Option<NodeId>,
+        queried: Option<NodeId>,
         others: Vec<NodeId>,
     },
     /// Nodes disagree about the owner of these slots.
-    TwoOwners {
+    ConflictingOwners {
         slots: SlotSet,
         /// The competing owners, each with the nodes that report it.
         claims: Vec<(NodeId, Vec<String>)>,
     },
     /// A node is missing some peers that the rest of the cluster knows about.
-    Stranger {
-        asked: Option<NodeId>,
+    MissingPeers {
+        queried: Option<NodeId>,
         /// The peers that are missing from the node's listing.
         unknown: Vec<NodeId>,
     },
     /// Slots are still in the migrating or importing state.
     OpenSlots(Vec<OpenSlotMove>),
     /// A replica has a migrating or importing mark that its master does not show.
-    OpenOnReplica(NodeId, SlotSet),
+    OpenSlotOnReplica(NodeId, SlotSet),
     /// These nodes are loading their data, or are replicas that have not synced yet.
     Loading(Vec<NodeId>),
     /// These replicas report `master_link_status:down`, although their master is up.
     LinkDown(Vec<NodeId>),
     /// These nodes replicate another replica.
-    Chained(Vec<NodeId>),
+    ChainedReplicas(Vec<NodeId>),
     /// These replicas have a master that the queried node does not know.
-    Orphans(Vec<NodeId>),
+    UnknownMaster(Vec<NodeId>),
     /// These nodes know no peer, and no member knows them.
-    Outsiders(Vec<NodeId>),
+    NotJoined(Vec<NodeId>),
     /// These nodes report another address for themselves than the one that their peers use.
-    OwnAddress(Vec<NodeId>),
+    WrongOwnAddress(Vec<NodeId>),
     /// This master owns far more slots than the others.
-    Skewed(NodeId),
+    SkewedSlots(NodeId),
     /// All nodes are on one host.
-    OneHost(IpAddr),
+    SingleHost(IpAddr),
     /// Only one or two masters own slots, so the cluster loses its quorum if one of them fails.
     FewMasters(Vec<NodeId>),
     /// At least half of the masters that own slots are on one host.
@@ -158,22 +158,22 @@ pub enum Problem {
         host: IpAddr,
         masters: Vec<NodeId>,
         /// The number of masters that own slots.
-        of: usize,
+        total: usize,
     },
     /// These masters have no replica.
     NoReplica(Vec<NodeId>),
     /// Every replica of these masters has `cluster-replica-no-failover` set.
     NoFailover(Vec<NodeId>),
     /// All replicas of this master are on the same host as the master.
-    ReplicasOnItsHost(NodeId),
+    ReplicasOnMasterHost(NodeId),
     /// The loss of a zone would make slots unavailable.
-    Zone(ZoneProblem),
+    ZoneRisk(ZoneProblem),
     /// These nodes are down but own no slots.
     Down(Vec<NodeId>),
     /// These masters own no slots, so they cannot vote.
-    Empty(Vec<NodeId>),
+    EmptyMasters(Vec<NodeId>),
     /// Stale entries for nodes that were removed or never completed a handshake.
-    Leftovers(Vec<NodeId>),
+    StaleEntries(Vec<NodeId>),
 }
 
 /// An open slot: one that is migrating, importing, or both.
@@ -187,7 +187,7 @@ pub struct OpenSlotMove {
 }
 
 /// Returns true if a listing has a single node, and that node is not a member of `cluster`.
-fn is_from_outsider(listing: &NodeListing, cluster: &ListedCluster) -> bool {
+fn is_from_non_member(listing: &NodeListing, cluster: &ListedCluster) -> bool {
     let [entry] = &listing.entries[..] else { return false };
     cluster.nodes.iter().all(|member| member.id != entry.id)
 }
@@ -218,27 +218,27 @@ impl Diagnosis {
     pub fn read(texts: &[(usize, &str)]) -> Result<Diagnosis, Vec<ListingError>> {
         let (mut listings, views, evidences) =
             sim_scenario::listing::read_merged_with_evidence(texts)?;
-        let (outsiders, mut views): (Vec<_>, Vec<_>) =
-            views.into_iter().partition(|view| is_from_outsider(view, &listings.cluster));
-        evidence::correct(&mut listings, &views);
+        let (non_members, mut views): (Vec<_>, Vec<_>) =
+            views.into_iter().partition(|view| is_from_non_member(view, &listings.cluster));
+        evidence::undo_assumptions(&mut listings, &views);
         evidence::confirm_suspects(&mut listings, &views, &evidences);
-        evidence::sort(&mut listings, &mut views);
+        evidence::sort_by_address(&mut listings, &mut views);
 
         let origin = texts.iter().find_map(|(_, text)| Origin::of(text));
         let version = origin.map_or_else(Version::newest, Origin::version);
         Ok(Diagnosis {
             views,
             signals: evidences,
-            outsiders,
+            non_members,
             version,
-            ..Diagnosis::of_survey(listings)
+            ..Diagnosis::from_merged(listings)
         })
     }
 
     /// Creates a diagnosis for a cluster whose layout is fully known.
     #[must_use]
     pub fn of(cluster: &ListedCluster) -> Diagnosis {
-        Diagnosis::of_survey(MergedListings {
+        Diagnosis::from_merged(MergedListings {
             cluster: cluster.clone(),
             unowned: SlotSet::default(),
             without_address: Vec::new(),
@@ -248,13 +248,13 @@ impl Diagnosis {
         })
     }
 
-    fn of_survey(listings: MergedListings) -> Diagnosis {
+    fn from_merged(merged: MergedListings) -> Diagnosis {
         Diagnosis {
-            survey: listings,
+            merged,
             views: Vec::new(),
             signals: Vec::new(),
             has_log_warnings: false,
-            outsiders: Vec::new(),
+            non_members: Vec::new(),
             version: Version::newest(),
             directives: Directives::default(),
             credential_error: None,
@@ -265,7 +265,7 @@ impl Diagnosis {
     /// Returns the cluster layout that most of the listings agree on.
     #[must_use]
     pub fn cluster(&self) -> &ListedCluster {
-        &self.survey.cluster
+        &self.merged.cluster
     }
 
     /// Returns the server version that remedies are tested on.
@@ -280,12 +280,12 @@ impl Diagnosis {
     /// Returns the number of listings.
     #[must_use]
     pub fn listing_count(&self) -> usize {
-        self.views.len() + self.outsiders.len()
+        self.views.len() + self.non_members.len()
     }
 
     /// Returns true if none of the listings uses a format that shows failed nodes.
     #[must_use]
-    pub fn is_blind_to_failures(&self) -> bool {
+    pub fn may_hide_failures(&self) -> bool {
         !self.views.is_empty() && self.views.iter().all(NodeListing::hides_failures)
     }
 
@@ -294,21 +294,21 @@ impl Diagnosis {
     pub fn may_hide_replicas(&self) -> bool {
         // `redis-cli --cluster check` does not report the roles of the nodes that it could not
         // reach.
-        let missing = self.survey.missing.len();
+        let missing = self.merged.missing.len();
         let unreachable: BTreeSet<_> =
             self.views.iter().flat_map(|view| &view.unreachable).collect();
-        self.is_blind_to_failures() || (missing > 0 && unreachable.len() > missing)
+        self.may_hide_failures() || (missing > 0 && unreachable.len() > missing)
     }
 
     /// Returns all problems, most severe first.
     #[must_use]
-    pub fn troubles(&self) -> Vec<Problem> {
-        if let Some(id) = self.lone_node() {
-            return vec![Problem::Lone(id)];
+    pub fn problems(&self) -> Vec<Problem> {
+        if let Some(id) = self.isolated_node() {
+            return vec![Problem::IsolatedNode(id)];
         }
 
         let mut problems = self.reachability();
-        problems.extend(self.service());
+        problems.extend(self.availability_problems());
         problems.extend(self.suspicions());
         problems.extend(self.disagreements());
         problems.extend(self.open_slots());
@@ -319,21 +319,21 @@ impl Diagnosis {
 
     /// Returns all problems, each with a verified remedy if one was found.
     #[must_use]
-    pub fn findings(&self) -> Vec<Finding> {
-        self.plan(self.troubles())
+    pub fn findings(&self) -> Vec<DiagnosisFinding> {
+        self.plan(self.problems())
     }
 
     /// Returns only the problems that currently make slots unavailable, along with their tested
     /// remedies.
     #[must_use]
-    pub fn outages(&self) -> Vec<Finding> {
+    pub fn outages(&self) -> Vec<DiagnosisFinding> {
         self.plan(self.outage_problems())
     }
 
     pub(crate) fn outage_problems(&self) -> Vec<Problem> {
-        match self.lone_node() {
-            Some(id) => vec![Problem::Lone(id)],
-            None => [self.reachability(), self.service()].concat(),
+        match self.isolated_node() {
+            Some(id) => vec![Problem::IsolatedNode(id)],
+            None => [self.reachability(), self.availability_problems()].concat(),
         }
     }
 
@@ -347,7 +347,7 @@ impl Diagnosis {
     #[must_use]
     pub fn name(&self, id: NodeId) -> String {
         let known = self.node(id).filter(|node| self.has_host(node) && !node.facts.is_port_assumed);
-        let name = known.map(ListedNode::display_name).or_else(|| self.outsider_name(id));
+        let name = known.map(ListedNode::display_name).or_else(|| self.non_member_name(id));
         name.unwrap_or_else(|| format!("{}...", &id.to_string()[..8]))
     }
 
@@ -387,13 +387,13 @@ impl Diagnosis {
 
     /// Returns the live replicas of `masters` that have automatic failover disabled.
     #[must_use]
-    pub fn held_back(&self, masters: &[NodeId]) -> Vec<NodeId> {
+    pub fn nofailover_replicas(&self, masters: &[NodeId]) -> Vec<NodeId> {
         let replicas = masters.iter().flat_map(|master| self.replicas(*master));
         replicas.filter(|node| node.is_up && node.nofailover).map(|node| node.id).collect()
     }
 
     /// Returns true if a master and all of its replicas are down.
-    fn is_lost(&self, master: &ListedNode) -> bool {
+    fn is_shard_down(&self, master: &ListedNode) -> bool {
         !master.is_up && self.replicas(master.id).all(|replica| !replica.is_up)
     }
 

@@ -11,7 +11,7 @@ pub enum ZoneError {
     #[error("no node is on host `{0}`")]
     NoNode(String),
     #[error("node {0} is in two zones")]
-    TwoZones(String),
+    ConflictingZones(String),
 }
 
 impl Diagnosis {
@@ -22,20 +22,20 @@ impl Diagnosis {
 
     /// Sets the redis.conf directives that remedies are tested with.
     pub fn set_directives(&mut self, directives: Directives) {
-        self.survey.cluster.deployment.needs_password |=
+        self.merged.cluster.deployment.needs_password |=
             directives.0.iter().any(|directive| directive.is("requirepass"));
         self.directives = directives;
     }
 
     /// Records whether clients need a password, and whether replicas can authenticate.
     pub fn set_credentials(&mut self, credentials: &Credentials) {
-        self.survey.cluster.deployment.needs_password |= credentials.has_password();
+        self.merged.cluster.deployment.needs_password |= credentials.has_password();
         self.credential_error = credentials.error();
     }
 
     /// Records the settings that were not understood, so that the report names them.
     pub fn set_unknown_settings(&mut self, names: Vec<String>) {
-        self.survey.cluster.deployment.unknown_settings = names;
+        self.merged.cluster.deployment.unknown_settings = names;
     }
 
     /// Records that, according to the logs, a replica of `master` lacks recent data.
@@ -48,7 +48,7 @@ impl Diagnosis {
     /// # Errors
     /// Fails if a host matches no node, or a node matches two zones.
     pub fn set_zones(&mut self, zones: &[(String, Vec<String>)]) -> Result<(), ZoneError> {
-        let nodes = &mut self.survey.cluster.nodes;
+        let nodes = &mut self.merged.cluster.nodes;
         let mut hosts = zones.iter().flat_map(|(_, hosts)| hosts);
         if let Some(host) = hosts.find(|host| !nodes.iter().any(|node| node.is_on(host))) {
             return Err(ZoneError::NoNode(host.clone()));
@@ -59,7 +59,7 @@ impl Diagnosis {
                 zones.iter().filter(|(_, hosts)| hosts.iter().any(|host| node.is_on(host)));
             let Some((zone, _)) = matching.next() else { continue };
             if matching.any(|(other, _)| other != zone) {
-                return Err(ZoneError::TwoZones(node.display_name()));
+                return Err(ZoneError::ConflictingZones(node.display_name()));
             }
             node.facts.zone = Some(zone.clone());
         }

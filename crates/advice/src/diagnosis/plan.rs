@@ -6,30 +6,32 @@
 
 use crate::diagnosis::recovery::ShardRecovery;
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
-use crate::diagnosis::{AdviceBranch, Deferral, Diagnosis, Finding, Problem, Remedy, RemedyError};
+use crate::diagnosis::{
+    AdviceBranch, Deferral, Diagnosis, DiagnosisFinding, Problem, RemedyError, TestedRemedy,
+};
 use sim_store::shared_sort::SharedSort;
 
-impl Finding {
+impl DiagnosisFinding {
     /// Creates a finding that is left for the next round unless it is settled.
-    fn deferred(trouble: Problem) -> Finding {
-        Finding { trouble, remedy: None, error: None, deferral: Some(Deferral::NextRound) }
+    fn deferred(problem: Problem) -> DiagnosisFinding {
+        DiagnosisFinding { problem, remedy: None, error: None, deferral: Some(Deferral::NextRound) }
     }
 
     /// Settles the finding with a request for more input, which needs no test.
     pub(super) fn request_input(&mut self, request: AdviceBranch) {
-        self.settle(Ok(Remedy::new(vec![vec![request]], Vec::new())));
+        self.set_result(Ok(TestedRemedy::new(vec![vec![request]], Vec::new())));
     }
 
     pub(super) fn is_deferred(&self) -> bool {
         self.deferral.is_some()
     }
 
-    pub(super) fn settle_without_remedy(&mut self) {
-        self.settle(Ok(None));
+    pub(super) fn set_no_remedy(&mut self) {
+        self.set_result(Ok(None));
     }
 
     /// Records the result of the search for a remedy.
-    pub(super) fn settle(&mut self, result: Result<Option<Remedy>, RemedyError>) {
+    pub(super) fn set_result(&mut self, result: Result<Option<TestedRemedy>, RemedyError>) {
         self.deferral = None;
         self.error = None;
         match result {
@@ -40,31 +42,32 @@ impl Finding {
 }
 
 impl Diagnosis {
-    /// Finds and tests the remedies for `troubles`, which must come from [`Diagnosis::troubles`].
+    /// Finds and tests the remedies for `problems`, which must come from [`Diagnosis::problems`].
     #[must_use]
-    pub fn plan(&self, troubles: Vec<Problem>) -> Vec<Finding> {
-        let mut findings: Vec<Finding> = troubles.into_iter().map(Finding::deferred).collect();
+    pub fn plan(&self, problems: Vec<Problem>) -> Vec<DiagnosisFinding> {
+        let mut findings: Vec<DiagnosisFinding> =
+            problems.into_iter().map(DiagnosisFinding::deferred).collect();
 
         // The provider of a managed service controls its nodes.
         if self.cluster().deployment.managed.is_some() {
-            findings.iter_mut().for_each(Finding::settle_without_remedy);
+            findings.iter_mut().for_each(DiagnosisFinding::set_no_remedy);
             return findings;
         }
 
         // First settle the findings that need no simulation.
         let mut is_uncertain = false;
         for finding in &mut findings {
-            if let Some(question) = self.question(&finding.trouble) {
-                is_uncertain |= !matches!(finding.trouble, Problem::NoReplica(_));
+            if let Some(question) = self.listing_request(&finding.problem) {
+                is_uncertain |= !matches!(finding.problem, Problem::NoReplica(_));
                 finding.request_input(question);
-            } else if matches!(finding.trouble, Problem::LinkDown(_)) {
+            } else if matches!(finding.problem, Problem::LinkDown(_)) {
                 // The master may be down or out of reach, so this waits for the last round.
-            } else if matches!(finding.trouble, Problem::CutLink { .. })
+            } else if matches!(finding.problem, Problem::BrokenBusLink { .. })
                 && !self.reachability().is_empty()
             {
                 // The repair of the unreachable nodes has the same checks and steps.
-            } else if !finding.trouble.has_remedies() {
-                finding.settle_without_remedy();
+            } else if !finding.problem.has_remedies() {
+                finding.set_no_remedy();
             }
         }
 
@@ -75,23 +78,23 @@ impl Diagnosis {
     /// Attaches remedies to `findings` for the first stage that the cluster needs: reconnection,
     /// shard recovery or maintenance. The last two are skipped if `is_uncertain`, which means that
     /// some problem cannot be judged without another listing.
-    fn plan_round(&self, findings: &mut [Finding], is_uncertain: bool) {
+    fn plan_round(&self, findings: &mut [DiagnosisFinding], is_uncertain: bool) {
         let Some(most_severe) = findings.first_mut() else { return };
 
         // No repair is planned until the running nodes can reach each other.
-        if matches!(most_severe.trouble, Problem::Moved(_)) {
-            most_severe.settle(self.reconnect());
+        if matches!(most_severe.problem, Problem::AddressChanged(_)) {
+            most_severe.set_result(self.reconnect());
             let is_repaired =
                 most_severe.remedy.as_ref().is_some_and(|fix| !fix.commands.is_empty());
             let links = Problem::LinkDown(self.misdirected_replicas());
-            for finding in findings.iter_mut().filter(|other| is_repaired && other.trouble == links)
+            for finding in findings.iter_mut().filter(|other| is_repaired && other.problem == links)
             {
                 finding.deferral = Some(Deferral::Covered);
             }
             return;
         }
         let is_disconnected =
-            matches!(most_severe.trouble, Problem::Lone(_) | Problem::Unreachable(_));
+            matches!(most_severe.problem, Problem::IsolatedNode(_) | Problem::Unreachable(_));
         if is_disconnected || self.may_have_outdated_addresses() {
             return;
         }
@@ -100,7 +103,7 @@ impl Diagnosis {
             return;
         }
         let shards = self.broken_shards();
-        if let Some(request) = self.request_for_any_plan(&shards) {
+        if let Some(request) = self.request_if_guessed(&shards) {
             if let Some(deferred) = findings.iter_mut().find(|finding| finding.is_deferred()) {
                 deferred.request_input(request);
             }
@@ -109,9 +112,9 @@ impl Diagnosis {
 
         if shards.is_empty() {
             let mut all = findings.iter_mut();
-            if let Some(links) = all.find(|finding| matches!(finding.trouble, Problem::LinkDown(_)))
+            if let Some(links) = all.find(|finding| matches!(finding.problem, Problem::LinkDown(_)))
             {
-                links.settle(self.reconnect());
+                links.set_result(self.reconnect());
             }
             self.plan_maintenance(findings);
         } else {
@@ -120,7 +123,7 @@ impl Diagnosis {
     }
 
     /// Attaches the advice for each broken shard to the problem that describes it best.
-    fn plan_recovery(&self, mut shards: Vec<BrokenShard>, findings: &mut [Finding]) {
+    fn plan_recovery(&self, mut shards: Vec<BrokenShard>, findings: &mut [DiagnosisFinding]) {
         shards.shared_sort_by_key(|shard| shard.slots.iter().next());
         let finding_by_shard: Vec<Option<usize>> =
             shards.iter().map(|shard| shard.best_finding(findings)).collect();
@@ -132,11 +135,11 @@ impl Diagnosis {
             let described_shards: Vec<usize> =
                 (0..shards.len()).filter(|&shard| finding_by_shard[shard] == Some(index)).collect();
             if !described_shards.is_empty() {
-                finding.settle(match &recovery {
+                finding.set_result(match &recovery {
                     Ok(recovery) => Ok(recovery.remedy_for(&described_shards)),
                     Err(error) => Err(error.clone()),
                 });
-            } else if repairs_all && matches!(finding.trouble, Problem::NoMajority { .. }) {
+            } else if repairs_all && matches!(finding.problem, Problem::NoMajority { .. }) {
                 finding.deferral = Some(Deferral::Covered);
             }
         }
@@ -145,19 +148,19 @@ impl Diagnosis {
 
 impl BrokenShard {
     /// Returns the index of the last, and so the most specific, finding about this shard.
-    fn best_finding(&self, findings: &[Finding]) -> Option<usize> {
-        findings.iter().rposition(|finding| self.is_described_by(&finding.trouble))
+    fn best_finding(&self, findings: &[DiagnosisFinding]) -> Option<usize> {
+        findings.iter().rposition(|finding| self.is_described_by(&finding.problem))
     }
 
     fn is_described_by(&self, problem: &Problem) -> bool {
         match problem {
             Problem::NoMajority { down: ids, .. }
-            | Problem::NoHeir(ids)
-            | Problem::NotReplacedYet(ids)
-            | Problem::HeldBack(ids) => ids.contains(&self.master.id),
+            | Problem::NoLiveReplica(ids)
+            | Problem::FailoverPending(ids)
+            | Problem::FailoverDisabled(ids) => ids.contains(&self.master.id),
             Problem::LostAddress(id) => *id == self.master.id,
             Problem::Forgotten { .. } => self.symptom == MasterSymptom::Forgotten,
-            Problem::Unowned(_) => {
+            Problem::UnownedSlots(_) => {
                 matches!(self.symptom, MasterSymptom::Unassigned | MasterSymptom::Forgotten)
             }
             _ => false,

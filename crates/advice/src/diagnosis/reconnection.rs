@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 
 use crate::diagnosis::advice::append_new;
-use crate::diagnosis::evidence::{address_in, author};
+use crate::diagnosis::evidence::{address_in, queried_node};
 use crate::diagnosis::safety::{SafetyReview, has_only_copy};
 use crate::diagnosis::shards::GOSSIP_SECS;
 use crate::diagnosis::staging::CopyState::{self, Current, Empty, Stale};
-use crate::diagnosis::staging::{Staging, StandIn};
-use crate::diagnosis::{Diagnosis, Remedy, RemedyError, RemedyKind};
-use crate::remedy::{Action, FailoverMode};
+use crate::diagnosis::staging::{HistorySetup, PlaceholderAddress};
+use crate::diagnosis::{Diagnosis, RemedyError, RemedyKind, TestedRemedy};
+use crate::remedy::{Action, FailoverOption};
 use sim_engine::world::Fault;
 use sim_scenario::argv;
 use sim_scenario::listing::{ListedNode, is_synthetic};
@@ -27,48 +27,49 @@ const HISTORIES: [(&str, CopyState); 3] = [
 impl Diagnosis {
     /// Returns the commands that restore the bus and replication links after a change of addresses,
     /// or `Ok(None)` if there are none or they fail in any history.
-    pub(super) fn reconnect(&self) -> Result<Option<Remedy>, RemedyError> {
-        let rescuers = self.rescuers();
+    pub(super) fn reconnect(&self) -> Result<Option<TestedRemedy>, RemedyError> {
+        let rescuers = self.replicas_of_wiped_masters();
         let takeovers = Vec::from_iter(
-            rescuers.iter().map(|node| Action::Failover(node.address, FailoverMode::Takeover)),
+            rescuers.iter().map(|node| Action::Failover(node.address, FailoverOption::Takeover)),
         );
-        let meetings = self.meetings(&self.moved());
+        let meetings = self.meet_actions(&self.moved_nodes());
         let kind = if meetings.is_empty() { RemedyKind::Replicate } else { RemedyKind::Meet };
-        let links = [meetings, self.redirections(&rescuers)].concat();
+        let links = [meetings, self.repoint_actions(&rescuers)].concat();
         if links.is_empty() {
             return Ok(None);
         }
 
-        let review = SafetyReview::new(self).rescuing(&rescuers);
-        let mut actions = vec![review.hold_elections()];
+        let review = SafetyReview::new(self).with_successors(&rescuers);
+        let mut actions = vec![review.block_elections()];
         let mut steps = Vec::new();
         for (kind, part) in [(RemedyKind::TakeOver, takeovers), (kind, links)] {
             actions.extend_from_slice(&part);
             match review.approve(kind, part) {
                 Ok(step) if step.actions().is_empty() => {}
                 Ok(step) => steps.push(vec![step.branch().clone()]),
-                Err(step) => return Ok(Remedy::new(vec![vec![step.branch()]], Vec::new())),
+                Err(step) => return Ok(TestedRemedy::new(vec![vec![step.branch()]], Vec::new())),
             }
         }
 
         // A check must not end the plan between a takeover and the MEETs.
         if let [first, second] = &mut steps[..] {
-            let checks = second[0].safeguards.extract_if(.., |guard| guard.holds.is_empty());
+            let checks =
+                second[0].safeguards.extract_if(.., |guard| guard.election_blocks.is_empty());
             first[0].safeguards.extend(checks);
         }
 
         for (seed, (_, replicas)) in (0..).zip(HISTORIES) {
-            let staging = self.stage_moves(&rescuers, &actions, replicas)?;
-            if !staging.is_repaired_by(&actions, Seed(seed))? {
+            let setup = self.set_up_moves(&rescuers, &actions, replicas)?;
+            if !setup.is_repaired_by(&actions, Seed(seed))? {
                 return Ok(None);
             }
         }
-        Ok(Remedy::new(steps, HISTORIES.map(|(name, _)| name).to_vec()))
+        Ok(TestedRemedy::new(steps, HISTORIES.map(|(name, _)| name).to_vec()))
     }
 
     /// Returns the disconnected replicas whose INFO shows another address than their master has.
     pub(crate) fn misdirected_replicas(&self) -> Vec<NodeId> {
-        self.ids(|node| {
+        self.matching_ids(|node| {
             let (Some(info), Some(master)) = (&node.facts.info, self.master_of(node)) else {
                 return false;
             };
@@ -80,13 +81,13 @@ impl Diagnosis {
 
     /// Returns the running masters whose replicas may still use an old address.
     fn moved_masters(&self) -> impl Iterator<Item = &ListedNode> {
-        let mut moved = self.moved();
+        let mut moved = self.moved_nodes();
         moved.extend(self.misdirected_replicas().iter().filter_map(|id| self.node(*id)?.master()));
         self.shards().filter(move |master| master.is_up && moved.contains(&master.id))
     }
 
     /// Returns the best replica of each master that has lost all of its keys in the move.
-    pub(crate) fn rescuers(&self) -> Vec<&ListedNode> {
+    pub(crate) fn replicas_of_wiped_masters(&self) -> Vec<&ListedNode> {
         let mut rescuers = Vec::new();
         for master in self.moved_masters() {
             let copies = self.live_replicas(master.id).filter(|node| has_only_copy(node, master));
@@ -101,16 +102,16 @@ impl Diagnosis {
 
     /// A replica that learns its master's address from gossip keeps replicating from the old one,
     /// until it gets CLUSTER REPLICATE.
-    fn redirections(&self, rescuers: &[&ListedNode]) -> Vec<Action> {
+    fn repoint_actions(&self, rescuers: &[&ListedNode]) -> Vec<Action> {
         let mut actions = Vec::new();
         for old in self.moved_masters() {
-            let rescuer = rescuers.iter().find(|node| node.master() == Some(old.id));
-            let master = rescuer.unwrap_or(&old).id;
+            let successor = rescuers.iter().find(|node| node.master() == Some(old.id));
+            let master = successor.unwrap_or(&old).id;
             for node in self.live_replicas(old.id).chain([old]).filter(|node| node.id != master) {
                 actions.push(Action::Replicate { node: node.address, master });
             }
         }
-        let awaits_gossip = !self.moved().is_empty() || !rescuers.is_empty();
+        let awaits_gossip = !self.moved_nodes().is_empty() || !rescuers.is_empty();
         if awaits_gossip && !actions.is_empty() {
             actions.insert(0, Action::Sleep(GOSSIP_SECS));
         }
@@ -118,13 +119,13 @@ impl Diagnosis {
     }
 
     /// Stages a cluster in which the moved nodes restart at their listed addresses.
-    fn stage_moves(
+    fn set_up_moves(
         &self,
         rescuers: &[&ListedNode],
         actions: &[Action],
         replicas: CopyState,
-    ) -> Result<Staging, RemedyError> {
-        let mut moved = [self.moved(), self.misdirected_replicas()].concat();
+    ) -> Result<HistorySetup, RemedyError> {
+        let mut moved = [self.moved_nodes(), self.misdirected_replicas()].concat();
         moved.extend(self.moved_masters().map(|master| master.id));
 
         // The nodes start out at made-up addresses.
@@ -133,7 +134,7 @@ impl Diagnosis {
         let mut disk_states = Vec::new();
         for node in before.nodes.iter_mut().filter(|node| moved.contains(&node.id)) {
             destinations.push(node.address);
-            node.address = StandIn::FormerAddress.address(disk_states.len());
+            node.address = PlaceholderAddress::FormerAddress.address(disk_states.len());
             let state = match node.master() {
                 None if rescuers.iter().any(|replica| replica.master() == Some(node.id)) => Empty,
                 Some(_) if rescuers.iter().all(|replica| replica.id != node.id) => replicas,
@@ -146,35 +147,35 @@ impl Diagnosis {
             disk_states.iter().map(|(address, _)| *address).collect();
         let mut involved = former_addresses.clone();
         involved.extend(actions.iter().flat_map(Action::nodes));
-        let mut staging = self.stage(before, &involved)?;
-        staging.save_copies(&disk_states, &staging.first_slots());
+        let mut setup = self.begin_setup(before, &involved)?;
+        setup.save_copies(&disk_states, &setup.first_slots());
 
-        staging.mark_fault();
-        staging.process(ProcessAction::Kill, &former_addresses);
+        setup.mark_fault();
+        setup.push_process_action(ProcessAction::Kill, &former_addresses);
         for (from, to) in former_addresses.iter().zip(destinations.clone()) {
-            staging.inject(|node| Fault::Move(node, to), *from);
+            setup.inject(|node| Fault::Move(node, to), *from);
         }
-        staging.process(ProcessAction::Start, &former_addresses);
-        staging.wait_for_detection();
+        setup.push_process_action(ProcessAction::Start, &former_addresses);
+        setup.wait_for_detection();
 
-        if self.moved().is_empty() {
+        if self.moved_nodes().is_empty() {
             // The bus has been reconnected already.
             for to in &destinations[1..] {
-                staging.send(&destinations[..1], &argv!["cluster", "meet", to.ip(), to.port()]);
+                setup.send(&destinations[..1], &argv!["cluster", "meet", to.ip(), to.port()]);
             }
-            staging.wait_for_detection();
+            setup.wait_for_detection();
         }
-        Ok(staging)
+        Ok(setup)
     }
 
     /// Introduces one node to all others, which is enough for gossip to spread the new addresses.
     /// Gossip does not repair a `noaddr` entry, so each of those needs its own MEET.
-    fn meetings(&self, moved: &[NodeId]) -> Vec<Action> {
-        let Some(hub) = self.views.iter().find_map(author) else { return Vec::new() };
+    fn meet_actions(&self, moved: &[NodeId]) -> Vec<Action> {
+        let Some(hub) = self.views.iter().find_map(queried_node) else { return Vec::new() };
 
         let mut actions = Vec::new();
         for view in &self.views {
-            let Some(from) = author(view).and_then(|id| self.node(id)) else { continue };
+            let Some(from) = queried_node(view).and_then(|id| self.node(id)) else { continue };
             for entry in view.entries.iter().filter(|entry| entry.id != from.id) {
                 let Some(to) = self.node(entry.id).filter(|node| node.is_up) else { continue };
 

@@ -10,13 +10,13 @@ use rayon::prelude::*;
 use crate::diagnosis::history::{self, ShardHistory};
 use crate::diagnosis::safety::{ApprovedStep, SafetyReview, UnsafeStep};
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom, ShardRepair};
-use crate::diagnosis::staging::{CopyState, Staging};
+use crate::diagnosis::staging::{CopyState, HistorySetup};
 use crate::diagnosis::{
-    AdviceBranch, BranchCase, Diagnosis, KeyLoss, Phase, Precondition, Remedy, RemedyError,
-    RemedyKind, stopped_addresses,
+    AdviceBranch, BranchCase, Diagnosis, KeyLoss, Precondition, RemedyError, RemedyKind,
+    RepairPhase, TestedRemedy, stopped_addresses,
 };
 use crate::remedy::{Action, Score, is_replication_working};
-use crate::trial::{Run, ShardOutcome};
+use crate::trial::{ShardOutcome, TrialRun};
 use sim_engine::world::World;
 use sim_scenario::argv;
 use sim_store::rng::Seed;
@@ -36,14 +36,14 @@ impl ShardRecovery {
     }
 
     /// Combines the steps for the shards with these indices.
-    pub(super) fn remedy_for(&self, shards: &[usize]) -> Option<Remedy> {
+    pub(super) fn remedy_for(&self, shards: &[usize]) -> Option<TestedRemedy> {
         let steps = shards.iter().flat_map(|&shard| self.steps[shard].clone()).collect();
-        Remedy::new(steps, self.histories.clone())
+        TestedRemedy::new(steps, self.histories.clone())
     }
 }
 
 fn is_tested(branch: &AdviceBranch) -> bool {
-    branch.way != RemedyKind::Untested
+    branch.kind != RemedyKind::Untested
 }
 
 /// A broken shard, with its possible histories and repairs.
@@ -61,13 +61,13 @@ impl ShardCase<'_> {
         let (repair, step) = self
             .repairs
             .iter()
-            .find(|(repair, _)| history.indicates(self.shard, *repair))
+            .find(|(repair, _)| history.meets_condition_of(self.shard, *repair))
             .expect("each copy has a repair, and so has the lack of any copy");
         RepairTrial {
             shard: self.shard,
             history,
             repair: *repair,
-            phase: step.as_ref().ok().and_then(|step| Phase::of(step.branch().way)),
+            phase: step.as_ref().ok().and_then(|step| RepairPhase::of(step.branch().kind)),
             actions: step.as_ref().map_or(&[], ApprovedStep::actions),
             verdict: RepairVerdict::Fails,
         }
@@ -79,7 +79,7 @@ struct RepairTrial<'a> {
     shard: &'a BrokenShard,
     history: &'a ShardHistory,
     repair: ShardRepair,
-    phase: Option<Phase>,
+    phase: Option<RepairPhase>,
     /// The actions of the repair. There are none if it is impossible.
     actions: &'a [Action],
     verdict: RepairVerdict,
@@ -87,10 +87,15 @@ struct RepairTrial<'a> {
 
 impl RepairTrial<'_> {
     /// Judges the repair by the final state of its shard and of the cluster.
-    fn judge(&self, staging: &Staging, outcome: &ShardOutcome, world: &World) -> RepairVerdict {
+    fn evaluate(
+        &self,
+        setup: &HistorySetup,
+        outcome: &ShardOutcome,
+        world: &World,
+    ) -> RepairVerdict {
         // If a replica took over before the repair began, the run missed the listed outage.
         if let Some((promoted_after, _)) = outcome.successors.first()
-            && *promoted_after < staging.since_fault
+            && *promoted_after < setup.since_fault
         {
             return RepairVerdict::NotReproduced;
         }
@@ -100,13 +105,13 @@ impl RepairTrial<'_> {
             .actions
             .iter()
             .filter(|action| !matches!(action, Action::ForgetEverywhere { .. }))
-            .all(|action| action.has_worked(world));
+            .all(|action| action.has_taken_effect(world));
         if self.actions.is_empty() || !took_effect {
             return RepairVerdict::Fails;
         }
 
         // No repair can restore a key that even the newest copy lacks.
-        let unavoidable_loss = match self.history.newest() {
+        let unavoidable_loss = match self.history.newest_state() {
             CopyState::Current => 0,
             // Staging writes one key after it saves the stale copies.
             CopyState::Stale => 1,
@@ -130,14 +135,14 @@ enum RepairVerdict {
 impl Diagnosis {
     /// Simulates the possible histories of `shards`, and returns the repairs that work in them.
     pub(super) fn recover(&self, shards: &[BrokenShard]) -> Result<ShardRecovery, RemedyError> {
-        let review = SafetyReview::new(self).repairing(shards);
-        let hold = review.hold_elections();
+        let review = SafetyReview::new(self).with_broken_shards(shards);
+        let hold = review.block_elections();
         let cases: Vec<_> = shards.iter().map(|shard| self.shard_case(shard, &review)).collect();
 
-        let before_failure = self.ancestor(shards);
+        let before_failure = self.cluster_before_failure(shards);
         let down = stopped_addresses(&before_failure);
         let involved = [down.clone(), hold.nodes(), Vec::from_iter(self.entry_point())].concat();
-        let base = self.stage(before_failure, &involved)?;
+        let base = self.begin_setup(before_failure, &involved)?;
 
         let runs = run_histories(&base, &cases, &hold, &down)?;
         let awaiting_failover = self.pending_failovers(base, shards, &down)?;
@@ -190,13 +195,13 @@ impl Diagnosis {
     /// Returns the indices of the shards that may have been listed just before their failover.
     fn pending_failovers(
         &self,
-        mut staging: Staging,
+        mut setup: HistorySetup,
         shards: &[BrokenShard],
         down: &[SocketAddr],
     ) -> Result<Vec<usize>, RemedyError> {
         let mut pending = Vec::new();
         for (index, shard) in shards.iter().enumerate() {
-            let may_be_elected = shard.live.iter().any(|replica| {
+            let may_be_elected = shard.live_replicas.iter().any(|replica| {
                 self.can_be_elected(shard, replica) && !self.lacks_link_for_election(replica)
             });
             if may_be_elected && self.staleness(shard).is_none() {
@@ -210,17 +215,17 @@ impl Diagnosis {
         // Check which of them fail over without any repair, if their replicas are in sync.
         let histories: Vec<_> = shards.iter().map(ShardHistory::in_sync).collect();
         let cases: Vec<_> = shards.iter().zip(&histories).collect();
-        history::stage(&mut staging, &cases, down);
-        let (run, _) = staging.run(&[], Seed(0))?;
+        history::set_up_histories(&mut setup, &cases, down);
+        let (run, _) = setup.run(&[], Seed(0))?;
 
         pending.retain(|&index| {
-            outcome(&staging, &run, &shards[index]).is_some_and(|shard| shard.promoted.is_some())
+            outcome(&setup, &run, &shards[index]).is_some_and(|shard| shard.promoted.is_some())
         });
         Ok(pending)
     }
 
     fn has_candidate(&self, shard: &BrokenShard) -> bool {
-        shard.live.iter().any(|replica| self.can_be_elected(shard, replica))
+        shard.live_replicas.iter().any(|replica| self.can_be_elected(shard, replica))
     }
 
     /// Returns the alternative repairs that the operator chooses from, one for each repair that was
@@ -247,7 +252,7 @@ impl Diagnosis {
             };
             branch.master = Some(shard.master.id);
             branch.case = Some(case_for(shard, repair));
-            branch.condition = self.test_for_copy(shard, repair);
+            branch.condition = self.copy_precondition(shard, repair);
             branches.push(branch);
         }
 
@@ -259,15 +264,18 @@ impl Diagnosis {
         branches
     }
 
-    fn test_for_copy(&self, shard: &BrokenShard, repair: ShardRepair) -> Option<Precondition> {
-        if repair == ShardRepair::Adopt {
+    fn copy_precondition(&self, shard: &BrokenShard, repair: ShardRepair) -> Option<Precondition> {
+        if repair == ShardRepair::Readmit {
             return None;
         }
-        let node = shard.kept_by(repair)?;
+        let node = shard.source_node(repair)?;
         if !node.is_up {
             return Some(Precondition::HasFiles(node.id));
         }
-        Some(Precondition::HasKeys(node.id, self.shell().command(node.address, &argv!["dbsize"])))
+        Some(Precondition::HasKeys(
+            node.id,
+            self.command_formatter().command(node.address, &argv!["dbsize"]),
+        ))
     }
 
     /// Returns the commands of a repair and the keys that it loses, or a request for more input.
@@ -279,10 +287,10 @@ impl Diagnosis {
     ) -> AdviceBranch {
         // CLUSTER SHARDS omits the slots of a shard that is down, so they may have been guessed.
         if repair == ShardRepair::Reassign && !self.views.is_empty() && self.may_hide_owners() {
-            return self.ask_for_nodes(RemedyKind::Identify, None, &[]);
+            return self.request_cluster_nodes(RemedyKind::CollectNodeIds, None, &[]);
         }
         let mut branch = step.branch().clone();
-        if branch.way == RemedyKind::Identify {
+        if branch.kind == RemedyKind::CollectNodeIds {
             return branch;
         }
 
@@ -300,7 +308,7 @@ impl Diagnosis {
 
 /// Runs every history at least once. Returns the trials by run, and then by shard.
 fn run_histories<'a>(
-    base: &Staging,
+    base: &HistorySetup,
     cases: &'a [ShardCase<'_>],
     hold: &Action,
     down: &[SocketAddr],
@@ -313,10 +321,10 @@ fn run_histories<'a>(
             cases.iter().zip(run..).map(|(case, number)| case.trial(number)).collect();
         let histories: Vec<_> = trials.iter().map(|trial| (trial.shard, trial.history)).collect();
 
-        let mut staging = base.clone();
-        history::stage(&mut staging, &histories, down);
-        let (result, world) = staging.run(&in_printed_order(hold, &trials), Seed(run as u64))?;
-        judge_all(&mut trials, &staging, &result, &world);
+        let mut setup = base.clone();
+        history::set_up_histories(&mut setup, &histories, down);
+        let (result, world) = setup.run(&in_printed_order(hold, &trials), Seed(run as u64))?;
+        evaluate_trials(&mut trials, &setup, &result, &world);
         Ok(trials)
     });
     runs.collect()
@@ -332,11 +340,16 @@ fn in_printed_order(hold: &Action, trials: &[RepairTrial<'_>]) -> Vec<Action> {
     [vec![hold.clone()], starts, commands].concat()
 }
 
-fn judge_all(trials: &mut [RepairTrial<'_>], staging: &Staging, run: &Run, world: &World) {
+fn evaluate_trials(
+    trials: &mut [RepairTrial<'_>],
+    setup: &HistorySetup,
+    run: &TrialRun,
+    world: &World,
+) {
     let mut missing_in_broken = 0;
     for trial in trials.iter_mut() {
-        let Some(outcome) = outcome(staging, run, trial.shard) else { continue };
-        trial.verdict = trial.judge(staging, outcome, world);
+        let Some(outcome) = outcome(setup, run, trial.shard) else { continue };
+        trial.verdict = trial.evaluate(setup, outcome, world);
         missing_in_broken += outcome.keys.missing();
     }
     if trials.iter().any(|trial| trial.verdict == RepairVerdict::Fails) {
@@ -357,22 +370,26 @@ fn judge_all(trials: &mut [RepairTrial<'_>], staging: &Staging, run: &Run, world
 
 /// Returns the situation in which the operator should choose `repair`.
 fn case_for(shard: &BrokenShard, repair: ShardRepair) -> BranchCase {
-    if repair == ShardRepair::Adopt
-        && let Some(claim) = &shard.claim
+    if repair == ShardRepair::Readmit
+        && let Some(claim) = &shard.claimant_entry
     {
         return BranchCase::HasNewestCopy(claim.id);
     }
-    match shard.kept_by(repair) {
+    match shard.source_node(repair) {
         Some(node) => BranchCase::HasNewestCopy(node.id),
         None => BranchCase::NoCopy,
     }
 }
 
-fn outcome<'r>(staging: &Staging, run: &'r Run, shard: &BrokenShard) -> Option<&'r ShardOutcome> {
+fn outcome<'r>(
+    setup: &HistorySetup,
+    run: &'r TrialRun,
+    shard: &BrokenShard,
+) -> Option<&'r ShardOutcome> {
     if run.failure.is_some() {
         return None;
     }
-    let node = staging.node(shard.master.address);
-    let index = staging.script.plan.masters.iter().position(|master| master.node == node)?;
+    let node = setup.node(shard.master.address);
+    let index = setup.script.plan.masters.iter().position(|master| master.node == node)?;
     Some(&run.shards[index])
 }

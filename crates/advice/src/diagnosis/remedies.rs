@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::diagnosis::advice::append_new;
-use crate::diagnosis::evidence::{author, entries_for};
+use crate::diagnosis::evidence::{entries_for, queried_node};
 use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::safety::NO_FAILOVER;
 use crate::diagnosis::shards::GOSSIP_SECS;
-use crate::diagnosis::staging::StandIn;
+use crate::diagnosis::staging::PlaceholderAddress;
 use crate::diagnosis::{Diagnosis, Problem, RemedyKind, spread, stopped_addresses};
-use crate::remedy::{Action, FailoverMode};
+use crate::remedy::{Action, FailoverOption};
 use sim_scenario::listing::{ListedNode, ListedRole};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
@@ -25,13 +25,13 @@ impl Problem {
         !matches!(
             self,
             Problem::Unreachable(_)
-                | Problem::CutLink { .. }
-                | Problem::OpenOnReplica(..)
+                | Problem::BrokenBusLink { .. }
+                | Problem::OpenSlotOnReplica(..)
                 | Problem::Loading(_)
                 | Problem::LinkDown(_)
-                | Problem::OwnAddress(_)
-                | Problem::OneHost(_)
-                | Problem::Zone(_)
+                | Problem::WrongOwnAddress(_)
+                | Problem::SingleHost(_)
+                | Problem::ZoneRisk(_)
         )
     }
 }
@@ -47,47 +47,56 @@ impl Diagnosis {
         let via = self.entry_point()?;
         // redis-cli also counts the stale entry of a master as unreachable.
         let skips_failed_masters =
-            self.has_failed_master() || !self.survey.stale_entries.is_empty();
+            self.has_failed_master() || !self.merged.stale_entries.is_empty();
 
         let (kind, actions) = match problem {
             // Slots.
-            Problem::Unowned(_) => {
-                (RemedyKind::Cover, vec![Action::Cover { via, skips_failed_masters }])
-            }
-            Problem::TwoOwners { .. } => (RemedyKind::Wait, self.bump_owners()),
+            Problem::UnownedSlots(_) => (
+                RemedyKind::AssignUnownedSlots,
+                vec![Action::FixUnownedSlots { via, skips_failed_masters }],
+            ),
+            Problem::ConflictingOwners { .. } => (RemedyKind::Wait, self.bump_owner_epochs()),
             Problem::OpenSlots(moves) => {
                 let mut actions: Vec<_> =
                     moves.iter().filter_map(|open| self.gather_keys(open)).flatten().collect();
                 actions.push(Action::Fix { via, skips_failed_masters });
-                (RemedyKind::Fix, actions)
+                (RemedyKind::ClusterFix, actions)
             }
-            Problem::Skewed(_) => (RemedyKind::Rebalance, vec![Action::Rebalance(via)]),
+            Problem::SkewedSlots(_) => (RemedyKind::Rebalance, vec![Action::Rebalance(via)]),
 
             // Quorum.
-            Problem::FewMasters(_) => layout.more_masters(via)?,
-            Problem::Empty(_) if layout.shards().count() < MIN_MASTERS => {
-                layout.more_masters(via)?
+            Problem::FewMasters(_) => layout.add_masters(via)?,
+            Problem::EmptyMasters(_) if layout.shards().count() < MIN_MASTERS => {
+                layout.add_masters(via)?
             }
-            Problem::MastersOnOneHost { of: total, .. } => layout.spread_masters(*total)?,
+            Problem::MastersOnOneHost { total, .. } => layout.spread_masters(*total)?,
 
             // Replication.
-            Problem::Empty(nodes) => (RemedyKind::Replicate, layout.attach(layout.running(nodes))),
-            Problem::Orphans(nodes) => (RemedyKind::Replicate, layout.attach(self.running(nodes))),
-            Problem::Chained(replicas) => (RemedyKind::Replicate, self.unchain(replicas)),
-            Problem::NoReplica(masters) => layout.give_replicas(masters)?,
-            Problem::NoFailover(masters) => (RemedyKind::Allow, layout.allow_failover(masters)),
-            Problem::ReplicasOnItsHost(master) => {
+            Problem::EmptyMasters(nodes) => {
+                (RemedyKind::Replicate, layout.attach(layout.running_nodes(nodes)))
+            }
+            Problem::UnknownMaster(nodes) => {
+                (RemedyKind::Replicate, layout.attach(self.running_nodes(nodes)))
+            }
+            Problem::ChainedReplicas(replicas) => {
+                (RemedyKind::Replicate, self.flatten_replica_chains(replicas))
+            }
+            Problem::NoReplica(masters) => layout.assign_replicas(masters)?,
+            Problem::NoFailover(masters) => {
+                (RemedyKind::EnableFailover, layout.allow_failover(masters))
+            }
+            Problem::ReplicasOnMasterHost(master) => {
                 layout.rotate_replicas().or_else(|| layout.swap_replicas(*master))?
             }
 
             // Membership.
-            Problem::Stranger { .. } => (RemedyKind::Meet, self.meet_strangers()),
-            Problem::Outsiders(_) => (RemedyKind::Join, self.join_outsiders(via, layout)),
+            Problem::MissingPeers { .. } => (RemedyKind::Meet, self.meet_missing_peers()),
+            Problem::NotJoined(_) => (RemedyKind::Join, self.join_non_members(via, layout)),
             Problem::Down(ids) => {
                 let nodes = ids.iter().filter_map(|id| self.node(*id));
                 (RemedyKind::Start, vec![Action::Start(nodes.map(|node| node.address).collect())])
             }
-            Problem::Leftovers(ids) => (RemedyKind::Forget, self.forget_leftovers(via, ids)),
+            Problem::StaleEntries(ids) => (RemedyKind::Forget, self.forget_stale_entries(via, ids)),
             Problem::LostAddress(id) => {
                 let mut actions = layout.attach(self.live_replicas(*id));
                 actions.push(Action::ForgetEverywhere { via, id: *id });
@@ -107,17 +116,18 @@ impl Diagnosis {
         let max_per_host = total - majority(total);
         let replicas = spread::promotions(self, max_per_host)?;
 
-        let failovers =
-            replicas.iter().map(|replica| Action::Failover(replica.address, FailoverMode::Planned));
+        let failovers = replicas
+            .iter()
+            .map(|replica| Action::Failover(replica.address, FailoverOption::Planned));
         let waits = replicas.iter().map(|replica| Action::AwaitPromotion(replica.address));
         Some((RemedyKind::FailOver, failovers.chain(waits).collect()))
     }
 
     /// Settles all disputes in one remedy.
-    fn bump_owners(&self) -> Vec<Action> {
+    fn bump_owner_epochs(&self) -> Vec<Action> {
         let mut actions = Vec::new();
         for problem in self.disagreements() {
-            if let Problem::TwoOwners { slots, .. } = problem
+            if let Problem::ConflictingOwners { slots, .. } = problem
                 && let Some(owner) = self.owner_of(&slots)
             {
                 append_new(&mut actions, &[Action::BumpEpoch(owner.address)]);
@@ -127,12 +137,12 @@ impl Diagnosis {
     }
 
     /// Introduces every node that lacks peers to one of them, in one remedy.
-    fn meet_strangers(&self) -> Vec<Action> {
+    fn meet_missing_peers(&self) -> Vec<Action> {
         let mut actions = Vec::new();
         for problem in self.disagreements() {
-            if let Problem::Stranger { asked: Some(asked), unknown } = problem
-                && let Some(from) = self.node(asked)
-                && let Some(to) = self.running(&unknown).next()
+            if let Problem::MissingPeers { queried: Some(queried), unknown } = problem
+                && let Some(from) = self.node(queried)
+                && let Some(to) = self.running_nodes(&unknown).next()
             {
                 actions.push(Action::Meet { from: from.address, to: to.address });
             }
@@ -144,9 +154,9 @@ impl Diagnosis {
     }
 
     /// Attaches each replica directly to the master of its shard.
-    fn unchain(&self, replicas: &[NodeId]) -> Vec<Action> {
+    fn flatten_replica_chains(&self, replicas: &[NodeId]) -> Vec<Action> {
         let mut actions = Vec::new();
-        for replica in self.running(replicas) {
+        for replica in self.running_nodes(replicas) {
             if let Some(master) = replica.master() {
                 actions.push(Action::Replicate { node: replica.address, master });
             }
@@ -155,12 +165,12 @@ impl Diagnosis {
     }
 
     fn allow_failover(&self, masters: &[NodeId]) -> Vec<Action> {
-        let replicas = self.held_back(masters);
-        let on = self.running(&replicas).map(|node| node.address).collect();
+        let replicas = self.nofailover_replicas(masters);
+        let on = self.running_nodes(&replicas).map(|node| node.address).collect();
         vec![Action::ConfigSet { on, name: NO_FAILOVER, value: "no".to_owned() }]
     }
 
-    fn forget_leftovers(&self, via: SocketAddr, ids: &[NodeId]) -> Vec<Action> {
+    fn forget_stale_entries(&self, via: SocketAddr, ids: &[NodeId]) -> Vec<Action> {
         // The ID of a handshake is temporary, and only known to the node that lists it.
         ids.iter()
             .filter(|&&id| entries_for(&self.views, id).any(|entry| !entry.flags.handshake))
@@ -171,7 +181,7 @@ impl Diagnosis {
     /// Returns the remedy to try if the proposal fails. Newer versions count no keys in slots that
     /// a node does not own, so `--cluster fix` would pick a master at random.
     pub(super) fn fallback(&self, problem: &Problem) -> ProposedRemedy {
-        let Problem::Unowned(_) = problem else { return None };
+        let Problem::UnownedSlots(_) = problem else { return None };
         let owners = self.former_owners();
         if owners.is_empty() {
             return None;
@@ -185,7 +195,7 @@ impl Diagnosis {
     /// Groups the unowned slots by the master that is most likely to have owned them last.
     pub(super) fn former_owners(&self) -> BTreeMap<SocketAddr, SlotSet> {
         let mut owners: BTreeMap<SocketAddr, SlotSet> = BTreeMap::new();
-        for (first, last) in self.survey.unowned.runs() {
+        for (first, last) in self.merged.unowned.runs() {
             if let Some(owner) = self.former_owner(first, last) {
                 let range: SlotSet = first.up_to(last).collect();
                 owners.entry(owner.address).or_default().union_with(&range);
@@ -225,17 +235,23 @@ impl Diagnosis {
         self.shards().find(|node| node.slots().is_some_and(|slots| slots.contains(slot)))
     }
 
-    pub(super) fn running<'a>(&'a self, ids: &'a [NodeId]) -> impl Iterator<Item = &'a ListedNode> {
+    pub(super) fn running_nodes<'a>(
+        &'a self,
+        ids: &'a [NodeId],
+    ) -> impl Iterator<Item = &'a ListedNode> {
         ids.iter().filter_map(|id| self.node(*id)).filter(|node| node.is_up)
     }
 
     fn attach<'a>(&self, nodes: impl Iterator<Item = &'a ListedNode>) -> Vec<Action> {
-        self.distribute(nodes.map(|node| (node.address, Some(node.machine()))))
+        self.distribute_replicas(nodes.map(|node| (node.address, Some(node.machine()))))
     }
 
     /// Makes each node a replica of the master with the fewest replicas, preferably on another
     /// machine.
-    fn distribute(&self, nodes: impl Iterator<Item = (SocketAddr, Option<String>)>) -> Vec<Action> {
+    fn distribute_replicas(
+        &self,
+        nodes: impl Iterator<Item = (SocketAddr, Option<String>)>,
+    ) -> Vec<Action> {
         let mut replica_counts: Vec<_> =
             self.shards().map(|master| (master, self.live_replicas(master.id).count())).collect();
 
@@ -254,8 +270,8 @@ impl Diagnosis {
     }
 
     /// Joins the empty outsiders. One that claims slots would compete with their owner.
-    fn join_outsiders(&self, via: SocketAddr, layout: &Diagnosis) -> Vec<Action> {
-        let nodes: Vec<SocketAddr> = self.empty_outsiders().map(|(address, _)| address).collect();
+    fn join_non_members(&self, via: SocketAddr, layout: &Diagnosis) -> Vec<Action> {
+        let nodes: Vec<SocketAddr> = self.empty_non_members().map(|(address, _)| address).collect();
         if nodes.is_empty() {
             return Vec::new();
         }
@@ -263,22 +279,23 @@ impl Diagnosis {
         let mut actions: Vec<_> =
             nodes.iter().map(|&from| Action::Meet { from, to: via }).collect();
         actions.push(Action::Sleep(GOSSIP_SECS));
-        actions.extend(layout.distribute(nodes.into_iter().map(|node| (node, None))));
+        actions.extend(layout.distribute_replicas(nodes.into_iter().map(|node| (node, None))));
         actions
     }
 
     /// Returns the simulated address and the ID of each outsider that claims no slots.
-    pub(super) fn empty_outsiders(&self) -> impl Iterator<Item = (SocketAddr, NodeId)> {
-        self.outsiders.iter().enumerate().filter_map(|(number, view)| {
-            let id = author(view).filter(|id| self.claims_of_outsider(*id).is_none())?;
-            Some((StandIn::Outsider.address(number), id))
+    pub(super) fn empty_non_members(&self) -> impl Iterator<Item = (SocketAddr, NodeId)> {
+        self.non_members.iter().enumerate().filter_map(|(number, view)| {
+            let id = queried_node(view).filter(|id| self.non_member_claims(*id).is_none())?;
+            Some((PlaceholderAddress::NonMember.address(number), id))
         })
     }
 
     /// Assigns slots to empty masters. Adds a new server if there are not enough of them.
-    fn more_masters(&self, via: SocketAddr) -> ProposedRemedy {
+    fn add_masters(&self, via: SocketAddr) -> ProposedRemedy {
         let size = self.running_masters().count();
-        let add = Action::AddNode { node: StandIn::NewServer.address(0), via, master: None };
+        let add =
+            Action::AddNode { node: PlaceholderAddress::NewServer.address(0), via, master: None };
         match MIN_MASTERS.saturating_sub(size) {
             0 => Some((RemedyKind::Rebalance, vec![Action::Rebalance(via)])),
             1 => Some((
@@ -290,7 +307,7 @@ impl Diagnosis {
     }
 
     /// Finds replicas for `masters`, which have none.
-    fn give_replicas(&self, masters: &[NodeId]) -> ProposedRemedy {
+    fn assign_replicas(&self, masters: &[NodeId]) -> ProposedRemedy {
         let actions = self.assign_spare_nodes(masters);
         if !actions.is_empty() {
             return Some((RemedyKind::Replicate, actions));
@@ -304,7 +321,7 @@ impl Diagnosis {
             ));
         }
 
-        self.running(masters).next().map(add_replica)
+        self.running_nodes(masters).next().map(add_replica)
     }
 
     /// Gives each of `masters` a spare node on another machine as its replica, while there are any.
@@ -315,7 +332,7 @@ impl Diagnosis {
         spares.shared_sort_by_key(|node| node.master().is_some());
 
         let mut actions = Vec::new();
-        for master in self.running(masters) {
+        for master in self.running_nodes(masters) {
             let Some(index) = spares.iter().position(|node| node.machine() != master.machine())
             else {
                 continue;
@@ -384,7 +401,7 @@ impl Diagnosis {
 }
 
 fn add_replica(master: &ListedNode) -> (RemedyKind, Vec<Action>) {
-    let node = StandIn::NewServer.address(0);
+    let node = PlaceholderAddress::NewServer.address(0);
     let via = master.address;
     (RemedyKind::AddNode, vec![Action::AddNode { node, via, master: Some(master.id) }])
 }

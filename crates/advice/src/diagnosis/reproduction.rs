@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::diagnosis::staging::{CopyState, STATES, Staging, absent_node};
+use crate::diagnosis::staging::{CopyState, HistorySetup, STATES, absent_node};
 use crate::diagnosis::{Diagnosis, Problem, RemedyError, stopped_addresses};
 use crate::remedy::{Action, OPEN_SLOT_KEYS};
 use sim_scenario::argv;
@@ -17,7 +17,7 @@ pub(super) const BLACKLIST_SECS: u64 = 61;
 
 impl Diagnosis {
     /// Returns true if `actions` work and keep all keys in a cluster that has all of `problems`.
-    pub(super) fn maintenance_works(
+    pub(super) fn verify_maintenance(
         &self,
         problems: &[Problem],
         actions: &[Action],
@@ -32,8 +32,8 @@ impl Diagnosis {
 
         for moved_keys in 0..=most_moved {
             for (seed, &disk) in disk_state_by_run.iter().enumerate() {
-                let staging = self.reproduce(problems, actions, moved_keys, disk)?;
-                if !staging.is_repaired_by(actions, Seed(seed as u64))? {
+                let setup = self.reproduce(problems, actions, moved_keys, disk)?;
+                if !setup.is_repaired_by(actions, Seed(seed as u64))? {
                     return Ok(false);
                 }
             }
@@ -49,40 +49,40 @@ impl Diagnosis {
         actions: &[Action],
         moved_keys: usize,
         disk_state: CopyState,
-    ) -> Result<Staging, RemedyError> {
+    ) -> Result<HistorySetup, RemedyError> {
         let cluster = self.cluster_before_problems();
         let down = stopped_addresses(&cluster);
-        let mut staging = self.stage(cluster, &self.involved_nodes(problems, actions))?;
+        let mut setup = self.begin_setup(cluster, &self.involved_nodes(problems, actions))?;
 
         for problem in problems {
-            write_keys_at_risk(&mut staging, problem);
+            write_keys_at_risk(&mut setup, problem);
         }
         if disk_state != CopyState::Empty {
             // `save_copies` writes a key to each of these slots. Skip the open ones, whose key
             // counts decide how they are repaired.
-            let mut slots = staging.first_slots();
+            let mut slots = setup.first_slots();
             for open in self.entries().flat_map(|entry| &entry.open_slots) {
                 slots.retain(|slot| *slot != open.slot);
             }
             let copies: Vec<_> = down.iter().map(|address| (*address, disk_state)).collect();
-            staging.save_copies(&copies, &slots);
+            setup.save_copies(&copies, &slots);
         }
 
-        staging.mark_fault();
+        setup.mark_fault();
         for problem in problems {
-            self.inject_problem(&mut staging, problem, moved_keys);
+            self.inject_problem(&mut setup, problem, moved_keys);
         }
         if !down.is_empty() {
-            staging.process(ProcessAction::Kill, &down);
-            staging.wait_for_detection();
+            setup.push_process_action(ProcessAction::Kill, &down);
+            setup.wait_for_detection();
         }
-        Ok(staging)
+        Ok(setup)
     }
 
     /// Returns the cluster with a node for each stale entry, and owners for the unowned slots.
     fn cluster_before_problems(&self) -> ListedCluster {
         let mut cluster = self.cluster().clone();
-        for (number, id) in self.survey.stale_entries.iter().enumerate() {
+        for (number, id) in self.merged.stale_entries.iter().enumerate() {
             let template = ListedNode { config_epoch: 0, ..cluster.nodes[0].clone() };
             cluster.nodes.push(absent_node(&template, *id, number, SlotSet::default()));
         }
@@ -111,21 +111,21 @@ impl Diagnosis {
         for problem in problems {
             let Problem::OpenSlots(moves) = problem else { continue };
             for open in moves {
-                involved.extend(self.counterparts(open).iter().map(|node| node.address));
+                involved.extend(self.migration_peers(open).iter().map(|node| node.address));
                 involved.extend(self.owner_of_slot(open.slot).map(|node| node.address));
             }
         }
         involved
     }
 
-    fn inject_problem(&self, staging: &mut Staging, problem: &Problem, moved_keys: usize) {
+    fn inject_problem(&self, setup: &mut HistorySetup, problem: &Problem, moved_keys: usize) {
         match problem {
-            Problem::Unowned(slots) => staging.unassign(slots),
-            Problem::TwoOwners { slots, .. } => self.misassign(staging, slots),
-            Problem::Stranger { asked: Some(_), unknown } => split_membership(staging, unknown),
+            Problem::UnownedSlots(slots) => setup.unassign(slots),
+            Problem::ConflictingOwners { slots, .. } => self.assign_to_wrong_owner(setup, slots),
+            Problem::MissingPeers { queried: Some(_), unknown } => split_membership(setup, unknown),
             Problem::OpenSlots(moves) => {
                 for open in moves {
-                    self.interrupt_migration(staging, open, moved_keys);
+                    self.interrupt_migration(setup, open, moved_keys);
                 }
             }
             _ => {}
@@ -134,34 +134,34 @@ impl Diagnosis {
 
     /// Makes a node assign a slot to a master that has a greater epoch than its owner but does not
     /// claim it. Gossip resolves all other disagreements.
-    fn misassign(&self, staging: &mut Staging, slots: &SlotSet) {
+    fn assign_to_wrong_owner(&self, setup: &mut HistorySetup, slots: &SlotSet) {
         let Some(slot) = slots.iter().next() else { return };
         let Some(owner) = self.owner_of_slot(slot) else { return };
 
-        let masters = staging.cluster.nodes.iter().filter(|node| node.slots().is_some());
+        let masters = setup.cluster.nodes.iter().filter(|node| node.slots().is_some());
         let others: Vec<ListedNode> = masters.filter(|node| node.id != owner.id).cloned().collect();
         let Some(wrong_owner) = others.iter().max_by_key(|node| node.config_epoch) else { return };
         let Some(stale) = others.iter().find(|node| node.id != wrong_owner.id) else { return };
 
-        staging.send(&[wrong_owner.address], &argv!["cluster", "bumpepoch"]);
-        staging.wait(5);
-        staging.send(&[stale.address], &argv!["cluster", "setslot", slot, "node", wrong_owner.id]);
-        staging.wait_for_detection();
+        setup.send(&[wrong_owner.address], &argv!["cluster", "bumpepoch"]);
+        setup.wait(5);
+        setup.send(&[stale.address], &argv!["cluster", "setslot", slot, "node", wrong_owner.id]);
+        setup.wait_for_detection();
     }
 }
 
 /// Writes keys to the slots that `problem` affects, so that a harmful remedy loses some.
-fn write_keys_at_risk(staging: &mut Staging, problem: &Problem) {
+fn write_keys_at_risk(setup: &mut HistorySetup, problem: &Problem) {
     match problem {
-        Problem::Unowned(slots) => {
+        Problem::UnownedSlots(slots) => {
             if let Some(slot) = slots.iter().next() {
-                staging.write_key(slot, "");
+                setup.write_key(slot, "");
             }
         }
         Problem::OpenSlots(moves) => {
             for open in moves {
                 for suffix in OPEN_SLOT_KEYS {
-                    staging.write_key(open.slot, suffix);
+                    setup.write_key(open.slot, suffix);
                 }
             }
         }
@@ -171,15 +171,15 @@ fn write_keys_at_risk(staging: &mut Staging, problem: &Problem) {
 
 /// Makes the `unknown` nodes and the rest of the cluster forget each other. A replica cannot forget
 /// its master, so a shard that spans both sides stays connected.
-fn split_membership(staging: &mut Staging, unknown: &[NodeId]) {
+fn split_membership(setup: &mut HistorySetup, unknown: &[NodeId]) {
     let (far, near): (Vec<ListedNode>, Vec<ListedNode>) =
-        staging.cluster.nodes.iter().cloned().partition(|node| unknown.contains(&node.id));
+        setup.cluster.nodes.iter().cloned().partition(|node| unknown.contains(&node.id));
 
     for (side, other_side) in [(&near, &far), (&far, &near)] {
         let addresses: Vec<SocketAddr> = side.iter().map(|node| node.address).collect();
         for node in other_side {
-            staging.send(&addresses, &argv!["cluster", "forget", node.id]);
+            setup.send(&addresses, &argv!["cluster", "forget", node.id]);
         }
     }
-    staging.wait(BLACKLIST_SECS);
+    setup.wait(BLACKLIST_SECS);
 }

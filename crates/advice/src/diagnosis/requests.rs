@@ -1,8 +1,8 @@
 //! Recognises input that cannot support a plan, and asks for what is missing.
 
-use crate::diagnosis::evidence::author;
+use crate::diagnosis::evidence::queried_node;
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
-use crate::diagnosis::staging::StandIn;
+use crate::diagnosis::staging::PlaceholderAddress;
 use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind};
 use crate::remedy::NodeAccess;
 use sim_scenario::argv;
@@ -12,27 +12,27 @@ use sim_store::slot::SLOTS;
 
 impl Diagnosis {
     /// Returns a request if any repair would rest on guessed roles, slots or states.
-    pub(super) fn request_for_any_plan(&self, shards: &[BrokenShard]) -> Option<AdviceBranch> {
+    pub(super) fn request_if_guessed(&self, shards: &[BrokenShard]) -> Option<AdviceBranch> {
         if self.cluster().nodes.iter().any(|node| self.is_guessed(node))
             || self.lacks_full_listing()
         {
-            return Some(self.ask_for_nodes(RemedyKind::Identify, None, &[]));
+            return Some(self.request_cluster_nodes(RemedyKind::CollectNodeIds, None, &[]));
         }
 
-        let shell = self.shell();
+        let shell = self.command_formatter();
         if self.may_be_excerpt() {
-            let queried = self.node(self.views.iter().find_map(author)?)?;
+            let queried = self.node(self.views.iter().find_map(queried_node)?)?;
             let command = shell.command(queried.address, &argv!["cluster", "info"]);
-            return Some(AdviceBranch::new(RemedyKind::Ask, vec![command]));
+            return Some(AdviceBranch::new(RemedyKind::CollectListing, vec![command]));
         }
 
         // Only a replica itself still knows which of several forgotten masters it had.
         let forgotten = shards.iter().filter(|shard| shard.symptom == MasterSymptom::Forgotten);
         if forgotten.clone().count() > 1 {
-            let replicas = forgotten.flat_map(|shard| &shard.live);
+            let replicas = forgotten.flat_map(|shard| &shard.live_replicas);
             let commands =
                 replicas.map(|node| shell.command(node.address, &argv!["cluster", "nodes"]));
-            return Some(AdviceBranch::new(RemedyKind::Identify, commands.collect()));
+            return Some(AdviceBranch::new(RemedyKind::CollectNodeIds, commands.collect()));
         }
         None
     }
@@ -40,19 +40,19 @@ impl Diagnosis {
     /// Returns the command that collects INFO from all nodes, if the input has none.
     pub(crate) fn info_request(&self) -> Option<String> {
         let lacks_info = self.cluster().nodes.iter().all(|node| node.facts.info.is_none());
-        self.call_on_all(&argv!["info"]).filter(|_| lacks_info)
+        self.cluster_call_command(&argv!["info"]).filter(|_| lacks_info)
     }
 
     /// Returns the commands that collect the listing and the INFO of every node.
     pub(crate) fn full_check_requests(&self) -> Vec<String> {
         let commands = [argv!["cluster", "nodes"].to_vec(), argv!["info"].to_vec()];
-        commands.iter().filter_map(|command| self.call_on_all(command)).collect()
+        commands.iter().filter_map(|command| self.cluster_call_command(command)).collect()
     }
 
-    fn call_on_all(&self, command: &[String]) -> Option<String> {
+    fn cluster_call_command(&self, command: &[String]) -> Option<String> {
         // `--cluster call` uses the addresses in the entry node's listing, so it misses moved nodes.
-        let via = self.entry_point().filter(|_| self.moved().is_empty())?;
-        Some(self.shell().manager("call", &[via], command, false))
+        let via = self.entry_point().filter(|_| self.moved_nodes().is_empty())?;
+        Some(self.command_formatter().cluster_manager_command("call", &[via], command, false))
     }
 
     /// Returns true if every listing is known to lack lines or not to show the current state.
@@ -74,57 +74,59 @@ impl Diagnosis {
 
     /// Returns true if the only listing lacks so many slots that lines may not have been pasted.
     pub(crate) fn may_be_excerpt(&self) -> bool {
-        if !self.may_lack_lines() || self.may_hide_owners() || self.shards().next().is_none() {
+        if !self.may_be_incomplete() || self.may_hide_owners() || self.shards().next().is_none() {
             return false;
         }
         // A replica without a master accounts for one missing shard.
-        let unowned = &self.survey.unowned;
-        unowned.len() > SLOTS / 2 || (self.is_shard_sized(unowned) && self.orphans().is_empty())
+        let unowned = &self.merged.unowned;
+        unowned.len() > SLOTS / 2
+            || (self.is_shard_sized(unowned) && self.replicas_of_unknown_master().is_empty())
     }
 
     /// Returns a request for another listing, if a problem cannot be judged without one.
-    pub(crate) fn question(&self, problem: &Problem) -> Option<AdviceBranch> {
+    pub(crate) fn listing_request(&self, problem: &Problem) -> Option<AdviceBranch> {
         let (queried, suspects): (Option<NodeId>, &[NodeId]) = match problem {
-            Problem::Lone(id) => (Some(*id), &[]),
+            Problem::IsolatedNode(id) => (Some(*id), &[]),
             Problem::LostAddress(_) if self.may_have_outdated_addresses() => {
-                (self.views.iter().find_map(author), &[])
+                (self.views.iter().find_map(queried_node), &[])
             }
-            Problem::Suspected { asked, suspects } => (*asked, suspects),
+            Problem::Suspected { queried: asked, suspects } => (*asked, suspects),
             Problem::NoReplica(masters) if self.may_hide_replicas() => (None, masters),
-            Problem::Unowned(_) if self.may_hide_owners() => (None, &[]),
+            Problem::UnownedSlots(_) if self.may_hide_owners() => (None, &[]),
             _ => return None,
         };
-        Some(self.ask_for_nodes(RemedyKind::Ask, queried, suspects))
+        Some(self.request_cluster_nodes(RemedyKind::CollectListing, queried, suspects))
     }
 
     /// Returns the commands that get another node's view, unless every running node has a listing.
     pub(crate) fn request_for_another_view(&self) -> Vec<String> {
-        let authors = Vec::from_iter(self.views.iter().filter_map(author));
-        if self.ids(|node| node.is_up && !authors.contains(&node.id)).is_empty() {
+        let queried_nodes = Vec::from_iter(self.views.iter().filter_map(queried_node));
+        if self.matching_ids(|node| node.is_up && !queried_nodes.contains(&node.id)).is_empty() {
             return Vec::new();
         }
 
         // A suspect may not answer, and a node that has been queried adds nothing.
-        let queried = authors.first().copied();
-        let avoided = self.ids(|node| {
+        let queried = queried_nodes.first().copied();
+        let avoided = self.matching_ids(|node| {
             Some(node.id) != queried
-                && (self.survey.suspected.contains(&node.id) || authors.contains(&node.id))
+                && (self.merged.suspected.contains(&node.id) || queried_nodes.contains(&node.id))
         });
-        self.ask_for_nodes(RemedyKind::Ask, queried, &avoided).commands
+        self.request_cluster_nodes(RemedyKind::CollectListing, queried, &avoided).commands
     }
 
     /// Returns true if only one node's view speaks against the masters without an address. Unlike
     /// FAIL, `noaddr` needs no quorum, so they may be serving at other addresses.
     pub(crate) fn may_have_outdated_addresses(&self) -> bool {
-        let lost = self
-            .ids(|node| node.slots().is_some() && self.survey.without_address.contains(&node.id));
+        let lost = self.matching_ids(|node| {
+            node.slots().is_some() && self.merged.without_address.contains(&node.id)
+        });
         let is_unconfirmed = self.entries().any(|entry| {
             lost.contains(&entry.id)
                 && entry.flags.noaddr
                 && entry.flags.health != ListedHealth::Failed
         });
         let are_most_lost = lost.len() > 1 && lost.len() * 2 >= self.shards().count();
-        self.views.len() == 1 && self.outsiders.is_empty() && (is_unconfirmed || are_most_lost)
+        self.views.len() == 1 && self.non_members.is_empty() && (is_unconfirmed || are_most_lost)
     }
 
     /// Returns true if no listing has an entry for the node, so that its role and slots are guesses.
@@ -133,7 +135,7 @@ impl Diagnosis {
     }
 
     /// Requests CLUSTER NODES from a node other than `queried`, preferably not one of `suspects`.
-    pub(super) fn ask_for_nodes(
+    pub(super) fn request_cluster_nodes(
         &self,
         kind: RemedyKind,
         queried: Option<NodeId>,
@@ -144,7 +146,7 @@ impl Diagnosis {
         let other = others.min_by_key(|node| (suspects.contains(&node.id), node.slots().is_none()));
 
         // If all others are suspects, only a failed connection to each shows that it is down.
-        let mut shell = self.shell();
+        let mut shell = self.command_formatter();
         if queried.is_some() && other.is_some_and(|node| suspects.contains(&node.id)) {
             let nodes = suspects.iter().filter_map(|id| self.node(*id));
             let commands =
@@ -153,7 +155,7 @@ impl Diagnosis {
         }
 
         // If no other node is known, the operator has to fill in the host.
-        let member = StandIn::AbsentNode.address(0);
+        let member = PlaceholderAddress::AbsentNode.address(0);
         let port = self.cluster().nodes.first().map_or(6_379, |node| node.address.port());
         shell.alias(member, NodeAccess { host: "MEMBER".to_owned(), port, pod: None });
 

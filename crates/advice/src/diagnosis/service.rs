@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::diagnosis::evidence::{author, push_if_any};
+use crate::diagnosis::evidence::{push_if_nonempty, queried_node};
 use crate::diagnosis::{Concern, Diagnosis, OpenSlotMove, Problem};
 use sim_scenario::listing::{EvidenceKind, ListedNode};
 use sim_store::id::NodeId;
@@ -15,7 +15,7 @@ pub(crate) enum Availability {
     /// These masters have fewer replicas than `min-replicas-to-write`.
     ReadOnly(Vec<NodeId>),
     /// These masters consider the cluster down, by their own listings.
-    Refused(Vec<NodeId>),
+    ClusterDown(Vec<NodeId>),
     /// This many slots have no working master.
     Uncovered(u16),
     Unknown,
@@ -23,9 +23,9 @@ pub(crate) enum Availability {
 
 impl Diagnosis {
     pub(crate) fn availability(&self, problems: &[Problem]) -> Availability {
-        let mut uncovered = self.survey.unowned.clone();
-        if self.lone_node().is_some()
-            || self.request_for_any_plan(&[]).is_some()
+        let mut uncovered = self.merged.unowned.clone();
+        if self.isolated_node().is_some()
+            || self.request_if_guessed(&[]).is_some()
             || self.may_have_outdated_addresses()
             || (!uncovered.is_empty() && self.may_hide_owners())
         {
@@ -40,10 +40,10 @@ impl Diagnosis {
 
         let down =
             self.views.iter().filter(|view| !view.is_nodes_conf && view.implies_cluster_down());
-        let down = Vec::from_iter(down.filter_map(author));
-        let refusing = self.ids(|node| node.slots().is_some() && down.contains(&node.id));
+        let down = Vec::from_iter(down.filter_map(queried_node));
+        let refusing = self.matching_ids(|node| node.slots().is_some() && down.contains(&node.id));
         if !refusing.is_empty() {
-            return Availability::Refused(refusing);
+            return Availability::ClusterDown(refusing);
         }
 
         let read_only = self.read_only_masters();
@@ -52,19 +52,21 @@ impl Diagnosis {
         }
 
         let has_concerns = self.concerns(problems).iter().any(|concern| match concern {
-            Concern::Signal(signal, _) => {
+            Concern::Evidence(signal, _) => {
                 !matches!(signal.kind, EvidenceKind::NotInSync | EvidenceKind::UnexpectedErrors)
             }
             _ => !matches!(concern, Concern::Credentials(..)),
         });
         let is_in_doubt = problems.iter().any(|problem| match problem {
-            Problem::Moved(ids)
+            Problem::AddressChanged(ids)
             | Problem::Unreachable(ids)
             | Problem::Loading(ids)
             | Problem::Suspected { suspects: ids, .. } => {
                 self.shards().any(|master| ids.contains(&master.id))
             }
-            _ => matches!(problem, Problem::TwoOwners { .. } | Problem::Stranger { .. }),
+            _ => {
+                matches!(problem, Problem::ConflictingOwners { .. } | Problem::MissingPeers { .. })
+            }
         });
         if has_concerns || is_in_doubt { Availability::Unknown } else { Availability::Served }
     }
@@ -84,7 +86,7 @@ impl Diagnosis {
     /// Returns the masters with slots that have fewer replicas than `min-replicas-to-write`.
     pub(crate) fn read_only_masters(&self) -> Vec<NodeId> {
         let unsynced = self.unsynced_replicas();
-        self.ids(|node| {
+        self.matching_ids(|node| {
             let synced = self.live_replicas(node.id).filter(|other| !unsynced.contains(&other.id));
             let mut own = self.signals.iter().filter(|signal| signal.node == Some(node.id));
             let is_reported = own.any(|signal| signal.quote == "min_slaves_good_slaves:0");
@@ -94,10 +96,10 @@ impl Diagnosis {
 
     /// Returns the failed or suspected nodes whose restart could overwrite a better copy.
     pub(crate) fn unsafe_to_restart(&self) -> Vec<NodeId> {
-        let mut ids = self.ids(|node| {
+        let mut ids = self.matching_ids(|node| {
             node.is_up
                 && node.slots().is_some()
-                && self.survey.suspected.contains(&node.id)
+                && self.merged.suspected.contains(&node.id)
                 && self.has_replicas(node.id)
         });
         for shard in self.broken_shards().iter().filter(|shard| shard.copies().count() > 1) {
@@ -107,10 +109,10 @@ impl Diagnosis {
     }
 
     /// Returns the problems that currently make slots unavailable.
-    pub(super) fn service(&self) -> Vec<Problem> {
+    pub(super) fn availability_problems(&self) -> Vec<Problem> {
         // A master with a lost address only counts as down if redis-cli also failed to reach it.
-        let mut without_address = self.survey.without_address.clone();
-        without_address.retain(|id| self.survey.missing.iter().all(|(missing, _)| missing != id));
+        let mut without_address = self.merged.without_address.clone();
+        without_address.retain(|id| self.merged.missing.iter().all(|(missing, _)| missing != id));
         let down: Vec<&ListedNode> = self
             .shards()
             .filter(|master| !master.is_up && !without_address.contains(&master.id))
@@ -124,11 +126,11 @@ impl Diagnosis {
             }
         }
 
-        if !self.survey.unowned.is_empty() {
-            let slots = self.survey.unowned.clone();
-            let replicas = self.orphans();
+        if !self.merged.unowned.is_empty() {
+            let slots = self.merged.unowned.clone();
+            let replicas = self.replicas_of_unknown_master();
             if replicas.is_empty() {
-                problems.push(Problem::Unowned(slots));
+                problems.push(Problem::UnownedSlots(slots));
             } else {
                 // Problems are ordered by severity.
                 problems.insert(0, Problem::Forgotten { replicas, slots });
@@ -143,7 +145,7 @@ impl Diagnosis {
         let mut failover_disabled = Vec::new();
         let mut waiting = Vec::new();
         for master in down {
-            if self.is_lost(master) {
+            if self.is_shard_down(master) {
                 without_replica.push(master.id);
             } else if self.live_replicas(master.id).all(|replica| replica.nofailover) {
                 failover_disabled.push(master.id);
@@ -157,14 +159,14 @@ impl Diagnosis {
         let has_quorum = down.is_empty() || total - down.len() >= majority(total);
         if !has_quorum {
             let down: Vec<NodeId> = down.iter().map(|master| master.id).collect();
-            problems.push(Problem::NoMajority { down, of: total });
+            problems.push(Problem::NoMajority { down, total });
         }
 
         // A shard without a replica would stay down even with a quorum, so it is always reported.
-        push_if_any(&mut problems, Problem::NoHeir, without_replica);
+        push_if_nonempty(&mut problems, Problem::NoLiveReplica, without_replica);
         if has_quorum {
-            push_if_any(&mut problems, Problem::NotReplacedYet, waiting);
-            push_if_any(&mut problems, Problem::HeldBack, failover_disabled);
+            push_if_nonempty(&mut problems, Problem::FailoverPending, waiting);
+            push_if_nonempty(&mut problems, Problem::FailoverDisabled, failover_disabled);
         }
         problems
     }
@@ -184,7 +186,7 @@ impl Diagnosis {
             let mut slots: SlotSet = replica.open_slots.iter().map(|open| open.slot).collect();
             slots.subtract(&open_on_masters);
             if !slots.is_empty() {
-                problems.push(Problem::OpenOnReplica(replica.id, slots));
+                problems.push(Problem::OpenSlotOnReplica(replica.id, slots));
             }
         }
         problems

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use crate::diagnosis::evidence::entries_for;
 use crate::diagnosis::reproduction::BLACKLIST_SECS;
-use crate::diagnosis::staging::{StandIn, absent_node};
+use crate::diagnosis::staging::{PlaceholderAddress, absent_node};
 use crate::diagnosis::{Diagnosis, RemedyKind, is_slotless_master};
-use crate::remedy::{Action, FailoverMode};
+use crate::remedy::{Action, FailoverOption};
 use sim_scenario::listing::{ListedCluster, ListedEntry, ListedNode, ListedRole};
 use sim_store::id::NodeId;
 use sim_store::rng::{RngPurpose, Seed};
@@ -27,13 +27,13 @@ pub(super) struct BrokenShard {
     pub(super) master: ListedNode,
     pub(super) slots: SlotSet,
     /// The replicas that are running, starting with the most suitable one.
-    pub(super) live: Vec<ListedNode>,
+    pub(super) live_replicas: Vec<ListedNode>,
     pub(super) stopped: Vec<ListedNode>,
     pub(super) symptom: MasterSymptom,
     /// The simulated address of a node outside the cluster that claims some of the slots.
     pub(super) claimant: Option<SocketAddr>,
     /// The claimant's entry in its own listing.
-    pub(super) claim: Option<ListedEntry>,
+    pub(super) claimant_entry: Option<ListedEntry>,
 }
 
 /// How a failed master appears in the listings.
@@ -55,7 +55,7 @@ pub(super) enum MasterSymptom {
 pub(super) enum ShardRepair {
     /// Promotes the live replica with this index.
     Promote(usize),
-    Adopt,
+    Readmit,
     StartMaster,
     /// Starts and promotes the stopped replica with this index.
     StartReplica(usize),
@@ -92,7 +92,7 @@ impl Diagnosis {
 
     /// Attributes the unowned slots to forgotten masters, or to a failed master without slots.
     fn unowned_shards(&self) -> Vec<BrokenShard> {
-        if self.survey.unowned.is_empty() || self.may_hide_owners() {
+        if self.merged.unowned.is_empty() || self.may_hide_owners() {
             return Vec::new();
         }
 
@@ -106,7 +106,7 @@ impl Diagnosis {
 
     /// Attributes the unowned slots to the failed master without slots that has the most replicas.
     fn unassigned_shard(&self) -> Option<BrokenShard> {
-        let unowned = &self.survey.unowned;
+        let unowned = &self.merged.unowned;
         let mut master = self
             .cluster()
             .nodes
@@ -126,7 +126,7 @@ impl Diagnosis {
     fn forgotten_shards(&self, orphans: &[&ListedNode]) -> Vec<BrokenShard> {
         // The listings do not show which replica had which master, so estimate the number of
         // masters from the average size of the remaining shards.
-        let unowned: Vec<_> = self.survey.unowned.iter().collect();
+        let unowned: Vec<_> = self.merged.unowned.iter().collect();
         let owned_count = usize::from(SLOTS) - unowned.len();
         let average_size = (owned_count / self.shards().count().max(1)).max(1);
         let rounded_estimate = (unowned.len() + average_size / 2) / average_size;
@@ -148,8 +148,8 @@ impl Diagnosis {
     /// Returns the unowned slots as a forgotten shard, if a node outside the cluster has keys in them.
     fn claimed_shard(&self) -> Option<BrokenShard> {
         let id = NodeId::random(&mut Seed(0).stream(RngPurpose::Identity, u64::MAX, 0));
-        let like = ListedNode { config_epoch: 0, ..self.shards().next()?.clone() };
-        let master = absent_node(&like, id, 0, self.survey.unowned.clone());
+        let template = ListedNode { config_epoch: 0, ..self.shards().next()?.clone() };
+        let master = absent_node(&template, id, 0, self.merged.unowned.clone());
         let shard = self.broken_shard(master, Vec::new(), MasterSymptom::Forgotten);
         shard.claimant.is_some().then_some(shard)
     }
@@ -161,7 +161,7 @@ impl Diagnosis {
 
     /// Returns true if slots may only seem unowned because the listings omit unreachable masters.
     pub(super) fn may_hide_owners(&self) -> bool {
-        !self.views.iter().any(|view| view.has_epochs()) || !self.survey.missing.is_empty()
+        !self.views.iter().any(|view| view.has_epochs()) || !self.merged.missing.is_empty()
     }
 
     /// Describes the shard of a failed `master`, with its running replicas ranked for promotion.
@@ -174,17 +174,19 @@ impl Diagnosis {
         let slots = master.slots().cloned().unwrap_or_default();
 
         // The best candidate has the greatest offset, and preferably has failover enabled.
-        let (mut live, stopped): (Vec<ListedNode>, _) =
+        let (mut live_replicas, stopped): (Vec<ListedNode>, _) =
             replicas.into_iter().cloned().partition(|node| node.is_up);
-        live.shared_sort_by_key(|node| (Reverse(self.replication_offset(node)), node.nofailover));
+        live_replicas
+            .shared_sort_by_key(|node| (Reverse(self.replication_offset(node)), node.nofailover));
 
         // A node outside the cluster that claims these slots may be the master under a new ID.
-        let outsider_index = self.outsiders.iter().position(|view| {
+        let non_member_index = self.non_members.iter().position(|view| {
             view.entries.iter().any(|entry| !slots.intersection(&entry.slots).is_empty())
         });
-        let claim = outsider_index.map(|index| self.outsiders[index].entries[0].clone());
-        let claimant = outsider_index.map(|index| StandIn::Outsider.address(index));
-        BrokenShard { master, slots, live, stopped, symptom, claimant, claim }
+        let claimant_entry =
+            non_member_index.map(|index| self.non_members[index].entries[0].clone());
+        let claimant = non_member_index.map(|index| PlaceholderAddress::NonMember.address(index));
+        BrokenShard { master, slots, live_replicas, stopped, symptom, claimant, claimant_entry }
     }
 
     /// Returns the greatest offset that a listing or INFO shows for a node.
@@ -195,7 +197,7 @@ impl Diagnosis {
     }
 
     /// Returns the cluster as it was before the masters of `shards` failed.
-    pub(super) fn ancestor(&self, shards: &[BrokenShard]) -> ListedCluster {
+    pub(super) fn cluster_before_failure(&self, shards: &[BrokenShard]) -> ListedCluster {
         let mut cluster = self.cluster().clone();
         for shard in shards {
             cluster.nodes.retain(|node| node.id != shard.master.id);
@@ -217,7 +219,7 @@ impl Diagnosis {
     pub(super) fn can_vote(&self, shard: &BrokenShard) -> bool {
         let voters = self.shards().filter(|node| node.is_up).count();
         voters >= majority(self.shards().count())
-            && self.survey.unowned.is_empty()
+            && self.merged.unowned.is_empty()
             && matches!(shard.symptom, MasterSymptom::Failing | MasterSymptom::Replaced)
     }
 
@@ -235,20 +237,20 @@ impl Diagnosis {
             ShardRepair::StartReplica(index) => {
                 (RemedyKind::StartReplica, shard.start_replica(index))
             }
-            ShardRepair::Adopt => (RemedyKind::Adopt, self.adopt_claimant(shard)?),
+            ShardRepair::Readmit => (RemedyKind::Readmit, self.readmit_claimant(shard)?),
             ShardRepair::Reassign => (RemedyKind::Reassign, shard.reassign_to(self.entry_point()?)),
         })
     }
 
     fn promote_replica(&self, shard: &BrokenShard, index: usize) -> (RemedyKind, Vec<Action>) {
-        let (kind, mode) = if self.can_vote(shard) {
-            (RemedyKind::Promote, FailoverMode::Force)
+        let (kind, option) = if self.can_vote(shard) {
+            (RemedyKind::Promote, FailoverOption::Force)
         } else {
-            (RemedyKind::TakeOver, FailoverMode::Takeover)
+            (RemedyKind::TakeOver, FailoverOption::Takeover)
         };
 
-        let replica = shard.live[index].address;
-        let mut actions = vec![Action::Failover(replica, mode)];
+        let replica = shard.live_replicas[index].address;
+        let mut actions = vec![Action::Failover(replica, option)];
         actions.extend(shard.restore_slots(replica));
         (kind, actions)
     }
@@ -266,7 +268,7 @@ impl Diagnosis {
     }
 
     /// Readmits a master that has kept its keys, but now runs outside the cluster under a new ID.
-    fn adopt_claimant(&self, shard: &BrokenShard) -> Option<Vec<Action>> {
+    fn readmit_claimant(&self, shard: &BrokenShard) -> Option<Vec<Action>> {
         let claimant = shard.claimant?;
         let via = self.entry_point()?;
         let other_master = self.shards().find(|node| node.address == via)?;
@@ -274,7 +276,7 @@ impl Diagnosis {
         // A replica cannot forget its master, and would tell the claimant that the old ID owns the
         // slots. The claimant would then become a replica and lose its keys.
         let mut actions = Vec::new();
-        for replica in &shard.live {
+        for replica in &shard.live_replicas {
             actions.push(Action::Replicate { node: replica.address, master: other_master.id });
         }
         actions.push(Action::Sleep(GOSSIP_SECS));
@@ -282,12 +284,12 @@ impl Diagnosis {
 
         // The claimant only claims the slots in which it has keys, so the others need an owner.
         let meet = Action::Meet { from: claimant, to: via };
-        match shard.unclaimed() {
+        match shard.unclaimed_slots() {
             Some(slots) if slots.is_empty() => actions.push(meet),
             Some(slots) => actions.extend([Action::AddSlots(claimant, Box::new(slots)), meet]),
             None => {
                 // The unclaimed slots are too scattered for one command.
-                let cover = Action::Cover { via, skips_failed_masters: true };
+                let cover = Action::FixUnownedSlots { via, skips_failed_masters: true };
                 actions.extend([meet, Action::Sleep(GOSSIP_SECS), cover]);
             }
         }
@@ -298,14 +300,14 @@ impl Diagnosis {
 impl BrokenShard {
     /// Returns the master, the live replicas and the stopped replicas.
     pub(super) fn copies(&self) -> impl Iterator<Item = &ListedNode> {
-        std::iter::once(&self.master).chain(&self.live).chain(&self.stopped)
+        std::iter::once(&self.master).chain(&self.live_replicas).chain(&self.stopped)
     }
 
     /// Returns the node whose copy a repair puts into service.
-    pub(super) fn kept_by(&self, repair: ShardRepair) -> Option<&ListedNode> {
+    pub(super) fn source_node(&self, repair: ShardRepair) -> Option<&ListedNode> {
         match repair {
-            ShardRepair::Promote(index) => Some(&self.live[index]),
-            ShardRepair::Adopt | ShardRepair::StartMaster => Some(&self.master),
+            ShardRepair::Promote(index) => Some(&self.live_replicas[index]),
+            ShardRepair::Readmit | ShardRepair::StartMaster => Some(&self.master),
             ShardRepair::StartReplica(index) => Some(&self.stopped[index]),
             ShardRepair::PromoteEmpty | ShardRepair::Reassign => None,
         }
@@ -322,7 +324,7 @@ impl BrokenShard {
     }
 
     fn has_replica(&self, id: NodeId) -> bool {
-        self.live.iter().chain(&self.stopped).any(|replica| replica.id == id)
+        self.live_replicas.iter().chain(&self.stopped).any(|replica| replica.id == id)
     }
 
     fn start_replica(&self, index: usize) -> Vec<Action> {
@@ -330,7 +332,7 @@ impl BrokenShard {
         let mut actions = vec![
             Action::Start(vec![replica]),
             Action::Sleep(GOSSIP_SECS),
-            Action::Failover(replica, FailoverMode::Takeover),
+            Action::Failover(replica, FailoverOption::Takeover),
         ];
         actions.extend(self.restore_slots(replica));
         actions
@@ -363,22 +365,22 @@ impl BrokenShard {
     }
 
     /// Returns the slots that the claimant lacks, unless they are too scattered for one command.
-    pub(super) fn unclaimed(&self) -> Option<SlotSet> {
-        let slots = self.slots.without(&self.claim.as_ref()?.slots);
+    pub(super) fn unclaimed_slots(&self) -> Option<SlotSet> {
+        let slots = self.slots.without(&self.claimant_entry.as_ref()?.slots);
         (slots.runs().count() <= RANGES_MAX).then_some(slots)
     }
 
     /// Returns one repair for each copy in order of preference, and then the last resort.
     pub(super) fn repairs(&self, prefers_master: bool) -> Vec<ShardRepair> {
         let mut repairs: Vec<ShardRepair> =
-            (0..self.live.len()).map(ShardRepair::Promote).collect();
+            (0..self.live_replicas.len()).map(ShardRepair::Promote).collect();
         match self.claimant {
-            Some(_) => repairs.extend([ShardRepair::Adopt, ShardRepair::StartMaster]),
+            Some(_) => repairs.extend([ShardRepair::Readmit, ShardRepair::StartMaster]),
             None if prefers_master => repairs.insert(0, ShardRepair::StartMaster),
             None => repairs.push(ShardRepair::StartMaster),
         }
         repairs.extend((0..self.stopped.len()).map(ShardRepair::StartReplica));
-        repairs.push(if self.live.is_empty() {
+        repairs.push(if self.live_replicas.is_empty() {
             ShardRepair::Reassign
         } else {
             ShardRepair::PromoteEmpty

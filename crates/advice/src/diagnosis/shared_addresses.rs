@@ -7,7 +7,7 @@ use sim_scenario::listing::{ListedEntry, NodeListing};
 use sim_store::id::NodeId;
 
 /// Describes each address that several nodes share, with the IDs of those nodes.
-pub(super) fn find(listings: &[NodeListing]) -> Vec<String> {
+pub(super) fn describe_shared_addresses(listings: &[NodeListing]) -> Vec<String> {
     let mut shared = Vec::new();
     for (address, entries) in entries_by_address(listings) {
         // A replaced node leaves a failing entry at the address of its successor.

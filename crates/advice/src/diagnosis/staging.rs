@@ -5,9 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use crate::diagnosis::evidence::endpoint_of;
 use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::{Diagnosis, RemedyError, union};
-use crate::remedy::{self, Action, NodeAccess, Score, Shell};
+use crate::remedy::{self, Action, CommandFormatter, NodeAccess, Score};
 use crate::start::StartingState;
-use crate::trial::{self, Run};
+use crate::trial::{self, TrialRun};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, World};
 use sim_scenario::argv;
@@ -24,12 +24,12 @@ use sim_store::time::Span;
 /// The longest time that the cluster is given to settle after a remedy.
 const HORIZON: Span = Span::secs(180);
 /// In a larger cluster, most of the shards that are not involved are left out of the simulation.
-const FULL_SIZE: usize = 30;
+const UNSCALED_SIZE_MAX: usize = 30;
 
 /// The directives that are not passed on. The histories and INFO determine what is on each disk,
 /// and the simulated redis-cli has no password. A master without replicas must accept the trial's
 /// keys, and gets its replicas in a later round.
-const OVERRIDDEN: [&str; 6] = [
+const OVERRIDDEN_DIRECTIVES: [&str; 6] = [
     "save",
     "appendonly",
     "requirepass",
@@ -51,14 +51,14 @@ pub(super) const STATES: [CopyState; 3] = [CopyState::Current, CopyState::Stale,
 
 /// The uses of simulated addresses that stand for an unknown one.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum StandIn {
+pub(super) enum PlaceholderAddress {
     NewServer = 255,
-    Outsider = 254,
+    NonMember = 254,
     FormerAddress = 253,
     AbsentNode = 252,
 }
 
-impl StandIn {
+impl PlaceholderAddress {
     pub(super) fn address(self, number: usize) -> SocketAddr {
         let ip = IpAddr::V4(Ipv4Addr::new(198, 19, self as u8, (number % 250) as u8 + 1));
         SocketAddr::new(ip, 6_379 + (number / 250) as u16)
@@ -67,26 +67,26 @@ impl StandIn {
 
 /// Returns a master that stands for a node that the listings lack.
 pub(super) fn absent_node(
-    like: &ListedNode,
+    template: &ListedNode,
     id: NodeId,
     number: usize,
     slots: SlotSet,
 ) -> ListedNode {
     ListedNode {
         id,
-        address: StandIn::AbsentNode.address(number),
+        address: PlaceholderAddress::AbsentNode.address(number),
         host_name: None,
         role: ListedRole::Master(Box::new(slots)),
         is_up: false,
         nofailover: false,
         facts: NodeFacts::default(),
-        ..like.clone()
+        ..template.clone()
     }
 }
 
 /// A history under construction.
 #[derive(Debug, Clone)]
-pub(super) struct Staging {
+pub(super) struct HistorySetup {
     pub(super) script: ScriptBuilder,
     /// The cluster before the fault, in which all nodes are up.
     pub(super) cluster: ListedCluster,
@@ -102,35 +102,35 @@ impl Diagnosis {
     /// Returns true if only a part of the cluster is simulated.
     #[must_use]
     pub fn is_scaled_down(&self) -> bool {
-        self.cluster().nodes.len() > FULL_SIZE
+        self.cluster().nodes.len() > UNSCALED_SIZE_MAX
     }
 
-    pub(super) fn shell(&self) -> Shell {
-        let mut shell = Shell::of(self.cluster());
+    pub(super) fn command_formatter(&self) -> CommandFormatter {
+        let mut formatter = CommandFormatter::of(self.cluster());
         let port = self.shards().next().map_or(6_379, |node| node.address.port());
         let placeholder = |host: &str| NodeAccess { host: host.to_owned(), port, pod: None };
-        shell.alias(StandIn::NewServer.address(0), placeholder("NEW-HOST"));
-        for number in 0..self.orphans().len() {
-            shell.alias(StandIn::AbsentNode.address(number), placeholder("ADDRESS"));
+        formatter.alias(PlaceholderAddress::NewServer.address(0), placeholder("NEW-HOST"));
+        for number in 0..self.replicas_of_unknown_master().len() {
+            formatter.alias(PlaceholderAddress::AbsentNode.address(number), placeholder("ADDRESS"));
         }
         for entry in self.entries().filter(|entry| !entry.details.is_id_assumed) {
-            shell.allow_id(entry.id);
+            formatter.allow_id(entry.id);
         }
-        for (number, view) in self.outsiders.iter().enumerate() {
+        for (number, view) in self.non_members.iter().enumerate() {
             let endpoint = endpoint_of(view).unwrap_or_else(|| placeholder("ADDRESS"));
-            shell.alias(StandIn::Outsider.address(number), endpoint);
+            formatter.alias(PlaceholderAddress::NonMember.address(number), endpoint);
         }
-        shell
+        formatter
     }
 
     /// Starts a trial on `cluster`, with all nodes up and keys in every shard. `involved` are the
     /// nodes that must be simulated even if the cluster is large. Running nodes whose shard has a
     /// master start in the observed state, and the caller's history decides the data of the rest.
-    pub(super) fn stage(
+    pub(super) fn begin_setup(
         &self,
         mut cluster: ListedCluster,
         involved: &[SocketAddr],
-    ) -> Result<Staging, RemedyError> {
+    ) -> Result<HistorySetup, RemedyError> {
         if self.is_scaled_down() {
             scale_down(&mut cluster, involved);
         }
@@ -151,16 +151,16 @@ impl Diagnosis {
             }
         }
 
-        let mut staging = Staging {
+        let mut setup = HistorySetup {
             script: state.begin_trial(sim_scenario::load_settings(file)?),
             cluster,
             is_partitioned: false,
             claimants: Vec::new(),
             since_fault: Span::ZERO,
         };
-        self.write_missed_keys(&mut staging, &state);
-        staging.process(ProcessAction::Start, &joining);
-        Ok(staging)
+        self.write_missed_keys(&mut setup, &state);
+        setup.push_process_action(ProcessAction::Start, &joining);
+        Ok(setup)
     }
 
     /// Returns the evidence about the running nodes.
@@ -182,7 +182,7 @@ impl Diagnosis {
     }
 
     /// Writes a key that each disconnected replica lacks, so that its promotion counts as a loss.
-    fn write_missed_keys(&self, staging: &mut Staging, state: &StartingState) {
+    fn write_missed_keys(&self, setup: &mut HistorySetup, state: &StartingState) {
         for (address, _) in state.disconnected() {
             let replica = self.cluster().nodes.iter().find(|node| node.address == address);
             let Some(slots) = replica.and_then(|node| self.master_of(node)?.slots()) else {
@@ -193,15 +193,15 @@ impl Diagnosis {
             let open: SlotSet =
                 self.entries().flat_map(|entry| &entry.open_slots).map(|open| open.slot).collect();
             if let Some(slot) = slots.iter().find(|slot| !open.contains(*slot)) {
-                staging.write_key(slot, "missed");
+                setup.write_key(slot, "missed");
             }
         }
     }
 
     /// Returns the empty outsiders with their IDs, and a new server, which has no ID yet.
     fn possible_new_members(&self) -> impl Iterator<Item = (SocketAddr, Option<NodeId>)> {
-        let outsiders = self.empty_outsiders().map(|(address, id)| (address, Some(id)));
-        outsiders.chain([(StandIn::NewServer.address(0), None)])
+        let non_members = self.empty_non_members().map(|(address, id)| (address, Some(id)));
+        non_members.chain([(PlaceholderAddress::NewServer.address(0), None)])
     }
 
     /// Returns a scenario for `cluster` with the operator's version and settings, and no steps.
@@ -215,7 +215,7 @@ impl Diagnosis {
         file.script.value.strict = Some(Located::new(false));
 
         for directive in &self.directives.0 {
-            if !OVERRIDDEN.iter().any(|name| directive.is(name)) {
+            if !OVERRIDDEN_DIRECTIVES.iter().any(|name| directive.is(name)) {
                 file.config.0.push(directive.clone());
             }
         }
@@ -268,7 +268,7 @@ fn shard_of(node: &ListedNode) -> NodeId {
     node.master().unwrap_or(node.id)
 }
 
-impl Staging {
+impl HistorySetup {
     /// Returns the node that started at an address. An unknown address yields an invalid node, which
     /// makes the script fail validation.
     pub(super) fn node(&self, address: SocketAddr) -> NodeNo {
@@ -279,7 +279,7 @@ impl Staging {
         self.cluster.nodes.iter().map(|node| node.address).collect()
     }
 
-    pub(super) fn process(&mut self, action: ProcessAction, addresses: &[SocketAddr]) {
+    pub(super) fn push_process_action(&mut self, action: ProcessAction, addresses: &[SocketAddr]) {
         let nodes: Vec<NodeNo> = addresses.iter().map(|&address| self.node(address)).collect();
         if !nodes.is_empty() {
             self.script.push(Step::Process(action, nodes));
@@ -360,25 +360,29 @@ impl Staging {
     }
 
     fn plan(&self, actions: &[Action]) -> Result<Plan, RemedyError> {
-        let mut sequel = Vec::new();
+        let mut follow_up = Vec::new();
 
         // No client is sent to a claimant that stays outside the cluster, so it must not be judged.
         for (node, address) in &self.claimants {
             let is_readmitted = actions.iter().any(|action| action.nodes().contains(address));
             if !is_readmitted {
-                sequel.push(Step::Process(ProcessAction::Kill, vec![*node]));
+                follow_up.push(Step::Process(ProcessAction::Kill, vec![*node]));
             }
         }
 
         if self.is_partitioned && !actions.is_empty() {
-            sequel.push(Step::wait(Span::secs(10)));
-            sequel.push(Fault::Heal.into());
+            follow_up.push(Step::wait(Span::secs(10)));
+            follow_up.push(Fault::Heal.into());
         }
-        Ok(remedy::script_then(self.script.clone(), actions, sequel, HORIZON)?)
+        Ok(remedy::build_script_with_follow_up(self.script.clone(), actions, follow_up, HORIZON)?)
     }
 
     /// Runs the history and then `actions` once.
-    pub(super) fn run(&self, actions: &[Action], seed: Seed) -> Result<(Run, World), RemedyError> {
+    pub(super) fn run(
+        &self,
+        actions: &[Action],
+        seed: Seed,
+    ) -> Result<(TrialRun, World), RemedyError> {
         Ok(trial::run(&self.plan(actions)?, seed))
     }
 
@@ -390,7 +394,7 @@ impl Staging {
     ) -> Result<bool, RemedyError> {
         let (run, world) = self.run(actions, seed)?;
         Ok(run.failure.is_none()
-            && actions.iter().all(|action| action.has_worked(&world))
+            && actions.iter().all(|action| action.has_taken_effect(&world))
             && Score::of(&run).is_served
             && run.shards.iter().all(|shard| shard.keys.missing() == 0)
             && remedy::is_replication_working(&world))

@@ -10,9 +10,9 @@ use sim_store::slot::SLOTS;
 
 /// What the input shows about the majority of the masters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Majority {
+enum MajorityStatus {
     Lost,
-    NotShownLost,
+    NotKnownLost,
 }
 
 /// A sign of trouble with known causes. Causes are ordered before their effects.
@@ -31,13 +31,13 @@ pub enum Symptom {
     MixedLoopback,
     JoinPending,
     /// A node has sent bus messages or knows peers, but has received no message.
-    SilentBus,
+    NoBusMessages,
     /// A node flags every peer as failing.
     Isolated,
     /// A node has neither peers nor slots.
     NeverJoined,
     /// A node has slots, but no peers.
-    Alone,
+    NoPeers,
     NoSlots,
     UnassignedSlots,
     /// redis-cli found no owner for some slots among the nodes that it reached.
@@ -72,18 +72,18 @@ pub enum Symptom {
 }
 
 /// The evidence for each symptom: lines of the input, or the names of nodes.
-pub type Symptoms = BTreeMap<Symptom, Vec<String>>;
+pub type SymptomEvidence = BTreeMap<Symptom, Vec<String>>;
 
 /// Returns the symptoms in `listings` and `evidences`, each with its evidence.
-pub(super) fn find(listings: &[NodeListing], evidences: &[Evidence]) -> Symptoms {
+pub(super) fn find(listings: &[NodeListing], evidences: &[Evidence]) -> SymptomEvidence {
     let mut found = cluster_info::symptoms(evidences);
     for signal in evidences {
-        if let Some(symptom) = of_signal(signal, evidences) {
+        if let Some(symptom) = evidence_symptom(signal, evidences) {
             found.push((symptom, signal.quote.clone()));
         }
     }
     for listing in listings {
-        found.extend(of_listing(listing));
+        found.extend(listing_symptoms(listing));
     }
 
     // Look for two addresses with one ID in the layout that `--cluster create` proposes. The
@@ -97,7 +97,7 @@ pub(super) fn find(listings: &[NodeListing], evidences: &[Evidence]) -> Symptoms
         }
     }
 
-    let mut symptoms = Symptoms::new();
+    let mut symptoms = SymptomEvidence::new();
     for (symptom, evidence) in found {
         symptoms.entry(symptom).or_default().push(evidence);
     }
@@ -105,7 +105,7 @@ pub(super) fn find(listings: &[NodeListing], evidences: &[Evidence]) -> Symptoms
 }
 
 /// Returns the symptom that `evidence`, which is one of `evidences`, proves.
-pub(super) fn of_signal(evidence: &Evidence, evidences: &[Evidence]) -> Option<Symptom> {
+pub(super) fn evidence_symptom(evidence: &Evidence, evidences: &[Evidence]) -> Option<Symptom> {
     Some(match &evidence.kind {
         EvidenceKind::ClusterDisabled => Symptom::ClusterDisabled,
         EvidenceKind::NodeNotEmpty => Symptom::NodeNotEmpty,
@@ -126,7 +126,7 @@ pub(super) fn of_signal(evidence: &Evidence, evidences: &[Evidence]) -> Option<S
         EvidenceKind::WorkerNotReady => Symptom::WorkerNotReady,
         EvidenceKind::DamagedEntry { flags, has_slots } => {
             // A single entry cannot show that the majority is lost.
-            of_flags(*flags, *has_slots, Majority::NotShownLost)?
+            flag_symptoms(*flags, *has_slots, MajorityStatus::NotKnownLost)?
         }
         EvidenceKind::ConnectionFailed(host, port) => {
             let redirect = EvidenceKind::Redirected(host.clone(), *port);
@@ -140,7 +140,7 @@ pub(super) fn of_signal(evidence: &Evidence, evidences: &[Evidence]) -> Option<S
 }
 
 /// Returns the symptoms in one listing, each with the name of the affected node.
-fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
+fn listing_symptoms(listing: &NodeListing) -> Vec<(Symptom, String)> {
     let peers: Vec<&ListedEntry> = listing
         .entries
         .iter()
@@ -150,11 +150,12 @@ fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
         peers.iter().any(|peer| matches!(peer.host, Some(ListedHost::Ip(ip)) if !ip.is_loopback()));
     let covers_all_slots = listing.assigned_slots().len() == SLOTS;
     let is_minority = covers_all_slots && listing.lacks_quorum();
-    let majority = if is_minority { Majority::Lost } else { Majority::NotShownLost };
+    let majority = if is_minority { MajorityStatus::Lost } else { MajorityStatus::NotKnownLost };
 
     let mut found = Vec::new();
     for entry in &listing.entries {
-        let mut symptoms = Vec::from_iter(of_flags(entry.flags, !entry.slots.is_empty(), majority));
+        let mut symptoms =
+            Vec::from_iter(flag_symptoms(entry.flags, !entry.slots.is_empty(), majority));
         if !entry.open_slots.is_empty() && listing.has_epochs() {
             symptoms.push(Symptom::OpenSlots);
         }
@@ -181,7 +182,7 @@ fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
     found
 }
 
-fn of_flags(flags: ListedFlags, has_slots: bool, majority: Majority) -> Option<Symptom> {
+fn flag_symptoms(flags: ListedFlags, has_slots: bool, majority: MajorityStatus) -> Option<Symptom> {
     if flags.handshake {
         return Some(Symptom::Handshake);
     }
@@ -191,7 +192,7 @@ fn of_flags(flags: ListedFlags, has_slots: bool, majority: Majority) -> Option<S
 
     match flags.health {
         ListedHealth::Healthy => None,
-        _ if has_slots && majority == Majority::Lost => Some(Symptom::Minority),
+        _ if has_slots && majority == MajorityStatus::Lost => Some(Symptom::Minority),
         ListedHealth::Suspected => Some(Symptom::Suspected),
         ListedHealth::Failed if has_slots => Some(Symptom::FailedMaster),
         ListedHealth::Failed => Some(Symptom::FailedNode),

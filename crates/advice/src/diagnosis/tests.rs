@@ -1,7 +1,7 @@
 use super::safety::{NO_FAILOVER, SafetyReview};
 use super::shards::ShardRepair;
 use super::*;
-use crate::remedy::{Action, FailoverMode};
+use crate::remedy::{Action, FailoverOption};
 
 const SEPARATE_HOSTS: [u8; 6] = [1, 2, 3, 4, 5, 6];
 
@@ -36,30 +36,30 @@ fn read(text: &str) -> Diagnosis {
 
 #[test]
 fn a_healthy_cluster_has_no_problems() {
-    assert_eq!(read(&listing(SEPARATE_HOSTS, &[])).troubles(), []);
+    assert_eq!(read(&listing(SEPARATE_HOSTS, &[])).problems(), []);
 }
 
 #[test]
 fn a_failed_master_is_classified_by_the_obstacle_to_its_failover() {
     for (other_flag, expected) in [
-        ((5, "fail"), Problem::NotReplacedYet(vec![id(1)])),
-        ((4, "fail"), Problem::NoHeir(vec![id(1)])),
-        ((4, "nofailover"), Problem::HeldBack(vec![id(1)])),
-        ((2, "fail"), Problem::NoMajority { down: vec![id(1), id(2)], of: 3 }),
+        ((5, "fail"), Problem::FailoverPending(vec![id(1)])),
+        ((4, "fail"), Problem::NoLiveReplica(vec![id(1)])),
+        ((4, "nofailover"), Problem::FailoverDisabled(vec![id(1)])),
+        ((2, "fail"), Problem::NoMajority { down: vec![id(1), id(2)], total: 3 }),
     ] {
         let diagnosis = read(&listing(SEPARATE_HOSTS, &[(1, "fail"), other_flag]));
-        assert_eq!(diagnosis.service(), [expected]);
+        assert_eq!(diagnosis.availability_problems(), [expected]);
     }
 }
 
 #[test]
 fn a_promotion_only_bypasses_the_vote_without_a_quorum() {
-    for (other_failure, mode) in [(5, FailoverMode::Force), (2, FailoverMode::Takeover)] {
+    for (other_failure, option) in [(5, FailoverOption::Force), (2, FailoverOption::Takeover)] {
         let diagnosis = read(&listing(SEPARATE_HOSTS, &[(1, "fail"), (other_failure, "fail")]));
         let shard = &diagnosis.broken_shards()[0];
 
         let (_, actions) = diagnosis.repair(shard, ShardRepair::Promote(0)).unwrap();
-        assert_eq!(actions, [Action::Failover(diagnosis.node(id(4)).unwrap().address, mode)]);
+        assert_eq!(actions, [Action::Failover(diagnosis.node(id(4)).unwrap().address, option)]);
     }
 }
 
@@ -94,7 +94,7 @@ fn a_gap_in_the_slots_is_attributed_to_the_preceding_owner() {
 fn one_swap_separates_two_masters_from_their_replicas() {
     let findings = read(&listing([1, 2, 3, 1, 2, 4], &[])).findings();
 
-    assert_eq!(findings[0].trouble, Problem::ReplicasOnItsHost(id(0)));
+    assert_eq!(findings[0].problem, Problem::ReplicasOnMasterHost(id(0)));
     assert_eq!(findings[0].remedy.as_ref().unwrap().commands.len(), 2);
     assert_eq!(findings[1].deferral, Some(Deferral::Covered));
 }
@@ -107,15 +107,18 @@ fn a_step_whose_hazards_no_check_covers_is_refused() {
     let review = SafetyReview::new(&diagnosis);
 
     for action in [
-        Action::Failover(address(3), FailoverMode::Takeover),
-        Action::Failover(address(4), FailoverMode::Planned),
+        Action::Failover(address(3), FailoverOption::Takeover),
+        Action::Failover(address(4), FailoverOption::Planned),
         Action::ForgetEverywhere { via: address(0), id: id(1) },
-        Action::Cover { via: address(0), skips_failed_masters: false },
+        Action::FixUnownedSlots { via: address(0), skips_failed_masters: false },
         Action::ConfigSet { on: vec![address(5)], name: NO_FAILOVER, value: "no".to_owned() },
     ] {
-        assert!(review.approve(RemedyKind::Fix, vec![action.clone()]).is_err(), "{action:?}");
+        assert!(
+            review.approve(RemedyKind::ClusterFix, vec![action.clone()]).is_err(),
+            "{action:?}"
+        );
     }
-    let unrelated = Action::Failover(address(5), FailoverMode::Planned);
+    let unrelated = Action::Failover(address(5), FailoverOption::Planned);
     assert!(review.approve(RemedyKind::FailOver, vec![unrelated]).is_ok());
 }
 
@@ -128,7 +131,7 @@ fn open_slots_are_not_closed_if_an_importer_may_lose_its_last_slot() {
 
         let fix =
             Action::Fix { via: diagnosis.entry_point().unwrap(), skips_failed_masters: false };
-        let result = SafetyReview::new(&diagnosis).approve(RemedyKind::Fix, vec![fix]);
+        let result = SafetyReview::new(&diagnosis).approve(RemedyKind::ClusterFix, vec![fix]);
         assert_eq!(result.is_ok(), is_safe);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::diagnosis::evidence::author;
+use crate::diagnosis::evidence::queried_node;
 use crate::diagnosis::{Diagnosis, Problem};
 use sim_scenario::listing::{EvidenceKind, NodeListing};
 use sim_store::id::NodeId;
@@ -11,13 +11,13 @@ use sim_store::slot::{SLOTS, SlotSet};
 impl Diagnosis {
     /// Finds nodes with missing peers, and slots whose owner differs between listings.
     pub(super) fn disagreements(&self) -> Vec<Problem> {
-        let mut problems = self.two_owners();
+        let mut problems = self.ownership_conflicts();
         // A node that learns of a peer through gossip does not save its table (§15.29).
         for view in self.views.iter().filter(|view| view.has_epochs() && !view.is_nodes_conf) {
             let known: BTreeSet<NodeId> = view.entries.iter().map(|entry| entry.id).collect();
-            let unknown = self.ids(|node| node.is_up && !known.contains(&node.id));
+            let unknown = self.matching_ids(|node| node.is_up && !known.contains(&node.id));
             if !unknown.is_empty() {
-                problems.push(Problem::Stranger { asked: author(view), unknown });
+                problems.push(Problem::MissingPeers { queried: queried_node(view), unknown });
             }
         }
         problems
@@ -25,7 +25,7 @@ impl Diagnosis {
 
     /// Finds peers that one node flags as failing although they are not known to be down.
     pub(super) fn suspicions(&self) -> Vec<Problem> {
-        let already_reported = [self.moved(), self.unreachable()].concat();
+        let already_reported = [self.moved_nodes(), self.unreachable_nodes()].concat();
 
         let mut problems = Vec::new();
         for view in &self.views {
@@ -38,12 +38,13 @@ impl Diagnosis {
 
             // If another node reaches the peer, only the link from this node is broken.
             let (reached, suspects): (Vec<_>, Vec<_>) =
-                flagged.partition(|id| self.is_reached(*id));
+                flagged.partition(|id| self.is_reachable_by_peer(*id));
             if !suspects.is_empty() {
-                problems.push(Problem::Suspected { asked: author(view), suspects });
+                problems.push(Problem::Suspected { queried: queried_node(view), suspects });
             }
             if !reached.is_empty() {
-                problems.push(Problem::CutLink { asked: author(view), others: reached });
+                problems
+                    .push(Problem::BrokenBusLink { queried: queried_node(view), others: reached });
             }
         }
         problems
@@ -55,13 +56,13 @@ impl Diagnosis {
     }
 
     /// Returns the first `cluster_state:fail` or CLUSTERDOWN in the input.
-    pub(crate) fn down_report(&self) -> Option<&str> {
+    pub(crate) fn cluster_down_quote(&self) -> Option<&str> {
         let signal = self.signals.iter().find(|signal| signal.kind == EvidenceKind::ClusterDown)?;
         Some(&signal.quote)
     }
 
     /// Returns true if the listing of any other node shows the node as healthy.
-    pub(super) fn is_reached(&self, id: NodeId) -> bool {
+    pub(super) fn is_reachable_by_peer(&self, id: NodeId) -> bool {
         self.entries().any(|entry| {
             entry.id == id
                 && !entry.flags.myself
@@ -72,18 +73,19 @@ impl Diagnosis {
 
     /// Returns the name of the node that produced a listing.
     fn listing_name(&self, index: usize, view: &NodeListing) -> String {
-        match author(view) {
+        match queried_node(view) {
             Some(id) => self.name(id),
             None => format!("listing {}", index + 1),
         }
     }
 
     /// Returns one problem for each set of competing owners.
-    fn two_owners(&self) -> Vec<Problem> {
+    fn ownership_conflicts(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         for (owners, slots) in self.disputed_slots() {
-            let claims = owners.into_iter().map(|id| (id, self.supporters(id, &slots))).collect();
-            problems.push(Problem::TwoOwners { slots, claims });
+            let claims =
+                owners.into_iter().map(|id| (id, self.listings_with_owner(id, &slots))).collect();
+            problems.push(Problem::ConflictingOwners { slots, claims });
         }
         problems
     }
@@ -112,7 +114,7 @@ impl Diagnosis {
     }
 
     /// Returns the names of the listings that assign any of `slots` to `owner`.
-    fn supporters(&self, owner: NodeId, slots: &SlotSet) -> Vec<String> {
+    fn listings_with_owner(&self, owner: NodeId, slots: &SlotSet) -> Vec<String> {
         let mut names = Vec::new();
         for (index, view) in self.views.iter().enumerate() {
             let mut entries = view.entries.iter().filter(|entry| entry.id == owner);

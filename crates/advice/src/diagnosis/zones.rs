@@ -65,5 +65,5 @@ fn is_in(node: &ListedNode, zone: &str) -> bool {
 
 fn zone_problem(kind: ZoneRisk, zone: &str, masters: &[&ListedNode]) -> Problem {
     let masters = masters.iter().map(|master| master.id).collect();
-    Problem::Zone(ZoneProblem { kind, zone: zone.to_owned(), masters })
+    Problem::ZoneRisk(ZoneProblem { kind, zone: zone.to_owned(), masters })
 }

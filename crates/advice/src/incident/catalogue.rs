@@ -14,7 +14,7 @@ use sim_store::shared_sort::SharedSort;
 const KEY_BYTES: usize = 3;
 /// The number of words that may precede a message in a line of unknown format.
 const PREFIX_WORDS: usize = 16;
-const ALARMS: &str = "error fail fatal panic unable cannot can't couldn't denied refused corrupt \
+const ERROR_WORDS: &str = "error fail fatal panic unable cannot can't couldn't denied refused corrupt \
                       invalid abort kill crash exception timed warn";
 
 /// A group of messages with a common meaning.
@@ -24,9 +24,9 @@ pub struct LogTopic {
     pub name: String,
     pub meaning: String,
     #[serde(default)]
-    pub weight: TopicWeight,
+    pub weight: LogSeverity,
     /// The event that shows that the problem is over.
-    pub ends_with: Option<TopicEnd>,
+    pub ends_with: Option<TopicEndCondition>,
     /// Advice that only applies if the logs do not show that event.
     pub if_ongoing: Option<String>,
     #[serde(default)]
@@ -54,7 +54,7 @@ pub(super) enum TopicSubject {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum TopicWeight {
+pub enum LogSeverity {
     /// A problem after which the server may exit without logging a shutdown.
     Fatal,
     #[default]
@@ -62,12 +62,13 @@ pub enum TopicWeight {
     /// A usual step of an incident. It is only listed if it occurs outside of one.
     Failover,
     /// No obstacle to an all-clear.
-    Remark,
+    #[serde(rename = "remark")]
+    Info,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum TopicEnd {
+pub enum TopicEndCondition {
     Sync,
     StateOk,
 }
@@ -157,7 +158,7 @@ pub(super) fn classify(message: &str, level: LogLevel) -> MessageClass {
         return MessageClass::Known(topic("crash"));
     }
 
-    if is_decoration(text) || (level == LogLevel::Verbose && !is_alarming(text)) {
+    if is_decoration(text) || (level == LogLevel::Verbose && !has_error_word(text)) {
         return MessageClass::Routine;
     }
     MessageClass::Unknown
@@ -183,7 +184,7 @@ pub(super) fn classify_text(line: &str) -> MessageClass {
         if may_start_message && let Some(class) = look_up(rest) {
             // A wrapper's error can quote a routine message. Bitnami marks its notices as WARN.
             let is_quoted_in_error =
-                class == MessageClass::Routine && is_alarming(&text.replace("warn ==>", ""));
+                class == MessageClass::Routine && has_error_word(&text.replace("warn ==>", ""));
             if !is_quoted_in_error {
                 return class;
             }
@@ -207,11 +208,11 @@ pub(super) fn is_decoration(text: &str) -> bool {
     const LOGOS: [&str; 9] =
         ["_.-", "-._", "_._", ".-`", "(    '", "|###", "+###", "###+", ".+^+."];
     !text.contains(char::is_alphanumeric)
-        || (LOGOS.iter().any(|logo| text.contains(logo)) && !is_alarming(&text.to_lowercase()))
+        || (LOGOS.iter().any(|logo| text.contains(logo)) && !has_error_word(&text.to_lowercase()))
 }
 
-pub(super) fn is_alarming(lowercase: &str) -> bool {
-    lowercase.contains("could not") || ALARMS.split(' ').any(|word| lowercase.contains(word))
+pub(super) fn has_error_word(lowercase: &str) -> bool {
+    lowercase.contains("could not") || ERROR_WORDS.split(' ').any(|word| lowercase.contains(word))
 }
 
 fn canonical(message: &str) -> String {

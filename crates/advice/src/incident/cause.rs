@@ -1,6 +1,6 @@
 //! Decides why a node failed. Each rule needs a line that the other causes do not produce.
 
-use crate::incident::episode::{DETECTION_MAX, Episode, Sign};
+use crate::incident::episode::{DETECTION_MAX, EntryRef, Episode};
 use crate::incident::fact::LogFact;
 use crate::incident::line::LogRole;
 use crate::incident::log::{NodeLog, ProcessEnd};
@@ -21,26 +21,26 @@ pub enum FailureCause {
     /// The process exited without logging a shutdown.
     Killed,
     /// The server started again without a shutdown, and no peer saw its port close.
-    Vanished,
+    UncleanRestart,
     Stopped,
     Stalled,
-    CutOff,
+    Partitioned,
     Manual,
     /// The process exited, but the logs do not show how.
     Exited,
     /// The node stopped replying without closing its connections.
-    Silent,
+    Unresponsive,
     Unknown,
 }
 
 #[derive(Debug)]
 pub(super) struct CauseFinding<'l> {
     pub(super) cause: FailureCause,
-    pub(super) evidence: Vec<Sign<'l>>,
+    pub(super) evidence: Vec<EntryRef<'l>>,
     /// The node's own lines from its restart on.
     pub(super) restart: &'l [LogEntry],
     /// The conclusion assumes that the node's log has not been cut short.
-    pub(super) needs_whole_log: bool,
+    pub(super) assumes_complete_log: bool,
     /// The same process continued afterwards.
     pub(super) has_survived: bool,
 }
@@ -51,38 +51,49 @@ impl<'l> CauseFinding<'l> {
         log: usize,
         entries: impl IntoIterator<Item = &'l LogEntry>,
     ) -> Self {
-        Self::with_evidence(cause, entries.into_iter().map(|entry| Sign { log, entry }).collect())
+        Self::with_evidence(
+            cause,
+            entries.into_iter().map(|entry| EntryRef { log, entry }).collect(),
+        )
     }
 
     /// Creates the finding for the end of a process in `log`, which has the index `index`.
     fn of_exit(cause: FailureCause, end: &ProcessEnd<'l>, log: &'l NodeLog, index: usize) -> Self {
-        let last_lines = log.between(end.onset().at, end.last.at);
+        let last_lines = log.entries_between(end.onset().at, end.last_entry.at);
         let mut evidence: Vec<&LogEntry> = last_lines
             .iter()
             .filter(|entry| entry.fact.announces_exit())
             .take(EXIT_QUOTES_MAX)
             .collect();
         if end.reason.is_none() {
-            evidence.push(end.last);
+            evidence.push(end.last_entry);
         }
         evidence.extend(end.restart.first());
 
         CauseFinding {
             restart: end.restart,
-            needs_whole_log: end.reason.is_none() && end.restart.is_empty(),
+            assumes_complete_log: end.reason.is_none() && end.restart.is_empty(),
             ..CauseFinding::new(cause, index, evidence)
         }
     }
 
-    fn with_evidence(cause: FailureCause, evidence: Vec<Sign<'l>>) -> Self {
-        CauseFinding { cause, evidence, restart: &[], needs_whole_log: false, has_survived: false }
+    fn with_evidence(cause: FailureCause, evidence: Vec<EntryRef<'l>>) -> Self {
+        CauseFinding {
+            cause,
+            evidence,
+            restart: &[],
+            assumes_complete_log: false,
+            has_survived: false,
+        }
     }
 }
 
 pub(super) fn find<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> CauseFinding<'l> {
     let mut finding = manual_failover(episode, logs)
-        .or_else(|| by_own_log(episode, logs))
-        .unwrap_or_else(|| CauseFinding::with_evidence(by_replicas(episode, logs), Vec::new()));
+        .or_else(|| cause_from_own_log(episode, logs))
+        .unwrap_or_else(|| {
+            CauseFinding::with_evidence(cause_from_replicas(episode, logs), Vec::new())
+        });
     if let Some(link) = episode.link_loss {
         finding.evidence.extend([link.lost, link.refused]);
     }
@@ -90,13 +101,13 @@ pub(super) fn find<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> CauseFindi
 }
 
 /// Narrows down the cause by the state of the replicas' connections.
-fn by_replicas(episode: &Episode<'_>, logs: &[NodeLog]) -> FailureCause {
+fn cause_from_replicas(episode: &Episode<'_>, logs: &[NodeLog]) -> FailureCause {
     if episode.link_loss.is_some() {
         return FailureCause::Exited;
     }
     let kept_link = episode.replicas.iter().any(|&log| has_kept_link(episode, &logs[log], log));
     if kept_link && !is_refused(episode, logs) {
-        return FailureCause::Silent;
+        return FailureCause::Unresponsive;
     }
     FailureCause::Unknown
 }
@@ -110,10 +121,10 @@ fn has_kept_link(episode: &Episode<'_>, log: &NodeLog, log_index: usize) -> bool
         return false;
     }
 
-    let earlier = log.between(episode.at - DETECTION_MAX, episode.at);
+    let earlier = log.entries_between(episode.at - DETECTION_MAX, episode.at);
     let has_lost_link = earlier.iter().any(|entry| entry.fact == LogFact::MasterLost);
-    let is_reconnecting =
-        since_last_sync(log, episode.at).any(|entry| matches!(entry.fact, LogFact::Connecting(_)));
+    let is_reconnecting = entries_since_last_sync(log, episode.at)
+        .any(|entry| matches!(entry.fact, LogFact::Connecting(_)));
     if has_lost_link || is_reconnecting {
         return false;
     }
@@ -128,13 +139,13 @@ fn has_kept_link(episode: &Episode<'_>, log: &NodeLog, log_index: usize) -> bool
     // was open until then.
     let end =
         episode.promotion.map_or(episode.at, |promotion| promotion.entry.at + CLOSE_DELAY_MAX_MS);
-    let later = log.between(episode.at, end);
-    later.iter().any(|entry| entry.fact == LogFact::MasterLost && entry.writer == LogRole::Master)
+    let later = log.entries_between(episode.at, end);
+    later.iter().any(|entry| entry.fact == LogFact::MasterLost && entry.role == LogRole::Master)
 }
 
 /// Returns a replica's lines from `at` back to its last successful sync.
-fn since_last_sync(log: &NodeLog, at: i64) -> impl Iterator<Item = &LogEntry> {
-    log.before(at).take_while(|entry| entry.fact != LogFact::Synced)
+fn entries_since_last_sync(log: &NodeLog, at: i64) -> impl Iterator<Item = &LogEntry> {
+    log.entries_before(at).take_while(|entry| entry.fact != LogFact::Synced)
 }
 
 /// Returns true if a replica's connection was refused when the node was flagged.
@@ -145,10 +156,10 @@ fn is_refused(episode: &Episode<'_>, logs: &[NodeLog]) -> bool {
     episode
         .replicas
         .iter()
-        .flat_map(|&replica| since_last_sync(&logs[replica], episode.at).take(RECENT_LINES))
+        .flat_map(|&replica| entries_since_last_sync(&logs[replica], episode.at).take(RECENT_LINES))
         .any(|entry| {
             entry.fact == LogFact::SyncConnectionRefused
-                && entry.until > episode.at - RETRY_INTERVAL_MAX
+                && entry.last_repeated_at > episode.at - RETRY_INTERVAL_MAX
         })
 }
 
@@ -163,9 +174,9 @@ fn manual_failover<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<Cau
     let mut evidence = Vec::new();
     evidence.extend(episode.election_lines(LogFact::is_manual_failover).next());
     if let Some(log) = episode.node.log {
-        for entry in logs[log].between(episode.at - 10_000, episode.at + 1_000) {
+        for entry in logs[log].entries_between(episode.at - 10_000, episode.at + 1_000) {
             if matches!(entry.fact, LogFact::ManualRequested(_) | LogFact::Signal) {
-                evidence.push(Sign { log, entry });
+                evidence.push(EntryRef { log, entry });
             }
         }
     }
@@ -182,21 +193,21 @@ fn manual_failover<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<Cau
 /// Returns true if a master voted without a FAIL flag, which it only does in a manual failover.
 fn is_forced_vote(voter: &NodeLog, voted_at: i64) -> bool {
     let latest = voter
-        .before(voted_at)
+        .entries_before(voted_at)
         .find(|entry| matches!(entry.fact, LogFact::Fail(_) | LogFact::Ready));
     let has_no_flag_since_start = latest.is_some_and(|entry| entry.fact == LogFact::Ready);
-    has_no_flag_since_start && !voter.has_between(&LogFact::Ready, voted_at - 3_000, voted_at)
+    has_no_flag_since_start && !voter.has_entry_between(&LogFact::Ready, voted_at - 3_000, voted_at)
 }
 
 /// Derives the cause from the failed node's log, trying the most direct evidence first.
-fn by_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFinding<'l>> {
+fn cause_from_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFinding<'l>> {
     let log_index = episode.node.log?;
     let log = &logs[log_index];
     if log.is_mixed() {
         return None;
     }
     let process_end = process_end_during(episode, log);
-    let isolation = silence::isolation(episode, log);
+    let isolation = silence::isolation_evidence(episode, log);
     let is_port_closed = is_refused(episode, logs);
 
     // The process logged why it ended. If it was also isolated, a shutdown only counts as the
@@ -212,7 +223,8 @@ fn by_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFin
                 log_index,
             ));
         }
-        let stop_caused_outage = is_port_closed && reason.at <= episode.onset() + log.slack();
+        let stop_caused_outage =
+            is_port_closed && reason.at <= episode.start_time() + log.clock_tolerance();
         if isolation.is_none() || stop_caused_outage {
             return Some(CauseFinding::of_exit(FailureCause::Stopped, process_end, log, log_index));
         }
@@ -224,7 +236,7 @@ fn by_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFin
         && have_peers_reacted
         && !is_port_closed
     {
-        return Some(cut_off(state_change, log, log_index));
+        return Some(partition_finding(state_change, log, log_index));
     }
 
     // The process started again without having logged a shutdown.
@@ -232,7 +244,8 @@ fn by_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFin
         && process_end.reason.is_none()
         && !process_end.restart.is_empty()
     {
-        let cause = if is_port_closed { FailureCause::Killed } else { FailureCause::Vanished };
+        let cause =
+            if is_port_closed { FailureCause::Killed } else { FailureCause::UncleanRestart };
         return Some(CauseFinding::of_exit(cause, process_end, log, log_index));
     }
 
@@ -241,7 +254,7 @@ fn by_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFin
         return None;
     }
     if !is_port_closed {
-        return silence::survival(episode, log, log_index);
+        return silence::cause_if_survived(episode, log, log_index);
     }
 
     // The port closed and the log just ends, which only shows a kill if no lines are missing.
@@ -252,40 +265,47 @@ fn by_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<CauseFin
     Some(CauseFinding::of_exit(FailureCause::Killed, &process_end, log, log_index))
 }
 
-fn cut_off<'l>(state_change: &'l LogEntry, log: &'l NodeLog, index: usize) -> CauseFinding<'l> {
-    let following = log.between(state_change.at, state_change.at + 5);
+fn partition_finding<'l>(
+    state_change: &'l LogEntry,
+    log: &'l NodeLog,
+    index: usize,
+) -> CauseFinding<'l> {
+    let following = log.entries_between(state_change.at, state_change.at + 5);
     let mut evidence = vec![state_change];
     evidence.extend(following.iter().filter(|entry| entry.fact == LogFact::Minority));
-    CauseFinding::new(FailureCause::CutOff, index, evidence)
+    CauseFinding::new(FailureCause::Partitioned, index, evidence)
 }
 
 /// Returns the end of the process whose downtime overlaps the episode, unless it is inconclusive.
 fn process_end_during<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option<ProcessEnd<'l>> {
-    let slack = log.slack();
+    let slack = log.clock_tolerance();
     log.process_ends()
         .into_iter()
         .find(|end| {
-            end.onset().at <= episode.at + slack && end.back_at() >= episode.onset() - slack
+            end.onset().at <= episode.at + slack
+                && end.restarted_at() >= episode.start_time() - slack
         })
         .filter(|end| !end.is_inconclusive())
 }
 
 /// Returns true if other logs suggest that the failed node wrote lines beyond the end of its log.
 fn may_have_later_lines(episode: &Episode<'_>, logs: &[NodeLog]) -> bool {
-    let onset = episode.onset();
+    let onset = episode.start_time();
 
     // A file without an ID may be another part of this node's log.
     let has_stray_shutdown = logs
         .iter()
         .filter(|log| !log.has_id())
-        .flat_map(|log| log.between(onset - DETECTION_MAX, episode.at + log.slack()))
-        .any(|entry| entry.fact == LogFact::Shutdown && entry.writer == LogRole::Master);
+        .flat_map(|log| {
+            log.entries_between(onset - DETECTION_MAX, episode.at + log.clock_tolerance())
+        })
+        .any(|entry| entry.fact == LogFact::Shutdown && entry.role == LogRole::Master);
 
     // A node that came back must have logged its startup.
     let has_resynced = episode.replicas.iter().any(|&replica| {
-        logs[replica].has_between(&LogFact::Synced, onset, episode.at + DETECTION_MAX)
+        logs[replica].has_entry_between(&LogFact::Synced, onset, episode.at + DETECTION_MAX)
     });
-    let is_back = !episode.clears.is_empty() || (has_resynced && episode.promotion.is_none());
+    let is_back = !episode.fail_clears.is_empty() || (has_resynced && episode.promotion.is_none());
 
     has_stray_shutdown || is_back
 }

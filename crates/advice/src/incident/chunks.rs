@@ -6,7 +6,7 @@ use std::io::{self, BufRead};
 /// Only the start of a longer line is parsed. Servers cut their messages at 1 kB.
 const LINE_BYTES: usize = 8 << 10;
 /// The typographic forms and escapes of web pages and Markdown, each with the original text.
-const WEB_FORMS: [(&str, &str); 5] =
+const WEB_REPLACEMENTS: [(&str, &str); 5] =
     [("\u{a0}", " "), ("\u{2019}", "'"), ("\u{2011}", "-"), (" \\* ", " * "), ("&lt;-&gt;", "<->")];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(super) enum ChunkKind {
 pub(super) struct LineChunks {
     pub(super) bytes: Vec<u8>,
     /// The latest line has not ended yet.
-    pub(super) is_open: bool,
+    pub(super) is_mid_line: bool,
 }
 
 impl LineChunks {
@@ -35,10 +35,10 @@ impl LineChunks {
         let kind = match self.bytes[..] {
             [] => return Ok(None),
             [b'\n'] if follows_cr => ChunkKind::Terminator,
-            _ if self.is_open => ChunkKind::Overflow,
+            _ if self.is_mid_line => ChunkKind::Overflow,
             _ => ChunkKind::Line,
         };
-        self.is_open = !has_end;
+        self.is_mid_line = !has_end;
         Ok(Some(kind))
     }
 
@@ -68,7 +68,7 @@ impl LineChunks {
     pub(super) fn text(&self) -> Cow<'_, str> {
         let mut text = String::from_utf8_lossy(&self.bytes);
         if !text.is_ascii() || text.contains(['\\', '&']) {
-            for (pasted, original) in WEB_FORMS {
+            for (pasted, original) in WEB_REPLACEMENTS {
                 text = text.replace(pasted, original).into();
             }
         }

@@ -33,9 +33,9 @@ enum ClockAnchor {
     Epoch(u64),
     Sync(NodeId),
     /// A partial resync from this offset.
-    Continued(u64),
+    PartialResync(u64),
     /// A failed node is reachable again. Nodes notice this up to seconds apart.
-    Cleared(NodeId),
+    FailCleared(NodeId),
 }
 
 /// Returns the latest events in a log that other nodes also log, with their times.
@@ -51,12 +51,12 @@ fn anchor_of(entry: &LogEntry, next: Option<&LogEntry>) -> Option<ClockAnchor> {
         // The master logs the offset if it accepts the request, and the replication ID otherwise.
         LogFact::SyncRequest { replid, offset } => {
             let is_accepted = next.is_some_and(|next| next.fact == LogFact::Synced);
-            if is_accepted { ClockAnchor::Continued(offset) } else { ClockAnchor::Sync(replid) }
+            if is_accepted { ClockAnchor::PartialResync(offset) } else { ClockAnchor::Sync(replid) }
         }
-        LogFact::SyncContinued(offset) => ClockAnchor::Continued(offset),
+        LogFact::SyncContinued(offset) => ClockAnchor::PartialResync(offset),
         LogFact::SyncMismatch(replid) => ClockAnchor::Sync(replid),
         LogFact::Fail(id) => ClockAnchor::Fail(id),
-        LogFact::FailCleared { id, kept_slots: false, .. } => ClockAnchor::Cleared(id),
+        LogFact::FailCleared { id, kept_slots: false, .. } => ClockAnchor::FailCleared(id),
         LogFact::ElectionStarted(epoch) | LogFact::Vote { epoch, .. } => ClockAnchor::Epoch(epoch),
         _ => return None,
     })
@@ -68,7 +68,7 @@ pub(super) fn align(logs: &mut [NodeLog]) {
 
     // Switch from the reference log's clock to the one that most logs agree on.
     let shifts = logs.iter().filter(|log| log.is_aligned).map(|log| log.shift).collect();
-    let common_shift = consensus(shifts).unwrap_or(0);
+    let common_shift = consensus_offset(shifts).unwrap_or(0);
     for log in logs.iter_mut().filter(|log| log.is_aligned) {
         apply(log, -common_shift);
     }
@@ -129,7 +129,7 @@ fn next_shifts(logs: &[NodeLog], anchors: &[LogAnchors], known: &AnchorTimes) ->
     if !by_anchors.is_empty() {
         return by_anchors;
     }
-    pending.filter_map(|index| Some((index, by_demotion(&logs[index], logs)?))).collect()
+    pending.filter_map(|index| Some((index, offset_from_demotion(&logs[index], logs)?))).collect()
 }
 
 /// Returns the times of the FAIL flags and lost links in the aligned logs, on the common clock.
@@ -179,7 +179,7 @@ fn apply(log: &mut NodeLog, shift: i64) {
     log.shift += shift;
     for entry in &mut log.entries {
         entry.at += shift;
-        entry.until += shift;
+        entry.last_repeated_at += shift;
     }
 }
 
@@ -192,15 +192,15 @@ fn offset(anchors: &[(ClockAnchor, i64)], known: &AnchorTimes) -> Option<i64> {
         let offsets =
             times.iter().map(|time| time - at).filter(|offset| offset.abs() <= OFFSET_MAX);
         match anchor {
-            ClockAnchor::Cleared(_) => approximate.extend(offsets),
+            ClockAnchor::FailCleared(_) => approximate.extend(offsets),
             _ => exact.extend(offsets),
         }
     }
-    consensus(exact).or_else(|| consensus(approximate))
+    consensus_offset(exact).or_else(|| consensus_offset(approximate))
 }
 
 /// Returns the offset that the most others are close to, preferring the smallest.
-fn consensus(mut offsets: Vec<i64>) -> Option<i64> {
+fn consensus_offset(mut offsets: Vec<i64>) -> Option<i64> {
     offsets.sort_unstable();
     let best = offsets.iter().copied().max_by_key(|&candidate| {
         let start = offsets.partition_point(|&offset| offset < candidate - TOLERANCE);
@@ -211,7 +211,7 @@ fn consensus(mut offsets: Vec<i64>) -> Option<i64> {
 }
 
 /// Aligns an old master by its demotion, which coincides with the clearing of its FAIL flag.
-fn by_demotion(log: &NodeLog, logs: &[NodeLog]) -> Option<i64> {
+fn offset_from_demotion(log: &NodeLog, logs: &[NodeLog]) -> Option<i64> {
     let position = log.entries.iter().rposition(LogEntry::is_demotion)?;
     let demotion = &log.entries[position];
     let LogFact::BecameReplica(successor) = demotion.fact else { return None };
@@ -235,11 +235,11 @@ fn old_master_cleared_at(voter: &NodeLog, old_ids: &[NodeId], successor: NodeId)
         .iter()
         .rfind(|entry| matches!(entry.fact, LogFact::Vote { to, .. } if to == successor))?;
 
-    for entry in voter.between(vote.at, i64::MAX) {
+    for entry in voter.entries_between(vote.at, i64::MAX) {
         let LogFact::FailCleared { id, is_replica, .. } = entry.fact else { continue };
         let is_old_master = if old_ids.is_empty() {
             // Its ID is unknown, so accept a master that was flagged shortly before the vote.
-            !is_replica && voter.has_between(&LogFact::Fail(id), vote.at - 10_000, vote.at)
+            !is_replica && voter.has_entry_between(&LogFact::Fail(id), vote.at - 10_000, vote.at)
         } else {
             old_ids.contains(&id)
         };
@@ -258,16 +258,16 @@ mod tests {
 
     #[test]
     fn consensus_ignores_outliers_and_latency() {
-        assert_eq!(consensus(vec![]), None);
-        assert_eq!(consensus(vec![5_100, 0, 5_000]), Some(5_000));
-        assert_eq!(consensus(vec![9_000, -2_000]), Some(-2_000));
-        assert_eq!(consensus(vec![-HOUR + 49]), Some(-HOUR));
-        assert_eq!(consensus(vec![-HOUR + 50]), Some(-HOUR + 50));
+        assert_eq!(consensus_offset(vec![]), None);
+        assert_eq!(consensus_offset(vec![5_100, 0, 5_000]), Some(5_000));
+        assert_eq!(consensus_offset(vec![9_000, -2_000]), Some(-2_000));
+        assert_eq!(consensus_offset(vec![-HOUR + 49]), Some(-HOUR));
+        assert_eq!(consensus_offset(vec![-HOUR + 50]), Some(-HOUR + 50));
     }
 
     #[test]
     fn a_cleared_flag_only_counts_without_an_exact_anchor() {
-        let cleared = ClockAnchor::Cleared("a".repeat(40).parse().unwrap());
+        let cleared = ClockAnchor::FailCleared("a".repeat(40).parse().unwrap());
         let epoch = ClockAnchor::Epoch(7);
         let known = AnchorTimes::from([(cleared, vec![1_000]), (epoch, vec![4_000])]);
 

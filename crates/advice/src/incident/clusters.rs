@@ -29,7 +29,7 @@ pub(super) fn check(
         [failed_group] => failed_group,
         // Mere excerpts from one cluster may well mention different nodes.
         [first, second, ..] if has_startup(logs, first) && has_startup(logs, second) => {
-            return Err(LogError::TwoClusters(names(logs, first), names(logs, second)));
+            return Err(LogError::MultipleClusters(names(logs, first), names(logs, second)));
         }
         _ => return Ok(Vec::new()),
     };
@@ -49,7 +49,7 @@ pub(super) fn check(
     let mut foreign = unrelated.clone();
     foreign.retain(|&log| logs[log].has_id() && logs[log].entries[0].at < failed_at);
     if foreign.len() > FOREIGN_LOGS_MAX {
-        return Err(LogError::TwoClusters(names(logs, failed_group), names(logs, &foreign)));
+        return Err(LogError::MultipleClusters(names(logs, failed_group), names(logs, &foreign)));
     }
     Ok(unrelated)
 }
@@ -69,7 +69,8 @@ fn failure_time(logs: &[NodeLog], group: &[usize]) -> Option<i64> {
 }
 
 fn is_foreign(listing: &ListedCluster, logs: &[NodeLog], group: &[usize]) -> bool {
-    let logged: BTreeSet<NodeId> = group.iter().flat_map(|&log| mentioned(&logs[log])).collect();
+    let logged: BTreeSet<NodeId> =
+        group.iter().flat_map(|&log| mentioned_ids(&logs[log])).collect();
     // A listing may lack the failed node and its successor, but hardly a third node.
     logged.len() > 2 && !listing.nodes.iter().any(|node| logged.contains(&node.id))
 }
@@ -87,7 +88,7 @@ fn is_uneventful(log: &NodeLog) -> bool {
 }
 
 fn is_sentinel(log: &NodeLog) -> bool {
-    log.entries.iter().any(|entry| entry.writer == LogRole::Sentinel)
+    log.entries.iter().any(|entry| entry.role == LogRole::Sentinel)
 }
 
 pub(super) fn is_standalone(log: &NodeLog) -> bool {
@@ -95,7 +96,7 @@ pub(super) fn is_standalone(log: &NodeLog) -> bool {
         && !log.facts().any(|fact| matches!(fact, LogFact::Port(_)))
 }
 
-fn mentioned(log: &NodeLog) -> BTreeSet<NodeId> {
+fn mentioned_ids(log: &NodeLog) -> BTreeSet<NodeId> {
     log.entries.iter().flat_map(|entry| fact::ids(&entry.text)).collect()
 }
 
@@ -105,7 +106,7 @@ fn groups(logs: &[NodeLog]) -> Vec<Vec<usize>> {
     let mut group_of: Vec<usize> = (0..logs.len()).collect();
     let mut first_log_by_id = BTreeMap::new();
     for (index, log) in logs.iter().enumerate() {
-        for id in mentioned(log) {
+        for id in mentioned_ids(log) {
             let first_log = *first_log_by_id.entry(id).or_insert(index);
             let source = group_of[index];
             let target = group_of[first_log];

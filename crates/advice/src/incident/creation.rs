@@ -2,10 +2,10 @@
 //! mix into their logs.
 
 /// The topic of a setup script's first line. Any line of a server shows that the setup has ended.
-pub(super) const SETUP: &str = "setup-unfinished";
+pub(super) const SETUP_TOPIC: &str = "setup-unfinished";
 /// The topics that report a wait, each with the output that shows that the wait is over.
-const WAITS: [(&str, &str); 5] = [
-    (SETUP, "setup finished"),
+const WAIT_TOPICS: [(&str, &str); 5] = [
+    (SETUP_TOPIC, "setup finished"),
     ("peer-not-ready", PLAN_START),
     ("join-pending", "Performing Cluster Check"),
     ("join-pending", "New node added correctly"),
@@ -33,13 +33,13 @@ impl CreationScan {
 
     /// Returns true if the current line is part of the planned layout, which looks like a listing
     /// but may never have been applied.
-    pub(super) fn is_plan(&self, text: &str) -> bool {
+    pub(super) fn is_plan_line(&self, text: &str) -> bool {
         self.is_in_plan && PLAN_LINES.iter().any(|marker| text.contains(marker))
     }
 }
 
 pub(super) fn is_wait(topic: &str) -> bool {
-    WAITS.iter().any(|(name, _)| *name == topic)
+    WAIT_TOPICS.iter().any(|(name, _)| *name == topic)
 }
 
 /// Returns true for a wait of a setup script, as opposed to one of redis-cli.
@@ -48,6 +48,6 @@ pub(super) fn is_script_wait(topic: &str) -> bool {
 }
 
 /// Returns the topic of the wait that this line ends.
-pub(super) fn ended_wait(text: &str) -> Option<&'static str> {
-    WAITS.iter().find(|(_, end)| text.contains(end)).map(|(name, _)| *name)
+pub(super) fn wait_ended_by(text: &str) -> Option<&'static str> {
+    WAIT_TOPICS.iter().find(|(_, end)| text.contains(end)).map(|(name, _)| *name)
 }

@@ -1,7 +1,9 @@
 //! Adds elections, votes and promotions to the episodes. These lines name the candidate at most, so
 //! the failed master has to be inferred.
 
-use crate::incident::episode::{DETECTION_MAX, ELECTION_DELAY_MAX, Episode, EpisodeFinder, Sign};
+use crate::incident::episode::{
+    DETECTION_MAX, ELECTION_DELAY_MAX, EntryRef, Episode, EpisodeFinder,
+};
 use crate::incident::fact::LogFact;
 use crate::incident::identity::NodeKey;
 use sim_store::id::NodeId;
@@ -28,7 +30,7 @@ impl<'l> Episode<'l> {
     }
 
     /// Returns true if `sign` continues a replica's recent attempt to fail over without a FAIL flag.
-    fn is_continued_by(&self, sign: Sign<'_>) -> bool {
+    fn is_continued_by(&self, sign: EntryRef<'_>) -> bool {
         if self.is_flagged() || self.promotion.is_some() {
             return false;
         }
@@ -36,11 +38,11 @@ impl<'l> Episode<'l> {
             return false;
         };
         last.entry.fact != LogFact::ManualTimedOut
-            && sign.entry.at - last.entry.until < DETECTION_MAX
+            && sign.entry.at - last.entry.last_repeated_at < DETECTION_MAX
     }
 
     /// Returns true if the episode has a line from the round in which a master sent `reply`.
-    fn has_round_of(&self, reply: Sign<'_>, candidate: &NodeKey) -> bool {
+    fn has_same_vote_round(&self, reply: EntryRef<'_>, candidate: &NodeKey) -> bool {
         let mut nearby =
             self.election.iter().filter(|line| (reply.entry.at - line.entry.at).abs() < ROUND_MAX);
         nearby.any(|line| match (&line.entry.fact, &reply.entry.fact) {
@@ -54,12 +56,12 @@ impl<'l> Episode<'l> {
     }
 
     /// Records a candidate that a third node's log names, with any line that shows its promotion.
-    fn add_candidate(&mut self, candidate: NodeKey, promotion: Option<Sign<'l>>) {
+    fn add_candidate(&mut self, candidate: NodeKey, promotion: Option<EntryRef<'l>>) {
         // If the candidate has a log, only that log decides whether it won.
         if self.promotion.is_none() && candidate.log.is_none() {
             self.promotion = promotion;
             self.successor = candidate;
-        } else if self.successor.log.is_some() && self.successor.is(&candidate) {
+        } else if self.successor.log.is_some() && self.successor.is_same_node(&candidate) {
             self.successor.id = candidate.id;
         }
     }
@@ -92,8 +94,9 @@ impl<'l> EpisodeFinder<'l> {
         candidate_log: Option<usize>,
         at: i64,
     ) -> Option<usize> {
-        let by_name =
-            self.sole_episode(|episode| episode.awaits_election(at) && episode.node.is(master));
+        let by_name = self.sole_episode(|episode| {
+            episode.awaits_election(at) && episode.node.is_same_node(master)
+        });
         if by_name.is_some() {
             return by_name;
         }
@@ -123,7 +126,7 @@ impl<'l> EpisodeFinder<'l> {
             episode.awaits_election(at)
                 && at - episode.at < delay_max
                 && !is_candidate_itself
-                && episode.node.may_be(master)
+                && episode.node.may_be_same_node(master)
                 && episode.may_be_master(self.logs)
         };
 
@@ -141,7 +144,7 @@ impl<'l> EpisodeFinder<'l> {
     /// Adds each line that an election candidate logged to the episode of its master's failure,
     /// starting an episode if necessary.
     pub(super) fn add_elections(&mut self) {
-        for line in self.signs(|entry| is_candidate_line(&entry.fact)) {
+        for line in self.matching_entries(|entry| is_candidate_line(&entry.fact)) {
             let master = self.master_of_candidate(line);
             let existing = self
                 .episode_of_election(&master, Some(line.log), line.entry.at)
@@ -162,12 +165,12 @@ impl<'l> EpisodeFinder<'l> {
         }
     }
 
-    fn master_of_candidate(&self, sign: Sign<'_>) -> NodeKey {
+    fn master_of_candidate(&self, sign: EntryRef<'_>) -> NodeKey {
         let log = &self.logs[sign.log];
         let at = sign.entry.at;
 
         // A Valkey replica logs the ID of its old master once it has won.
-        let id = log.between(at, at + 5_000).iter().find_map(|entry| match entry.fact {
+        let id = log.entries_between(at, at + 5_000).iter().find_map(|entry| match entry.fact {
             LogFact::OldMaster(id) => Some(id),
             _ => None,
         });
@@ -176,15 +179,15 @@ impl<'l> EpisodeFinder<'l> {
 
     /// Adds the voters' lines, which also reveal elections by replicas whose logs are missing.
     pub(super) fn add_votes(&mut self) {
-        for sign in self.signs(|entry| named_candidate(&entry.fact).is_some()) {
+        for sign in self.matching_entries(|entry| named_candidate(&entry.fact).is_some()) {
             let Some(id) = named_candidate(&sign.entry.fact) else { continue };
-            if self.is_belated(sign) || self.is_vote_of_old_master(sign) {
+            if self.is_stale_vote(sign) || self.is_vote_of_old_master(sign) {
                 continue;
             }
 
             let candidate = self.identities.complete(NodeKey::of_id(id));
             let Some(index) = self.find_or_begin_election(sign, &candidate) else { continue };
-            let promotion = self.proof_of_promotion(sign, id);
+            let promotion = self.promotion_evidence(sign, id);
 
             let episode = &mut self.episodes[index];
             if !matches!(sign.entry.fact, LogFact::FailedOver { .. }) {
@@ -196,13 +199,15 @@ impl<'l> EpisodeFinder<'l> {
 
     /// Returns the index of the episode that `line`, which another node logged about `candidate`,
     /// belongs to. A granted vote that fits no known failure starts a new episode.
-    fn find_or_begin_election(&mut self, line: Sign<'l>, candidate: &NodeKey) -> Option<usize> {
+    fn find_or_begin_election(&mut self, line: EntryRef<'l>, candidate: &NodeKey) -> Option<usize> {
         let at = line.entry.at;
         if let LogFact::FailedOver { old_master, .. } = line.entry.fact {
             return self
                 .latest_episode(|episode| episode.node.id == Some(old_master) && episode.at <= at);
         }
-        if let Some(index) = self.sole_episode(|episode| episode.has_round_of(line, candidate)) {
+        if let Some(index) =
+            self.sole_episode(|episode| episode.has_same_vote_round(line, candidate))
+        {
             return Some(index);
         }
 
@@ -224,23 +229,23 @@ impl<'l> EpisodeFinder<'l> {
 
     /// Returns true if the voter then steps down for the candidate. In a manual failover, the old
     /// master votes too, and must not be taken for a bystander.
-    fn is_vote_of_old_master(&self, vote: Sign<'_>) -> bool {
+    fn is_vote_of_old_master(&self, vote: EntryRef<'_>) -> bool {
         const STEP_DOWN_MAX_MS: i64 = 5_000;
 
         let LogFact::Vote { to, .. } = vote.entry.fact else { return false };
         let at = vote.entry.at;
-        let following = self.logs[vote.log].between(at, at + STEP_DOWN_MAX_MS);
+        let following = self.logs[vote.log].entries_between(at, at + STEP_DOWN_MAX_MS);
         following.iter().any(|entry| entry.fact == LogFact::BecameReplica(to))
     }
 
     /// Returns true for a vote in an earlier election. A stalled Valkey master grants one to its own
     /// replica when it resumes.
-    fn is_belated(&self, vote: Sign<'_>) -> bool {
+    fn is_stale_vote(&self, vote: EntryRef<'_>) -> bool {
         let LogFact::Vote { epoch: vote_epoch, .. } = vote.entry.fact else { return false };
         let at = vote.entry.at;
 
         // The voter steps down right afterwards.
-        let following = self.logs[vote.log].between(at, at + 25);
+        let following = self.logs[vote.log].entries_between(at, at + 25);
         if following.iter().any(|entry| matches!(entry.fact, LogFact::BecameReplica(_))) {
             return true;
         }
@@ -254,7 +259,7 @@ impl<'l> EpisodeFinder<'l> {
     }
 
     /// Returns a line that shows that the candidate in `sign` became a master.
-    fn proof_of_promotion(&self, sign: Sign<'l>, candidate: NodeId) -> Option<Sign<'l>> {
+    fn promotion_evidence(&self, sign: EntryRef<'l>, candidate: NodeId) -> Option<EntryRef<'l>> {
         const RECOVERY_DELAY_MAX_MS: i64 = 500;
 
         if matches!(sign.entry.fact, LogFact::FailedOver { .. }) {
@@ -268,13 +273,13 @@ impl<'l> EpisodeFinder<'l> {
         // or the voter's cluster state returns to `ok` right after the vote.
         let voted_at = sign.entry.at;
         for (index, log) in self.logs.iter().enumerate() {
-            for entry in log.between(voted_at, voted_at + DETECTION_MAX) {
+            for entry in log.entries_between(voted_at, voted_at + DETECTION_MAX) {
                 let follows_candidate = entry.fact == LogFact::BecameReplica(candidate);
                 let voter_recovers = index == sign.log
                     && entry.fact == LogFact::StateOk
                     && entry.at < voted_at + RECOVERY_DELAY_MAX_MS;
                 if follows_candidate || voter_recovers {
-                    return Some(Sign { log: index, entry });
+                    return Some(EntryRef { log: index, entry });
                 }
             }
         }

@@ -9,7 +9,7 @@ use sim_store::id::NodeId;
 use sim_store::shared_sort::SharedSort;
 
 /// Only this many of the latest signs of each kind are examined.
-pub(super) const SIGNS_MAX: usize = 300;
+pub(super) const ENTRIES_PER_KIND_MAX: usize = 300;
 /// The longest plausible time from a failure to its detection, in milliseconds.
 pub(super) const DETECTION_MAX: i64 = 120_000;
 /// The longest time after its detection that lines are attributed to a failure.
@@ -19,16 +19,16 @@ pub(super) const ELECTION_DELAY_MAX: i64 = 3_000;
 
 /// An entry and the index of its log.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Sign<'l> {
+pub(super) struct EntryRef<'l> {
     pub(super) log: usize,
     pub(super) entry: &'l LogEntry,
 }
 
 /// A replica's loss of its link, and the refusal that followed.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct LinkLoss<'l> {
-    pub(super) lost: Sign<'l>,
-    pub(super) refused: Sign<'l>,
+pub(super) struct LoggedLinkLoss<'l> {
+    pub(super) lost: EntryRef<'l>,
+    pub(super) refused: EntryRef<'l>,
 }
 
 #[derive(Debug, Default)]
@@ -37,37 +37,37 @@ pub(super) struct Episode<'l> {
     /// The time of the FAIL flag or, without one, of the first sign.
     pub(super) at: i64,
     /// The first line of each log that flags the node as FAIL.
-    pub(super) fails: Vec<Sign<'l>>,
-    pub(super) clears: Vec<Sign<'l>>,
-    pub(super) link_loss: Option<LinkLoss<'l>>,
+    pub(super) fail_flags: Vec<EntryRef<'l>>,
+    pub(super) fail_clears: Vec<EntryRef<'l>>,
+    pub(super) link_loss: Option<LoggedLinkLoss<'l>>,
     /// The logs of the node's replicas.
     pub(super) replicas: Vec<usize>,
     /// The lines about elections, votes and promotions.
-    pub(super) election: Vec<Sign<'l>>,
-    pub(super) promotion: Option<Sign<'l>>,
+    pub(super) election: Vec<EntryRef<'l>>,
+    pub(super) promotion: Option<EntryRef<'l>>,
     pub(super) successor: NodeKey,
     /// The node's own log was identified only by the time of its outage.
     pub(super) is_matched_by_time: bool,
     /// Nodes that lost the majority when no particular node is known to have failed.
-    pub(super) minority: Vec<Sign<'l>>,
+    pub(super) minority: Vec<EntryRef<'l>>,
 }
 
 impl<'l> Episode<'l> {
-    pub(super) fn onset(&self) -> i64 {
+    pub(super) fn start_time(&self) -> i64 {
         self.link_loss.map_or(self.at, |link| link.lost.entry.at.min(self.at))
     }
 
     pub(super) fn cleared_at(&self) -> i64 {
-        self.clears.first().map_or(i64::MAX, |clear| clear.entry.at)
+        self.fail_clears.first().map_or(i64::MAX, |clear| clear.entry.at)
     }
 
     /// Returns true if any log flags the node as FAIL.
     pub(super) fn is_flagged(&self) -> bool {
-        !self.fails.is_empty()
+        !self.fail_flags.is_empty()
     }
 
     pub(super) fn is_flagged_by(&self, log: usize) -> bool {
-        self.fails.iter().any(|fail| fail.log == log)
+        self.fail_flags.iter().any(|fail| fail.log == log)
     }
 
     /// Returns true if nodes lost the majority, but no particular node is known to have failed.
@@ -78,11 +78,11 @@ impl<'l> Episode<'l> {
     pub(super) fn election_lines(
         &self,
         is_wanted: fn(&LogFact) -> bool,
-    ) -> impl Iterator<Item = Sign<'l>> {
+    ) -> impl Iterator<Item = EntryRef<'l>> {
         self.election.iter().copied().filter(move |sign| is_wanted(&sign.entry.fact))
     }
 
-    pub(super) fn votes(&self) -> impl Iterator<Item = Sign<'l>> {
+    pub(super) fn votes(&self) -> impl Iterator<Item = EntryRef<'l>> {
         self.election_lines(LogFact::is_vote)
     }
 
@@ -93,7 +93,7 @@ impl<'l> Episode<'l> {
     }
 
     /// Returns true if a FAIL flag for the same node belongs to this episode, not to a new one.
-    fn includes_flag(&self, fail: Sign<'_>) -> bool {
+    fn includes_flag(&self, fail: EntryRef<'_>) -> bool {
         let at = fail.entry.at;
         if self.is_flagged_by(fail.log) {
             return at < self.cleared_at() && at <= self.at + EPISODE_MAX;
@@ -103,10 +103,10 @@ impl<'l> Episode<'l> {
     }
 
     /// Returns true if this log cannot be the failed node's own.
-    pub(super) fn has_witness(&self, log: usize) -> bool {
+    pub(super) fn is_peer_log(&self, log: usize) -> bool {
         self.replicas.contains(&log)
             || self.is_flagged_by(log)
-            || self.clears.iter().any(|clear| clear.log == log)
+            || self.fail_clears.iter().any(|clear| clear.log == log)
             || self.votes().any(|vote| vote.log == log)
     }
 
@@ -123,7 +123,7 @@ impl<'l> Episode<'l> {
         if self.is_flagged() && !log.is_aligned {
             return None;
         }
-        log.is_master_at(self.onset())
+        log.is_master_at(self.start_time())
     }
 
     pub(super) fn has_known_role(&self, logs: &[NodeLog]) -> bool {
@@ -139,13 +139,13 @@ impl<'l> Episode<'l> {
     }
 
     fn returned_as_master(&self) -> bool {
-        self.clears
+        self.fail_clears
             .iter()
             .any(|clear| matches!(clear.entry.fact, LogFact::FailCleared { is_replica: false, .. }))
     }
 
     pub(super) fn returned_as_replica(&self) -> bool {
-        !self.clears.is_empty() && !self.returned_as_master()
+        !self.fail_clears.is_empty() && !self.returned_as_master()
     }
 }
 
@@ -166,22 +166,27 @@ impl<'l> EpisodeFinder<'l> {
         finder.add_votes();
         finder.add_link_losses();
         finder.add_own_outages();
-        finder.episodes.shared_sort_by_key(Episode::onset);
+        finder.episodes.shared_sort_by_key(Episode::start_time);
         finder
     }
 
     /// Returns the matching entries of all logs in order of time.
-    pub(super) fn signs(&mut self, is_wanted: impl Fn(&LogEntry) -> bool) -> Vec<Sign<'l>> {
-        let mut signs = Vec::new();
+    pub(super) fn matching_entries(
+        &mut self,
+        is_wanted: impl Fn(&LogEntry) -> bool,
+    ) -> Vec<EntryRef<'l>> {
+        let mut refs = Vec::new();
         for (log, NodeLog { entries, .. }) in self.logs.iter().enumerate() {
-            let wanted =
-                entries.iter().filter(|entry| is_wanted(entry)).map(|entry| Sign { log, entry });
-            let skipped = wanted.clone().count().saturating_sub(SIGNS_MAX);
+            let wanted = entries
+                .iter()
+                .filter(|entry| is_wanted(entry))
+                .map(|entry| EntryRef { log, entry });
+            let skipped = wanted.clone().count().saturating_sub(ENTRIES_PER_KIND_MAX);
             self.has_skipped |= skipped > 0;
-            signs.extend(wanted.skip(skipped));
+            refs.extend(wanted.skip(skipped));
         }
-        signs.shared_sort_by_key(|sign| sign.entry.at);
-        signs
+        refs.shared_sort_by_key(|sign| sign.entry.at);
+        refs
     }
 
     pub(super) fn begin_episode(&mut self, node: NodeKey, at: i64) -> usize {
@@ -206,15 +211,16 @@ impl<'l> EpisodeFinder<'l> {
     }
 
     fn add_fail_flags(&mut self) {
-        let signs = self
-            .signs(|entry| matches!(entry.fact, LogFact::Fail(_) | LogFact::FailCleared { .. }));
-        for sign in signs {
+        let refs = self.matching_entries(|entry| {
+            matches!(entry.fact, LogFact::Fail(_) | LogFact::FailCleared { .. })
+        });
+        for sign in refs {
             match sign.entry.fact {
                 LogFact::Fail(id) => self.add_fail_flag(id, sign),
                 LogFact::FailCleared { id, .. } => {
                     if let Some(index) = self.latest_episode(|episode| episode.node.id == Some(id))
                     {
-                        self.episodes[index].clears.push(sign);
+                        self.episodes[index].fail_clears.push(sign);
                     }
                 }
                 _ => {}
@@ -222,7 +228,7 @@ impl<'l> EpisodeFinder<'l> {
         }
     }
 
-    fn add_fail_flag(&mut self, id: NodeId, fail: Sign<'l>) {
+    fn add_fail_flag(&mut self, id: NodeId, fail: EntryRef<'l>) {
         let index = match self.latest_episode(|episode| episode.node.id == Some(id)) {
             Some(index) if self.episodes[index].includes_flag(fail) => index,
             _ => self.begin_episode(NodeKey::of_id(id), fail.entry.at),
@@ -230,7 +236,7 @@ impl<'l> EpisodeFinder<'l> {
 
         let episode = &mut self.episodes[index];
         if !episode.is_flagged_by(fail.log) {
-            episode.fails.push(fail);
+            episode.fail_flags.push(fail);
         }
     }
 }

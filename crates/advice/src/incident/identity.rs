@@ -39,11 +39,11 @@ impl NodeKey {
 
     /// Returns true if both keys have a log, both have an ID, or both have an address.
     pub(super) fn is_comparable_to(&self, other: &NodeKey) -> bool {
-        self.same(other).is_some()
+        self.compare(other).is_some()
     }
 
     /// Returns whether two keys name the same node, or `None` if they have no field in common.
-    pub(super) fn same(&self, other: &NodeKey) -> Option<bool> {
+    pub(super) fn compare(&self, other: &NodeKey) -> Option<bool> {
         if self.log.is_some() && other.log.is_some() {
             return Some(self.log == other.log);
         }
@@ -54,13 +54,13 @@ impl NodeKey {
     }
 
     /// Returns true if the keys are known to name the same node.
-    pub(super) fn is(&self, other: &NodeKey) -> bool {
-        self.same(other) == Some(true)
+    pub(super) fn is_same_node(&self, other: &NodeKey) -> bool {
+        self.compare(other) == Some(true)
     }
 
     /// Returns true unless the keys are known to name different nodes.
-    pub(super) fn may_be(&self, other: &NodeKey) -> bool {
-        self.same(other) != Some(false)
+    pub(super) fn may_be_same_node(&self, other: &NodeKey) -> bool {
+        self.compare(other) != Some(false)
     }
 
     pub(super) fn or(self, other: &NodeKey) -> NodeKey {
@@ -71,11 +71,11 @@ impl NodeKey {
 
 /// A mapping that forgets a key once it has two values, as happens when addresses are reused.
 #[derive(Debug)]
-struct Unambiguous<K, V>(BTreeMap<K, Option<V>>);
+struct UnambiguousMap<K, V>(BTreeMap<K, Option<V>>);
 
-impl<K: Ord, V: PartialEq + Clone> Unambiguous<K, V> {
+impl<K: Ord, V: PartialEq + Clone> UnambiguousMap<K, V> {
     fn new() -> Self {
-        Unambiguous(BTreeMap::new())
+        UnambiguousMap(BTreeMap::new())
     }
 
     fn add(&mut self, key: K, value: V) {
@@ -97,13 +97,13 @@ impl<K: Ord, V: PartialEq + Clone> Unambiguous<K, V> {
 
 #[derive(Debug)]
 struct TwoWayMap<A, B> {
-    forward: Unambiguous<A, B>,
-    backward: Unambiguous<B, A>,
+    forward: UnambiguousMap<A, B>,
+    backward: UnambiguousMap<B, A>,
 }
 
 impl<A: Ord + Clone, B: Ord + Clone> TwoWayMap<A, B> {
     fn new() -> Self {
-        TwoWayMap { forward: Unambiguous::new(), backward: Unambiguous::new() }
+        TwoWayMap { forward: UnambiguousMap::new(), backward: UnambiguousMap::new() }
     }
 
     fn add(&mut self, a: A, b: B) {
@@ -114,17 +114,17 @@ impl<A: Ord + Clone, B: Ord + Clone> TwoWayMap<A, B> {
 
 #[derive(Debug)]
 pub(super) struct Identities {
-    id_log: TwoWayMap<NodeId, usize>,
-    id_address: TwoWayMap<NodeId, String>,
-    address_log: TwoWayMap<String, usize>,
+    id_to_log: TwoWayMap<NodeId, usize>,
+    id_to_address: TwoWayMap<NodeId, String>,
+    address_to_log: TwoWayMap<String, usize>,
 }
 
 impl Identities {
     pub(super) fn of(logs: &[NodeLog], listing: Option<&ListedCluster>) -> Identities {
         let mut links = Identities {
-            id_log: TwoWayMap::new(),
-            id_address: TwoWayMap::new(),
-            address_log: TwoWayMap::new(),
+            id_to_log: TwoWayMap::new(),
+            id_to_address: TwoWayMap::new(),
+            address_to_log: TwoWayMap::new(),
         };
 
         for (index, log) in logs.iter().enumerate() {
@@ -145,13 +145,13 @@ impl Identities {
             self.add_named_nodes(entry);
             match entry.fact {
                 // A node that lost its disk has a new ID, but its peers still use the old one.
-                LogFact::OwnId { id, is_new: true } => self.id_log.forward.add(id, index),
-                LogFact::OwnId { id, is_new: false } => self.id_log.add(id, index),
+                LogFact::OwnId { id, is_new: true } => self.id_to_log.forward.add(id, index),
+                LogFact::OwnId { id, is_new: false } => self.id_to_log.add(id, index),
                 // A replica logs the ID of its new master, and then connects to its address.
                 LogFact::BecameReplica(master) => {
                     let mut following = log.entries[position + 1..].iter().take(6);
                     if let Some(address) = following.find_map(LogEntry::master_address) {
-                        self.id_address.add(master, address.to_owned());
+                        self.id_to_address.add(master, address.to_owned());
                     }
                 }
                 _ => {}
@@ -161,8 +161,8 @@ impl Identities {
 
     /// Links the log that won the election of an epoch to the ID that the masters voted for.
     fn add_election_winners(&mut self, logs: &[NodeLog]) {
-        let mut id_by_epoch = Unambiguous::new();
-        let mut log_by_epoch = Unambiguous::new();
+        let mut id_by_epoch = UnambiguousMap::new();
+        let mut log_by_epoch = UnambiguousMap::new();
         for (index, log) in logs.iter().enumerate() {
             for entry in &log.entries {
                 match entry.fact {
@@ -177,9 +177,9 @@ impl Identities {
             // Skip the epochs with more than one winner or candidate.
             let Some(log) = log else { continue };
             let Some(id) = id_by_epoch.get(Some(&epoch)) else { continue };
-            let is_identified = self.id_log.forward.has_seen(&id) || logs[log].has_id();
+            let is_identified = self.id_to_log.forward.has_seen(&id) || logs[log].has_id();
             if !is_identified {
-                self.id_log.add(id, log);
+                self.id_to_log.add(id, log);
             }
         }
     }
@@ -207,12 +207,16 @@ impl Identities {
                 let reply = LogFact::SyncMismatch(replication_id);
                 let master = &logs[rejection.master_log];
                 if log.is_aligned
-                    && !master.has_between(&reply, entry.at - TOLERANCE_MS, entry.at + TOLERANCE_MS)
+                    && !master.has_entry_between(
+                        &reply,
+                        entry.at - TOLERANCE_MS,
+                        entry.at + TOLERANCE_MS,
+                    )
                 {
                     continue;
                 }
-                self.address_log.add(master_address.to_owned(), rejection.master_log);
-                self.address_log.add(rejection.replica_address, replica_log);
+                self.address_to_log.add(master_address.to_owned(), rejection.master_log);
+                self.address_to_log.add(rejection.replica_address, replica_log);
             }
         }
     }
@@ -220,12 +224,12 @@ impl Identities {
     /// Links each listed ID to its address, and to the log that is named after its host or pod.
     fn add_listing(&mut self, logs: &[NodeLog], listing: &ListedCluster) {
         for node in &listing.nodes {
-            self.id_address.add(node.id, node.address.to_string().replace(['[', ']'], ""));
+            self.id_to_address.add(node.id, node.address.to_string().replace(['[', ']'], ""));
 
             let host = node.host_name.as_deref().and_then(|name| name.split('.').next());
             let names = [host, node.facts.pod.as_deref()];
-            if let Some(log) = names.into_iter().flatten().find_map(|name| named(logs, name)) {
-                self.id_log.add(node.id, log);
+            if let Some(log) = names.into_iter().flatten().find_map(|name| log_named(logs, name)) {
+                self.id_to_log.add(node.id, log);
             }
         }
     }
@@ -239,7 +243,7 @@ impl Identities {
             if let Some(address) = fact::address(inside)
                 && !address.starts_with(':')
             {
-                self.id_address.add(id, address);
+                self.id_to_address.add(id, address);
             }
         }
     }
@@ -250,20 +254,22 @@ impl Identities {
         let entries = logs.iter().flat_map(|log| &log.entries);
         let mut addresses = BTreeSet::new();
         addresses.extend(entries.filter_map(LogEntry::master_address));
-        let addresses_with_id = self.id_address.backward.0.keys();
+        let addresses_with_id = self.id_to_address.backward.0.keys();
         addresses.extend(addresses_with_id.map(String::as_str));
 
         for address in addresses.into_iter().take(ADDRESSES_MAX).map(str::to_owned) {
-            if self.address_log.forward.has_seen(&address) {
+            if self.address_to_log.forward.has_seen(&address) {
                 continue;
             }
             let log = match address.rsplit_once(':') {
-                Some(("127.0.0.1", port)) => listening_on(logs, port).or_else(|| named(logs, port)),
-                Some(_) => named(logs, &address),
+                Some(("127.0.0.1", port)) => {
+                    listening_on(logs, port).or_else(|| log_named(logs, port))
+                }
+                Some(_) => log_named(logs, &address),
                 None => None,
             };
             if let Some(log) = log {
-                self.address_log.add(address, log);
+                self.address_to_log.add(address, log);
             }
         }
     }
@@ -276,9 +282,13 @@ impl Identities {
             let address = key.address.as_ref();
             let log = key.log.as_ref();
             let linked = NodeKey {
-                id: self.id_log.backward.get(log).or(self.id_address.backward.get(address)),
-                log: self.id_log.forward.get(id).or(self.address_log.forward.get(address)),
-                address: self.address_log.backward.get(log).or(self.id_address.forward.get(id)),
+                id: self.id_to_log.backward.get(log).or(self.id_to_address.backward.get(address)),
+                log: self.id_to_log.forward.get(id).or(self.address_to_log.forward.get(address)),
+                address: self
+                    .address_to_log
+                    .backward
+                    .get(log)
+                    .or(self.id_to_address.forward.get(id)),
             };
             key = key.or(&linked);
         }
@@ -287,7 +297,7 @@ impl Identities {
 }
 
 /// Returns the only log whose name contains `word` as a whole word.
-fn named(logs: &[NodeLog], word: &str) -> Option<usize> {
+fn log_named(logs: &[NodeLog], word: &str) -> Option<usize> {
     single((0..logs.len()).filter(|&index| {
         // A name with `@` is that of one part of a file with several nodes.
         let name = &logs[index].name;
@@ -323,8 +333,8 @@ struct RejectedResync {
 }
 
 /// Returns the partial resyncs that masters rejected, by the requested replication ID.
-fn rejected_resyncs(logs: &[NodeLog]) -> Unambiguous<NodeId, RejectedResync> {
-    let mut rejections = Unambiguous::new();
+fn rejected_resyncs(logs: &[NodeLog]) -> UnambiguousMap<NodeId, RejectedResync> {
+    let mut rejections = UnambiguousMap::new();
     for (master_log, log) in logs.iter().enumerate() {
         for pair in log.entries.windows(2) {
             if let LogFact::ReplicaRequestedSync(address) = &pair[0].fact
@@ -344,7 +354,7 @@ mod tests {
 
     #[test]
     fn a_key_with_two_values_stays_ambiguous() {
-        let mut map = Unambiguous::new();
+        let mut map = UnambiguousMap::new();
         for (value, expected) in [(1, Some(1)), (1, Some(1)), (2, None), (1, None)] {
             map.add("key", value);
             assert_eq!(map.get(Some(&"key")), expected);
@@ -356,8 +366,8 @@ mod tests {
         let logs = ["redis-10.log", "redis-1.log", "redis-2.log@7"]
             .map(|name| NodeLog { name: name.to_owned(), ..NodeLog::default() });
 
-        assert_eq!(named(&logs, "redis-1"), Some(1));
-        assert_eq!(named(&logs, "redis"), None);
-        assert_eq!(named(&logs, "redis-2"), None);
+        assert_eq!(log_named(&logs, "redis-1"), Some(1));
+        assert_eq!(log_named(&logs, "redis"), None);
+        assert_eq!(log_named(&logs, "redis-2"), None);
     }
 }

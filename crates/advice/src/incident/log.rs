@@ -31,7 +31,7 @@ pub(super) struct NodeLog {
 /// The end of a process, or of its log.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ProcessEnd<'l> {
-    pub(super) last: &'l LogEntry,
+    pub(super) last_entry: &'l LogEntry,
     /// The first line of a shutdown or of a crash report.
     pub(super) reason: Option<&'l LogEntry>,
     pub(super) was_master: bool,
@@ -67,7 +67,7 @@ impl<'l> ProcessState<'l> {
                 self.has_served = true;
                 self.fatal_error_at = None;
             }
-            _ if entry.is_fatal() => self.fatal_error_at = Some(entry.until),
+            _ if entry.is_fatal() => self.fatal_error_at = Some(entry.last_repeated_at),
             _ => {}
         }
         self.has_run |= entry.fact != LogFact::Starting;
@@ -97,11 +97,11 @@ impl<'l> ProcessState<'l> {
 impl<'l> ProcessEnd<'l> {
     /// Returns the first line about the exit, or else the last line of the process.
     pub(super) fn onset(&self) -> &'l LogEntry {
-        self.reason.unwrap_or(self.last)
+        self.reason.unwrap_or(self.last_entry)
     }
 
     /// Returns when the next process was ready or at least started, or `i64::MAX` if there is none.
-    pub(super) fn back_at(&self) -> i64 {
+    pub(super) fn restarted_at(&self) -> i64 {
         let mut startup = self.restart.iter().take(STARTUP_LINES_MAX);
         let ready = startup.find(|entry| entry.fact == LogFact::Ready);
         ready.or(self.restart.first()).map_or(i64::MAX, |entry| entry.at)
@@ -132,36 +132,36 @@ impl NodeLog {
     }
 
     /// Returns how far this log's times may be from the common clock, in milliseconds.
-    pub(super) fn slack(&self) -> i64 {
+    pub(super) fn clock_tolerance(&self) -> i64 {
         if self.is_aligned { 500 } else { UNKNOWN_SKEW }
     }
 
     /// Returns the entries that start in this period.
-    pub(super) fn between(&self, from: i64, to: i64) -> &[LogEntry] {
+    pub(super) fn entries_between(&self, from: i64, to: i64) -> &[LogEntry] {
         let rest = &self.entries[self.entries.partition_point(|entry| entry.at < from)..];
         &rest[..rest.partition_point(|entry| entry.at <= to)]
     }
 
-    pub(super) fn has_between(&self, fact: &LogFact, from: i64, to: i64) -> bool {
-        self.between(from, to).iter().any(|entry| entry.fact == *fact)
+    pub(super) fn has_entry_between(&self, fact: &LogFact, from: i64, to: i64) -> bool {
+        self.entries_between(from, to).iter().any(|entry| entry.fact == *fact)
     }
 
     /// Returns the entries up to `at`, the latest first.
-    pub(super) fn before(&self, at: i64) -> impl Iterator<Item = &LogEntry> {
-        self.between(i64::MIN, at).iter().rev()
+    pub(super) fn entries_before(&self, at: i64) -> impl Iterator<Item = &LogEntry> {
+        self.entries_between(i64::MIN, at).iter().rev()
     }
 
     /// Returns the address of the master that this node last connected to.
     pub(super) fn master_at(&self, at: i64) -> Option<&str> {
-        self.before(at)
-            .take_while(|entry| matches!(entry.writer, LogRole::Replica | LogRole::Unspecified))
+        self.entries_before(at)
+            .take_while(|entry| matches!(entry.role, LogRole::Replica | LogRole::Unspecified))
             .find_map(LogEntry::master_address)
     }
 
     /// Returns whether the node was a master at `at`, or `None` if the log does not prove its role.
     /// The role letter `M` is not enough, since a replica also uses it during its startup.
     pub(super) fn is_master_at(&self, at: i64) -> Option<bool> {
-        match self.before(at).next()?.writer {
+        match self.entries_before(at).next()?.role {
             LogRole::Master => {}
             LogRole::Replica => return Some(false),
             _ => return None,
@@ -169,7 +169,7 @@ impl NodeLog {
 
         // Search backwards for a line that shows whether the startup was complete.
         let mut has_crashed = false;
-        for entry in self.before(at) {
+        for entry in self.entries_before(at) {
             match entry.fact {
                 LogFact::Starting
                 | LogFact::Port(_)
@@ -202,9 +202,9 @@ impl NodeLog {
             }
 
             ends.push(ProcessEnd {
-                last: entry,
+                last_entry: entry,
                 reason: process.exit_reason,
-                was_master: entry.writer == LogRole::Master,
+                was_master: entry.role == LogRole::Master,
                 has_fatal_error: process
                     .fatal_error_at
                     .is_some_and(|at| entry.at - at < EXIT_DELAY_MAX_MS),
@@ -218,7 +218,7 @@ impl NodeLog {
 
     /// Returns each change to the cluster state `fail` that no FAIL flag explains, with the time at
     /// which the state or the role changed again.
-    pub(super) fn minorities(&self) -> Vec<(&LogEntry, i64)> {
+    pub(super) fn minority_periods(&self) -> Vec<(&LogEntry, i64)> {
         let mut minorities = Vec::new();
         for (index, entry) in self.entries.iter().enumerate() {
             if entry.fact != LogFact::StateFail || !self.is_due_to_minority(entry) {
@@ -236,7 +236,7 @@ impl NodeLog {
     }
 
     fn is_due_to_minority(&self, state_change: &LogEntry) -> bool {
-        let nearby = self.between(state_change.at - 250, state_change.at + 5);
+        let nearby = self.entries_between(state_change.at - 250, state_change.at + 5);
         let has_other_reason = nearby.iter().any(|entry| {
             matches!(entry.fact, LogFact::Fail(_) | LogFact::SlotsUncovered | LogFact::Ready)
         });
@@ -248,18 +248,18 @@ impl NodeLog {
         self.entries.iter().any(|entry| match entry.fact {
             // A candidate does not vote in its own election.
             LogFact::ElectionStarted(started) => self
-                .shortly_after(entry)
+                .entries_shortly_after(entry)
                 .any(|next| matches!(next.fact, LogFact::Vote { epoch, .. } if epoch == started)),
             // A node does not log the same flag both as a master and as a replica.
             LogFact::Fail(_) => self
-                .shortly_after(entry)
-                .any(|next| next.fact == entry.fact && next.writer != entry.writer),
+                .entries_shortly_after(entry)
+                .any(|next| next.fact == entry.fact && next.role != entry.role),
             _ => false,
         })
     }
 
-    fn shortly_after(&self, entry: &LogEntry) -> impl Iterator<Item = &LogEntry> {
-        self.between(entry.at, entry.at + 500).iter().take(50)
+    fn entries_shortly_after(&self, entry: &LogEntry) -> impl Iterator<Item = &LogEntry> {
+        self.entries_between(entry.at, entry.at + 500).iter().take(50)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::incident::LoggedIncident;
-use crate::incident::catalogue::{self, LogTopic, TopicEnd, TopicSubject, TopicWeight};
+use crate::incident::catalogue::{self, LogSeverity, LogTopic, TopicEndCondition, TopicSubject};
 use crate::incident::episode::DETECTION_MAX;
 use crate::incident::fact::{self, LogFact};
 use crate::incident::line::LogLevel;
@@ -11,14 +11,14 @@ use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::sequences;
 use crate::incident::symptoms::{self, EndedProblem};
-use crate::incident::tally::{LineGroup, LineTally};
+use crate::incident::tally::{LineCounts, LineGroup};
 use sim_scenario::listing::NodeListing;
 
 /// The lines of one topic.
 #[derive(Debug, Clone)]
 pub struct ExplainedLines {
     pub topic: &'static LogTopic,
-    pub lines: LineTally,
+    pub lines: LineCounts,
     /// Explanations of the variants among the lines, such as their error codes.
     pub details: Vec<&'static str>,
     /// Each log with such a line later shows the event that ends the problem.
@@ -27,7 +27,7 @@ pub struct ExplainedLines {
 
 /// Returns the topics to report, given the lines that the reader has counted for each.
 pub(super) fn explain(
-    mut tallies: BTreeMap<&'static str, LineTally>,
+    mut line_counts: BTreeMap<&'static str, LineCounts>,
     logs: &[NodeLog],
     files: &[String],
     incidents: &[LoggedIncident],
@@ -42,7 +42,7 @@ pub(super) fn explain(
             if is_covered(incidents, catalogue::topic(name), log, entry) {
                 continue;
             }
-            tallies
+            line_counts
                 .entry(name)
                 .or_default()
                 .add(LineGroup { count: 1, ..group(entry, LogLevel::Notice, files) });
@@ -51,7 +51,7 @@ pub(super) fn explain(
 
     let mut explained = Vec::new();
     for topic in catalogue::topics() {
-        if let Some(lines) = tallies.remove(topic.name.as_str()) {
+        if let Some(lines) = line_counts.remove(topic.name.as_str()) {
             explained.extend(explain_topic(topic, lines, logs, files, incidents));
         }
     }
@@ -66,7 +66,7 @@ fn is_stray_line(log: &NodeLog, files: &[String]) -> bool {
 /// Explains the lines of a topic, except those that are part of an incident or of a normal startup.
 fn explain_topic(
     topic: &'static LogTopic,
-    mut lines: LineTally,
+    mut lines: LineCounts,
     logs: &[NodeLog],
     files: &[String],
     incidents: &[LoggedIncident],
@@ -78,7 +78,7 @@ fn explain_topic(
 
     let mut has_ended = are_all_in_logs;
     if are_all_in_logs {
-        let mut remaining = LineTally::default();
+        let mut remaining = LineCounts::default();
         for log in logs {
             let entries = unexplained_entries(log, topic, incidents);
             has_ended &= entries.is_empty() || has_ended_in(log, topic);
@@ -116,8 +116,8 @@ fn unexplained_entries<'l>(
     incidents: &[LoggedIncident],
 ) -> Vec<&'l LogEntry> {
     let mut unexplained = Vec::new();
-    for period in log.entries.split_inclusive(|entry| symptoms::ends(&entry.fact, topic)) {
-        let end = period.last().filter(|last| symptoms::ends(&last.fact, topic));
+    for period in log.entries.split_inclusive(|entry| symptoms::ends_topic(&entry.fact, topic)) {
+        let end = period.last().filter(|last| symptoms::ends_topic(&last.fact, topic));
         let mut is_joining = false;
         for entry in period {
             is_joining |= entry.fact == LogFact::Ready;
@@ -155,8 +155,9 @@ fn is_covered(
 /// Returns true if `entry` is a usual step of this incident.
 fn covers(incident: &LoggedIncident, topic: &LogTopic, log: &NodeLog, entry: &LogEntry) -> bool {
     let end = incident.evidence.last().map_or(incident.at, |quote| quote.at.max(incident.at));
-    let is_near = entry.at >= incident.at - DETECTION_MAX && entry.until <= end + DETECTION_MAX;
-    if topic.weight != TopicWeight::Failover || !is_near {
+    let is_near =
+        entry.at >= incident.at - DETECTION_MAX && entry.last_repeated_at <= end + DETECTION_MAX;
+    if topic.weight != LogSeverity::Failover || !is_near {
         return false;
     }
     match topic.subject {
@@ -176,8 +177,8 @@ fn has_ended_in(log: &NodeLog, topic: &LogTopic) -> bool {
         return true;
     };
     let end = match topic.ends_with {
-        Some(TopicEnd::Sync) => LogFact::Synced,
-        Some(TopicEnd::StateOk) => LogFact::StateOk,
+        Some(TopicEndCondition::Sync) => LogFact::Synced,
+        Some(TopicEndCondition::StateOk) => LogFact::StateOk,
         None => return false,
     };
     log.entries[last..].iter().any(|entry| entry.fact == end)

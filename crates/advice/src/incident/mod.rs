@@ -35,18 +35,18 @@ mod tally;
 #[cfg(test)]
 mod tests;
 
-pub use crate::incident::catalogue::{LogTopic, TopicEnd, TopicWeight};
+pub use crate::incident::catalogue::{LogSeverity, LogTopic, TopicEndCondition};
 pub use crate::incident::cause::FailureCause;
 pub use crate::incident::line::LogLevel;
 pub(crate) use crate::incident::line::has_year;
 pub use crate::incident::messages::ExplainedLines;
 pub use crate::incident::outcome::FailoverOutcome;
-pub use crate::incident::reader::{LogReader, Remainder, is_log};
-pub use crate::incident::replay::{REPLAY_HEADER, Reenactment};
+pub use crate::incident::reader::{LogReader, NonLogText, is_log};
+pub use crate::incident::replay::{IncidentScenario, REPLAY_HEADER};
 pub use crate::incident::stack::StackTrace;
-pub use crate::incident::tally::{LineGroup, LineTally};
+pub use crate::incident::tally::{LineCounts, LineGroup};
 
-use crate::incident::episode::{Episode, EpisodeFinder, Sign};
+use crate::incident::episode::{EntryRef, Episode, EpisodeFinder};
 use crate::incident::fact::LogFact;
 use crate::incident::identity::{Identities, NodeKey};
 use crate::incident::log::NodeLog;
@@ -69,7 +69,7 @@ pub enum LogError {
     )]
     Standalone(String),
     #[error("the logs seem to come from two different clusters: {} and {} have no node ID in common", group(.0), group(.1))]
-    TwoClusters(Vec<String>, Vec<String>),
+    MultipleClusters(Vec<String>, Vec<String>),
     #[error(
         "the logs and the listing seem to come from two different clusters: they have no node ID in common"
     )]
@@ -123,7 +123,7 @@ pub struct LoggedIncident {
     pub exited_at: Option<i64>,
     pub flagged_at: Option<i64>,
     pub promoted_at: Option<i64>,
-    pub back_at: Option<i64>,
+    pub returned_at: Option<i64>,
     /// The time at which a peer's cluster state returned to `ok` before it cleared the FAIL flag.
     /// After a loss of the majority, the time at which the last node's state did.
     pub recovered_at: Option<i64>,
@@ -136,8 +136,8 @@ pub struct LoggedIncident {
     pub lacks_earlier_lines: bool,
     pub is_matched_by_time: bool,
     /// The cause assumes that the node's log has not been cut short.
-    pub needs_whole_log: bool,
-    /// The same process continued, so a [`FailureCause::Silent`] node stalled or was cut off.
+    pub assumes_complete_log: bool,
+    /// The same process continued, so a [`FailureCause::Unresponsive`] node stalled or was cut off.
     pub has_survived: bool,
     pub evidence: Vec<LogQuote>,
 }
@@ -165,7 +165,7 @@ pub struct LogAnalysis {
     /// The known messages that the incidents do not cover.
     pub explained: Vec<ExplainedLines>,
     pub stack_traces: Vec<StackTrace>,
-    pub not_understood: LineTally,
+    pub unrecognised: LineCounts,
 }
 
 impl LogAnalysis {
@@ -180,9 +180,9 @@ impl LogAnalysis {
         views: &[NodeListing],
     ) -> Result<LogAnalysis, LogError> {
         let LogReader { files, mut sources, mut notes, origin, lines, has_dropped, .. } = reader;
-        let mut not_understood = reader.unknown;
-        for tally in reader.other_text.into_values() {
-            not_understood.merge(tally);
+        let mut unrecognised = reader.unknown;
+        for counts in reader.other_text.into_values() {
+            unrecognised.merge(counts);
         }
 
         // Build one log per cluster node, on a common clock.
@@ -196,7 +196,7 @@ impl LogAnalysis {
         let identities = Identities::of(&logs, listing);
         let finder = EpisodeFinder::run(&logs, &identities);
         let context =
-            IncidentContext { files: &files, logs: &logs, all: &finder.episodes, listing };
+            IncidentContext { files: &files, logs: &logs, episodes: &finder.episodes, listing };
         let incidents = context.latest_incidents();
         let summaries = context.summaries(&unrelated);
         let is_partial = has_dropped || finder.has_skipped || finder.episodes.len() > INCIDENTS_MAX;
@@ -218,7 +218,7 @@ impl LogAnalysis {
             notes,
             explained,
             stack_traces: reader.stack_traces,
-            not_understood,
+            unrecognised,
         };
         match standalone_name {
             // A standalone server must not pass for a healthy cluster.
@@ -230,28 +230,28 @@ impl LogAnalysis {
     /// Returns true if every line is known to be harmless.
     #[must_use]
     pub fn is_all_clear(&self) -> bool {
-        self.incidents.is_empty() && self.is_otherwise_clear()
+        self.incidents.is_empty() && self.has_no_other_problems()
     }
 
     /// Returns true if the logs show no trouble apart from the incidents.
     #[must_use]
-    pub fn is_otherwise_clear(&self) -> bool {
-        self.not_understood.count() == 0
-            && self.explained.iter().all(|lines| lines.topic.weight == TopicWeight::Remark)
+    pub fn has_no_other_problems(&self) -> bool {
+        self.unrecognised.count() == 0
+            && self.explained.iter().all(|lines| lines.topic.weight == LogSeverity::Info)
     }
 }
 
 struct IncidentContext<'a> {
     files: &'a [String],
     logs: &'a [NodeLog],
-    all: &'a [Episode<'a>],
+    episodes: &'a [Episode<'a>],
     listing: Option<&'a ListedCluster>,
 }
 
 impl<'a> IncidentContext<'a> {
     fn latest_incidents(&self) -> Vec<LoggedIncident> {
-        let skipped = self.all.len().saturating_sub(INCIDENTS_MAX);
-        self.all[skipped..].iter().filter_map(|episode| self.incident(episode)).collect()
+        let skipped = self.episodes.len().saturating_sub(INCIDENTS_MAX);
+        self.episodes[skipped..].iter().filter_map(|episode| self.incident(episode)).collect()
     }
 
     fn summaries(&self, unrelated: &[usize]) -> Vec<LogSummary> {
@@ -260,7 +260,7 @@ impl<'a> IncidentContext<'a> {
             shift: log.shift,
             is_aligned: log.is_aligned,
             is_unrelated: unrelated.contains(&index)
-                && self.all.iter().all(|episode| episode.node.log != Some(index)),
+                && self.episodes.iter().all(|episode| episode.node.log != Some(index)),
             is_mixed: log.is_mixed(),
         });
         summaries.collect()
@@ -268,7 +268,7 @@ impl<'a> IncidentContext<'a> {
 
     /// Derives the cause and the outcome of an episode. Returns `None` if it shows no failure.
     fn incident(&self, episode: &Episode<'a>) -> Option<LoggedIncident> {
-        let IncidentContext { logs, all, listing, .. } = *self;
+        let IncidentContext { logs, episodes, listing, .. } = *self;
         let finding = cause::find(episode, logs);
 
         // A master also steps down when its last slot is migrated, so that alone shows no failover.
@@ -277,13 +277,13 @@ impl<'a> IncidentContext<'a> {
             return None;
         }
 
-        let finder = OutcomeFinder { episode, all, cause: &finding, logs, listing };
+        let finder = OutcomeFinder { episode, episodes, cause: &finding, logs, listing };
         let (outcome, mut evidence) = finder.find();
         let wipe = finder.resync_from_empty_master();
-        let recovery = episode.fails.iter().find_map(|fail| finder.recovery(fail));
+        let recovery = episode.fail_flags.iter().find_map(|fail| finder.recovery(fail));
 
         evidence.extend(&finding.evidence);
-        evidence.extend(milestones(episode));
+        evidence.extend(milestone_entries(episode));
         evidence.extend(wipe);
         if outcome == FailoverOutcome::Unknown {
             evidence.extend(recovery);
@@ -300,11 +300,11 @@ impl<'a> IncidentContext<'a> {
             cause: finding.cause,
             outcome,
             successor,
-            at: episode.onset(),
+            at: episode.start_time(),
             exited_at: exited_at(&finding.evidence),
-            flagged_at: episode.fails.first().map(|sign| sign.entry.at),
+            flagged_at: episode.fail_flags.first().map(|sign| sign.entry.at),
             promoted_at: promoted_at(episode),
-            back_at: finder.back_at(),
+            returned_at: finder.returned_at(),
             recovered_at: recovery
                 .map(|sign| sign.entry.at)
                 .or_else(|| self.majority_regained_at(episode)),
@@ -313,7 +313,7 @@ impl<'a> IncidentContext<'a> {
             is_majority_loss: episode.is_majority_loss(),
             lacks_earlier_lines: self.lacks_earlier_lines(episode),
             is_matched_by_time: episode.is_matched_by_time,
-            needs_whole_log: finding.needs_whole_log,
+            assumes_complete_log: finding.assumes_complete_log,
             has_survived: finding.has_survived,
             evidence: self.sorted_quotes(evidence),
         })
@@ -325,7 +325,7 @@ impl<'a> IncidentContext<'a> {
         }
         let mut latest = None;
         for loss in &episode.minority {
-            let later = self.logs[loss.log].between(loss.entry.at + 1, i64::MAX);
+            let later = self.logs[loss.log].entries_between(loss.entry.at + 1, i64::MAX);
             let recovery = later.iter().find(|entry| entry.fact == LogFact::StateOk)?;
             latest = latest.max(Some(recovery.at));
         }
@@ -335,7 +335,7 @@ impl<'a> IncidentContext<'a> {
     fn lacks_earlier_lines(&self, episode: &Episode<'_>) -> bool {
         let Some(log) = episode.node.log else { return false };
         let first = &self.logs[log].entries[0];
-        first.fact == LogFact::Starting && first.at > episode.onset()
+        first.fact == LogFact::Starting && first.at > episode.start_time()
     }
 
     fn node(&self, key: &NodeKey) -> LoggedNode {
@@ -343,9 +343,9 @@ impl<'a> IncidentContext<'a> {
         LoggedNode { id: key.id, address: key.address.clone(), log }
     }
 
-    fn sorted_quotes(&self, signs: Vec<Sign<'_>>) -> Vec<LogQuote> {
+    fn sorted_quotes(&self, refs: Vec<EntryRef<'_>>) -> Vec<LogQuote> {
         let mut quotes = Vec::new();
-        for Sign { log, entry } in signs {
+        for EntryRef { log, entry } in refs {
             quotes.push(LogQuote {
                 at: entry.at,
                 file: self.files[entry.file].clone(),
@@ -361,24 +361,24 @@ impl<'a> IncidentContext<'a> {
 }
 
 /// Returns one line to quote for each stage of an episode.
-fn milestones<'l>(episode: &Episode<'l>) -> Vec<Sign<'l>> {
-    let mut signs = Vec::new();
+fn milestone_entries<'l>(episode: &Episode<'l>) -> Vec<EntryRef<'l>> {
+    let mut refs = Vec::new();
 
     // Prefer the node that reached the quorum to those that received its FAIL message.
-    let marked = episode.fails.iter().find(|fail| fail.entry.text.starts_with("Marking"));
-    signs.extend(marked.or(episode.fails.first()));
-    signs.extend(episode.clears.first());
+    let marked = episode.fail_flags.iter().find(|fail| fail.entry.text.starts_with("Marking"));
+    refs.extend(marked.or(episode.fail_flags.first()));
+    refs.extend(episode.fail_clears.first());
 
-    signs.extend(episode.election_lines(|fact| *fact == LogFact::ManualAccepted).next());
-    signs.extend(episode.election_lines(LogFact::is_election_start).next());
-    signs.extend(episode.votes().next());
+    refs.extend(episode.election_lines(|fact| *fact == LogFact::ManualAccepted).next());
+    refs.extend(episode.election_lines(LogFact::is_election_start).next());
+    refs.extend(episode.votes().next());
     if episode.is_majority_loss() {
-        signs.extend(episode.minority.iter().take(MINORITY_QUOTES_MAX));
+        refs.extend(episode.minority.iter().take(MINORITY_QUOTES_MAX));
     }
-    signs
+    refs
 }
 
-fn exited_at(evidence: &[Sign<'_>]) -> Option<i64> {
+fn exited_at(evidence: &[EntryRef<'_>]) -> Option<i64> {
     let exit = evidence.iter().rfind(|sign| {
         matches!(sign.entry.fact, LogFact::Exit | LogFact::Crash | LogFact::MasterLost)
     })?;

@@ -28,7 +28,7 @@ fn reverse(source: &mut LogSource) {
         entries[index].follows_gap = entries[index - 1].follows_gap;
         if entries[index - 1].fact == LogFact::Signal && entries[index].fact != LogFact::Starting {
             entries[index - 1].at = entries[index].at;
-            entries[index - 1].until = entries[index].at;
+            entries[index - 1].last_repeated_at = entries[index].at;
         }
     }
 }
@@ -40,7 +40,7 @@ fn supply_years(sources: &mut [LogSource]) {
         if !has_year(entry.at)
             && let Some(at) = in_nearest_year(entry.at, reference)
         {
-            entry.until += at - entry.at;
+            entry.last_repeated_at += at - entry.at;
             entry.at = at;
         }
     }

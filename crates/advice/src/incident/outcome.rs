@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::incident::cause::{CauseFinding, FailureCause};
-use crate::incident::episode::{DETECTION_MAX, ELECTION_DELAY_MAX, EPISODE_MAX, Episode, Sign};
+use crate::incident::episode::{DETECTION_MAX, ELECTION_DELAY_MAX, EPISODE_MAX, EntryRef, Episode};
 use crate::incident::fact::LogFact;
 use crate::incident::line::LogRole;
 use crate::incident::log::NodeLog;
@@ -11,7 +11,7 @@ use crate::incident::reader::LogEntry;
 use sim_scenario::listing::ListedCluster;
 
 /// A replica logs why it cannot fail over only after the node timeout plus this many milliseconds.
-const COMPLAINT_DELAY: i64 = 5_000;
+const CANT_FAILOVER_LOG_DELAY: i64 = 5_000;
 /// The number of lines of one kind that are quoted as evidence.
 const QUOTES_MAX: usize = 3;
 const DEFAULT_NODE_TIMEOUT: i64 = 15_000;
@@ -21,9 +21,9 @@ pub enum FailoverOutcome {
     Promoted,
     /// The node was a replica.
     NotNeeded,
-    BackTooSoon,
+    RestartedBeforeFailover,
     /// A node with a new ID took the master's address.
-    Stranger,
+    NewNodeId,
     Forgotten,
     NoQuorum,
     /// The master was not flagged FAIL, for an unknown reason.
@@ -41,16 +41,16 @@ pub enum FailoverOutcome {
 
 pub(super) struct OutcomeFinder<'e, 'l> {
     pub(super) episode: &'e Episode<'l>,
-    pub(super) all: &'e [Episode<'l>],
+    pub(super) episodes: &'e [Episode<'l>],
     pub(super) cause: &'e CauseFinding<'l>,
     pub(super) logs: &'l [NodeLog],
     pub(super) listing: Option<&'e ListedCluster>,
 }
 
-type Explained<'l> = (FailoverOutcome, Vec<Sign<'l>>);
+type ExplainedOutcome<'l> = (FailoverOutcome, Vec<EntryRef<'l>>);
 
 impl<'l> OutcomeFinder<'_, 'l> {
-    pub(super) fn find(&self) -> Explained<'l> {
+    pub(super) fn find(&self) -> ExplainedOutcome<'l> {
         let episode = self.episode;
         if let Some(promotion) = episode.promotion {
             return (FailoverOutcome::Promoted, vec![promotion]);
@@ -60,13 +60,19 @@ impl<'l> OutcomeFinder<'_, 'l> {
         }
 
         self.failed_election()
-            .or_else(|| self.forgotten())
-            .or_else(|| if episode.is_flagged() { self.no_election() } else { self.not_flagged() })
-            .or_else(|| episode.fails.iter().find_map(|fail| self.slots_taken_over(fail)))
+            .or_else(|| self.explain_forgotten())
+            .or_else(|| {
+                if episode.is_flagged() {
+                    self.explain_no_election()
+                } else {
+                    self.explain_not_flagged()
+                }
+            })
+            .or_else(|| episode.fail_flags.iter().find_map(|fail| self.slots_taken_over(fail)))
             .unwrap_or((FailoverOutcome::Unknown, Vec::new()))
     }
 
-    fn forgotten(&self) -> Option<Explained<'l>> {
+    fn explain_forgotten(&self) -> Option<ExplainedOutcome<'l>> {
         let id = self.episode.node.id?;
         let sign = self
             .first_line_in(0..self.logs.len(), |entry| entry.fact == LogFact::NodeForgotten(id))?;
@@ -75,8 +81,8 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
     /// Recognises a promotion in the log of a third node: a vote or an outage shows that the failed
     /// node had slots, and it then returns without them.
-    fn slots_taken_over(&self, fail: &Sign<'l>) -> Option<Explained<'l>> {
-        let clear = self.episode.clears.iter().find(|clear| clear.log == fail.log)?;
+    fn slots_taken_over(&self, fail: &EntryRef<'l>) -> Option<ExplainedOutcome<'l>> {
+        let clear = self.episode.fail_clears.iter().find(|clear| clear.log == fail.log)?;
         let LogFact::FailCleared { kept_slots: false, is_replica, .. } = clear.entry.fact else {
             return None;
         };
@@ -93,7 +99,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
     /// Returns true if the vote directly follows this FAIL flag, and no other node was flagged.
     fn is_sole_reason_for(&self, vote: &LogEntry) -> bool {
-        let flagged = self.all.iter().filter(|other| {
+        let flagged = self.episodes.iter().filter(|other| {
             other.is_flagged() && (other.at..other.cleared_at()).contains(&vote.at)
         });
         vote.at - self.episode.at < ELECTION_DELAY_MAX && flagged.count() == 1
@@ -101,15 +107,15 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
     /// Returns the change to the state `ok` if the cluster went down after this FAIL flag, and
     /// recovered while the flag was still set.
-    pub(super) fn recovery(&self, fail: &Sign<'l>) -> Option<Sign<'l>> {
+    pub(super) fn recovery(&self, fail: &EntryRef<'l>) -> Option<EntryRef<'l>> {
         use LogFact::{Fail, StateFail, StateOk};
 
         let mut end = fail.entry.at + DETECTION_MAX;
-        if let Some(clear) = self.episode.clears.iter().find(|clear| clear.log == fail.log) {
+        if let Some(clear) = self.episode.fail_clears.iter().find(|clear| clear.log == fail.log) {
             end = end.min(clear.entry.at - 1);
         }
 
-        let while_flagged = self.logs[fail.log].between(fail.entry.at, end);
+        let while_flagged = self.logs[fail.log].entries_between(fail.entry.at, end);
         let changes: Vec<&LogEntry> = while_flagged
             .iter()
             .filter(|entry| matches!(entry.fact, Fail(_) | StateFail | StateOk))
@@ -117,7 +123,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
         let [_flag, down, up, ..] = changes[..] else { return None };
 
         let has_recovered = down.fact == StateFail && up.fact == StateOk;
-        has_recovered.then_some(Sign { log: fail.log, entry: up })
+        has_recovered.then_some(EntryRef { log: fail.log, entry: up })
     }
 
     /// Returns the first matching line of these logs during the episode.
@@ -125,18 +131,19 @@ impl<'l> OutcomeFinder<'_, 'l> {
         &self,
         logs: impl IntoIterator<Item = usize>,
         test: impl Fn(&LogEntry) -> bool,
-    ) -> Option<Sign<'l>> {
-        let from = self.episode.onset();
+    ) -> Option<EntryRef<'l>> {
+        let from = self.episode.start_time();
         let to = self.episode.at + EPISODE_MAX;
         let first_of_each = logs.into_iter().filter_map(|log| {
-            let entry = self.logs[log].between(from, to).iter().find(|entry| test(entry))?;
-            Some(Sign { log, entry })
+            let entry =
+                self.logs[log].entries_between(from, to).iter().find(|entry| test(entry))?;
+            Some(EntryRef { log, entry })
         });
         first_of_each.min_by_key(|sign| sign.entry.at)
     }
 
     /// Returns the line in which a replica resumes replication from the master's address.
-    fn resync(&self) -> Option<Sign<'l>> {
+    fn resync(&self) -> Option<EntryRef<'l>> {
         use LogFact::{BecameReplica, ElectionWon, FullSync, Synced};
 
         let replicas = self.episode.replicas.iter().copied();
@@ -153,38 +160,38 @@ impl<'l> OutcomeFinder<'_, 'l> {
     }
 
     /// Returns a replica's full resync, if the master had restarted without loading any data.
-    pub(super) fn resync_from_empty_master(&self) -> Option<Sign<'l>> {
-        let has_loaded_data = self.at_restart(|fact| *fact == LogFact::DataLoaded).is_some();
-        if self.ready_again().is_none() || has_loaded_data {
+    pub(super) fn resync_from_empty_master(&self) -> Option<EntryRef<'l>> {
+        let has_loaded_data = self.find_in_restart(|fact| *fact == LogFact::DataLoaded).is_some();
+        if self.ready_after_restart().is_none() || has_loaded_data {
             return None;
         }
         self.resync().filter(|sign| sign.entry.fact == LogFact::FullSync)
     }
 
     /// Returns the time at which the failed node was available again.
-    pub(super) fn back_at(&self) -> Option<i64> {
+    pub(super) fn returned_at(&self) -> Option<i64> {
         let sign = self
-            .ready_again()
+            .ready_after_restart()
             .filter(|ready| self.logs[ready.log].is_aligned)
-            .or(self.episode.clears.first().copied())
+            .or(self.episode.fail_clears.first().copied())
             .or_else(|| self.resync())?;
         Some(sign.entry.at)
     }
 
-    fn ready_again(&self) -> Option<Sign<'l>> {
-        self.at_restart(|fact| *fact == LogFact::Ready)
+    fn ready_after_restart(&self) -> Option<EntryRef<'l>> {
+        self.find_in_restart(|fact| *fact == LogFact::Ready)
     }
 
     /// Returns the line of the restarted master that matches, up to its first `Ready`.
-    fn at_restart(&self, test: impl Fn(&LogFact) -> bool) -> Option<Sign<'l>> {
+    fn find_in_restart(&self, test: impl Fn(&LogFact) -> bool) -> Option<EntryRef<'l>> {
         let startup =
             self.cause.restart.split_inclusive(|entry| entry.fact == LogFact::Ready).next()?;
         let entry = startup.iter().find(|entry| test(&entry.fact))?;
-        Some(Sign { log: self.episode.node.log?, entry })
+        Some(EntryRef { log: self.episode.node.log?, entry })
     }
 
     /// Explains why a replica that tried to fail over was not promoted.
-    fn failed_election(&self) -> Option<Explained<'l>> {
+    fn failed_election(&self) -> Option<ExplainedOutcome<'l>> {
         let timed_out = self.election_quotes(|fact| *fact == LogFact::ManualTimedOut);
         if !timed_out.is_empty() && !self.episode.is_flagged() {
             return Some((FailoverOutcome::ManualTimedOut, timed_out));
@@ -196,8 +203,8 @@ impl<'l> OutcomeFinder<'_, 'l> {
             if !denied.is_empty() {
                 return Some((FailoverOutcome::VotesDenied, denied));
             }
-            let complaints = self.election_quotes(|fact| *fact == LogFact::TooFewVotes);
-            return Some((FailoverOutcome::NoVotes, [started, complaints].concat()));
+            let too_few_votes_lines = self.election_quotes(|fact| *fact == LogFact::TooFewVotes);
+            return Some((FailoverOutcome::NoVotes, [started, too_few_votes_lines].concat()));
         }
 
         let too_old = self.election_quotes(|fact| *fact == LogFact::DataTooOld);
@@ -206,35 +213,36 @@ impl<'l> OutcomeFinder<'_, 'l> {
         }
 
         let scheduled = self.election_quotes(|fact| *fact == LogFact::ElectionScheduled);
-        let is_master_back = !self.episode.clears.is_empty();
+        let is_master_back = !self.episode.fail_clears.is_empty();
         if !scheduled.is_empty() && started.is_empty() && is_master_back {
-            return Some((FailoverOutcome::BackTooSoon, scheduled));
+            return Some((FailoverOutcome::RestartedBeforeFailover, scheduled));
         }
         None
     }
 
-    fn election_quotes(&self, is_wanted: fn(&LogFact) -> bool) -> Vec<Sign<'l>> {
+    fn election_quotes(&self, is_wanted: fn(&LogFact) -> bool) -> Vec<EntryRef<'l>> {
         self.episode.election_lines(is_wanted).take(QUOTES_MAX).collect()
     }
 
     /// Returns true if the candidate's log continues for long enough to have shown a win.
-    fn is_election_over(&self, start: &Sign<'_>) -> bool {
-        !self.logs[start.log].between(start.entry.at + 1_000, i64::MAX).is_empty()
+    fn is_election_over(&self, start: &EntryRef<'_>) -> bool {
+        !self.logs[start.log].entries_between(start.entry.at + 1_000, i64::MAX).is_empty()
     }
 
     /// Explains why a master that went down was never flagged as FAIL. Returns the outcome with the
     /// lines that show it, or `None` if the logs do not decide it.
-    fn not_flagged(&self) -> Option<Explained<'l>> {
+    fn explain_not_flagged(&self) -> Option<ExplainedOutcome<'l>> {
         if !self.episode.election.is_empty() || self.cause.cause == FailureCause::Manual {
             return None;
         }
-        let new_id = self.at_restart(|fact| matches!(fact, LogFact::OwnId { is_new: true, .. }));
+        let new_id =
+            self.find_in_restart(|fact| matches!(fact, LogFact::OwnId { is_new: true, .. }));
         if let Some(new_id) = new_id {
-            return Some((FailoverOutcome::Stranger, vec![new_id]));
+            return Some((FailoverOutcome::NewNodeId, vec![new_id]));
         }
 
         // The master could only have been flagged until it came back.
-        let master_ready = self.ready_again();
+        let master_ready = self.ready_after_restart();
         let replica_resync = self.resync();
         let mut flag_deadline = self.episode.at + DETECTION_MAX;
         if let Some(back) = master_ready.or(replica_resync) {
@@ -243,18 +251,18 @@ impl<'l> OutcomeFinder<'_, 'l> {
         if self.may_be_flagged_in_other_episode(flag_deadline) {
             return None;
         }
-        if let Some(explained) = self.no_quorum(flag_deadline) {
+        if let Some(explained) = self.explain_no_quorum(flag_deadline) {
             return Some(explained);
         }
 
         // A replica that resyncs was running, so it would normally have logged the FAIL flag.
-        let Some(replica_resync) = replica_resync else { return self.overdue_flag() };
+        let Some(replica_resync) = replica_resync else { return self.explain_overdue_flag() };
         Some(match master_ready {
             Some(master_ready) => {
-                (FailoverOutcome::BackTooSoon, vec![master_ready, replica_resync])
+                (FailoverOutcome::RestartedBeforeFailover, vec![master_ready, replica_resync])
             }
             None if replica_resync.entry.fact == LogFact::Synced => {
-                (FailoverOutcome::BackTooSoon, vec![replica_resync])
+                (FailoverOutcome::RestartedBeforeFailover, vec![replica_resync])
             }
             None => (FailoverOutcome::NotFlagged, vec![replica_resync]),
         })
@@ -264,18 +272,21 @@ impl<'l> OutcomeFinder<'_, 'l> {
     /// failure may be in another episode.
     fn may_be_flagged_in_other_episode(&self, deadline: i64) -> bool {
         let episode = self.episode;
-        let slack = episode.replicas.iter().map(|&log| self.logs[log].slack()).max().unwrap_or(0);
-        let period = episode.onset() - slack..deadline + slack;
-        self.all.iter().any(|other| {
-            other.is_flagged() && other.node.may_be(&episode.node) && period.contains(&other.at)
+        let tolerance =
+            episode.replicas.iter().map(|&log| self.logs[log].clock_tolerance()).max().unwrap_or(0);
+        let period = episode.start_time() - tolerance..deadline + tolerance;
+        self.episodes.iter().any(|other| {
+            other.is_flagged()
+                && other.node.may_be_same_node(&episode.node)
+                && period.contains(&other.at)
         })
     }
 
     /// Explains a missing FAIL flag by peers that lost the majority before `deadline`.
-    fn no_quorum(&self, deadline: i64) -> Option<Explained<'l>> {
-        let period = self.episode.onset()..deadline;
-        let evidence: Vec<Sign<'l>> = self
-            .all
+    fn explain_no_quorum(&self, deadline: i64) -> Option<ExplainedOutcome<'l>> {
+        let period = self.episode.start_time()..deadline;
+        let evidence: Vec<EntryRef<'l>> = self
+            .episodes
             .iter()
             .flat_map(|episode| &episode.minority)
             .filter(|sign| {
@@ -299,34 +310,35 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
     /// Returns true if another master failed at about the same time, and was not replaced by `at`.
     fn is_other_master_down(&self, at: i64) -> bool {
-        let mut others = self.all.iter().filter(|&other| !std::ptr::eq(other, self.episode));
+        let mut others = self.episodes.iter().filter(|&other| !std::ptr::eq(other, self.episode));
         others.any(|other| {
-            let is_concurrent = (other.onset() - self.episode.onset()).abs() < DETECTION_MAX;
+            let is_concurrent =
+                (other.start_time() - self.episode.start_time()).abs() < DETECTION_MAX;
             let is_replaced = other.promotion.is_some_and(|sign| sign.entry.at <= at + 1_000);
             is_concurrent && !is_replaced && other.is_known_master(self.logs)
         })
     }
 
     /// Recognises a replica that was still being refused long after the FAIL flag was due.
-    fn overdue_flag(&self) -> Option<Explained<'l>> {
+    fn explain_overdue_flag(&self) -> Option<ExplainedOutcome<'l>> {
         let due = self.episode.at + 2 * DEFAULT_NODE_TIMEOUT;
         let replicas = self.episode.replicas.iter().copied();
         let refusal = self.first_line_in(replicas, |entry| {
-            entry.fact == LogFact::SyncConnectionRefused && entry.until > due
+            entry.fact == LogFact::SyncConnectionRefused && entry.last_repeated_at > due
         })?;
         Some((FailoverOutcome::NotFlagged, vec![refusal]))
     }
 
     /// Explains why no replica started an election, although the master was flagged as FAIL.
-    fn no_election(&self) -> Option<Explained<'l>> {
+    fn explain_no_election(&self) -> Option<ExplainedOutcome<'l>> {
         let episode = self.episode;
         if !episode.election.is_empty() || !episode.has_known_role(self.logs) {
             return None;
         }
 
         // A replica that logged the flag was running, so it could have started one.
-        let replica_flags: Vec<&Sign<'l>> =
-            episode.fails.iter().filter(|fail| episode.replicas.contains(&fail.log)).collect();
+        let replica_flags: Vec<&EntryRef<'l>> =
+            episode.fail_flags.iter().filter(|fail| episode.replicas.contains(&fail.log)).collect();
         for &fail in &replica_flags {
             if self.has_failover_disabled(fail.log) && self.had_slots() {
                 return Some((FailoverOutcome::NoFailover, vec![*fail]));
@@ -354,18 +366,19 @@ impl<'l> OutcomeFinder<'_, 'l> {
         const REACTION_TIME_MS: i64 = 1_000;
 
         let episode = self.episode;
-        let while_flagged =
-            self.logs[replica].between(episode.at, episode.cleared_at().saturating_add(MARGIN_MS));
+        let while_flagged = self.logs[replica]
+            .entries_between(episode.at, episode.cleared_at().saturating_add(MARGIN_MS));
         let restart = while_flagged.iter().position(|entry| entry.fact == LogFact::Starting);
         let same_process = &while_flagged[..restart.unwrap_or(while_flagged.len())];
-        let Some(running_until) = same_process.iter().map(|entry| entry.until).max() else {
+        let Some(running_until) = same_process.iter().map(|entry| entry.last_repeated_at).max()
+        else {
             return false;
         };
 
         // By this time, the replica would have logged any other reason.
-        let complaint_due =
-            episode.at + self.estimated_node_timeout() + COMPLAINT_DELAY + MARGIN_MS;
-        if running_until > complaint_due {
+        let reason_due =
+            episode.at + self.estimated_node_timeout() + CANT_FAILOVER_LOG_DELAY + MARGIN_MS;
+        if running_until > reason_due {
             return true;
         }
 
@@ -377,7 +390,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
     fn estimated_node_timeout(&self) -> i64 {
         match self.episode.link_loss {
             // The timeout is at most the time from the loss of the link to the FAIL flag.
-            Some(_) => self.episode.at - self.episode.onset(),
+            Some(_) => self.episode.at - self.episode.start_time(),
             None => DEFAULT_NODE_TIMEOUT,
         }
     }
@@ -386,9 +399,10 @@ impl<'l> OutcomeFinder<'_, 'l> {
         if self.episode.link_loss.is_some_and(|link| link.lost.log == replica) {
             return true;
         }
-        let last_change = self.logs[replica].before(self.episode.onset() - 1).find(|entry| {
-            matches!(entry.fact, LogFact::Synced | LogFact::MasterLost | LogFact::Ready)
-        });
+        let last_change =
+            self.logs[replica].entries_before(self.episode.start_time() - 1).find(|entry| {
+                matches!(entry.fact, LogFact::Synced | LogFact::MasterLost | LogFact::Ready)
+            });
         last_change.is_some_and(|entry| entry.fact == LogFact::Synced)
     }
 
@@ -407,14 +421,14 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
     fn kept_slots(&self) -> bool {
         self.episode
-            .clears
+            .fail_clears
             .iter()
             .any(|clear| matches!(clear.entry.fact, LogFact::FailCleared { kept_slots: true, .. }))
     }
 
     /// Returns the lines in which the master lost each of its replicas before it failed. Returns
     /// `None` unless its log goes back to its startup and shows that no replica was left.
-    fn lost_replicas(&self) -> Option<Vec<Sign<'l>>> {
+    fn lost_replicas(&self) -> Option<Vec<EntryRef<'l>>> {
         /// Lines this close to the failure may be part of it.
         const MARGIN_MS: i64 = 400;
 
@@ -422,10 +436,10 @@ impl<'l> OutcomeFinder<'_, 'l> {
 
         // Take the lines from just before the failure back to the startup, the latest first.
         let mut lines: Vec<&LogEntry> =
-            self.logs[log].before(self.episode.onset() - MARGIN_MS).collect();
+            self.logs[log].entries_before(self.episode.start_time() - MARGIN_MS).collect();
         let startup = lines.iter().position(|entry| entry.fact == LogFact::Ready)?;
         lines.truncate(startup);
-        if lines.iter().any(|entry| entry.writer != LogRole::Master) {
+        if lines.iter().any(|entry| entry.role != LogRole::Master) {
             return None;
         }
 
@@ -443,7 +457,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
             if latest.fact != LogFact::ReplicaLost {
                 return None;
             }
-            evidence.push(Sign { log, entry: latest });
+            evidence.push(EntryRef { log, entry: latest });
         }
         Some(evidence)
     }

@@ -5,12 +5,12 @@ use std::io::{self, BufReader, Read};
 
 use encoding_rs_io::DecodeReaderBytes;
 
-use crate::incident::catalogue::{self, LogTopic, MessageClass, TopicWeight};
+use crate::incident::catalogue::{self, LogSeverity, LogTopic, MessageClass};
 use crate::incident::fact::LogFact;
 use crate::incident::line::{self, LogLevel, LogRole, ServerLine};
 use crate::incident::scan::FileScan;
 use crate::incident::stack::StackTrace;
-use crate::incident::tally::{LineGroup, LineTally};
+use crate::incident::tally::{LineCounts, LineGroup};
 use sim_scenario::draft;
 use sim_scenario::listing::Origin;
 
@@ -28,11 +28,11 @@ pub(super) struct LogEntry {
     pub(super) file: usize,
     pub(super) line: u64,
     pub(super) pid: u32,
-    pub(super) writer: LogRole,
+    pub(super) role: LogRole,
     pub(super) level: LogLevel,
     pub(super) at: i64,
     /// The time of the last repetition.
-    pub(super) until: i64,
+    pub(super) last_repeated_at: i64,
     pub(super) fact: LogFact,
     pub(super) text: String,
     pub(super) topic: Option<&'static LogTopic>,
@@ -50,12 +50,12 @@ impl LogEntry {
     }
 
     pub(super) fn is_fatal(&self) -> bool {
-        self.topic.is_some_and(|topic| topic.weight == TopicWeight::Fatal)
+        self.topic.is_some_and(|topic| topic.weight == LogSeverity::Fatal)
     }
 
     /// Returns true if a master becomes a replica in this line.
     pub(super) fn is_demotion(&self) -> bool {
-        matches!(self.fact, LogFact::BecameReplica(_)) && self.writer == LogRole::Master
+        matches!(self.fact, LogFact::BecameReplica(_)) && self.role == LogRole::Master
     }
 
     /// Returns the address of the master that a replica connects to in this line.
@@ -69,7 +69,7 @@ impl LogEntry {
     fn is_equivalent(&self, other: &LogEntry) -> bool {
         self.fact == other.fact
             && self.pid == other.pid
-            && self.writer == other.writer
+            && self.role == other.role
             && self.topic == other.topic
     }
 }
@@ -98,9 +98,9 @@ impl LogSource {
     fn push(&mut self, entry: LogEntry) {
         self.track_direction(entry.at);
 
-        if let Some(repeated) = self.run_of(&entry) {
+        if let Some(repeated) = self.find_repeated_entry(&entry) {
             repeated.at = repeated.at.min(entry.at);
-            repeated.until = repeated.until.max(entry.at);
+            repeated.last_repeated_at = repeated.last_repeated_at.max(entry.at);
             repeated.count += 1;
             return;
         }
@@ -110,8 +110,8 @@ impl LogSource {
         if let Some(signal) = pending_signal
             && entry.fact != LogFact::Starting
         {
-            let LogEntry { at, writer: role, .. } = entry;
-            self.entries.push(LogEntry { at, until: at, writer: role, ..signal });
+            let LogEntry { at, role, .. } = entry;
+            self.entries.push(LogEntry { at, last_repeated_at: at, role, ..signal });
         }
         self.entries.push(entry);
     }
@@ -149,7 +149,7 @@ impl LogSource {
     }
 
     /// Returns the recent entry that `entry` repeats.
-    fn run_of(&mut self, entry: &LogEntry) -> Option<&mut LogEntry> {
+    fn find_repeated_entry(&mut self, entry: &LogEntry) -> Option<&mut LogEntry> {
         if !entry.fact.can_repeat() || entry.follows_gap {
             return None;
         }
@@ -158,7 +158,8 @@ impl LogSource {
             self.entries.iter_mut().rev().take(6).take_while(|run| run.fact.can_repeat());
         let run = recent.find(|run| run.is_equivalent(entry))?;
 
-        let distance = if is_newest_first { run.at - entry.at } else { entry.at - run.until };
+        let distance =
+            if is_newest_first { run.at - entry.at } else { entry.at - run.last_repeated_at };
         (0..=REPEAT_GAP).contains(&distance).then_some(run)
     }
 }
@@ -173,11 +174,11 @@ pub struct LogReader {
     pub(super) lines: u64,
     pub(super) has_dropped: bool,
     /// The lines of each topic, by its name.
-    pub(super) known: BTreeMap<&'static str, LineTally>,
-    pub(super) unknown: LineTally,
+    pub(super) known: BTreeMap<&'static str, LineCounts>,
+    pub(super) unknown: LineCounts,
     pub(super) stack_traces: Vec<StackTrace>,
     /// The unknown lines of each file that are not in a server's format.
-    pub(super) other_text: BTreeMap<usize, LineTally>,
+    pub(super) other_text: BTreeMap<usize, LineCounts>,
     /// The number of places so far at which lines may have been left out.
     pub(super) gaps: u64,
     index: BTreeMap<(usize, String), usize>,
@@ -186,8 +187,8 @@ pub struct LogReader {
 
 /// The part of a file that is not a server's log.
 #[derive(Debug)]
-pub struct Remainder {
-    /// The index of the file, for [`LogReader::hand_over`].
+pub struct NonLogText {
+    /// The index of the file, for [`LogReader::mark_remainder_handled`].
     pub file: usize,
     pub has_log: bool,
     /// Some lines are neither log lines nor headings.
@@ -213,7 +214,7 @@ impl LogReader {
         name: &str,
         input: &mut dyn Read,
         limit: usize,
-    ) -> io::Result<Remainder> {
+    ) -> io::Result<NonLogText> {
         let file = self.files.len();
         self.files.push(printable(name));
         // This transcodes a file that has a byte-order mark, and passes any other through.
@@ -221,9 +222,9 @@ impl LogReader {
         FileScan::run(self, file, &mut input, limit)
     }
 
-    /// Records that another reader accounts for the [`Remainder`] of a file. Otherwise, its lines
+    /// Records that another reader accounts for the [`NonLogText`] of a file. Otherwise, its lines
     /// are reported as not understood.
-    pub fn hand_over(&mut self, file: usize) {
+    pub fn mark_remainder_handled(&mut self, file: usize) {
         self.other_text.remove(&file);
     }
 
@@ -233,7 +234,13 @@ impl LogReader {
     }
 
     pub(super) fn group(&self, file: usize, line: u64, level: LogLevel, text: &str) -> LineGroup {
-        LineGroup { file: self.files[file].clone(), line, level, text: abridged(text), count: 1 }
+        LineGroup {
+            file: self.files[file].clone(),
+            line,
+            level,
+            text: truncate_middle(text),
+            count: 1,
+        }
     }
 
     /// Finds or creates the source for lines with this section and prefix, and returns its index.
@@ -326,10 +333,10 @@ impl LogReader {
             file,
             line,
             pid: record.pid.or(last_pid).unwrap_or_default(),
-            writer: role,
+            role,
             level: record.level,
             at,
-            until: at,
+            last_repeated_at: at,
             fact,
             text: printable(message),
             topic,
@@ -390,7 +397,7 @@ impl LogReader {
 }
 
 /// Shortens a long message in the middle, because the reason is often at its end.
-fn abridged(text: &str) -> String {
+fn truncate_middle(text: &str) -> String {
     let text = text.trim().replace('\t', " ");
     if text.chars().count() <= QUOTE_CHARS {
         return printable(&text);

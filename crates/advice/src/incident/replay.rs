@@ -19,7 +19,7 @@ const COMMON_TIMEOUTS: [i64; 10] =
 
 /// A scenario for an incident.
 #[derive(Debug, Clone)]
-pub struct Reenactment {
+pub struct IncidentScenario {
     pub text: String,
     /// The index of the incident.
     pub incident: usize,
@@ -28,7 +28,7 @@ pub struct Reenactment {
     pub is_reproduced: bool,
 }
 
-impl Reenactment {
+impl IncidentScenario {
     /// Builds a scenario for the latest incident of a master whose fault is known.
     ///
     /// If no attempt reproduces the incident, returns the first one, with `is_reproduced` unset.
@@ -37,7 +37,7 @@ impl Reenactment {
         analysis: &LogAnalysis,
         listing: Option<&ListedCluster>,
         version: &str,
-    ) -> Option<Reenactment> {
+    ) -> Option<IncidentScenario> {
         let index = analysis
             .incidents
             .iter()
@@ -53,7 +53,8 @@ impl Reenactment {
             for seed in [1, 2] {
                 let text = scenario(incident, masters, version, node_timeout, seed);
                 let is_reproduced = reproduces(&text, incident);
-                let attempt = Reenactment { text, incident: index, node_timeout, is_reproduced };
+                let attempt =
+                    IncidentScenario { text, incident: index, node_timeout, is_reproduced };
                 if is_reproduced {
                     return Some(attempt);
                 }
@@ -69,13 +70,13 @@ fn fault(incident: &LoggedIncident) -> Option<(&'static str, &'static str)> {
     Some(match incident.cause {
         FailureCause::CrashReport => ("segfault 7000", "start 7000"),
         FailureCause::Killed | FailureCause::Exited => ("kill 7000", "start 7000"),
-        FailureCause::Vanished => ("power-off 7000", "start 7000"),
+        FailureCause::UncleanRestart => ("power-off 7000", "start 7000"),
         FailureCause::Stopped => ("stop 7000", "start 7000"),
         FailureCause::Stalled => ("pause 7000", "resume 7000"),
-        FailureCause::Silent if incident.has_survived => ("pause 7000", "resume 7000"),
-        FailureCause::CutOff => ("isolate 7000", "heal"),
+        FailureCause::Unresponsive if incident.has_survived => ("pause 7000", "resume 7000"),
+        FailureCause::Partitioned => ("isolate 7000", "heal"),
         FailureCause::Manual => ("", ""),
-        FailureCause::Silent | FailureCause::Unknown => return None,
+        FailureCause::Unresponsive | FailureCause::Unknown => return None,
     })
 }
 
@@ -161,7 +162,7 @@ fn script(incident: &LoggedIncident, masters: usize, timeout: i64) -> Vec<String
         FailoverOutcome::NoVotes => {
             steps.extend(voters.map(|port| format!("cut {replica} <-> {port}")))
         }
-        FailoverOutcome::Stranger => steps.push("lose disk 7000".to_owned()),
+        FailoverOutcome::NewNodeId => steps.push("lose disk 7000".to_owned()),
         _ => {}
     }
 
@@ -181,7 +182,7 @@ fn outage_duration(incident: &LoggedIncident, timeout: i64) -> Option<i64> {
     // A stall or a partition leaves no line when it starts, so assume a typical detection time.
     let estimated_start = incident.flagged_at.map(|flagged_at| flagged_at - timeout * 5 / 4);
     let start = incident.exited_at.or(estimated_start).unwrap_or(incident.at);
-    Some((incident.back_at? - start).clamp(1, OUTAGE_MAX))
+    Some((incident.returned_at? - start).clamp(1, OUTAGE_MAX))
 }
 
 /// Collects the log lines of a run, each behind its node's name.
@@ -208,14 +209,14 @@ fn reproduces(text: &str, original: &LoggedIncident) -> bool {
     let mut reader = LogReader::default();
     let Ok(_) = reader.read("run", &mut logs.0.as_bytes(), 0) else { return false };
     let Ok(analysis) = LogAnalysis::of(reader, None, &[]) else { return false };
-    analysis.incidents.iter().any(|replayed| is_alike(original, replayed))
+    analysis.incidents.iter().any(|replayed| is_same_incident(original, replayed))
 }
 
 /// Returns true if `replayed` agrees with everything that is known about `original`.
-fn is_alike(original: &LoggedIncident, replayed: &LoggedIncident) -> bool {
+fn is_same_incident(original: &LoggedIncident, replayed: &LoggedIncident) -> bool {
     use FailoverOutcome::{NoElection, NoReplica, Unknown};
     let is_same_cause = original.cause == replayed.cause
-        || (original.cause, replayed.cause) == (FailureCause::Silent, FailureCause::Stalled)
+        || (original.cause, replayed.cause) == (FailureCause::Unresponsive, FailureCause::Stalled)
         || (original.cause, replayed.cause) == (FailureCause::Exited, FailureCause::Killed);
     let is_same_outcome = original.outcome == replayed.outcome
         || matches!((original.outcome, replayed.outcome), (Unknown, _) | (NoElection, NoReplica));

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
 
-use crate::incident::catalogue::{self, LogTopic, MessageClass, TopicWeight};
+use crate::incident::catalogue::{self, LogSeverity, LogTopic, MessageClass};
 use crate::incident::chunks::{ChunkKind, LineChunks};
 use crate::incident::creation::{self, CreationScan};
 use crate::incident::fact::LogFact;
 use crate::incident::line::{self, LogLevel, ServerLine};
-use crate::incident::reader::{LogReader, Remainder, printable};
+use crate::incident::reader::{LogReader, NonLogText, printable};
 use crate::incident::stack::StackScan;
 use crate::incident::surroundings::{self, OtherLine};
-use crate::incident::tally::{LineGroup, LineTally};
+use crate::incident::tally::{LineCounts, LineGroup};
 use sim_scenario::listing::PastedSession;
 
 #[derive(Debug, Default)]
@@ -34,8 +34,8 @@ pub(super) struct FileScan {
     /// Text that may be a listing has appeared since the last log line.
     is_in_other_text: bool,
     /// The lines that are not in a server's format. They only count if the file is a log.
-    known: BTreeMap<&'static str, LineTally>,
-    unknown: LineTally,
+    known: BTreeMap<&'static str, LineCounts>,
+    unknown: LineCounts,
 }
 
 /// Returns true if a line shows that a paste has moved on from a bug report.
@@ -52,7 +52,7 @@ impl FileScan {
         file: usize,
         input: &mut dyn BufRead,
         limit: usize,
-    ) -> io::Result<Remainder> {
+    ) -> io::Result<NonLogText> {
         let mut scan = FileScan { file, ..FileScan::default() };
         let mut chunks = LineChunks::default();
 
@@ -80,7 +80,7 @@ impl FileScan {
                 if !is_log_line {
                     without_log_lines.extend_from_slice(text.as_bytes());
                 }
-                let is_line_complete = !chunks.is_open;
+                let is_line_complete = !chunks.is_mid_line;
                 if is_line_complete {
                     without_log_lines.push(b'\n');
                 }
@@ -99,12 +99,12 @@ impl FileScan {
         let has_log = scan.has_log || scan.known.keys().any(|name| creation::is_script_wait(name));
         let has_other_text = scan.unknown.count() > 0 || scan.has_replies;
         if has_log {
-            scan.finish(reader, chunks.is_open);
+            scan.finish(reader, chunks.is_mid_line);
         }
 
         let remainder = if has_log { without_log_lines } else { original };
         let text = if remainder.len() <= limit { Some(remainder) } else { None };
-        Ok(Remainder { file, has_log, has_other_text, text })
+        Ok(NonLogText { file, has_log, has_other_text, text })
     }
 
     /// Accounts for a line. Returns false if it may belong to a listing.
@@ -165,7 +165,7 @@ impl FileScan {
     fn consume_other_line(&mut self, reader: &mut LogReader, text: &str) -> bool {
         self.follow_stack(reader, text);
         self.follow_creation(text);
-        if self.creation.is_plan(text) {
+        if self.creation.is_plan_line(text) {
             return true;
         }
 
@@ -236,7 +236,7 @@ impl FileScan {
         }
 
         let may_be_from_a_tool = creation::is_wait(&topic.name) || text.starts_with("[ERR]");
-        if topic.weight != TopicWeight::Remark && !may_be_from_a_tool {
+        if topic.weight != LogSeverity::Info && !may_be_from_a_tool {
             self.has_log = true;
         }
         self.count(reader, &topic.name, text);
@@ -250,14 +250,14 @@ impl FileScan {
         self.is_in_other_text = true;
 
         let mut group = self.group(reader, text);
-        if catalogue::is_alarming(&text.to_lowercase()) {
+        if catalogue::has_error_word(&text.to_lowercase()) {
             group.level = LogLevel::Warning;
         }
         self.unknown.add(group);
     }
 
     fn follow_creation(&mut self, text: &str) {
-        if let Some(topic) = creation::ended_wait(text) {
+        if let Some(topic) = creation::wait_ended_by(text) {
             self.known.remove(topic);
         }
         self.creation.advance(text);
@@ -282,11 +282,11 @@ impl FileScan {
 
         // Any line of a server shows that the setup script has finished.
         if self.last_source.is_some() {
-            self.known.remove(creation::SETUP);
+            self.known.remove(creation::SETUP_TOPIC);
         }
-        for (name, tally) in self.known {
-            reader.lines += tally.count();
-            reader.known.entry(name).or_default().merge(tally);
+        for (name, counts) in self.known {
+            reader.lines += counts.count();
+            reader.known.entry(name).or_default().merge(counts);
         }
         reader.other_text.insert(self.file, self.unknown);
 

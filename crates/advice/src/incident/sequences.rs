@@ -21,7 +21,7 @@ pub(super) fn find<'l>(log: &'l NodeLog, views: &[NodeListing]) -> Vec<TopicLine
     found.extend(unfinished_sync(log));
     found.extend(full_resyncs(log));
     found.extend(repeated_resyncs(log));
-    found.extend(restarted_history(log));
+    found.extend(replication_history_reset(log));
     found.extend(lost_id(log));
     found.extend(unlisted_id(log, views));
     found
@@ -112,7 +112,7 @@ fn repeated_resyncs(log: &NodeLog) -> Vec<TopicLine<'_>> {
 }
 
 /// Returns a full resync at offset 0 of a replica that had replicated before it lost its link.
-fn restarted_history(log: &NodeLog) -> Option<TopicLine<'_>> {
+fn replication_history_reset(log: &NodeLog) -> Option<TopicLine<'_>> {
     let mut is_reconnecting = false;
     let mut has_history = false;
     for entry in &log.entries {

@@ -11,28 +11,34 @@ use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 
 /// With the default node timeout, a partitioned master notices at most this long after its peers.
-const NOTICE_LAG_MAX: i64 = 7_500;
+const DETECTION_LAG_MAX: i64 = 7_500;
 /// A master keeps the state `fail` for at most this long after it reaches the majority again.
 const REJOIN_DELAY_MAX: i64 = 5_000;
 /// A resumed process handles its queued messages within this time.
-const CATCH_UP: i64 = 1_000;
+const CATCH_UP_TIME: i64 = 1_000;
 /// A shorter silence after the FAIL flag also fits a partition that the master had yet to notice.
 const STALL_MIN: i64 = 5_000;
 
 /// Returns a line that the node logged while it was running without contact to the majority.
-pub(super) fn isolation<'l>(episode: &Episode<'l>, log: &'l NodeLog) -> Option<&'l LogEntry> {
-    let slack = log.slack();
-    let period = episode.onset() - DETECTION_MAX..=episode.at + NOTICE_LAG_MAX + slack;
-    for (start, until) in log.minorities() {
-        let overlaps_episode = period.contains(&start.at) && until >= episode.at - slack;
-        let is_after_return = log.is_aligned && start.at > episode.cleared_at() - CATCH_UP;
+pub(super) fn isolation_evidence<'l>(
+    episode: &Episode<'l>,
+    log: &'l NodeLog,
+) -> Option<&'l LogEntry> {
+    let tolerance = log.clock_tolerance();
+    let period = episode.start_time() - DETECTION_MAX..=episode.at + DETECTION_LAG_MAX + tolerance;
+    for (start, until) in log.minority_periods() {
+        let overlaps_episode = period.contains(&start.at) && until >= episode.at - tolerance;
+        let is_after_return = log.is_aligned && start.at > episode.cleared_at() - CATCH_UP_TIME;
         if !overlaps_episode || is_after_return {
             continue;
         }
 
         // Without a peer's FAIL flag, the state may have any reason, unless the node logs it.
-        let is_explicit = log.has_between(&LogFact::Minority, start.at, start.at + CATCH_UP);
-        if (episode.is_flagged() || is_explicit) && outlasts_resume(episode, log, start.at, until) {
+        let is_explicit =
+            log.has_entry_between(&LogFact::Minority, start.at, start.at + CATCH_UP_TIME);
+        if (episode.is_flagged() || is_explicit)
+            && is_down_longer_than_stall(episode, log, start.at, until)
+        {
             return Some(start);
         }
     }
@@ -40,9 +46,9 @@ pub(super) fn isolation<'l>(episode: &Episode<'l>, log: &'l NodeLog) -> Option<&
 }
 
 /// Returns true if the cluster state was `fail` for longer than the end of a stall would explain.
-fn outlasts_resume(episode: &Episode<'_>, log: &NodeLog, from: i64, until: i64) -> bool {
+fn is_down_longer_than_stall(episode: &Episode<'_>, log: &NodeLog, from: i64, until: i64) -> bool {
     let first_contact = log
-        .between(from - CATCH_UP, until)
+        .entries_between(from - CATCH_UP_TIME, until)
         .iter()
         .find(|entry| is_vote_request(entry) || matches!(entry.fact, LogFact::BecameReplica(_)));
     let time_without_contact = first_contact.map_or(until, |entry| entry.at).saturating_sub(from);
@@ -50,25 +56,26 @@ fn outlasts_resume(episode: &Episode<'_>, log: &NodeLog, from: i64, until: i64) 
     // Without further evidence, the rejoin delay alone may account for the time.
     let is_before_flag = log.is_aligned && from <= episode.at;
     let is_confirmed = episode.is_flagged() && (first_contact.is_some() || is_before_flag);
-    let threshold = if is_confirmed { CATCH_UP } else { REJOIN_DELAY_MAX + CATCH_UP };
+    let threshold = if is_confirmed { CATCH_UP_TIME } else { REJOIN_DELAY_MAX + CATCH_UP_TIME };
     time_without_contact > threshold
 }
 
 /// Returns a stall or an unexplained silence as the cause, if the failed node's `log` shows that
 /// the same process continued after the incident.
-pub(super) fn survival<'l>(
+pub(super) fn cause_if_survived<'l>(
     episode: &Episode<'l>,
     log: &'l NodeLog,
     log_index: usize,
 ) -> Option<CauseFinding<'l>> {
     // Find the lines on either side of the silence.
     let first_after = if episode.is_flagged() {
-        return_after_flag(episode, log)?
+        first_reaction_after_fail(episode, log)?
     } else {
-        return_before_demotion(episode, log)?
+        first_reaction_before_demotion(episode, log)?
     };
-    let last_before = log.before(episode.at.min(first_after.at - 1)).next();
-    let meanwhile = log.between(episode.at.min(first_after.at) - log.slack(), first_after.at);
+    let last_before = log.entries_before(episode.at.min(first_after.at - 1)).next();
+    let meanwhile =
+        log.entries_between(episode.at.min(first_after.at) - log.clock_tolerance(), first_after.at);
 
     let has_just_started = !episode.is_flagged() && last_before.is_some_and(is_startup);
     if has_just_started || meanwhile.iter().any(is_startup) {
@@ -78,7 +85,8 @@ pub(super) fn survival<'l>(
     // Rule out a restart: either the log has no gaps, or the node handled a vote request that was
     // sent during its silence.
     let is_continuous = last_before.is_some() && meanwhile.iter().all(|entry| !entry.follows_gap);
-    let around_return = log.between(first_after.at - CATCH_UP, first_after.at + CATCH_UP);
+    let around_return =
+        log.entries_between(first_after.at - CATCH_UP_TIME, first_after.at + CATCH_UP_TIME);
     let vote_request = around_return.iter().find(|entry| is_vote_request(entry));
     if !is_continuous && vote_request.is_none() {
         return None;
@@ -88,15 +96,15 @@ pub(super) fn survival<'l>(
     let is_stall = is_continuous
         && vote_request.is_some()
         && was_frozen(episode, log, last_before, first_after);
-    let cause = if is_stall { FailureCause::Stalled } else { FailureCause::Silent };
+    let cause = if is_stall { FailureCause::Stalled } else { FailureCause::Unresponsive };
     let evidence = [last_before, Some(first_after), vote_request].into_iter().flatten();
     Some(CauseFinding { has_survived: true, ..CauseFinding::new(cause, log_index, evidence) })
 }
 
 /// Returns the node's first reaction to the cluster after its peers had flagged it as FAIL.
-fn return_after_flag<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option<&'l LogEntry> {
-    let end = episode.cleared_at().saturating_add(log.slack() + REJOIN_DELAY_MAX);
-    log.between(episode.at + 1, end).iter().find(|entry| {
+fn first_reaction_after_fail<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option<&'l LogEntry> {
+    let end = episode.cleared_at().saturating_add(log.clock_tolerance() + REJOIN_DELAY_MAX);
+    log.entries_between(episode.at + 1, end).iter().find(|entry| {
         is_late_request(entry)
             || matches!(
                 entry.fact,
@@ -106,16 +114,19 @@ fn return_after_flag<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option<&'l 
 }
 
 /// Returns a replaced master's first reaction to the cluster, if no log shows its FAIL flag.
-fn return_before_demotion<'l>(episode: &Episode<'_>, log: &'l NodeLog) -> Option<&'l LogEntry> {
-    let end = episode.promotion?.entry.at.saturating_add(log.slack() + REJOIN_DELAY_MAX);
-    let lines = log.between(episode.at - DETECTION_MAX, end);
+fn first_reaction_before_demotion<'l>(
+    episode: &Episode<'_>,
+    log: &'l NodeLog,
+) -> Option<&'l LogEntry> {
+    let end = episode.promotion?.entry.at.saturating_add(log.clock_tolerance() + REJOIN_DELAY_MAX);
+    let lines = log.entries_between(episode.at - DETECTION_MAX, end);
     let back =
         lines.iter().find(|entry| is_late_request(entry) || entry.fact == LogFact::StateFail)?;
 
     let is_from_successor =
         matches!(back.fact, LogFact::VoteDenied { to, .. } if episode.successor.id == Some(to));
     let led_to_demotion =
-        back.writer == LogRole::Master && (is_from_successor || back.at == episode.at);
+        back.role == LogRole::Master && (is_from_successor || back.at == episode.at);
     led_to_demotion.then_some(back)
 }
 
@@ -132,11 +143,13 @@ fn was_frozen(
     }
 
     let flagged_at = episode.at;
-    let silent_until = (flagged_at + STALL_MIN).max(back.at - CATCH_UP);
-    let is_silent = previous.is_some_and(|entry| entry.until < flagged_at)
-        && log.between(flagged_at, silent_until).is_empty();
-    let was_in_minority =
-        log.minorities().iter().any(|&(start, until)| (start.at..until).contains(&flagged_at));
+    let silent_until = (flagged_at + STALL_MIN).max(back.at - CATCH_UP_TIME);
+    let is_silent = previous.is_some_and(|entry| entry.last_repeated_at < flagged_at)
+        && log.entries_between(flagged_at, silent_until).is_empty();
+    let was_in_minority = log
+        .minority_periods()
+        .iter()
+        .any(|&(start, until)| (start.at..until).contains(&flagged_at));
     is_silent && !was_in_minority
 }
 

@@ -6,7 +6,7 @@ const TRACES_MAX: usize = 5;
 const FUNCTIONS_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 100;
 /// Parts of the names of the functions that write a bug report.
-const REPORTERS: [&str; 7] =
+const CRASH_HANDLER_NAMES: [&str; 7] =
     ["StackTrace", "sigsegv", "SignalHandler", "CrashReport", "Assert", "Panic", "sigreturn"];
 
 #[derive(Debug, Clone)]
@@ -61,9 +61,9 @@ impl StackScan {
             return;
         }
 
-        let Some(name) = function(text) else { return };
+        let Some(name) = function_name(text) else { return };
         let is_repeated = trace.functions.last().is_some_and(|last| last == name);
-        if !is_repeated && !REPORTERS.iter().any(|reporter| name.contains(reporter)) {
+        if !is_repeated && !CRASH_HANDLER_NAMES.iter().any(|reporter| name.contains(reporter)) {
             trace.functions.push(name.to_owned());
         }
     }
@@ -78,7 +78,7 @@ impl StackScan {
 }
 
 /// Returns the name in a frame such as `redis-server *:6379(dictFind+0x19)[0x55d0]`.
-fn function(frame: &str) -> Option<&str> {
+fn function_name(frame: &str) -> Option<&str> {
     let (before, _) = frame.rsplit_once("+0x")?;
     let name = before.rsplit(['(', ' ']).next()?;
     let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');

@@ -86,13 +86,13 @@ fn logged_container(command: &str) -> Option<&str> {
 fn is_comment(text: &str) -> bool {
     let Some(comment) = text.strip_prefix('#') else { return false };
     let label = comment.split_whitespace().next().filter(|word| word.contains(':'));
-    !catalogue::is_alarming(&label.unwrap_or(comment).to_lowercase())
+    !catalogue::has_error_word(&label.unwrap_or(comment).to_lowercase())
 }
 
 fn is_heading(text: &str) -> bool {
     text.ends_with(':')
         && text.split(' ').count() <= 4
-        && !catalogue::is_alarming(&text.to_lowercase())
+        && !catalogue::has_error_word(&text.to_lowercase())
 }
 
 /// Returns true for an empty line behind the prefix of a collector or of Bitnami's scripts.

@@ -19,12 +19,12 @@ pub struct LineGroup {
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct LineTally {
+pub struct LineCounts {
     groups: BTreeMap<String, LineGroup>,
     ungrouped: u64,
 }
 
-impl LineTally {
+impl LineCounts {
     /// Returns the number of lines, including those that are in no group.
     #[must_use]
     pub fn count(&self) -> u64 {
@@ -54,7 +54,7 @@ impl LineTally {
         }
     }
 
-    pub(super) fn merge(&mut self, other: LineTally) {
+    pub(super) fn merge(&mut self, other: LineCounts) {
         self.ungrouped += other.ungrouped;
         for group in other.groups.into_values() {
             self.add(group);

@@ -131,5 +131,5 @@ fn chunks_end_at_any_terminator_or_at_the_size_limit() {
     let mut chunks = LineChunks::default();
     let kinds: Vec<_> = std::iter::from_fn(|| chunks.advance(&mut input).unwrap()).collect();
     assert_eq!(kinds, [Line, Terminator, Line, Line, Overflow, Line]);
-    assert!(chunks.is_open);
+    assert!(chunks.is_mid_line);
 }

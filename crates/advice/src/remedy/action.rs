@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::remedy::shell::CliArgument;
-use crate::remedy::{Assumed, Shell};
+use crate::remedy::{AssumedValue, CommandFormatter};
 use crate::trial::{key_in, running_nodes};
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
@@ -24,7 +24,7 @@ pub(crate) const OPEN_SLOT_KEYS: [&str; 3] = ["", "b", "c"];
 /// One step of a remedy. Nodes are identified by their current address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    Failover(SocketAddr, FailoverMode),
+    Failover(SocketAddr, FailoverOption),
     /// Waits until a node reports the role `master`. It has no command.
     AwaitPromotion(SocketAddr),
     Meet {
@@ -60,7 +60,7 @@ pub enum Action {
         to: NodeId,
     },
     /// Clears the migration marks of a slot.
-    Stabilize(SocketAddr, Slot),
+    SetSlotStable(SocketAddr, Slot),
     /// Corrects the owner of a slot in the table of a node.
     SetOwner(SocketAddr, Slot, NodeId),
     /// Moves all keys of an open slot with MIGRATE.
@@ -80,7 +80,7 @@ pub enum Action {
         skips_failed_masters: bool,
     },
     /// Like `Fix`, but also confirms that unowned slots go to the masters that have their keys.
-    Cover {
+    FixUnownedSlots {
         via: SocketAddr,
         skips_failed_masters: bool,
     },
@@ -102,7 +102,7 @@ pub enum Action {
 
 /// The option of CLUSTER FAILOVER.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FailoverMode {
+pub enum FailoverOption {
     /// No option: the replica catches up with its master first.
     Planned,
     /// Does not need the master, but needs a quorum.
@@ -115,7 +115,7 @@ pub enum FailoverMode {
 enum CliCall {
     Node(SocketAddr, Vec<CliArgument>),
     /// `--cluster SUBCOMMAND`, with its addresses and its options.
-    Manager(&'static str, Vec<SocketAddr>, Vec<CliArgument>),
+    ClusterManager(&'static str, Vec<SocketAddr>, Vec<CliArgument>),
 }
 
 impl CliCall {
@@ -123,39 +123,49 @@ impl CliCall {
         nodes.iter().map(|node| CliCall::Node(*node, words.to_vec())).collect()
     }
 
-    fn command(&self, shell: &Shell, is_interactive: bool) -> Result<String, Assumed> {
+    fn command(
+        &self,
+        formatter: &CommandFormatter,
+        is_interactive: bool,
+    ) -> Result<String, AssumedValue> {
         match self {
-            CliCall::Node(address, words) => Ok(shell.command(*address, &shell.words(words)?)),
-            CliCall::Manager(name, addresses, options) => {
-                Ok(shell.manager(name, addresses, &shell.words(options)?, is_interactive))
+            CliCall::Node(address, words) => {
+                Ok(formatter.command(*address, &formatter.format_arguments(words)?))
             }
+            CliCall::ClusterManager(name, addresses, options) => Ok(formatter
+                .cluster_manager_command(
+                    name,
+                    addresses,
+                    &formatter.format_arguments(options)?,
+                    is_interactive,
+                )),
         }
     }
 
     fn into_addresses(self) -> Vec<SocketAddr> {
         match self {
             CliCall::Node(address, _) => vec![address],
-            CliCall::Manager(_, addresses, _) => addresses,
+            CliCall::ClusterManager(_, addresses, _) => addresses,
         }
     }
 }
 
-fn plain(words: Vec<String>) -> Vec<CliArgument> {
+fn text_arguments(words: Vec<String>) -> Vec<CliArgument> {
     words.into_iter().map(CliArgument::Text).collect()
 }
 
 fn with_id(words: Vec<String>, id: NodeId) -> Vec<CliArgument> {
-    ending_with(words, CliArgument::Id(id))
+    with_last_argument(words, CliArgument::Id(id))
 }
 
-fn ending_with(words: Vec<String>, last: CliArgument) -> Vec<CliArgument> {
-    let mut arguments = plain(words);
+fn with_last_argument(words: Vec<String>, last: CliArgument) -> Vec<CliArgument> {
+    let mut arguments = text_arguments(words);
     arguments.push(last);
     arguments
 }
 
 /// Returns the words for the simulated cluster, in which assumed values are valid.
-fn simulated(arguments: Vec<CliArgument>) -> Vec<String> {
+fn simulated_arguments(arguments: Vec<CliArgument>) -> Vec<String> {
     let mut words = Vec::new();
     for argument in arguments {
         match argument {
@@ -200,13 +210,17 @@ impl Action {
 
     fn step(&self, call: CliCall) -> Step {
         let mut cli = match call {
-            CliCall::Node(address, words) => RedisCli::for_address(address, simulated(words)),
-            CliCall::Manager(name, addresses, options) => {
+            CliCall::Node(address, words) => {
+                RedisCli::for_address(address, simulated_arguments(words))
+            }
+            CliCall::ClusterManager(name, addresses, options) => {
                 let addresses = addresses.iter().map(SocketAddr::to_string).collect();
-                RedisCli::cluster_manager([argv![name], addresses, simulated(options)].concat())
+                RedisCli::cluster_manager(
+                    [argv![name], addresses, simulated_arguments(options)].concat(),
+                )
             }
         };
-        if matches!(self, Action::Cover { .. }) {
+        if matches!(self, Action::FixUnownedSlots { .. }) {
             // redis-cli asks once about the slots without keys, and once about those with keys.
             cli.stdin = vec![InputLine::new("yes".to_owned(), 0..0); 2];
         }
@@ -217,13 +231,13 @@ impl Action {
     ///
     /// # Errors
     /// Fails if a command needs a node ID that the input does not show.
-    pub fn commands(&self, shell: &Shell) -> Result<Vec<String>, Assumed> {
+    pub fn commands(&self, formatter: &CommandFormatter) -> Result<Vec<String>, AssumedValue> {
         match self {
-            Action::MoveKeys { from, to, slot } => Ok(vec![shell.move_keys(*from, *to, *slot)]),
+            Action::MoveKeys { from, to, slot } => Ok(vec![formatter.move_keys(*from, *to, *slot)]),
             Action::Sleep(seconds) => Ok(vec![format!("sleep {seconds}")]),
             Action::AddSlots(master, slots) => {
                 // Ranges are appended without quotes, so that the shell expands their braces.
-                let mut command = shell.command(*master, &argv!["cluster", "addslots"]);
+                let mut command = formatter.command(*master, &argv!["cluster", "addslots"]);
                 for (first, last) in slots.runs() {
                     if first == last {
                         command += &format!(" {first}");
@@ -234,8 +248,8 @@ impl Action {
                 Ok(vec![command])
             }
             _ => {
-                let is_interactive = matches!(self, Action::Cover { .. });
-                self.calls().iter().map(|call| call.command(shell, is_interactive)).collect()
+                let is_interactive = matches!(self, Action::FixUnownedSlots { .. });
+                self.calls().iter().map(|call| call.command(formatter, is_interactive)).collect()
             }
         }
     }
@@ -243,23 +257,23 @@ impl Action {
     /// Returns the calls of redis-cli that are both simulated and printed.
     fn calls(&self) -> Vec<CliCall> {
         match *self {
-            Action::Failover(node, mode) => {
-                let words = match mode {
-                    FailoverMode::Planned => argv!["cluster", "failover"],
-                    FailoverMode::Force => argv!["cluster", "failover", "force"],
-                    FailoverMode::Takeover => argv!["cluster", "failover", "takeover"],
+            Action::Failover(node, option) => {
+                let words = match option {
+                    FailoverOption::Planned => argv!["cluster", "failover"],
+                    FailoverOption::Force => argv!["cluster", "failover", "force"],
+                    FailoverOption::Takeover => argv!["cluster", "failover", "takeover"],
                 };
-                vec![CliCall::Node(node, plain(words))]
+                vec![CliCall::Node(node, text_arguments(words))]
             }
             Action::Meet { from, to } => {
-                let words = ending_with(argv!["cluster", "meet"], CliArgument::Peer(to));
+                let words = with_last_argument(argv!["cluster", "meet"], CliArgument::Peer(to));
                 vec![CliCall::Node(from, words)]
             }
             Action::Replicate { node, master } => {
                 vec![CliCall::Node(node, with_id(argv!["cluster", "replicate"], master))]
             }
             Action::BumpEpoch(node) => {
-                vec![CliCall::Node(node, plain(argv!["cluster", "bumpepoch"]))]
+                vec![CliCall::Node(node, text_arguments(argv!["cluster", "bumpepoch"]))]
             }
             Action::Import { node, slot, from } => {
                 let words = with_id(argv!["cluster", "setslot", slot, "importing"], from);
@@ -269,8 +283,11 @@ impl Action {
                 let words = with_id(argv!["cluster", "setslot", slot, "migrating"], to);
                 vec![CliCall::Node(node, words)]
             }
-            Action::Stabilize(node, slot) => {
-                vec![CliCall::Node(node, plain(argv!["cluster", "setslot", slot, "stable"]))]
+            Action::SetSlotStable(node, slot) => {
+                vec![CliCall::Node(
+                    node,
+                    text_arguments(argv!["cluster", "setslot", slot, "stable"]),
+                )]
             }
             Action::SetOwner(node, slot, owner) => {
                 vec![CliCall::Node(node, with_id(argv!["cluster", "setslot", slot, "node"], owner))]
@@ -279,32 +296,36 @@ impl Action {
                 CliCall::on_each(on, &with_id(argv!["cluster", "forget"], id))
             }
             Action::ConfigSet { ref on, name, ref value } => {
-                CliCall::on_each(on, &plain(argv!["config", "set", name, value]))
+                CliCall::on_each(on, &text_arguments(argv!["config", "set", name, value]))
             }
 
             // These use `redis-cli --cluster`.
             Action::ForgetEverywhere { via, id } => {
-                vec![CliCall::Manager("call", vec![via], with_id(argv!["cluster", "forget"], id))]
+                vec![CliCall::ClusterManager(
+                    "call",
+                    vec![via],
+                    with_id(argv!["cluster", "forget"], id),
+                )]
             }
             Action::Fix { via, skips_failed_masters }
-            | Action::Cover { via, skips_failed_masters } => {
+            | Action::FixUnownedSlots { via, skips_failed_masters } => {
                 let options = if skips_failed_masters {
-                    plain(argv!["--cluster-fix-with-unreachable-masters"])
+                    text_arguments(argv!["--cluster-fix-with-unreachable-masters"])
                 } else {
                     Vec::new()
                 };
-                vec![CliCall::Manager("fix", vec![via], options)]
+                vec![CliCall::ClusterManager("fix", vec![via], options)]
             }
             Action::Rebalance(via) => {
-                let options = plain(argv!["--cluster-use-empty-masters"]);
-                vec![CliCall::Manager("rebalance", vec![via], options)]
+                let options = text_arguments(argv!["--cluster-use-empty-masters"]);
+                vec![CliCall::ClusterManager("rebalance", vec![via], options)]
             }
             Action::AddNode { node, via, master } => {
                 let options = match master {
                     Some(id) => with_id(argv!["--cluster-slave", "--cluster-master-id"], id),
                     None => Vec::new(),
                 };
-                vec![CliCall::Manager("add-node", vec![node, via], options)]
+                vec![CliCall::ClusterManager("add-node", vec![node, via], options)]
             }
 
             // `steps` and `commands` handle these themselves.
@@ -331,7 +352,7 @@ impl Action {
     /// Returns true if the action has had its intended effect. redis-cli prints an error reply
     /// without failing the run, so a completed run does not show this.
     #[must_use]
-    pub fn has_worked(&self, world: &World) -> bool {
+    pub fn has_taken_effect(&self, world: &World) -> bool {
         let view = WorldView(world);
         match self {
             Action::Failover(address, _)
@@ -354,7 +375,7 @@ impl Action {
             Action::ForgetEverywhere { via, id } => {
                 running_at(world, *via).is_some_and(|node| view.find(node, *id).is_none())
             }
-            Action::Fix { .. } | Action::Cover { .. } => running_masters(world)
+            Action::Fix { .. } | Action::FixUnownedSlots { .. } => running_masters(world)
                 .all(|bus| bus.slots.migrating.is_empty() && bus.slots.importing.is_empty()),
             Action::BumpEpoch(address) => {
                 let Some(owner) = running_at(world, *address) else { return false };
@@ -372,7 +393,7 @@ impl Action {
             // These only prepare a later action, which is judged instead.
             Action::Import { .. }
             | Action::Migrate { .. }
-            | Action::Stabilize(..)
+            | Action::SetSlotStable(..)
             | Action::SetOwner(..)
             | Action::MoveKeys { .. }
             | Action::Sleep(_) => true,

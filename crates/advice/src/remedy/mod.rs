@@ -1,17 +1,17 @@
 //! Describes remedies, tries them in simulation and ranks them.
 //!
 //! An [`Action`] yields both the steps that are simulated and the commands that are printed, so the
-//! advice is what was tested. [`script`] appends actions to a history, which is a script that leads
+//! advice is what was tested. [`build_script`] appends actions to a history, which is a script that leads
 //! to a broken cluster.
 
 mod action;
 mod score;
 mod shell;
 
-pub use action::{Action, FailoverMode};
+pub use action::{Action, FailoverOption};
 pub(crate) use action::{OPEN_SLOT_KEYS, is_replication_working};
 pub use score::Score;
-pub use shell::{Assumed, NodeAccess, Shell};
+pub use shell::{AssumedValue, CommandFormatter, NodeAccess};
 
 use crate::trial;
 use sim_scenario::diagnostic::Rejected;
@@ -23,22 +23,22 @@ use sim_store::time::Span;
 ///
 /// # Errors
 /// Fails if the resulting script is invalid.
-pub fn script(
+pub fn build_script(
     history: ScriptBuilder,
     actions: &[Action],
     horizon: Span,
 ) -> Result<Plan, Box<Rejected>> {
-    script_then(history, actions, [], horizon)
+    build_script_with_follow_up(history, actions, [], horizon)
 }
 
-/// Like [`script`], but the history continues with `sequel` after the actions.
+/// Like [`build_script`], but the history continues with `follow_up` after the actions.
 ///
 /// # Errors
 /// Fails if the resulting script is invalid.
-pub fn script_then(
+pub fn build_script_with_follow_up(
     mut history: ScriptBuilder,
     actions: &[Action],
-    sequel: impl IntoIterator<Item = Step>,
+    follow_up: impl IntoIterator<Item = Step>,
     horizon: Span,
 ) -> Result<Plan, Box<Rejected>> {
     trial::mark_remedy(&mut history);
@@ -47,7 +47,7 @@ pub fn script_then(
             history.push(step);
         }
     }
-    for step in sequel {
+    for step in follow_up {
         history.push(step);
     }
 

@@ -1,21 +1,21 @@
 //! Ranks the results of remedies.
 
-use crate::trial::{Run, ShardOutcome};
+use crate::trial::{ShardOutcome, TrialRun};
 
 /// The result of a remedy. Keeping keys ranks above serving slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Score {
-    pub kept: u32,
+    pub kept_keys: u32,
     pub is_served: bool,
 }
 
 impl Score {
     /// Scores a whole cluster.
     #[must_use]
-    pub fn of(run: &Run) -> Score {
-        let mut total = Score { kept: 0, is_served: true };
+    pub fn of(run: &TrialRun) -> Score {
+        let mut total = Score { kept_keys: 0, is_served: true };
         for shard in run.shards.iter().map(Score::of_shard) {
-            total.kept += shard.kept;
+            total.kept_keys += shard.kept_keys;
             total.is_served &= shard.is_served;
         }
         total
@@ -23,6 +23,6 @@ impl Score {
 
     #[must_use]
     pub fn of_shard(shard: &ShardOutcome) -> Score {
-        Score { kept: shard.keys.kept, is_served: shard.served && !shard.is_split }
+        Score { kept_keys: shard.keys.kept, is_served: shard.served && !shard.is_split }
     }
 }

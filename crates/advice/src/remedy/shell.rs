@@ -21,14 +21,14 @@ const COPY_SOCKET: &str = "/tmp/copy.sock";
 
 /// Passes the keys that redis-cli lists to a command, a hundred at a time. redis-cli prints an empty
 /// line if there are none.
-const FOR_KEYS: &str = r"grep -a . | tr '\n' '\0' | xargs -0rn100";
+const FOR_EACH_KEY: &str = r"grep -a . | tr '\n' '\0' | xargs -0rn100";
 
 /// Takes the place of a value that was made up for the simulation. It does not contain the value,
 /// so no command can print it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Assumed;
+pub struct AssumedValue;
 
-/// An argument of a command. IDs and addresses stay typed, because only a [`Shell`] can decide
+/// An argument of a command. IDs and addresses stay typed, because only a [`CommandFormatter`] can decide
 /// whether they come from the input.
 #[derive(Debug, Clone)]
 pub(super) enum CliArgument {
@@ -50,7 +50,7 @@ pub struct NodeAccess {
 
 /// Translates simulated addresses into commands that an operator can paste.
 #[derive(Debug, Clone)]
-pub struct Shell {
+pub struct CommandFormatter {
     endpoints: BTreeMap<SocketAddr, NodeAccess>,
     bus_ports: BTreeMap<SocketAddr, u16>,
     /// The IDs that the input shows in full.
@@ -62,11 +62,11 @@ fn port_argument(port: u16) -> String {
     if port == 0 { "PORT".to_owned() } else { port.to_string() }
 }
 
-impl Shell {
+impl CommandFormatter {
     /// Collects the addresses, pods and node IDs that printed commands may use for `cluster`.
     #[must_use]
-    pub fn of(cluster: &ListedCluster) -> Shell {
-        let mut shell = Shell {
+    pub fn of(cluster: &ListedCluster) -> CommandFormatter {
+        let mut formatter = CommandFormatter {
             endpoints: BTreeMap::new(),
             bus_ports: BTreeMap::new(),
             listed_ids: BTreeSet::new(),
@@ -79,19 +79,19 @@ impl Shell {
             // Values that were made up for the simulation must not appear in a command.
             let host = if facts.is_host_assumed { "ADDRESS".to_owned() } else { node.host() };
             let port = if facts.is_port_assumed { 0 } else { address.port() };
-            shell.alias(*address, NodeAccess { host, port, pod: facts.pod.clone() });
+            formatter.alias(*address, NodeAccess { host, port, pod: facts.pod.clone() });
             if !facts.is_id_assumed {
-                shell.allow_id(node.id);
+                formatter.allow_id(node.id);
             }
 
             // CLUSTER MEET only needs a bus port that differs from the default.
             if let Some(port) = facts.bus_port
                 && Some(port) != address.port().checked_add(BUS_PORT_OFFSET)
             {
-                shell.bus_ports.insert(*address, port);
+                formatter.bus_ports.insert(*address, port);
             }
         }
-        shell
+        formatter
     }
 
     /// Lets commands contain an ID that the input shows in full.
@@ -130,7 +130,7 @@ impl Shell {
         let list = self.command(from, &argv!["cluster", "getkeysinslot", slot, 1_000_000]);
         let words = argv!["migrate", host, port_argument(port), "", 0, 5_000, "keys"];
         let migrate = self.command(from, &words);
-        format!("{list} | {FOR_KEYS} {migrate}")
+        format!("{list} | {FOR_EACH_KEY} {migrate}")
     }
 
     /// Returns the commands that load a copy of a data directory, and count its keys.
@@ -152,11 +152,11 @@ impl Shell {
             shell::join(argv!["migrate", host, port_argument(port), "", 0, 5_000, "copy"]);
         let auth = if self.deployment.needs_password { " auth PASSWORD" } else { "" };
         let cli = format!("redis-cli -s {COPY_SOCKET}");
-        format!("{cli} --scan | {FOR_KEYS} {cli} {migrate}{auth} keys")
+        format!("{cli} --scan | {FOR_EACH_KEY} {cli} {migrate}{auth} keys")
     }
 
     /// Returns the command line for `redis-cli --cluster NAME`.
-    pub(crate) fn manager(
+    pub(crate) fn cluster_manager_command(
         &self,
         name: &str,
         nodes: &[SocketAddr],
@@ -175,13 +175,16 @@ impl Shell {
     }
 
     /// Returns the words that the operator types for `arguments`.
-    pub(super) fn words(&self, arguments: &[CliArgument]) -> Result<Vec<String>, Assumed> {
+    pub(super) fn format_arguments(
+        &self,
+        arguments: &[CliArgument],
+    ) -> Result<Vec<String>, AssumedValue> {
         let mut words = Vec::new();
         for argument in arguments {
             match argument {
                 CliArgument::Text(text) => words.push(text.clone()),
                 CliArgument::Id(id) => {
-                    words.push(self.listed_ids.get(id).ok_or(Assumed)?.to_string())
+                    words.push(self.listed_ids.get(id).ok_or(AssumedValue)?.to_string())
                 }
                 CliArgument::Peer(node) => {
                     // CLUSTER MEET does not accept a hostname.

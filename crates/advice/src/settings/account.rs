@@ -9,9 +9,9 @@ use sim_scenario::plan::Plan;
 
 /// The parts of the settings that were assumed or could not be used.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SettingsAccount {
+pub struct SettingsNotes {
     /// The keys and directives that were neither used nor known to be irrelevant.
-    pub not_understood: BTreeSet<String>,
+    pub unrecognised: BTreeSet<String>,
     pub assumptions: Vec<String>,
     /// Whether an operator manages the cluster. Its repairs are not simulated.
     pub has_operator: bool,
@@ -19,27 +19,27 @@ pub struct SettingsAccount {
     pub(super) size: Option<(usize, &'static str)>,
 }
 
-impl SettingsAccount {
+impl SettingsNotes {
     /// Adds the directives that had no effect when `plan` was loaded, and any contradiction with
     /// the listing.
     #[must_use]
-    pub fn completed(&self, plan: &Plan, cluster: &ListedCluster) -> SettingsAccount {
-        let mut account = self.clone();
-        account.not_understood.extend(plan.unknown_directives.iter().cloned());
+    pub fn with_ignored_directives(&self, plan: &Plan, cluster: &ListedCluster) -> SettingsNotes {
+        let mut notes = self.clone();
+        notes.unrecognised.extend(plan.unknown_directives.iter().cloned());
 
         let listed = cluster.nodes.len();
         let running = cluster.nodes.iter().filter(|node| node.is_up).count();
         if let Some((configured_pods, key)) = self.size
             && !(running..=listed).contains(&configured_pods)
         {
-            account
-                .not_understood
+            notes
+                .unrecognised
                 .insert(format!("{key} ({configured_pods} pods, but {listed} are listed)"));
         }
 
-        let Some(node) = plan.nodes.first() else { return account };
+        let Some(node) = plan.nodes.first() else { return notes };
         if node.config.has_eviction_policy() {
-            account.assumptions.push("keys are never evicted (despite maxmemory)".to_owned());
+            notes.assumptions.push("keys are never evicted (despite maxmemory)".to_owned());
         }
         for directive in &plan.directives {
             let name = &directive.name.value;
@@ -48,17 +48,17 @@ impl SettingsAccount {
                 continue;
             };
             let text = format!("{behaviour} (despite {name})");
-            if !account.assumptions.contains(&text) {
-                account.assumptions.push(text);
+            if !notes.assumptions.contains(&text) {
+                notes.assumptions.push(text);
             }
         }
-        account
+        notes
     }
 }
 
 /// Returns the modelled directives that differ from the defaults, each as `name value`.
 #[must_use]
-pub fn changed(config: &Config) -> Vec<String> {
+pub fn changed_directives(config: &Config) -> Vec<String> {
     let mut lines = Vec::new();
     for directive in non_default(config).0 {
         let name = directive.name.value;

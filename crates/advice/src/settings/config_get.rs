@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::settings::{Converted, PER_NODE, SettingsAccount, SettingsError};
+use crate::settings::{ConvertedSettings, PER_NODE_DIRECTIVES, SettingsError, SettingsNotes};
 use sim_engine::codec::split_args;
 use sim_node::config::{self, Support};
 use sim_scenario::listing::Origin;
@@ -10,7 +10,7 @@ use sim_scenario::units::plural;
 
 type Pairs = Vec<(String, String)>;
 /// A line with its 1-based number.
-type Line<'t> = (usize, &'t str);
+type NumberedLine<'t> = (usize, &'t str);
 
 /// Messages from redis-cli and kubectl that may precede the reply.
 const MESSAGES: [&str; 3] = ["Warning: ", "Defaulted container", "(empty "];
@@ -26,7 +26,7 @@ const ERRORS: [&str; 7] = [
 ];
 
 /// Detects the format of CONFIG GET output and converts it. Returns `None` for any other text.
-pub(super) fn convert(text: &str) -> Result<Option<Converted>, SettingsError> {
+pub(super) fn convert(text: &str) -> Result<Option<ConvertedSettings>, SettingsError> {
     let lines = reply_lines(text)?;
     let mut content = lines.iter().map(|(_, line)| *line).filter(|line| !is_blank(line));
     // Skip empty JSON replies.
@@ -37,7 +37,7 @@ pub(super) fn convert(text: &str) -> Result<Option<Converted>, SettingsError> {
 
     let pairs = if first_line.starts_with("{\"") || first_line.starts_with("[\"") {
         parse_json(&lines)?
-    } else if unnumbered(first_line).is_some() {
+    } else if strip_numbering(first_line).is_some() {
         parse_numbered(&lines)?
     } else if is_known(first_line) && !second_line.is_some_and(is_directive_line) {
         // Raw output has names and values on alternating lines.
@@ -52,7 +52,7 @@ pub(super) fn convert(text: &str) -> Result<Option<Converted>, SettingsError> {
 }
 
 /// Returns the lines of the reply, without the command and the messages that were copied with it.
-fn reply_lines(text: &str) -> Result<Vec<Line<'_>>, SettingsError> {
+fn reply_lines(text: &str) -> Result<Vec<NumberedLine<'_>>, SettingsError> {
     let mut lines = Vec::new();
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         if is_command(line) || MESSAGES.iter().any(|message| line.starts_with(message)) {
@@ -74,7 +74,7 @@ fn is_command(line: &str) -> bool {
     line.to_ascii_lowercase().contains("config get ")
 }
 
-fn has_name(lines: &[Line<'_>], name: &str) -> bool {
+fn has_name(lines: &[NumberedLine<'_>], name: &str) -> bool {
     lines.iter().any(|(_, line)| line.split(' ').next() == Some(name))
 }
 
@@ -97,7 +97,7 @@ fn is_name(text: &str) -> bool {
 }
 
 /// Parses names and values on alternate lines. An empty value is a blank line.
-fn parse_raw(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
+fn parse_raw(lines: &[NumberedLine<'_>]) -> Result<Pairs, SettingsError> {
     let mut pairs = Vec::new();
     let mut lines = lines.iter();
     while let Some(&(number, name)) = lines.find(|(_, line)| !is_blank(line)) {
@@ -116,13 +116,13 @@ fn parse_raw(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
 }
 
 /// Returns the text after `12) ` or `12# `.
-fn unnumbered(line: &str) -> Option<&str> {
+fn strip_numbering(line: &str) -> Option<&str> {
     let (number, text) = line.split_once(' ')?;
     number.strip_suffix([')', '#'])?.parse::<u32>().ok().map(|_| text)
 }
 
 /// Parses `1) "name"` and `2) "value"`, or `1# "name" => "value"`.
-fn parse_numbered(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
+fn parse_numbered(lines: &[NumberedLine<'_>]) -> Result<Pairs, SettingsError> {
     let mut words = Vec::new();
     for &(number, line) in lines {
         let is_prompt = line.ends_with('>');
@@ -130,7 +130,7 @@ fn parse_numbered(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
             continue;
         }
 
-        let text = unnumbered(line).ok_or(SettingsError::NoName(number))?;
+        let text = strip_numbering(line).ok_or(SettingsError::NoName(number))?;
         for word in split_args(text.as_bytes()).ok_or(SettingsError::Truncated(number))? {
             if word != b"=>" {
                 words.push((number, String::from_utf8_lossy(&word).into_owned()));
@@ -141,7 +141,7 @@ fn parse_numbered(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
 }
 
 /// Parses one `name value` per line.
-fn parse_resp3(lines: &[Line<'_>]) -> Pairs {
+fn parse_resp3(lines: &[NumberedLine<'_>]) -> Pairs {
     let mut pairs = Vec::new();
     for (_, line) in lines.iter().filter(|(_, line)| !is_blank(line)) {
         let (name, value) = line.split_once(' ').unwrap_or((line, ""));
@@ -151,7 +151,7 @@ fn parse_resp3(lines: &[Line<'_>]) -> Pairs {
 }
 
 /// Parses an object, or an array of alternating names and values.
-fn parse_json(lines: &[Line<'_>]) -> Result<Pairs, SettingsError> {
+fn parse_json(lines: &[NumberedLine<'_>]) -> Result<Pairs, SettingsError> {
     let text: String = lines.iter().map(|(_, line)| *line).filter(|line| !is_blank(line)).collect();
     let words: Vec<String> = match serde_json::from_str(&text) {
         Ok(Value::Object(map)) => {
@@ -187,12 +187,12 @@ fn pair_up(words: &[(usize, String)]) -> Result<Pairs, SettingsError> {
 
 /// Writes the directives that can affect a cluster. The server has already validated all names, so
 /// an unknown one is not a typo.
-fn to_conf(pairs: &Pairs) -> Converted {
+fn to_conf(pairs: &Pairs) -> ConvertedSettings {
     let mut conf = String::new();
     let mut modelled = 0;
-    let mut account = SettingsAccount::default();
+    let mut settings_notes = SettingsNotes::default();
     for (name, value) in pairs {
-        if PER_NODE.contains(&name.as_str()) {
+        if PER_NODE_DIRECTIVES.contains(&name.as_str()) {
             continue;
         }
         match support(name) {
@@ -203,7 +203,7 @@ fn to_conf(pairs: &Pairs) -> Converted {
             // These are kept so that reports can state which behaviour is not simulated.
             Some(Support::Ignored(_)) if !value.is_empty() => conf += &conf_line(name, value),
             None if !name.starts_with("tls-") => {
-                account.not_understood.insert(name.clone());
+                settings_notes.unrecognised.insert(name.clone());
             }
             _ => {}
         }
@@ -217,7 +217,13 @@ fn to_conf(pairs: &Pairs) -> Converted {
 
     let names: Vec<&str> = pairs.iter().map(|(name, _)| name.as_str()).collect();
     let origin = Origin::of_conf(&names.join("\n"));
-    Converted { conf, origin, notes: vec![note], account, ..Converted::default() }
+    ConvertedSettings {
+        conf,
+        origin,
+        notes: vec![note],
+        settings_notes,
+        ..ConvertedSettings::default()
+    }
 }
 
 /// Returns the level of support for a directive, or `None` if no version has it.

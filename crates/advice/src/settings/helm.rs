@@ -8,7 +8,7 @@ mod values;
 use yaml_rust2::parser::Parser;
 use yaml_rust2::{Event, Yaml, YamlLoader};
 
-use crate::settings::{Converted, SettingsError};
+use crate::settings::{ConvertedSettings, SettingsError};
 use values::Values;
 
 /// The loader copies the target of each alias, so nested aliases grow exponentially.
@@ -37,7 +37,7 @@ pub(super) fn is_yaml(text: &str) -> bool {
 }
 
 /// Detects which Helm chart a values file is for, and converts it to simulation settings.
-pub(super) fn convert(text: &str) -> Result<Converted, SettingsError> {
+pub(super) fn convert(text: &str) -> Result<ConvertedSettings, SettingsError> {
     let documents = parse(text)?;
     let mut documents = documents.iter().filter(|document| document.is_hash());
     let root = documents.next().ok_or(SettingsError::UnknownChart)?;
@@ -55,7 +55,10 @@ pub(super) fn convert(text: &str) -> Result<Converted, SettingsError> {
     };
 
     if documents.next().is_some() {
-        converted.account.not_understood.insert("the YAML documents after the first".to_owned());
+        converted
+            .settings_notes
+            .unrecognised
+            .insert("the YAML documents after the first".to_owned());
     }
     Ok(converted)
 }

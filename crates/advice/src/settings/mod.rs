@@ -4,7 +4,7 @@ mod account;
 mod config_get;
 mod helm;
 
-pub use account::{SettingsAccount, changed};
+pub use account::{SettingsNotes, changed_directives};
 
 use sim_node::config::{self, Config};
 use sim_scenario::file::{Directive, Directives};
@@ -13,7 +13,7 @@ use sim_scenario::step::PodOptions;
 
 /// Settings that were converted from another format.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Converted {
+pub struct ConvertedSettings {
     /// The settings in the syntax of redis.conf.
     pub conf: String,
     /// The server that the settings are for, if the input shows it.
@@ -24,7 +24,7 @@ pub struct Converted {
     pub default_origin: Option<Origin>,
     /// The options of a chart's pods.
     pub pods: Option<PodOptions>,
-    pub account: SettingsAccount,
+    pub settings_notes: SettingsNotes,
 }
 
 /// An error in CONFIG GET output or Helm values.
@@ -52,7 +52,7 @@ pub enum SettingsError {
 ///
 /// # Errors
 /// Fails if the text has no settings, or is in one of these formats, but invalid.
-pub fn convert(text: &str) -> Result<Option<Converted>, SettingsError> {
+pub fn convert(text: &str) -> Result<Option<ConvertedSettings>, SettingsError> {
     // Blank out Markdown fences, which keeps the line numbers.
     let lines = text.lines().map(|line| if line.starts_with("```") { "" } else { line });
     let text = &lines.collect::<Vec<_>>().join("\n");
@@ -60,7 +60,7 @@ pub fn convert(text: &str) -> Result<Option<Converted>, SettingsError> {
 }
 
 /// Directives that describe one node rather than the cluster.
-const PER_NODE: [&str; 5] = [
+const PER_NODE_DIRECTIVES: [&str; 5] = [
     "availability-zone",
     "port",
     "cluster-enabled",
@@ -82,7 +82,7 @@ pub fn non_default(config: &Config) -> Directives {
     let defaults = Config::for_version(config.version);
     let mut changed = Vec::new();
     for (name, value) in all {
-        let is_relevant = is_modelled(name) && !PER_NODE.contains(&name);
+        let is_relevant = is_modelled(name) && !PER_NODE_DIRECTIVES.contains(&name);
         if is_relevant && defaults.get(name).as_ref() != Some(&value) {
             changed.push(Directive::new(name, value));
         }

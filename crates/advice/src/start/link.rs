@@ -82,16 +82,16 @@ impl Link {
 /// Returns the state of a replica according to its master's INFO, if that is conclusive.
 fn is_online(replica: &ListedNode, master: &NodeInfo, cluster: &ListedCluster) -> Option<bool> {
     let entries = master.replicas.as_ref()?;
-    if let Some(entry) = entries.iter().find(|entry| describes(entry, replica)) {
+    if let Some(entry) = entries.iter().find(|entry| describes_replica(entry, replica)) {
         return Some(entry.is_online);
     }
 
     // An entry with an unlisted address may be this replica behind NAT.
     let are_all_identified =
-        entries.iter().all(|entry| cluster.nodes.iter().any(|node| describes(entry, node)));
+        entries.iter().all(|entry| cluster.nodes.iter().any(|node| describes_replica(entry, node)));
     if are_all_identified { Some(false) } else { None }
 }
 
-fn describes(entry: &ReplicaInfo, node: &ListedNode) -> bool {
+fn describes_replica(entry: &ReplicaInfo, node: &ListedNode) -> bool {
     node.address.port() == entry.port && node.is_on(&entry.host)
 }

@@ -11,10 +11,10 @@ use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
 
 /// The time that a client gets to complete a command, including redirections and loading a script.
-pub(super) const IN_PROGRESS: Span = Span::secs(1);
+pub(super) const COMPLETION_GRACE: Span = Span::secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Activity {
+pub(super) enum AttemptKind {
     /// A command, by the index of its operation.
     Command(u32),
     Subscription,
@@ -25,7 +25,7 @@ pub(super) enum Activity {
 pub(super) enum AttemptOutcome {
     Served,
     /// The client was blocked or subscribed on a working node until this time.
-    Listened(Time),
+    Waiting(Time),
     Refused(ReplyClass),
     /// The connection was closed without a reply.
     Abandoned,
@@ -35,7 +35,7 @@ pub(super) enum AttemptOutcome {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Attempt {
-    pub(super) activity: Activity,
+    pub(super) activity: AttemptKind,
     /// The index of the key or channel.
     pub(super) key: u32,
     pub(super) shard: Option<NodeNo>,
@@ -55,7 +55,7 @@ impl TrafficAudit {
     #[must_use]
     pub fn slot_usage(&self, shards: &ShardLayout, since: Time) -> BTreeMap<Slot, u64> {
         let mut served: Vec<_> = self.served_commands().collect();
-        let recent = served.iter().filter(|(command, _)| command.sent >= since);
+        let recent = served.iter().filter(|(command, _)| command.sent_at >= since);
         let active: BTreeSet<_> = recent.map(|&(_, slot)| shards.owner(slot)).collect();
         if !active.is_empty() {
             served.retain(|&(_, slot)| active.contains(&shards.owner(slot)));
@@ -74,7 +74,8 @@ impl TrafficAudit {
     #[must_use]
     pub fn nodes_with_listeners(&self) -> BTreeSet<NodeNo> {
         let blocking = self.real_commands().filter(|command| command.is_blocking);
-        let accepted = blocking.filter(|command| command.received.is_none() || command.is_served());
+        let accepted =
+            blocking.filter(|command| command.received_at.is_none() || command.is_served());
         let consumers = accepted.map(|command| command.connection as usize);
         let subscribers = self.subscriptions.all.iter().map(|subscription| subscription.connection);
         consumers.chain(subscribers).filter_map(|number| self.connections[number].node).collect()
@@ -83,7 +84,7 @@ impl TrafficAudit {
     /// Returns when a real client last sent a command with a key that succeeded.
     #[must_use]
     pub fn last_served(&self) -> Option<Time> {
-        self.served_commands().map(|(command, _)| command.sent).last()
+        self.served_commands().map(|(command, _)| command.sent_at).last()
     }
 
     /// Returns the attempts of real clients in chronological order.
@@ -99,29 +100,29 @@ impl TrafficAudit {
     fn command_attempts(&self, window: &WorkWindow<'_>) -> Vec<Attempt> {
         let mut attempts = Vec::new();
         let mut next_success: BTreeMap<u64, Time> = BTreeMap::new();
-        for command in self.real_commands().rev().filter(|command| command.is_work()) {
+        for command in self.real_commands().rev().filter(|command| command.is_application_work()) {
             let Some((key, slot)) = command.key else { continue };
             let outcome = self.outcome(command, window);
             match outcome {
-                AttemptOutcome::Served | AttemptOutcome::Listened(_) => {
-                    next_success.insert(command.digest, command.sent);
+                AttemptOutcome::Served | AttemptOutcome::Waiting(_) => {
+                    next_success.insert(command.digest, command.sent_at);
                 }
                 AttemptOutcome::Refused(_) | AttemptOutcome::Abandoned => {
                     let succeeded_or_ended_at =
-                        next_success.get(&command.digest).unwrap_or(&window.ended);
-                    if succeeded_or_ended_at.since(command.sent) < IN_PROGRESS {
+                        next_success.get(&command.digest).unwrap_or(&window.ended_at);
+                    if succeeded_or_ended_at.since(command.sent_at) < COMPLETION_GRACE {
                         continue;
                     }
                 }
                 AttemptOutcome::Stuck => {}
             }
 
-            let at = match command.answered {
+            let at = match command.replied_at {
                 Some(answered) if outcome == AttemptOutcome::Served => answered,
-                _ => command.sent,
+                _ => command.sent_at,
             };
             attempts.push(Attempt {
-                activity: Activity::Command(command.operation),
+                activity: AttemptKind::Command(command.operation),
                 key,
                 shard: window.shards.owner(slot),
                 connection: command.connection as usize,
@@ -136,31 +137,32 @@ impl TrafficAudit {
     fn add_subscription_attempts(&self, window: &WorkWindow<'_>, attempts: &mut Vec<Attempt>) {
         for subscription in &self.subscriptions.all {
             let connection = &self.connections[subscription.connection];
-            let mut until = subscription.ended.or(connection.closed).unwrap_or(window.ended);
-            if window.has_silenced(connection) {
+            let mut until =
+                subscription.ended_at.or(connection.closed_at).unwrap_or(window.ended_at);
+            if window.is_to_dead_victim(connection) {
                 // The connection may still be open, but it stopped working at the fault.
-                until = until.min(window.began).max(subscription.began);
+                until = until.min(window.began_at).max(subscription.began_at);
             }
 
             let attempt = Attempt {
-                activity: Activity::Subscription,
+                activity: AttemptKind::Subscription,
                 key: subscription.channel,
                 shard: None,
                 connection: subscription.connection,
-                at: subscription.began,
-                outcome: AttemptOutcome::Listened(until),
+                at: subscription.began_at,
+                outcome: AttemptOutcome::Waiting(until),
             };
             attempts.push(attempt);
 
             for &at in &subscription.messages {
                 let outcome = AttemptOutcome::Served;
-                attempts.push(Attempt { activity: Activity::Message, at, outcome, ..attempt });
+                attempts.push(Attempt { activity: AttemptKind::Message, at, outcome, ..attempt });
             }
         }
     }
 
     fn outcome(&self, command: &SentCommand, window: &WorkWindow<'_>) -> AttemptOutcome {
-        let Some((received_at, class)) = command.received else {
+        let Some((received_at, class)) = command.received_at else {
             return self.outcome_without_reply(command, window);
         };
         if class != ReplyClass::Success {
@@ -170,7 +172,7 @@ impl TrafficAudit {
             return AttemptOutcome::Refused(error);
         }
         if command.is_blocking {
-            return AttemptOutcome::Listened(command.answered.unwrap_or(received_at));
+            return AttemptOutcome::Waiting(command.replied_at.unwrap_or(received_at));
         }
         AttemptOutcome::Served
     }
@@ -181,22 +183,22 @@ impl TrafficAudit {
         window: &WorkWindow<'_>,
     ) -> AttemptOutcome {
         let connection = self.connection_of(command);
-        let closed = connection.closed.unwrap_or(window.ended);
+        let closed = connection.closed_at.unwrap_or(window.ended_at);
 
-        if window.has_silenced(connection) {
+        if window.is_to_dead_victim(connection) {
             // A program closes its connections when it exits, so a final close is ignored.
-            let is_open = window.ended.since(closed) < IN_PROGRESS;
+            let is_open = window.ended_at.since(closed) < COMPLETION_GRACE;
             return if is_open { AttemptOutcome::Stuck } else { AttemptOutcome::Abandoned };
         }
         if command.is_blocking {
-            return AttemptOutcome::Listened(command.answered.unwrap_or(closed));
+            return AttemptOutcome::Waiting(command.replied_at.unwrap_or(closed));
         }
         AttemptOutcome::Abandoned
     }
 }
 
 impl WorkWindow<'_> {
-    fn has_silenced(&self, connection: &AuditedConnection) -> bool {
-        self.is_victim_gone && connection.node == Some(self.victim)
+    fn is_to_dead_victim(&self, connection: &AuditedConnection) -> bool {
+        self.is_victim_down && connection.node == Some(self.victim)
     }
 }

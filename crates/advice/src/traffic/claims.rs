@@ -13,55 +13,65 @@ use sim_store::resp::Reply;
 
 /// A write whose success makes its own condition false.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Claim {
+pub(super) struct ConditionalWrite {
     key: u32,
     /// The digest of the field, member or destination, unless the claim is for the key itself.
-    part: Option<u64>,
+    target_digest: Option<u64>,
     /// The digest of the value by which a client can recognise its claim.
     value: u64,
 }
 
-impl Claim {
-    pub(super) fn of(name: &str, key: u32, args: &[Vec<u8>]) -> Option<Claim> {
+impl ConditionalWrite {
+    pub(super) fn of(name: &str, key: u32, args: &[Vec<u8>]) -> Option<ConditionalWrite> {
         let (part, value) = match (name, args) {
             ("setnx" | "msetnx", [_, _, value, ..]) => (None, value),
-            ("set", [_, _, value, options @ ..]) if has(options, &["nx", "ifeq", "ifdeq"]) => {
+            ("set", [_, _, value, options @ ..])
+                if has_any_option(options, &["nx", "ifeq", "ifdeq"]) =>
+            {
                 (None, value)
             }
-            ("msetex", [_, _, _, value, options @ ..]) if has(options, &["nx"]) => (None, value),
+            ("msetex", [_, _, _, value, options @ ..]) if has_any_option(options, &["nx"]) => {
+                (None, value)
+            }
             ("hsetnx", [_, _, field, value]) => (Some(field), value),
-            ("hsetex", [_, _, options @ .., field, value]) if has(options, &["nx", "fnx"]) => {
+            ("hsetex", [_, _, options @ .., field, value])
+                if has_any_option(options, &["nx", "fnx"]) =>
+            {
                 (Some(field), value)
             }
-            ("zadd" | "geoadd", [_, _, options @ .., member]) if has(options, &["nx"]) => {
+            ("zadd" | "geoadd", [_, _, options @ .., member])
+                if has_any_option(options, &["nx"]) =>
+            {
                 (Some(member), member)
             }
-            ("copy" | "renamenx", [_, _, to, options @ ..]) if !has(options, &["replace"]) => {
+            ("copy" | "renamenx", [_, _, to, options @ ..])
+                if !has_any_option(options, &["replace"]) =>
+            {
                 (Some(to), to)
             }
             _ => return None,
         };
-        Some(Claim { key, part: part.map(digest), value: digest(value) })
+        Some(ConditionalWrite { key, target_digest: part.map(digest), value: digest(value) })
     }
 }
 
-fn has(options: &[Vec<u8>], names: &[&str]) -> bool {
+fn has_any_option(options: &[Vec<u8>], names: &[&str]) -> bool {
     options
         .iter()
         .any(|option| names.iter().any(|name| option.eq_ignore_ascii_case(name.as_bytes())))
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ClaimLog {
-    by_command: BTreeMap<usize, Claim>,
+pub(super) struct ConditionalWriteLog {
+    by_command: BTreeMap<usize, ConditionalWrite>,
     /// For each claimed key and value, the last command that returned the value to a client.
     last_read: BTreeMap<(u32, u64), Option<usize>>,
 }
 
-impl ClaimLog {
-    pub(super) fn sent(&mut self, command: usize, claim: Claim) {
-        self.by_command.insert(command, claim);
-        self.last_read.entry((claim.key, claim.value)).or_default();
+impl ConditionalWriteLog {
+    pub(super) fn sent(&mut self, command: usize, write: ConditionalWrite) {
+        self.by_command.insert(command, write);
+        self.last_read.entry((write.key, write.value)).or_default();
     }
 
     pub(super) fn client_received(&mut self, command: usize, key: u32, reply: &Reply) {
@@ -76,7 +86,7 @@ impl ClaimLog {
     }
 
     fn is_read_back(&self, command: usize) -> bool {
-        let Claim { key, value, .. } = self.by_command[&command];
+        let ConditionalWrite { key, value, .. } = self.by_command[&command];
         self.last_read[&(key, value)] > Some(command)
     }
 }
@@ -84,7 +94,7 @@ impl ClaimLog {
 impl TrafficAudit {
     /// Returns the claims that succeeded unseen and whose retry was declined, unless a client then
     /// read the value back or wrote it anew, as it does after a lease has expired.
-    pub(super) fn unseen_claims(&self, writes: &[SurvivingWrite]) -> BTreeSet<usize> {
+    pub(super) fn unseen_conditional_writes(&self, writes: &[SurvivingWrite]) -> BTreeSet<usize> {
         let surviving: BTreeSet<usize> = writes.iter().map(|write| write.command).collect();
         let mut holders = BTreeMap::new();
         let mut unseen = BTreeMap::new();
@@ -94,8 +104,8 @@ impl TrafficAudit {
             if !self.connection_of(command).is_real {
                 continue;
             }
-            let claim = self.claims.by_command.get(&index);
-            let target = claim.map_or((key, None), |claim| (claim.key, claim.part));
+            let claim = self.conditional_writes.by_command.get(&index);
+            let target = claim.map_or((key, None), |claim| (claim.key, claim.target_digest));
 
             if command.write.is_some() {
                 // A pipeline of SETNX and EXPIRE sets the TTL whichever client has the claim.
@@ -113,14 +123,17 @@ impl TrafficAudit {
                 unseen.insert(target, holder);
             }
         }
-        unseen.into_values().filter(|&holder| !self.claims.is_read_back(holder)).collect()
+        unseen
+            .into_values()
+            .filter(|&holder| !self.conditional_writes.is_read_back(holder))
+            .collect()
     }
 
     fn is_declined_retry(&self, first: &SentCommand, second: &SentCommand) -> bool {
-        if !second.is_served() || !self.may_have_given_up(first, second.sent) {
+        if !second.is_served() || !self.may_have_timed_out(first, second.sent_at) {
             return false;
         }
         // A client can give up without closing the connection, and then discards the late reply.
-        first.received.is_none_or(|(at, _)| at > second.sent && first.digest == second.digest)
+        first.received_at.is_none_or(|(at, _)| at > second.sent_at && first.digest == second.digest)
     }
 }

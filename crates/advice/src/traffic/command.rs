@@ -10,7 +10,7 @@ use sim_store::slot::Slot;
 use sim_store::time::Time;
 
 /// The error codes with which a node refuses a command because of the state of the cluster.
-const UNAVAILABLE: [&str; 7] =
+const UNAVAILABLE_CODES: [&str; 7] =
     ["CLUSTERDOWN", "TRYAGAIN", "LOADING", "READONLY", "MASTERDOWN", "NOREPLICAS", "UNBLOCKED"];
 
 /// The kind of reply that a client received.
@@ -19,7 +19,7 @@ pub(super) enum ReplyClass {
     Success,
     Moved,
     Ask,
-    /// An error with one of the [`UNAVAILABLE`] codes, given by its index.
+    /// An error with one of the [`UNAVAILABLE_CODES`] codes, given by its index.
     Unavailable(u8),
     /// Any other error, with the index of its code.
     Error(u32),
@@ -31,7 +31,7 @@ impl ReplyClass {
             None => ReplyClass::Success,
             Some("MOVED") => ReplyClass::Moved,
             Some("ASK") => ReplyClass::Ask,
-            Some(code) => match UNAVAILABLE.iter().position(|known| *known == code) {
+            Some(code) => match UNAVAILABLE_CODES.iter().position(|known| *known == code) {
                 Some(index) => ReplyClass::Unavailable(index as u8),
                 None => ReplyClass::Error(codes.number(code.as_bytes())),
             },
@@ -43,7 +43,7 @@ impl ReplyClass {
         match self {
             ReplyClass::Moved => Some("MOVED"),
             ReplyClass::Ask => Some("ASK"),
-            ReplyClass::Unavailable(index) => UNAVAILABLE.get(usize::from(index)).copied(),
+            ReplyClass::Unavailable(index) => UNAVAILABLE_CODES.get(usize::from(index)).copied(),
             ReplyClass::Success | ReplyClass::Error(_) => None,
         }
     }
@@ -65,11 +65,11 @@ pub(super) struct SentCommand {
     pub(super) is_blocking: bool,
     /// True between MULTI and EXEC.
     pub(super) is_queued: bool,
-    pub(super) sent: Time,
+    pub(super) sent_at: Time,
     /// When the node sent the reply.
-    pub(super) answered: Option<Time>,
+    pub(super) replied_at: Option<Time>,
     /// When the reply reached the client.
-    pub(super) received: Option<(Time, ReplyClass)>,
+    pub(super) received_at: Option<(Time, ReplyClass)>,
     /// The first error among the results of a transaction.
     pub(super) inner_error: Option<ReplyClass>,
     pub(super) write: Option<AppliedWrite>,
@@ -81,29 +81,29 @@ pub(super) struct SentCommand {
 
 impl SentCommand {
     /// Returns the time from which the client was entitled to rely on the command's effect.
-    pub(super) fn acknowledged(&self) -> Option<Time> {
-        let (at, class) = self.received?;
+    pub(super) fn acknowledged_at(&self) -> Option<Time> {
+        let (at, class) = self.received_at?;
         (class == ReplyClass::Success && !self.is_unconfirmed).then_some(at)
     }
 
     /// Returns true if the client received a reply other than an error.
     pub(super) fn is_served(&self) -> bool {
-        matches!(self.received, Some((_, ReplyClass::Success)))
+        matches!(self.received_at, Some((_, ReplyClass::Success)))
     }
 
     /// Returns true if the client does not know whether the command has taken effect.
     pub(super) fn is_in_doubt(&self) -> bool {
-        self.received.is_none() || self.is_unconfirmed
+        self.received_at.is_none() || self.is_unconfirmed
     }
 
     /// Returns true if the client may have timed out before the reply arrived.
     pub(super) fn is_answered_late(&self) -> bool {
-        self.received.is_some_and(|(at, _)| at.since(self.sent) >= SHORTEST_TIMEOUT)
+        self.received_at.is_some_and(|(at, _)| at.since(self.sent_at) >= SHORTEST_TIMEOUT)
     }
 
     /// Returns true if the command is a unit of the program's work. Subscriptions are followed
     /// separately.
-    pub(super) fn is_work(&self) -> bool {
+    pub(super) fn is_application_work(&self) -> bool {
         self.key.is_some() && !self.is_queued && !self.name.ends_with("subscribe")
     }
 }

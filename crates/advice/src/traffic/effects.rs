@@ -26,36 +26,36 @@ const COMPARED_MAX: usize = 10_000_000;
 #[derive(Debug, Default)]
 pub(super) struct EffectLog {
     /// For each digest, the commands that may still be retried, oldest first.
-    open: BTreeMap<u64, VecDeque<usize>>,
+    retry_candidates: BTreeMap<u64, VecDeque<usize>>,
     /// The number of requested rehearsals, by operation and limit.
-    requested: BTreeMap<(u32, u32), u32>,
+    requested_predictions: BTreeMap<(u32, u32), u32>,
     /// The unused part of [`FOLLOWING_MAX`], by operation.
-    following: BTreeMap<u32, u32>,
-    compared: usize,
+    follow_up_budget: BTreeMap<u32, u32>,
+    compared_elements: usize,
     /// The measured effects, by command.
-    pub(super) rehearsals: BTreeMap<usize, PredictedWrite>,
+    pub(super) predictions: BTreeMap<usize, PredictedWrite>,
     /// The rehearsed commands that are identical to an earlier one.
     pub(super) repeated: BTreeSet<usize>,
     /// The strings that a write has returned and no client has received since, with that write.
     undelivered: BTreeMap<u64, usize>,
     /// The writes whose reply had a string.
-    pub(super) returning_data: BTreeSet<usize>,
+    pub(super) writes_with_data: BTreeSet<usize>,
 }
 
 impl EffectLog {
-    pub(super) fn rehearsed(&mut self, command: usize, write: PredictedWrite) {
-        self.compared += write.elements_compared;
-        self.rehearsals.insert(command, write);
+    pub(super) fn record_prediction(&mut self, command: usize, prediction: PredictedWrite) {
+        self.compared_elements += prediction.elements_compared;
+        self.predictions.insert(command, prediction);
     }
 
     pub(super) fn reply_abandoned(&mut self, operation: u32) {
-        self.following.insert(operation, FOLLOWING_MAX);
+        self.follow_up_budget.insert(operation, FOLLOWING_MAX);
     }
 
     pub(super) fn write_returned(&mut self, command: usize, reply: &Reply) {
         for_each_string(reply, &mut |string| {
             self.undelivered.insert(string, command);
-            self.returning_data.insert(command);
+            self.writes_with_data.insert(command);
         });
     }
 
@@ -85,19 +85,19 @@ pub(super) fn for_each_string(reply: &Reply, visit: &mut dyn FnMut(u64)) {
 
 impl TrafficAudit {
     /// Returns true if a client that had no result for `command` may have given up on it by `at`.
-    pub(super) fn may_have_given_up(&self, command: &SentCommand, at: Time) -> bool {
-        let is_closed = self.connection_of(command).closed.is_some_and(|closed| closed <= at);
-        is_closed || command.is_unconfirmed || at.since(command.sent) >= SHORTEST_TIMEOUT
+    pub(super) fn may_have_timed_out(&self, command: &SentCommand, at: Time) -> bool {
+        let is_closed = self.connection_of(command).closed_at.is_some_and(|closed| closed <= at);
+        is_closed || command.is_unconfirmed || at.since(command.sent_at) >= SHORTEST_TIMEOUT
     }
 
     /// Registers a command that may write. Returns true if it should be rehearsed, that is, run on
     /// a copy of the node to measure its effect. Only possible retries are, within a budget.
-    pub(super) fn plan_rehearsal(&mut self, index: usize) -> bool {
+    pub(super) fn request_prediction(&mut self, index: usize) -> bool {
         let command = &self.commands[index];
-        let is_repeated = self.effects.open.contains_key(&command.digest);
+        let is_repeated = self.effects.retry_candidates.contains_key(&command.digest);
 
         // Find the oldest identical command whose result the client does not know.
-        let in_doubt = self.effects.open.entry(command.digest).or_default();
+        let in_doubt = self.effects.retry_candidates.entry(command.digest).or_default();
         while in_doubt.front().is_some_and(|&earlier| !self.commands[earlier].is_in_doubt()) {
             in_doubt.pop_front();
         }
@@ -105,11 +105,12 @@ impl TrafficAudit {
         in_doubt.push_back(index);
 
         // Rehearsals are expensive, so the likeliest retries get the highest limit.
-        let limit = if oldest.is_some_and(|oldest| self.may_have_given_up(oldest, command.sent)) {
+        let limit = if oldest.is_some_and(|oldest| self.may_have_timed_out(oldest, command.sent_at))
+        {
             UNANSWERED_MAX
-        } else if is_repeated && self.is_disturbed {
+        } else if is_repeated && self.may_have_retries {
             ANSWERED_MAX
-        } else if let Some(remaining) = self.effects.following.get_mut(&command.operation)
+        } else if let Some(remaining) = self.effects.follow_up_budget.get_mut(&command.operation)
             && *remaining > 0
         {
             // This closely follows an abandoned reply, so it may be a retry with new arguments.
@@ -119,9 +120,10 @@ impl TrafficAudit {
             return false;
         };
 
-        let requested = self.effects.requested.entry((command.operation, limit)).or_default();
+        let requested =
+            self.effects.requested_predictions.entry((command.operation, limit)).or_default();
         *requested += 1;
-        if *requested > limit || self.effects.compared >= COMPARED_MAX {
+        if *requested > limit || self.effects.compared_elements >= COMPARED_MAX {
             return false;
         }
 
@@ -132,12 +134,12 @@ impl TrafficAudit {
     }
 
     /// Notes that a command has written, and thus accounts for one earlier command without a reply.
-    pub(super) fn settle_retry(&mut self, index: usize) {
+    pub(super) fn resolve_retry(&mut self, index: usize) {
         let command = &self.commands[index];
-        let oldest = self.effects.open.get(&command.digest).and_then(VecDeque::front);
+        let oldest = self.effects.retry_candidates.get(&command.digest).and_then(VecDeque::front);
         let Some(&oldest) = oldest.filter(|&&oldest| oldest < index) else { return };
-        if self.may_have_given_up(&self.commands[oldest], command.sent) {
-            self.effects.open.entry(command.digest).or_default().pop_front();
+        if self.may_have_timed_out(&self.commands[oldest], command.sent_at) {
+            self.effects.retry_candidates.entry(command.digest).or_default().pop_front();
         }
     }
 }

@@ -7,9 +7,9 @@ use sim_store::time::Span;
 
 /// No client can learn of a failover at once, so writes to the old master within this period are
 /// not held against it.
-const DISCOVERY: Span = Span::secs(1);
+const DISCOVERY_GRACE: Span = Span::secs(1);
 /// A client that waits longer than this for a reply has no timeout that a failover would trigger.
-const USUAL_TIMEOUT: Span = Span::secs(6);
+const TYPICAL_TIMEOUT: Span = Span::secs(6);
 
 /// How far the run had come when the command ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,14 +55,14 @@ impl MeasuredWrites {
         let mut writes = MeasuredWrites {
             acknowledged: findings.acknowledged,
             lost_unknown: findings.undecided,
-            applied_twice: findings.twice,
-            applied_twice_unknown: findings.maybe_twice,
-            first_applied_twice: findings.first_twice.clone(),
-            first_applied_twice_unknown: findings.first_maybe_twice.clone(),
+            applied_twice: findings.duplicates,
+            applied_twice_unknown: findings.possible_duplicates,
+            first_applied_twice: findings.first_duplicate.clone(),
+            first_applied_twice_unknown: findings.first_possible_duplicate.clone(),
             undelivered: findings.undelivered,
             first_undelivered: findings.first_undelivered.clone(),
-            unseen_claims: findings.unseen_claims,
-            first_unseen_claim: findings.first_unseen_claim.clone(),
+            unseen_claims: findings.unseen_conditional_writes,
+            first_unseen_claim: findings.first_unseen_conditional_write.clone(),
             ..MeasuredWrites::default()
         };
         for lost in findings.lost.iter().filter(|lost| lost.is_real) {
@@ -79,7 +79,8 @@ impl MeasuredWrites {
         }
 
         self.lost_by_this_client += 1;
-        if lost.sent_after_replacement > Some(DISCOVERY) || lost.waited > USUAL_TIMEOUT {
+        if lost.sent_after_replacement > Some(DISCOVERY_GRACE) || lost.ack_latency > TYPICAL_TIMEOUT
+        {
             self.lost_avoidably += 1;
         }
     }

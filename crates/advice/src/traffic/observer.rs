@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use crate::traffic::claims::{Claim, ClaimLog};
+use crate::traffic::claims::{ConditionalWrite, ConditionalWriteLog};
 use crate::traffic::command::{ReplyClass, SentCommand, digest};
 use crate::traffic::effects::EffectLog;
 use crate::traffic::kinds::{self, NameTable};
 use crate::traffic::rewritten::IdWords;
-use crate::traffic::subscriptions::Subscriptions;
+use crate::traffic::subscriptions::SubscriptionLog;
 use sim_engine::network::{ClientNo, NodeNo};
 use sim_engine::world::traffic::TrafficRecord;
 use sim_engine::world::{
@@ -34,7 +34,7 @@ struct OpenTransaction {
     digest: u64,
     ids: IdWords,
     operations: BTreeSet<String>,
-    claim: Option<Claim>,
+    conditional_write: Option<ConditionalWrite>,
 }
 
 impl OpenTransaction {
@@ -45,7 +45,7 @@ impl OpenTransaction {
             digest: self.digest,
             ids: self.ids,
             operation,
-            claim: self.claim,
+            conditional_write: self.conditional_write,
         }
     }
 }
@@ -56,17 +56,17 @@ struct CommandSignature {
     digest: u64,
     ids: IdWords,
     operation: String,
-    claim: Option<Claim>,
+    conditional_write: Option<ConditionalWrite>,
 }
 
 /// A WAIT or WAITAOF whose reply has not arrived.
 #[derive(Debug)]
-struct PendingWait {
+struct PendingWaitCommand {
     command: usize,
     /// The counts that the reply must reach.
-    wanted: Vec<i64>,
-    /// The commands that it confirms, as a range of [`AuditedConnection::keyed`].
-    covers: Range<usize>,
+    required_acks: Vec<i64>,
+    /// The commands that it confirms, as a range of [`AuditedConnection::keyed_commands`].
+    covered_commands: Range<usize>,
 }
 
 #[derive(Debug, Default)]
@@ -74,23 +74,23 @@ pub(super) struct AuditedConnection {
     /// True for a real client, and false for the script's commands.
     pub(super) is_real: bool,
     pub(super) node: Option<NodeNo>,
-    pub(super) opened: Time,
+    pub(super) opened_at: Time,
     /// When the connection was refused, or closed by the node.
-    pub(super) dropped: Option<Time>,
+    pub(super) dropped_at: Option<Time>,
     /// When either side closed the connection.
-    pub(super) closed: Option<Time>,
+    pub(super) closed_at: Option<Time>,
     /// True after CLIENT REPLY, because replies can then no longer be matched with commands.
-    is_muted: bool,
+    has_replies_off: bool,
     /// The commands that the node has not answered yet.
     unanswered: VecDeque<usize>,
     /// The messages on their way to the client, each with the command that it answers.
     in_flight: VecDeque<Option<usize>>,
     transaction: Option<OpenTransaction>,
     /// The commands with keys.
-    keyed: Vec<usize>,
+    keyed_commands: Vec<usize>,
     /// The length of `keyed` at the last WAIT.
-    waited: usize,
-    waits: VecDeque<PendingWait>,
+    last_wait_index: usize,
+    waits: VecDeque<PendingWaitCommand>,
 }
 
 impl AuditedConnection {
@@ -100,7 +100,7 @@ impl AuditedConnection {
             self.is_real = false;
         }
         if arg_is(args, 1, "reply") && !arg_is(args, 2, "on") {
-            self.is_muted = true;
+            self.has_replies_off = true;
         }
     }
 
@@ -109,14 +109,18 @@ impl AuditedConnection {
     fn begin_wait(&mut self, args: &[Vec<u8>], commands: &mut [SentCommand]) {
         // The counts are between the command's name and the timeout.
         let counts = args.iter().take(args.len() - 1).skip(1);
-        let wanted = counts.filter_map(|count| number::parse(count)).collect();
+        let required_acks = counts.filter_map(|count| number::parse(count)).collect();
 
-        let covers = self.waited..self.keyed.len();
-        self.waited = covers.end;
-        for &covered in &self.keyed[covers.clone()] {
+        let covered_commands = self.last_wait_index..self.keyed_commands.len();
+        self.last_wait_index = covered_commands.end;
+        for &covered in &self.keyed_commands[covered_commands.clone()] {
             commands[covered].is_unconfirmed = true;
         }
-        self.waits.push_back(PendingWait { command: commands.len(), wanted, covers });
+        self.waits.push_back(PendingWaitCommand {
+            command: commands.len(),
+            required_acks,
+            covered_commands,
+        });
     }
 
     /// Follows MULTI blocks, and returns the signature under which a command is recorded. EXEC gets
@@ -129,7 +133,7 @@ impl AuditedConnection {
     ) -> CommandSignature {
         let (operation, operands) = kinds::operation(name, args);
         let command_digest = digest((&operation, operands));
-        let mut claim = key.and_then(|(key, _)| Claim::of(name, key, args));
+        let mut conditional_write = key.and_then(|(key, _)| ConditionalWrite::of(name, key, args));
 
         match name {
             "exec" => return self.transaction.take().unwrap_or_default().into_signature(),
@@ -140,7 +144,8 @@ impl AuditedConnection {
             _ => {
                 if let Some(transaction) = &mut self.transaction {
                     transaction.key = transaction.key.or(key);
-                    transaction.claim = transaction.claim.or(claim.take());
+                    transaction.conditional_write =
+                        transaction.conditional_write.or(conditional_write.take());
                     transaction.digest = digest((transaction.digest, command_digest));
                     transaction.ids.extend(operands);
                     transaction.operations.insert(operation.clone());
@@ -150,7 +155,7 @@ impl AuditedConnection {
 
         let mut ids = IdWords::default();
         ids.extend(operands);
-        CommandSignature { key, digest: command_digest, ids, operation, claim }
+        CommandSignature { key, digest: command_digest, ids, operation, conditional_write }
     }
 }
 
@@ -158,34 +163,34 @@ impl AuditedConnection {
 #[derive(Debug, Default)]
 pub struct TrafficAudit {
     pub(super) connections: Vec<AuditedConnection>,
-    numbers: BTreeMap<ClientNo, usize>,
+    connection_indices: BTreeMap<ClientNo, usize>,
     pub(super) commands: Vec<SentCommand>,
     /// The keys and channels.
     pub(super) keys: NameTable,
     pub(super) operations: NameTable,
     pub(super) error_codes: NameTable,
-    pub(super) subscriptions: Subscriptions,
+    pub(super) subscriptions: SubscriptionLog,
     pub(super) effects: EffectLog,
-    pub(super) claims: ClaimLog,
+    pub(super) conditional_writes: ConditionalWriteLog,
     /// True if the effect of the last command should be measured.
-    wants_rehearsal: bool,
+    wants_prediction: bool,
     /// The write whose reply is in the next record.
     answered_write: Option<usize>,
     /// True once a fault or an error may have given the clients a reason to retry.
-    pub(super) is_disturbed: bool,
+    pub(super) may_have_retries: bool,
     pub(super) has_last_wait_failed: bool,
     pub(super) histories: HistoryTree,
     /// The number of commands that were not examined because of CLIENT REPLY.
-    pub(super) muted: u64,
+    pub(super) skipped_commands: u64,
     first_served: Option<Time>,
     /// True once the real clients have exited, so that later replies reach nobody.
-    is_over: bool,
+    have_clients_exited: bool,
 }
 
 impl TrafficAudit {
     /// Creates an audit for a simulation that is already running.
     #[must_use]
-    pub fn joining(world: &World) -> TrafficAudit {
+    pub fn for_running_simulation(world: &World) -> TrafficAudit {
         let mut audit = TrafficAudit::default();
         for node in (0..world.node_count() as u32).map(NodeNo) {
             match world.node(node).map(|server| server.dataset_state()) {
@@ -211,8 +216,8 @@ impl TrafficAudit {
     }
 
     /// Ignores all further replies, because the clients have exited.
-    pub fn end_clients(&mut self) {
-        self.is_over = true;
+    pub fn mark_clients_exited(&mut self) {
+        self.have_clients_exited = true;
     }
 
     pub(super) fn connection_of(&self, command: &SentCommand) -> &AuditedConnection {
@@ -224,11 +229,11 @@ impl TrafficAudit {
     }
 
     fn connection(&mut self, client: ClientNo) -> Option<&mut AuditedConnection> {
-        self.connections.get_mut(*self.numbers.get(&client)?)
+        self.connections.get_mut(*self.connection_indices.get(&client)?)
     }
 
     /// Records a command that a client has sent on connection `connection_index`.
-    fn sent(&mut self, at: Time, connection_index: usize, args: &[Vec<u8>]) {
+    fn on_command_sent(&mut self, at: Time, connection_index: usize, args: &[Vec<u8>]) {
         let (name, key) = name_and_audited_key(args);
         let key = key.map(|key| (self.keys.number(key), Slot::of_key(key)));
 
@@ -236,11 +241,11 @@ impl TrafficAudit {
         if name == "client" {
             connection.apply_client_command(args);
         }
-        if connection.is_muted {
+        if connection.has_replies_off {
             // After CLIENT REPLY, replies cannot be matched with commands, so these are only
             // counted.
             if key.is_some() {
-                self.muted += 1;
+                self.skipped_commands += 1;
             }
             return;
         }
@@ -252,10 +257,10 @@ impl TrafficAudit {
         let index = self.commands.len();
         connection.unanswered.push_back(index);
         if signature.key.is_some() {
-            connection.keyed.push(index);
+            connection.keyed_commands.push(index);
         }
-        if let Some(claim) = signature.claim {
-            self.claims.sent(index, claim);
+        if let Some(write) = signature.conditional_write {
+            self.conditional_writes.sent(index, write);
         }
         self.commands.push(SentCommand {
             name,
@@ -266,9 +271,9 @@ impl TrafficAudit {
             operation: self.operations.number(signature.operation.as_bytes()),
             is_blocking: may_block(args),
             is_queued: connection.transaction.is_some(),
-            sent: at,
-            answered: None,
-            received: None,
+            sent_at: at,
+            replied_at: None,
+            received_at: None,
             inner_error: None,
             write: None,
             changes: 0,
@@ -277,22 +282,26 @@ impl TrafficAudit {
 
         // A real client's write may be a retry, whose effect is measured on a copy of the node.
         let command = &self.commands[index];
-        if connection.is_real && command.is_work() && !command.is_blocking && may_write(args) {
-            self.wants_rehearsal = self.plan_rehearsal(index);
+        if connection.is_real
+            && command.is_application_work()
+            && !command.is_blocking
+            && may_write(args)
+        {
+            self.wants_prediction = self.request_prediction(index);
         }
     }
 
     /// Records an event that has reached the client of connection `connection_index`.
-    fn received(&mut self, at: Time, connection_index: usize, event: &ClientEvent) {
+    fn on_client_event(&mut self, at: Time, connection_index: usize, event: &ClientEvent) {
         let connection = &mut self.connections[connection_index];
-        if connection.closed.is_some() || self.is_over {
+        if connection.closed_at.is_some() || self.have_clients_exited {
             return;
         }
         let reply = match event {
             ClientEvent::Connected => return,
             ClientEvent::Refused | ClientEvent::Closed => {
-                connection.dropped = Some(at);
-                connection.closed = Some(at);
+                connection.dropped_at = Some(at);
+                connection.closed_at = Some(at);
                 return;
             }
             ClientEvent::Reply(reply) => Cow::Borrowed(reply),
@@ -319,7 +328,7 @@ impl TrafficAudit {
     /// Records the reply to the command at `index`.
     fn record_reply(&mut self, at: Time, index: usize, reply: &Reply) {
         let command = &mut self.commands[index];
-        command.received = Some((at, ReplyClass::of(reply.error(), &mut self.error_codes)));
+        command.received_at = Some((at, ReplyClass::of(reply.error(), &mut self.error_codes)));
         if command.name == "exec"
             && let Reply::Array(results) = reply
             && let Some(error) = results.iter().find_map(Reply::error)
@@ -331,11 +340,11 @@ impl TrafficAudit {
         if connection.is_real
             && let Some((key, _)) = command.key
         {
-            self.claims.client_received(index, key, reply);
+            self.conditional_writes.client_received(index, key, reply);
             if command.is_served() {
                 self.first_served.get_or_insert(at);
             } else {
-                self.is_disturbed = true;
+                self.may_have_retries = true;
             }
         }
     }
@@ -347,8 +356,8 @@ impl TrafficAudit {
             return;
         }
         let Some(wait) = connection.waits.pop_front() else { return };
-        self.has_last_wait_failed = !reaches(reply, &wait.wanted);
-        for &covered in &connection.keyed[wait.covers] {
+        self.has_last_wait_failed = !has_required_acks(reply, &wait.required_acks);
+        for &covered in &connection.keyed_commands[wait.covered_commands] {
             self.commands[covered].is_unconfirmed = self.has_last_wait_failed;
         }
     }
@@ -360,17 +369,17 @@ impl TrafficAudit {
             TrafficRecord::Opened { owner: Some(ClientOwner::Workload(_)), .. } => {}
             TrafficRecord::Opened { client, owner, node } => {
                 let is_real = matches!(owner, Some(ClientOwner::External(_)));
-                self.numbers.insert(client, self.connections.len());
+                self.connection_indices.insert(client, self.connections.len());
                 self.connections.push(AuditedConnection {
                     is_real,
                     node,
-                    opened: at,
+                    opened_at: at,
                     ..AuditedConnection::default()
                 });
             }
-            TrafficRecord::Closed(client) => self.closed(at, client),
+            TrafficRecord::Closed(client) => self.on_connection_closed(at, client),
             TrafficRecord::Replied { client, ends_command, .. } => {
-                self.answered(at, client, ends_command)
+                self.on_reply_sent(at, client, ends_command)
             }
             TrafficRecord::WriteApplied { node, client, offset } => {
                 let Some(index) = self.executing_command(client) else { return };
@@ -378,9 +387,9 @@ impl TrafficAudit {
                 self.commands[index].write = Some(AppliedWrite { at, node, history, offset });
                 self.commands[index].changes += 1;
             }
-            TrafficRecord::WritePredicted(client, rehearsal) => {
+            TrafficRecord::WritePredicted(client, prediction) => {
                 if let Some(index) = self.executing_command(client) {
-                    self.effects.rehearsed(index, *rehearsal);
+                    self.effects.record_prediction(index, *prediction);
                 }
             }
             TrafficRecord::Dataset(..) => {}
@@ -389,30 +398,30 @@ impl TrafficAudit {
 
     /// Returns the index of the command that a node is executing for `client`.
     fn executing_command(&self, client: ClientNo) -> Option<usize> {
-        let &number = self.numbers.get(&client)?;
+        let &number = self.connection_indices.get(&client)?;
         self.connections[number].unanswered.front().copied()
     }
 
-    fn closed(&mut self, at: Time, client: ClientNo) {
-        let Some(&number) = self.numbers.get(&client) else { return };
+    fn on_connection_closed(&mut self, at: Time, client: ClientNo) {
+        let Some(&number) = self.connection_indices.get(&client) else { return };
         let connection = &mut self.connections[number];
-        connection.closed.get_or_insert(at);
+        connection.closed_at.get_or_insert(at);
         for &index in connection.in_flight.iter().flatten() {
             self.effects.reply_abandoned(self.commands[index].operation);
         }
     }
 
     /// Records that a node has sent a message to `client`.
-    fn answered(&mut self, at: Time, client: ClientNo, ends_command: bool) {
+    fn on_reply_sent(&mut self, at: Time, client: ClientNo, ends_command: bool) {
         let Some(connection) = self.connection(client) else { return };
         let index = if ends_command { connection.unanswered.pop_front() } else { None };
         connection.in_flight.push_back(index);
 
         let Some(index) = index else { return };
-        self.commands[index].answered = Some(at);
+        self.commands[index].replied_at = Some(at);
         if self.commands[index].write.is_some() {
             self.answered_write = Some(index);
-            self.settle_retry(index);
+            self.resolve_retry(index);
         }
     }
 }
@@ -433,7 +442,7 @@ fn arg_is(args: &[Vec<u8>], index: usize, word: &str) -> bool {
 }
 
 /// Returns true if the reply to WAIT or WAITAOF has at least the wanted counts.
-fn reaches(reply: &Reply, wanted: &[i64]) -> bool {
+fn has_required_acks(reply: &Reply, wanted: &[i64]) -> bool {
     let counts = match reply {
         Reply::Array(counts) => counts,
         count => std::slice::from_ref(count),
@@ -447,14 +456,14 @@ impl Observer for TrafficAudit {
     }
 
     fn wants_predicted_write(&self) -> bool {
-        self.wants_rehearsal
+        self.wants_prediction
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
         // A rehearsal request only applies to the record that caused it.
-        self.wants_rehearsal = false;
+        self.wants_prediction = false;
         if matches!(record.payload, RecordPayload::Fault(_)) {
-            self.is_disturbed = true;
+            self.may_have_retries = true;
         }
         self.histories.record(record.at, &record.payload);
 
@@ -467,13 +476,13 @@ impl Observer for TrafficAudit {
             RecordPayload::Traffic(traffic) => self.record_traffic(record.at, traffic),
             // A node does not answer an empty command.
             RecordPayload::ClientCommand { client, args } if !args.is_empty() => {
-                if let Some(&connection) = self.numbers.get(&client) {
-                    self.sent(record.at, connection, args);
+                if let Some(&connection) = self.connection_indices.get(&client) {
+                    self.on_command_sent(record.at, connection, args);
                 }
             }
             RecordPayload::ClientEvent { client, event } => {
-                if let Some(&connection) = self.numbers.get(&client) {
-                    self.received(record.at, connection, event);
+                if let Some(&connection) = self.connection_indices.get(&client) {
+                    self.on_client_event(record.at, connection, event);
                 }
             }
             _ => {}
@@ -489,12 +498,12 @@ mod tests {
     /// Returns the audit of a real client that sends `commands` and gets `1` for each of them.
     fn audit_of(commands: &[&str]) -> TrafficAudit {
         let mut audit = TrafficAudit::default();
-        audit.numbers.insert(ClientNo(0), 0);
+        audit.connection_indices.insert(ClientNo(0), 0);
         audit.connections.push(AuditedConnection { is_real: true, ..Default::default() });
         for command in commands {
-            audit.sent(Time::ZERO, 0, &args(command.split(' ')));
-            audit.answered(Time::ZERO, ClientNo(0), true);
-            audit.received(Time::ZERO, 0, &ClientEvent::Reply(Reply::Int(1)));
+            audit.on_command_sent(Time::ZERO, 0, &args(command.split(' ')));
+            audit.on_reply_sent(Time::ZERO, ClientNo(0), true);
+            audit.on_client_event(Time::ZERO, 0, &ClientEvent::Reply(Reply::Int(1)));
         }
         audit
     }
@@ -502,7 +511,8 @@ mod tests {
     #[test]
     fn a_transaction_is_one_unit_of_work() {
         let audit = audit_of(&["MULTI", "SET a 1", "INCR b", "EXEC"]);
-        let work: Vec<_> = audit.commands.iter().filter(|command| command.is_work()).collect();
+        let work: Vec<_> =
+            audit.commands.iter().filter(|command| command.is_application_work()).collect();
         assert_eq!(work.len(), 1);
         assert_eq!(work[0].key, Some((0, Slot::of_key(b"a"))));
         assert_eq!(audit.operations.names()[work[0].operation as usize], "MULTI INCR+SET");
@@ -520,7 +530,7 @@ mod tests {
     fn muted_commands_are_only_counted() {
         let audit = audit_of(&["CLIENT REPLY OFF", "INCR a", "PING"]);
         assert!(audit.commands.is_empty());
-        assert_eq!(audit.muted, 1);
+        assert_eq!(audit.skipped_commands, 1);
     }
 
     #[test]

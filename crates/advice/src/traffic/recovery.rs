@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::traffic::attempts::IN_PROGRESS;
+use crate::traffic::attempts::COMPLETION_GRACE;
 use crate::traffic::work::{WorkFailure, WorkKind, WorkProfile, WorkRecord, WorkScope};
 use sim_store::time::Span;
 
 /// Work is frequent if the run is this many times as long as its longest pause. Rarer work may be
 /// absent by chance, unless it is periodic.
-const FREQUENT: u64 = 6;
+const FREQUENCY_FACTOR: u64 = 6;
 /// The number of events that make a series.
 const SERIES_MIN: u64 = 4;
 /// An operation with more key patterns than this probably has IDs without digits in its keys.
@@ -27,27 +27,27 @@ pub enum WorkRecovery {
     After(Span),
     Failing(Vec<StalledWork>),
     /// This work did not resume, but the program may have had a reason.
-    Doubtful(Vec<StalledWork>),
+    Inconclusive(Vec<StalledWork>),
     /// Nothing was sent for the victim's shard. The clients may have had nothing to send.
-    Silent,
+    NoTraffic,
 }
 
 /// A kind of work that did not resume. It is displayed as a clause.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StalledWork {
     kind: WorkKind,
-    symptom: Symptom,
+    symptom: StallSymptom,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Symptom {
+enum StallSymptom {
     /// There was no success in the recovered cluster. Holds the result of the last attempt.
-    Absent(Option<WorkFailure>),
+    NoSuccess(Option<WorkFailure>),
     KeepsFailing(WorkFailure),
     StoppedAgain,
     FewerListeners {
         found: usize,
-        usual: usize,
+        baseline: usize,
     },
     PartlyStuck,
 }
@@ -56,14 +56,14 @@ impl fmt::Display for StalledWork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = &self.kind;
         match &self.symptom {
-            Symptom::Absent(None) => write!(f, "{kind} did not resume"),
-            Symptom::Absent(Some(failure)) => write!(f, "{kind} last got {failure}"),
-            Symptom::KeepsFailing(failure) => write!(f, "{kind} kept getting {failure}"),
-            Symptom::StoppedAgain => write!(f, "{kind} stopped"),
-            Symptom::FewerListeners { found, usual } => {
-                write!(f, "{kind} continued on {found} of {usual} connections")
+            StallSymptom::NoSuccess(None) => write!(f, "{kind} did not resume"),
+            StallSymptom::NoSuccess(Some(failure)) => write!(f, "{kind} last got {failure}"),
+            StallSymptom::KeepsFailing(failure) => write!(f, "{kind} kept getting {failure}"),
+            StallSymptom::StoppedAgain => write!(f, "{kind} stopped"),
+            StallSymptom::FewerListeners { found, baseline } => {
+                write!(f, "{kind} continued on {found} of {baseline} connections")
             }
-            Symptom::PartlyStuck => {
+            StallSymptom::PartlyStuck => {
                 write!(f, "{kind} slowed down while a connection waited for the old master")
             }
         }
@@ -79,31 +79,31 @@ impl fmt::Display for WorkFailure {
     }
 }
 
-enum Judgement {
-    Fine,
-    Doubtful(Symptom),
-    Failing(Symptom),
+enum WorkStatus {
+    Recovered,
+    Inconclusive(StallSymptom),
+    Failing(StallSymptom),
 }
 
 /// The judgements of all kinds of work in a run.
 #[derive(Default)]
-struct WorkJudgements {
+struct WorkStatuses {
     failing: Vec<StalledWork>,
-    doubtful: Vec<StalledWork>,
+    inconclusive: Vec<StalledWork>,
     /// When the slowest of the other kinds resumed.
     last_resumed: u64,
 }
 
-impl WorkJudgements {
-    fn add(&mut self, kind: &WorkKind, comparison: &Comparison<'_>) {
-        match comparison.judge() {
-            Judgement::Fine => {
-                self.last_resumed = self.last_resumed.max(comparison.resumed().unwrap_or(0));
+impl WorkStatuses {
+    fn add(&mut self, kind: &WorkKind, comparison: &WorkComparison<'_>) {
+        match comparison.evaluate() {
+            WorkStatus::Recovered => {
+                self.last_resumed = self.last_resumed.max(comparison.resumed_at().unwrap_or(0));
             }
-            Judgement::Doubtful(symptom) => {
-                self.doubtful.push(StalledWork { kind: kind.clone(), symptom });
+            WorkStatus::Inconclusive(symptom) => {
+                self.inconclusive.push(StalledWork { kind: kind.clone(), symptom });
             }
-            Judgement::Failing(symptom) => {
+            WorkStatus::Failing(symptom) => {
                 self.failing.push(StalledWork { kind: kind.clone(), symptom });
             }
         }
@@ -115,21 +115,21 @@ impl WorkProfile {
     /// successfully by itself in both.
     #[must_use]
     pub fn recovery(&self, baseline: &WorkProfile, has_finished: bool) -> WorkRecovery {
-        let WorkJudgements { mut failing, mut doubtful, last_resumed } =
-            self.judge_kinds(baseline, has_finished);
+        let WorkStatuses { mut failing, mut inconclusive, last_resumed } =
+            self.evaluate_kinds(baseline, has_finished);
 
         // The scopes overlap, so one of them is enough to name an operation.
-        for stalled in [&mut failing, &mut doubtful] {
+        for stalled in [&mut failing, &mut inconclusive] {
             stalled.dedup_by(|later, first| later.kind.operation == first.kind.operation);
         }
         if !failing.is_empty() {
             return WorkRecovery::Failing(failing);
         }
-        if !doubtful.is_empty() {
-            return WorkRecovery::Doubtful(doubtful);
+        if !inconclusive.is_empty() {
+            return WorkRecovery::Inconclusive(inconclusive);
         }
 
-        let Some(victim_resumed) = self.victim_resumed else { return WorkRecovery::Silent };
+        let Some(victim_resumed) = self.victim_resumed else { return WorkRecovery::NoTraffic };
         WorkRecovery::After(Span(victim_resumed.max(last_resumed) - self.recovered))
     }
 
@@ -137,7 +137,7 @@ impl WorkProfile {
     ///
     /// A kind of work is one operation within a scope: all keys, a shard, a key pattern or a key.
     /// The baseline is a run without a fault.
-    fn judge_kinds(&self, baseline: &WorkProfile, has_finished: bool) -> WorkJudgements {
+    fn evaluate_kinds(&self, baseline: &WorkProfile, has_finished: bool) -> WorkStatuses {
         let usual = baseline.records_by_kind();
         let pattern_counts = baseline.pattern_counts();
         let routine_failures = baseline.routine_failures();
@@ -150,15 +150,15 @@ impl WorkProfile {
             records.entry(kind).or_insert(&empty_record);
         }
 
-        let mut judgements = WorkJudgements::default();
-        for (kind, found) in records {
+        let mut statuses = WorkStatuses::default();
+        for (kind, fault_record) in records {
             let operation = &kind.operation;
-            let last_failure = found.last_failure.as_ref();
+            let last_failure = fault_record.last_failure.as_ref();
             let pattern_count = pattern_counts.get(operation).copied().unwrap_or(0);
-            let comparison = Comparison {
+            let comparison = WorkComparison {
                 scope: &kind.scope,
-                found,
-                usual: usual.get(kind).copied().unwrap_or(&empty_record),
+                fault_record,
+                baseline_record: usual.get(kind).copied().unwrap_or(&empty_record),
                 new_failure: last_failure
                     .filter(|&failure| !routine_failures.contains(&(operation, failure))),
                 run: self,
@@ -167,9 +167,9 @@ impl WorkProfile {
                 has_few_patterns: pattern_count <= PATTERNS_MAX,
                 has_new_keys: with_new_keys.contains(operation),
             };
-            judgements.add(kind, &comparison);
+            statuses.add(kind, &comparison);
         }
-        judgements
+        statuses
     }
 
     fn records_by_kind(&self) -> BTreeMap<&WorkKind, &WorkRecord> {
@@ -212,16 +212,16 @@ impl WorkProfile {
     }
 
     /// Returns how long the clients ran after the cluster had recovered.
-    fn watched(&self) -> u64 {
+    fn time_after_recovery(&self) -> u64 {
         self.ended - self.recovered
     }
 }
 
 /// One kind of work in a run with a fault (`found`) and in the baseline (`usual`).
-struct Comparison<'a> {
+struct WorkComparison<'a> {
     scope: &'a WorkScope<String>,
-    found: &'a WorkRecord,
-    usual: &'a WorkRecord,
+    fault_record: &'a WorkRecord,
+    baseline_record: &'a WorkRecord,
     /// The last failure, unless the operation also keeps getting it in the baseline.
     new_failure: Option<&'a WorkFailure>,
     run: &'a WorkProfile,
@@ -232,58 +232,60 @@ struct Comparison<'a> {
     has_new_keys: bool,
 }
 
-impl Comparison<'_> {
+impl WorkComparison<'_> {
     /// Decides whether the client resumed this kind of work after the fault, compared to the
     /// baseline run.
-    fn judge(&self) -> Judgement {
-        if let Some(failure) = self.lasting_failure() {
-            let symptom = Symptom::KeepsFailing(failure.clone());
+    fn evaluate(&self) -> WorkStatus {
+        if let Some(failure) = self.persistent_failure() {
+            let symptom = StallSymptom::KeepsFailing(failure.clone());
             // A program may expect an error, such as BUSYGROUP when it repeats its setup.
             if matches!(failure, WorkFailure::Error(_)) && !self.is_ongoing() {
-                return Judgement::Doubtful(symptom);
+                return WorkStatus::Inconclusive(symptom);
             }
-            return Judgement::Failing(symptom);
+            return WorkStatus::Failing(symptom);
         }
 
         if self.has_finished && !self.has_work_left() {
-            return Judgement::Fine;
+            return WorkStatus::Recovered;
         }
-        if self.found.resumed.is_none() {
-            return self.judge_absence();
+        if self.fault_record.resumed.is_none() {
+            return self.evaluate_absence();
         }
         // The work has resumed. If it is irregular anyway, a later pause proves nothing.
         if !self.is_steady() {
-            return Judgement::Fine;
+            return WorkStatus::Recovered;
         }
 
         if self.has_stopped_again() {
-            return self.judge_silence(Symptom::StoppedAgain);
+            return self.evaluate_silence(StallSymptom::StoppedAgain);
         }
-        self.judge_workers()
+        self.evaluate_workers()
     }
 
     /// Returns true if the run ends with a much longer pause than the baseline explains.
     fn has_stopped_again(&self) -> bool {
-        let silence = self.run.ended.saturating_sub(self.found.successes.last);
-        let usual_silence = self.baseline.ended.saturating_sub(self.usual.successes.last);
-        let allowed = 3 * self.usual.successes.longest_gap + usual_silence + IN_PROGRESS.0;
-        silence > allowed.max(self.run.watched() / 2)
+        let silence = self.run.ended.saturating_sub(self.fault_record.successes.last);
+        let baseline_silence =
+            self.baseline.ended.saturating_sub(self.baseline_record.successes.last);
+        let allowed =
+            3 * self.baseline_record.successes.longest_gap + baseline_silence + COMPLETION_GRACE.0;
+        silence > allowed.max(self.run.time_after_recovery() / 2)
     }
 
     /// Judges work that never succeeded in the recovered cluster.
-    fn judge_absence(&self) -> Judgement {
-        let symptom = Symptom::Absent(self.found.last_failure.clone());
+    fn evaluate_absence(&self) -> WorkStatus {
+        let symptom = StallSymptom::NoSuccess(self.fault_record.last_failure.clone());
         if self.is_steady() {
-            return self.judge_silence(symptom);
+            return self.evaluate_silence(symptom);
         }
 
         // Chance does not explain an error reply, however rare the work is. The exception is work
         // that only occurs during the program's setup, which may expect an error when repeated.
-        let baseline_successes = &self.usual.successes;
+        let baseline_successes = &self.baseline_record.successes;
         let outlasts_setup = baseline_successes.last > SETUP_TIME.0;
         let has_new_error = matches!(self.new_failure, Some(WorkFailure::Error(_)));
-        if has_new_error && outlasts_setup && self.found.failures.count > 0 {
-            return Judgement::Doubtful(symptom);
+        if has_new_error && outlasts_setup && self.fault_record.failures.count > 0 {
+            return WorkStatus::Inconclusive(symptom);
         }
 
         // Rare work may be absent from some keys by chance, and a batch may have run to its end.
@@ -292,104 +294,111 @@ impl Comparison<'_> {
             WorkScope::Pattern(_) => self.has_few_patterns,
             WorkScope::Shard(_) | WorkScope::Key(_) => false,
         };
-        let should_continue = self.is_ongoing() && !self.is_fading();
+        let should_continue = self.is_ongoing() && !self.declines_in_baseline();
         let is_cut_short = outlasts_setup && self.is_less_than_half_done();
-        if has_broad_scope && (is_cut_short || should_continue || self.found.is_stuck) {
-            return Judgement::Doubtful(symptom);
+        if has_broad_scope && (is_cut_short || should_continue || self.fault_record.is_stuck) {
+            return WorkStatus::Inconclusive(symptom);
         }
-        Judgement::Fine
+        WorkStatus::Recovered
     }
 
     /// Returns true if the work fades by itself in the baseline, as filling a cache does.
-    fn is_fading(&self) -> bool {
-        4 * self.usual.late_successes < self.usual.successes.count
+    fn declines_in_baseline(&self) -> bool {
+        4 * self.baseline_record.late_successes < self.baseline_record.successes.count
     }
 
     /// Returns true if this run completed less than half of a long series in the baseline.
     fn is_less_than_half_done(&self) -> bool {
-        let usual = self.usual.successes.count;
-        usual >= 2 * SERIES_MIN && 2 * self.found.successes.count < usual
+        let usual = self.baseline_record.successes.count;
+        usual >= 2 * SERIES_MIN && 2 * self.fault_record.successes.count < usual
     }
 
     /// Judges work that is regular in the baseline run, but has ceased after the fault. The result
-    /// is `Doubtful` if the silence may be harmless, and `Failing` otherwise.
-    fn judge_silence(&self, symptom: Symptom) -> Judgement {
-        let may_be_usual_pause = self.run.watched() < 2 * self.usual.successes.longest_gap;
+    /// is `Inconclusive` if the silence may be harmless, and `Failing` otherwise.
+    fn evaluate_silence(&self, symptom: StallSymptom) -> WorkStatus {
+        let may_be_usual_pause =
+            self.run.time_after_recovery() < 2 * self.baseline_record.successes.longest_gap;
         if may_be_usual_pause {
-            return Judgement::Doubtful(symptom);
+            return WorkStatus::Inconclusive(symptom);
         }
-        let ends_in_failures = self.found.failures.count > 1 && self.found.settled.is_none();
+        let ends_in_failures =
+            self.fault_record.failures.count > 1 && self.fault_record.settled.is_none();
         if ends_in_failures {
-            return Judgement::Failing(symptom);
+            return WorkStatus::Failing(symptom);
         }
 
         // A key may be named after the current minute, or after the worker that holds a lock.
         let may_use_other_keys = match self.scope {
             WorkScope::All => false,
             WorkScope::Pattern(_) | WorkScope::Shard(_) => self.has_new_keys,
-            WorkScope::Key(_) => self.usual.concurrent_listeners == 0,
+            WorkScope::Key(_) => self.baseline_record.concurrent_listeners == 0,
         };
         // A client that insists on WAIT cannot go on while the new master has no replica.
         if may_use_other_keys || !self.has_work_left() || self.run.lacks_replicas {
-            return Judgement::Doubtful(symptom);
+            return WorkStatus::Inconclusive(symptom);
         }
-        Judgement::Failing(symptom)
+        WorkStatus::Failing(symptom)
     }
 
     /// Looks for a stalled worker among several that do the same work.
-    fn judge_workers(&self) -> Judgement {
-        let found = self.found.late_listeners;
-        let usual = self.usual.concurrent_listeners;
+    fn evaluate_workers(&self) -> WorkStatus {
+        let found = self.fault_record.late_listeners;
+        let baseline = self.baseline_record.concurrent_listeners;
         // Channels of different shards may come to share a connection.
         let is_comparable = matches!(self.scope, WorkScope::Pattern(_) | WorkScope::Key(_));
-        if is_comparable && found < usual {
-            let symptom = Symptom::FewerListeners { found, usual };
-            if self.found.is_stuck {
-                return Judgement::Failing(symptom);
+        if is_comparable && found < baseline {
+            let symptom = StallSymptom::FewerListeners { found, baseline };
+            if self.fault_record.is_stuck {
+                return WorkStatus::Failing(symptom);
             }
-            return Judgement::Doubtful(symptom);
+            return WorkStatus::Inconclusive(symptom);
         }
 
         // A client may also leave a connection open after it has moved on.
-        if *self.scope == WorkScope::All && self.found.is_stuck && self.has_slowed_down() {
-            return Judgement::Doubtful(Symptom::PartlyStuck);
+        if *self.scope == WorkScope::All && self.fault_record.is_stuck && self.has_slowed_down() {
+            return WorkStatus::Inconclusive(StallSymptom::PartlyStuck);
         }
-        Judgement::Fine
+        WorkStatus::Recovered
     }
 
     /// Returns true if the work has settled at a clearly lower rate than in the baseline.
     fn has_slowed_down(&self) -> bool {
-        let rate = self.found.late_successes as f64 / self.run.watched() as f64;
-        let usual_rate = self.usual.late_successes as f64 / self.baseline.watched() as f64;
-        let is_settled =
-            self.found.settled.is_some_and(|at| at <= self.run.recovered + self.run.watched() / 2);
-        is_settled && rate < 0.8 * usual_rate
+        let rate = self.fault_record.late_successes as f64 / self.run.time_after_recovery() as f64;
+        let baseline_rate =
+            self.baseline_record.late_successes as f64 / self.baseline.time_after_recovery() as f64;
+        let is_settled = self
+            .fault_record
+            .settled
+            .is_some_and(|at| at <= self.run.recovered + self.run.time_after_recovery() / 2);
+        is_settled && rate < 0.8 * baseline_rate
     }
 
     /// Returns a failure that the baseline does not have, and that recurred until the end.
-    fn lasting_failure(&self) -> Option<&WorkFailure> {
-        let failures = &self.found.failures;
+    fn persistent_failure(&self) -> Option<&WorkFailure> {
+        let failures = &self.fault_record.failures;
         let failure = self.new_failure?;
-        if failures.count < SERIES_MIN || failures.length() < self.run.watched() / 2 {
+        if failures.count < SERIES_MIN || failures.length() < self.run.time_after_recovery() / 2 {
             return None;
         }
         // A slow recovery also has a long series of failures, but all successes come after it.
-        let is_over = self.found.settled.is_some() && self.found.settled == self.found.resumed;
-        let is_recent = failures.last + 2 * failures.longest_gap + IN_PROGRESS.0 >= self.run.ended;
+        let is_over = self.fault_record.settled.is_some()
+            && self.fault_record.settled == self.fault_record.resumed;
+        let is_recent =
+            failures.last + 2 * failures.longest_gap + COMPLETION_GRACE.0 >= self.run.ended;
         (is_recent && !is_over).then_some(failure)
     }
 
     /// Returns true if the work goes on throughout the baseline.
     fn is_ongoing(&self) -> bool {
-        let usual = &self.usual.successes;
+        let usual = &self.baseline_record.successes;
         let slack = (2 * usual.longest_gap).max(self.baseline.ended / 5);
         usual.length() > self.baseline.ended / 3 && usual.last + slack >= self.baseline.ended
     }
 
     /// Returns true if the work is ongoing, and too regular to be absent by chance.
     fn is_steady(&self) -> bool {
-        let usual = &self.usual.successes;
-        let is_frequent = usual.longest_gap * FREQUENT <= usual.length();
+        let usual = &self.baseline_record.successes;
+        let is_frequent = usual.longest_gap * FREQUENCY_FACTOR <= usual.length();
         // The first interval may have begun before the fault, so it is left out.
         let is_periodic = usual.count > SERIES_MIN
             && !matches!(self.scope, WorkScope::Key(_))
@@ -399,23 +408,24 @@ impl Comparison<'_> {
 
     /// Returns true if the baseline shows that the program had more of this work to do.
     fn has_work_left(&self) -> bool {
-        let usual = self.usual.successes.count;
-        let only_listens = self.usual.late_listeners > 0 && self.usual.late_successes == usual;
-        only_listens || self.found.successes.count < usual
+        let usual = self.baseline_record.successes.count;
+        let only_listens =
+            self.baseline_record.late_listeners > 0 && self.baseline_record.late_successes == usual;
+        only_listens || self.fault_record.successes.count < usual
     }
 
     /// Returns when the work resumed, if that depended on the fault rather than on its own schedule.
-    fn resumed(&self) -> Option<u64> {
+    fn resumed_at(&self) -> Option<u64> {
         if matches!(self.scope, WorkScope::Key(_)) || !self.is_steady() {
             return None;
         }
-        if self.found.failures.count > 0 && self.usual.failures.count == 0 {
-            return self.found.settled;
+        if self.fault_record.failures.count > 0 && self.baseline_record.failures.count == 0 {
+            return self.fault_record.settled;
         }
 
-        let resumed = self.found.resumed?;
-        let pause = self.usual.successes.longest_gap;
-        let is_delayed = pause < IN_PROGRESS.0 || resumed > self.run.recovered + 2 * pause;
+        let resumed = self.fault_record.resumed?;
+        let pause = self.baseline_record.successes.longest_gap;
+        let is_delayed = pause < COMPLETION_GRACE.0 || resumed > self.run.recovered + 2 * pause;
         is_delayed.then_some(resumed)
     }
 }
@@ -423,7 +433,7 @@ impl Comparison<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::traffic::work::Series;
+    use crate::traffic::work::EventSeries;
 
     const SECOND: u64 = 1_000_000;
 
@@ -431,7 +441,7 @@ mod tests {
     fn profile(last: u64, resumed: Option<u64>) -> WorkProfile {
         let kind = WorkKind { operation: "SET".to_owned(), scope: WorkScope::All };
         let longest_gap = SECOND / 10;
-        let successes = Series { count: last / longest_gap, first: 0, last, longest_gap };
+        let successes = EventSeries { count: last / longest_gap, first: 0, last, longest_gap };
         WorkProfile {
             kinds: vec![(kind, WorkRecord { successes, resumed, ..WorkRecord::default() })],
             recovered: 5 * SECOND,
@@ -465,6 +475,6 @@ mod tests {
     #[test]
     fn silence_after_a_failed_wait_is_only_doubtful() {
         let run = WorkProfile { lacks_replicas: true, ..profile(SECOND, None) };
-        assert!(matches!(recovery(&run), WorkRecovery::Doubtful(_)));
+        assert!(matches!(recovery(&run), WorkRecovery::Inconclusive(_)));
     }
 }

@@ -16,9 +16,9 @@ use sim_store::time::{Span, Time};
 /// The number of distinct commands of one kind that show that a client's commands are unique.
 pub(super) const DISTINCT_MIN: usize = 4;
 /// A failure this close to an acknowledged write may have made the client repeat that write.
-const NEARBY: Span = Span::secs(1);
+const FAILURE_WINDOW: Span = Span::secs(1);
 /// The number of unusually short intervals that are no longer put down to jitter.
-const HASTY_MIN: usize = 3;
+const SHORT_INTERVALS_MIN: usize = 3;
 
 /// A write of a real client that is not known to be lost.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +30,7 @@ pub(super) struct SurvivingWrite {
 
 /// The reason to suspect that a repeated write is a retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Suspicion {
+enum RetryReason {
     /// The client never got the first result.
     NoReply,
     /// The first result was overdue. A client can give up without closing the connection.
@@ -41,11 +41,11 @@ enum Suspicion {
 
 /// The way in which the clients send the writes of one kind.
 #[derive(Debug, Clone, Copy)]
-struct Habits {
+struct SendPattern {
     /// True if they never repeat such a write without a reason to retry.
     is_unique: bool,
     /// True if their pace changed while a reply was overdue.
-    is_off_pace: bool,
+    has_changed_pace: bool,
 }
 
 /// Whether a repetition applied a write twice.
@@ -59,7 +59,7 @@ enum Duplication {
 struct Repetition {
     first: SurvivingWrite,
     second: SurvivingWrite,
-    suspicion: Suspicion,
+    reason: RetryReason,
 }
 
 /// The earlier executions of one exact command.
@@ -74,7 +74,7 @@ struct EarlierExecutions {
 
 /// The times at which real clients had a reason to retry.
 #[derive(Default)]
-struct Failures {
+struct FailureTimes {
     all: BTreeSet<Time>,
     /// For each failed command that was sent again, the times of both attempts.
     resent: BTreeSet<(Time, Time)>,
@@ -82,10 +82,10 @@ struct Failures {
     retried: BTreeSet<(Time, Time)>,
 }
 
-impl Failures {
+impl FailureTimes {
     fn is_near(&self, first: Time, second: Time) -> bool {
-        let latest = self.all.range(..=second.min(first + NEARBY)).next_back();
-        latest.is_some_and(|&failure| first.since(failure) <= NEARBY)
+        let latest = self.all.range(..=second.min(first + FAILURE_WINDOW)).next_back();
+        latest.is_some_and(|&failure| first.since(failure) <= FAILURE_WINDOW)
     }
 
     /// Returns true if commands sent at these times accompanied a failed command and its retry.
@@ -95,7 +95,7 @@ impl Failures {
 
     /// A stricter form of [`Self::is_same_batch`], for commands that the client repeats anyway.
     /// Those of an independent thread are often near a retry, but rarely have the same interval.
-    fn is_in_step_with_retry(&self, first: Time, second: Time) -> bool {
+    fn coincides_with_retry(&self, first: Time, second: Time) -> bool {
         let tolerance = Span(second.since(first).0 / 10).min(SHORTEST_TIMEOUT);
         has_pair_near(&self.retried, first, second, tolerance)
     }
@@ -115,8 +115,8 @@ fn has_pair_near(
 /// The indices of the commands that [`WriteFindings`] counts under the same names.
 #[derive(Default)]
 struct HarmfulRetries {
-    twice: BTreeSet<usize>,
-    maybe_twice: BTreeSet<usize>,
+    duplicates: BTreeSet<usize>,
+    possible_duplicates: BTreeSet<usize>,
     undelivered: BTreeSet<usize>,
 }
 
@@ -155,7 +155,7 @@ fn key_name<'k>(command: &SentCommand, keys: &'k [Cow<'_, str>]) -> &'k str {
 
 impl TrafficAudit {
     /// Adds the harmful retries among `writes` to the findings.
-    pub(super) fn judge_retries(&self, writes: &[SurvivingWrite], findings: &mut WriteFindings) {
+    pub(super) fn evaluate_retries(&self, writes: &[SurvivingWrite], findings: &mut WriteFindings) {
         let keys = self.keys.names();
         let mut by_kind: BTreeMap<_, Vec<SurvivingWrite>> = BTreeMap::new();
         for &write in writes {
@@ -165,16 +165,17 @@ impl TrafficAudit {
         }
 
         let harmful = self.harmful_retries(by_kind.into_values());
-        findings.twice = harmful.twice.len() as u64;
-        findings.first_twice = self.describe_first(&harmful.twice, &keys);
-        findings.maybe_twice = harmful.maybe_twice.len() as u64;
-        findings.first_maybe_twice = self.describe_first(&harmful.maybe_twice, &keys);
+        findings.duplicates = harmful.duplicates.len() as u64;
+        findings.first_duplicate = self.describe_first(&harmful.duplicates, &keys);
+        findings.possible_duplicates = harmful.possible_duplicates.len() as u64;
+        findings.first_possible_duplicate =
+            self.describe_first(&harmful.possible_duplicates, &keys);
         findings.undelivered = harmful.undelivered.len() as u64;
         findings.first_undelivered = self.describe_first(&harmful.undelivered, &keys);
 
-        let claims = self.unseen_claims(writes);
-        findings.unseen_claims = claims.len() as u64;
-        findings.first_unseen_claim = self.describe_first(&claims, &keys);
+        let claims = self.unseen_conditional_writes(writes);
+        findings.unseen_conditional_writes = claims.len() as u64;
+        findings.first_unseen_conditional_write = self.describe_first(&claims, &keys);
     }
 
     fn describe_first(&self, commands: &BTreeSet<usize>, keys: &[Cow<'_, str>]) -> Option<String> {
@@ -193,18 +194,20 @@ impl TrafficAudit {
 
         let mut harmful = HarmfulRetries::default();
         for writes in writes_by_kind {
-            harmful.maybe_twice.extend(self.rewritten_retries(&writes));
+            harmful.possible_duplicates.extend(self.rewritten_retries(&writes));
 
             let (repetitions, is_unique) = self.repetitions(&writes, &failures);
-            let habits =
-                Habits { is_unique, is_off_pace: self.changes_pace_while_waiting(&writes) };
+            let pattern = SendPattern {
+                is_unique,
+                has_changed_pace: self.changes_pace_while_waiting(&writes),
+            };
             for repetition in repetitions {
-                let Repetition { first, second, suspicion } = repetition;
+                let Repetition { first, second, reason } = repetition;
 
                 // A consumer repeats its command to get the next element. That only does harm if
                 // nobody ever gets the previous one.
                 if self.takes_next_element(repetition) {
-                    if suspicion == Suspicion::NoReply && undelivered.contains(&first.command) {
+                    if reason == RetryReason::NoReply && undelivered.contains(&first.command) {
                         harmful.undelivered.insert(first.command);
                     }
                     continue;
@@ -214,9 +217,9 @@ impl TrafficAudit {
                     continue;
                 }
 
-                let duplicates = match self.duplication(repetition, habits, &failures) {
-                    Duplication::Certain => &mut harmful.twice,
-                    Duplication::Possible => &mut harmful.maybe_twice,
+                let duplicates = match self.duplication(repetition, pattern, &failures) {
+                    Duplication::Certain => &mut harmful.duplicates,
+                    Duplication::Possible => &mut harmful.possible_duplicates,
                     Duplication::None => continue,
                 };
                 duplicates.insert(second.command);
@@ -229,23 +232,23 @@ impl TrafficAudit {
         if self.commands[second.command].is_blocking {
             return true;
         }
-        let rehearsal = self.effects.rehearsals.get(&second.command);
+        let prediction = self.effects.predictions.get(&second.command);
         let is_taking =
-            rehearsal.is_some_and(|effect| effect.change_checksum != 0 && !effect.adds_data);
-        is_taking && self.effects.returning_data.contains(&first.command)
+            prediction.is_some_and(|effect| effect.change_checksum != 0 && !effect.adds_data);
+        is_taking && self.effects.writes_with_data.contains(&first.command)
     }
 
     /// Decides whether a repetition was a retry that applied its write a second time.
     fn duplication(
         &self,
         repetition: Repetition,
-        habits: Habits,
-        failures: &Failures,
+        pattern: SendPattern,
+        failures: &FailureTimes,
     ) -> Duplication {
-        let Repetition { first, second, suspicion } = repetition;
+        let Repetition { first, second, reason } = repetition;
         let original = &self.commands[first.command];
         let repeated = &self.commands[second.command];
-        let change = self.effects.rehearsals.get(&second.command).map(|effect| effect.change);
+        let change = self.effects.predictions.get(&second.command).map(|effect| effect.change);
         if matches!(change, Some(PredictedChange::None | PredictedChange::Idempotent)) {
             return Duplication::None;
         }
@@ -253,23 +256,23 @@ impl TrafficAudit {
         // The weaker the reason to retry, the more evidence is needed that this is not new work.
         // `is_unique` means that the client never repeats such a write without a reason to retry.
         let is_cumulative = change == Some(PredictedChange::Cumulative);
-        let may_be_retry = match suspicion {
-            Suspicion::NoReply => true,
-            Suspicion::LateReply => habits.is_unique || habits.is_off_pace,
-            Suspicion::NearbyFailure => {
+        let may_be_retry = match reason {
+            RetryReason::NoReply => true,
+            RetryReason::LateReply => pattern.is_unique || pattern.has_changed_pace,
+            RetryReason::NearbyFailure => {
                 is_cumulative
-                    && (habits.is_unique
-                        || failures.is_in_step_with_retry(original.sent, repeated.sent))
+                    && (pattern.is_unique
+                        || failures.coincides_with_retry(original.sent_at, repeated.sent_at))
             }
         };
         if !may_be_retry {
             return Duplication::None;
         }
 
-        let is_certainly_retry = match suspicion {
-            Suspicion::NoReply | Suspicion::LateReply => habits.is_unique,
-            Suspicion::NearbyFailure => {
-                habits.is_unique && failures.is_same_batch(original.sent, repeated.sent)
+        let is_certainly_retry = match reason {
+            RetryReason::NoReply | RetryReason::LateReply => pattern.is_unique,
+            RetryReason::NearbyFailure => {
+                pattern.is_unique && failures.is_same_batch(original.sent_at, repeated.sent_at)
             }
         };
         // A script that makes a different number of changes may have detected the retry.
@@ -287,7 +290,7 @@ impl TrafficAudit {
     fn repetitions(
         &self,
         writes: &[SurvivingWrite],
-        failures: &Failures,
+        failures: &FailureTimes,
     ) -> (Vec<Repetition>, bool) {
         let mut by_digest: BTreeMap<u64, EarlierExecutions> = BTreeMap::new();
         let mut repetitions = Vec::new();
@@ -296,18 +299,18 @@ impl TrafficAudit {
         for &write in writes {
             let command = &self.commands[write.command];
             let earlier = by_digest.entry(command.digest).or_default();
-            let suspect = self.suspect(earlier, command, failures);
-            if let Some((first, suspicion)) = suspect {
-                if suspicion == Suspicion::NoReply {
+            let suspect = self.find_original_write(earlier, command, failures);
+            if let Some((first, reason)) = suspect {
+                if reason == RetryReason::NoReply {
                     // Each unanswered write explains only one retry.
                     earlier.unacknowledged.pop_front();
                 }
-                repetitions.push(Repetition { first, second: write, suspicion });
+                repetitions.push(Repetition { first, second: write, reason });
             } else if earlier.last.is_some() {
                 repeats_without_cause = true;
             }
             // Repetitions that last until the final write may be routine work rather than retries.
-            is_still_repeating = matches!(suspect, Some((_, Suspicion::NearbyFailure)));
+            is_still_repeating = matches!(suspect, Some((_, RetryReason::NearbyFailure)));
 
             earlier.last = Some(write);
             earlier.is_last_suspect = suspect.is_some();
@@ -323,29 +326,29 @@ impl TrafficAudit {
 
     /// Returns the earlier, identical write that `command` may be a retry of, and the client's
     /// reason to retry it.
-    fn suspect(
+    fn find_original_write(
         &self,
         earlier: &EarlierExecutions,
         command: &SentCommand,
-        failures: &Failures,
-    ) -> Option<(SurvivingWrite, Suspicion)> {
+        failures: &FailureTimes,
+    ) -> Option<(SurvivingWrite, RetryReason)> {
         if let Some(&unanswered) = earlier.unacknowledged.front()
-            && self.may_have_given_up(&self.commands[unanswered.command], command.sent)
+            && self.may_have_timed_out(&self.commands[unanswered.command], command.sent_at)
         {
-            return Some((unanswered, Suspicion::NoReply));
+            return Some((unanswered, RetryReason::NoReply));
         }
 
         let previous_write = earlier.last?;
         let previous = &self.commands[previous_write.command];
-        let was_awaiting_reply = previous.acknowledged()? > command.sent;
+        let was_awaiting_reply = previous.acknowledged_at()? > command.sent_at;
         if was_awaiting_reply {
-            return previous.is_answered_late().then_some((previous_write, Suspicion::LateReply));
+            return previous.is_answered_late().then_some((previous_write, RetryReason::LateReply));
         }
 
         // Refused connections are invisible, so one visible failure explains a series of retries.
         let follows_failure =
-            earlier.is_last_suspect || failures.is_near(previous.sent, command.sent);
-        follows_failure.then_some((previous_write, Suspicion::NearbyFailure))
+            earlier.is_last_suspect || failures.is_near(previous.sent_at, command.sent_at);
+        follows_failure.then_some((previous_write, RetryReason::NearbyFailure))
     }
 
     /// Returns true if the client sent these writes at unusual intervals while a reply was overdue.
@@ -355,9 +358,9 @@ impl TrafficAudit {
         let mut overdue_intervals = Vec::new();
         for pair in writes.windows(2) {
             let previous = &self.commands[pair[0].command];
-            let sent = self.commands[pair[1].command].sent;
-            let interval = sent.since(previous.sent).0;
-            let Some(acknowledged) = previous.acknowledged() else { continue };
+            let sent = self.commands[pair[1].command].sent_at;
+            let interval = sent.since(previous.sent_at).0;
+            let Some(acknowledged) = previous.acknowledged_at() else { continue };
             if !previous.is_answered_late() {
                 usual_intervals.push(interval);
             } else if acknowledged > sent {
@@ -373,30 +376,32 @@ impl TrafficAudit {
             overdue_intervals.iter().filter(|&&interval| interval < shortest / 2).count();
         let has_paused =
             overdue_intervals.iter().any(|&interval| interval > longest + SHORTEST_TIMEOUT.0);
-        early_sends >= HASTY_MIN || has_paused
+        early_sends >= SHORT_INTERVALS_MIN || has_paused
     }
 
     /// Collects the dropped connections, and the commands that failed or were answered late.
-    fn failures(&self) -> Failures {
-        let mut failures = Failures::default();
+    fn failures(&self) -> FailureTimes {
+        let mut failures = FailureTimes::default();
         let connections = self.connections.iter().filter(|connection| connection.is_real);
-        failures.all.extend(connections.filter_map(|connection| connection.dropped));
+        failures.all.extend(connections.filter_map(|connection| connection.dropped_at));
 
         let mut failed_by_digest: BTreeMap<u64, &SentCommand> = BTreeMap::new();
         let mut served_digests = BTreeSet::new();
         for command in self.real_commands() {
-            if !command.is_work() || command.is_blocking {
+            if !command.is_application_work() || command.is_blocking {
                 continue;
             }
 
             if let Some(failed_attempt) = failed_by_digest.remove(&command.digest) {
-                failures.resent.insert((failed_attempt.sent, command.sent));
+                failures.resent.insert((failed_attempt.sent_at, command.sent_at));
                 // A redirection does not count, because the client then resends only that
                 // command, and not the rest of its batch.
-                let is_interrupted =
-                    matches!(failed_attempt.received, None | Some((_, ReplyClass::Unavailable(_))));
+                let is_interrupted = matches!(
+                    failed_attempt.received_at,
+                    None | Some((_, ReplyClass::Unavailable(_)))
+                );
                 if is_interrupted && !served_digests.contains(&command.digest) {
-                    failures.retried.insert((failed_attempt.sent, command.sent));
+                    failures.retried.insert((failed_attempt.sent_at, command.sent_at));
                 }
             }
 
@@ -404,7 +409,7 @@ impl TrafficAudit {
                 served_digests.insert(command.digest);
             }
             if !command.is_served() || command.is_answered_late() {
-                failures.all.insert(command.sent);
+                failures.all.insert(command.sent_at);
                 failed_by_digest.insert(command.digest, command);
             }
         }
@@ -416,7 +421,7 @@ impl TrafficAudit {
     fn cancelled_writes(&self) -> BTreeSet<usize> {
         let mut by_key: BTreeMap<_, KeyWrites> = BTreeMap::new();
         let mut cancelled = BTreeSet::new();
-        for (&index, rehearsal) in &self.effects.rehearsals {
+        for (&index, prediction) in &self.effects.predictions {
             // Only repeated writes can cancel out. A duplicate that new work removes still counts.
             if !self.effects.repeated.contains(&index) {
                 continue;
@@ -424,17 +429,17 @@ impl TrafficAudit {
 
             let command = &self.commands[index];
             let writes = by_key.entry((command.connection, command.key)).or_default();
-            writes.apply(index, rehearsal.change_checksum);
+            writes.apply(index, prediction.change_checksum);
 
             // A consumer that pops a duplicate restores the list, but the harm is done. Forget the
             // earlier states, so that this does not count as a cycle.
-            if !rehearsal.adds_data && self.effects.returning_data.contains(&index) {
+            if !prediction.adds_data && self.effects.writes_with_data.contains(&index) {
                 writes.last_write_from_state.clear();
             }
 
             let Some(cycle_start) = writes.cycle_start() else { continue };
             let is_one_pipeline =
-                command.sent.since(self.commands[cycle_start].sent) < SHORTEST_TIMEOUT;
+                command.sent_at.since(self.commands[cycle_start].sent_at) < SHORTEST_TIMEOUT;
             if is_one_pipeline {
                 cancelled.extend(writes.cancel_from(cycle_start));
             }

@@ -37,20 +37,20 @@ impl TrafficAudit {
     /// Returns the writes of one kind that add data under the ID of a different, unanswered write.
     pub(super) fn rewritten_retries(&self, writes: &[SurvivingWrite]) -> BTreeSet<usize> {
         (0..WORDS_MAX)
-            .flat_map(|position| self.reusing_id(writes, position))
+            .flat_map(|position| self.writes_reusing_id(writes, position))
             .filter(|&command| self.accumulates_data(command))
             .collect()
     }
 
     fn accumulates_data(&self, command: usize) -> bool {
-        let Some(effect) = self.effects.rehearsals.get(&command) else { return false };
+        let Some(effect) = self.effects.predictions.get(&command) else { return false };
         effect.adds_data
             && matches!(effect.change, PredictedChange::Cumulative | PredictedChange::Guarded)
     }
 
     /// Returns the writes that reuse the word at `position` of an unanswered write. There are none
     /// if that word is not unique otherwise.
-    fn reusing_id(&self, writes: &[SurvivingWrite], position: usize) -> Vec<usize> {
+    fn writes_reusing_id(&self, writes: &[SurvivingWrite], position: usize) -> Vec<usize> {
         let mut last_use = BTreeMap::new();
         let mut reusing = Vec::new();
         for write in writes {

@@ -12,11 +12,11 @@ pub struct FaultWindow<'a> {
     /// The shards before the fault.
     pub shards: &'a ShardLayout,
     pub victim: NodeNo,
-    pub began: Time,
+    pub began_at: Time,
     /// When the cluster had recovered.
-    pub recovered: Time,
+    pub recovered_at: Time,
     /// When the clients exited.
-    pub ended: Time,
+    pub ended_at: Time,
 }
 
 /// Whether the clients returned to the cluster after a fault.
@@ -27,7 +27,7 @@ pub enum ClientRecovery {
     /// The last attempt at some kind of work failed.
     Failing,
     /// No command for the victim's shard was seen. The clients may have had none to send.
-    Silent,
+    NoTraffic,
 }
 
 impl TrafficAudit {
@@ -35,14 +35,14 @@ impl TrafficAudit {
     /// failed node's shard and on every shard where they still had failures.
     #[must_use]
     pub fn recovery(&self, window: &FaultWindow<'_>) -> ClientRecovery {
-        let FaultWindow { shards, victim, began, recovered, ended } = *window;
-        let work = self.work(&WorkWindow {
+        let FaultWindow { shards, victim, began_at, recovered_at, ended_at } = *window;
+        let work = self.work_profile(&WorkWindow {
             shards,
             victim,
-            is_victim_gone: false,
-            began,
-            recovered,
-            ended,
+            is_victim_down: false,
+            began_at,
+            recovered_at,
+            ended_at,
         });
 
         let mut last_settled = work.recovered;
@@ -58,7 +58,7 @@ impl TrafficAudit {
             Some(resumed) => {
                 ClientRecovery::After(Span(last_settled.max(resumed) - work.recovered))
             }
-            None => ClientRecovery::Silent,
+            None => ClientRecovery::NoTraffic,
         }
     }
 }

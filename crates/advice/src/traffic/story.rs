@@ -22,11 +22,11 @@ const ROW_GAP: Span = Span::secs(2);
 /// The maximum number of rows of one kind. The gap is widened to stay within it.
 const ROWS_MAX: usize = 8;
 /// A command counts as unanswered once its connection is closed or it has waited this long.
-const OVERDUE: Span = Span::secs(1);
+const REPLY_DEADLINE: Span = Span::secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ClientRowKind {
-    Connects,
+    Connected,
     Disconnected,
     Redirected(&'static str),
     /// An error about the state of the cluster, with its code.
@@ -47,7 +47,7 @@ struct Occurrence {
 type EventsByKind = BTreeMap<ClientRowKind, Vec<Occurrence>>;
 
 /// Runs a plan and records its history, with an audit of its recorded clients if it has any.
-pub fn audited_story<'a>(
+pub fn audited_trace<'a>(
     plan: &'a Plan,
     options: &Options,
     recording: &RecordingOptions,
@@ -74,7 +74,7 @@ pub fn audited_story<'a>(
     trace
 }
 
-fn counted(number: usize, noun: &str) -> String {
+fn format_count(number: usize, noun: &str) -> String {
     format!("{} {noun}{}", count(number), if number == 1 { "" } else { "s" })
 }
 
@@ -104,17 +104,17 @@ impl TrafficAudit {
         let lost = events.get(&ClientRowKind::Lost).map_or(0, Vec::len);
         let mut text = format!(
             "Real clients: {}, {}, {} unanswered; {} acknowledged, {} lost",
-            counted(self.connection_count(), "connection"),
-            counted(self.real_commands().count(), "command"),
+            format_count(self.connection_count(), "connection"),
+            format_count(self.real_commands().count(), "command"),
             count(unanswered),
-            counted(findings.acknowledged as usize, "write"),
+            format_count(findings.acknowledged as usize, "write"),
             count(lost),
         );
 
         let rare = [
             (findings.undecided, "of unknown fate"),
-            (findings.twice, "applied twice"),
-            (findings.maybe_twice, "possibly applied twice"),
+            (findings.duplicates, "applied twice"),
+            (findings.possible_duplicates, "possibly applied twice"),
         ];
         for (number, label) in rare {
             if number > 0 {
@@ -131,8 +131,8 @@ impl TrafficAudit {
             |kind, at, node| events.entry(kind).or_default().push(Occurrence { at, node });
 
         for connection in self.connections.iter().filter(|connection| connection.is_real) {
-            add(ClientRowKind::Connects, connection.opened, connection.node);
-            if let Some(at) = connection.dropped {
+            add(ClientRowKind::Connected, connection.opened_at, connection.node);
+            if let Some(at) = connection.dropped_at {
                 add(ClientRowKind::Disconnected, at, connection.node);
             }
         }
@@ -152,10 +152,10 @@ impl TrafficAudit {
 
     /// Returns how and when a command failed, or `None` if it succeeded or is still in progress.
     fn command_failure(&self, command: &SentCommand, now: Time) -> Option<(ClientRowKind, Time)> {
-        let Some((at, class)) = command.received else {
-            let is_closed = self.connection_of(command).closed.is_some();
-            let is_unanswered = is_closed || command.sent + OVERDUE <= now;
-            return is_unanswered.then_some((ClientRowKind::Unanswered, command.sent));
+        let Some((at, class)) = command.received_at else {
+            let is_closed = self.connection_of(command).closed_at.is_some();
+            let is_unanswered = is_closed || command.sent_at + REPLY_DEADLINE <= now;
+            return is_unanswered.then_some((ClientRowKind::Unanswered, command.sent_at));
         };
 
         let kind = match class {
@@ -216,33 +216,33 @@ fn row(kind: ClientRowKind, events: &[Occurrence], names: &DisplayNames) -> Opti
     };
 
     let (kind, text) = match kind {
-        ClientRowKind::Connects => {
-            let connections = counted(events.len(), "connection");
+        ClientRowKind::Connected => {
+            let connections = format_count(events.len(), "connection");
             ("clients-connect", format!("clients open {connections} to {nodes}"))
         }
         ClientRowKind::Disconnected => {
-            let connections = counted(events.len(), "connection");
+            let connections = format_count(events.len(), "connection");
             ("clients-disconnected", format!("clients lose {connections} to {nodes}"))
         }
         ClientRowKind::Redirected(code) => {
-            let redirections = counted(events.len(), &format!("{code} redirection"));
+            let redirections = format_count(events.len(), &format!("{code} redirection"));
             ("clients-redirected", format!("clients get {redirections} from {nodes}"))
         }
         ClientRowKind::Error(name) => {
             let name = if name.is_empty() { "unknown commands" } else { &name.to_uppercase() };
-            let errors = counted(events.len(), "error");
+            let errors = format_count(events.len(), "error");
             ("clients-get-errors", format!("clients get {errors} for {name} from {nodes}"))
         }
         ClientRowKind::Unavailable(code) => {
-            let errors = counted(events.len(), &format!("{code} error"));
+            let errors = format_count(events.len(), &format!("{code} error"));
             ("clients-get-errors", format!("clients get {errors} from {nodes}"))
         }
         ClientRowKind::Unanswered => {
-            let commands = counted(events.len(), "command");
+            let commands = format_count(events.len(), "command");
             ("clients-unanswered", format!("clients get no reply to {commands} sent to {nodes}"))
         }
         ClientRowKind::Lost => {
-            let writes = counted(events.len(), "write");
+            let writes = format_count(events.len(), "write");
             ("clients-lose-writes", format!("clients will lose {writes} acknowledged by {nodes}"))
         }
     };

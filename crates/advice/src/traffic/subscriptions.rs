@@ -8,25 +8,25 @@ use sim_store::resp::Reply;
 use sim_store::time::Time;
 
 #[derive(Debug)]
-pub(super) struct Subscription {
+pub(super) struct AuditedSubscription {
     pub(super) connection: usize,
     /// The index of the channel or pattern among the keys.
     pub(super) channel: u32,
-    pub(super) began: Time,
+    pub(super) began_at: Time,
     /// When the client or the node unsubscribed.
-    pub(super) ended: Option<Time>,
+    pub(super) ended_at: Option<Time>,
     /// The arrival time of each message.
     pub(super) messages: Vec<Time>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Subscriptions {
-    pub(super) all: Vec<Subscription>,
+pub(super) struct SubscriptionLog {
+    pub(super) all: Vec<AuditedSubscription>,
     /// The index of each current subscription, by connection and channel.
     current: BTreeMap<(usize, u32), usize>,
 }
 
-impl Subscriptions {
+impl SubscriptionLog {
     /// Updates the subscriptions of `connection` from a pub/sub reply. Ignores any other reply.
     pub(super) fn received(
         &mut self,
@@ -43,18 +43,18 @@ impl Subscriptions {
             b"subscribe" | b"psubscribe" | b"ssubscribe" => {
                 if let Entry::Vacant(entry) = self.current.entry((connection, channel)) {
                     entry.insert(self.all.len());
-                    self.all.push(Subscription {
+                    self.all.push(AuditedSubscription {
                         connection,
                         channel,
-                        began: at,
-                        ended: None,
+                        began_at: at,
+                        ended_at: None,
                         messages: Vec::new(),
                     });
                 }
             }
             b"unsubscribe" | b"punsubscribe" | b"sunsubscribe" => {
                 if let Some(index) = self.current.remove(&(connection, channel)) {
-                    self.all[index].ended = Some(at);
+                    self.all[index].ended_at = Some(at);
                 }
             }
             b"message" | b"pmessage" | b"smessage" => {

@@ -8,7 +8,7 @@ use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// A client fails for not recovering only if it had this long, or the whole `--timeout`.
-const RECOVERY_ALLOWED: Span = Span::secs(10);
+const RECOVERY_TIME_LIMIT: Span = Span::secs(10);
 
 /// A run whose process has ended.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub enum FaultGrade {
 }
 
 impl FaultGrade {
-    pub const fn word(self) -> &'static str {
+    pub const fn label(self) -> &'static str {
         match self {
             FaultGrade::Pass => "pass",
             FaultGrade::Unknown => "unknown",
@@ -39,17 +39,17 @@ impl FaultGrade {
 
 /// The client's recovery, in the light of the baseline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum JudgedRecovery {
+pub enum RecoveryVerdict {
     After(Span),
     /// The client had not recovered this long after the cluster.
-    NotWithin(Span),
+    TimedOut(Span),
     Unknown,
 }
 
 #[derive(Debug)]
 pub struct FaultVerdict<'a> {
     pub run: &'a FinishedFaultRun,
-    pub recovery: JudgedRecovery,
+    pub recovery: RecoveryVerdict,
     /// The findings, worst first, each with the grade that it justifies.
     pub findings: Vec<(FaultGrade, String)>,
 }
@@ -57,14 +57,14 @@ pub struct FaultVerdict<'a> {
 impl<'a> FaultVerdict<'a> {
     pub fn of(run: &'a FinishedFaultRun, baseline: &FinishedFaultRun, timeout: Span) -> Self {
         let mut verdict =
-            FaultVerdict { run, recovery: JudgedRecovery::Unknown, findings: Vec::new() };
-        verdict.judge_stage(timeout);
-        verdict.judge_exit(baseline, timeout);
+            FaultVerdict { run, recovery: RecoveryVerdict::Unknown, findings: Vec::new() };
+        verdict.check_stage(timeout);
+        verdict.check_exit(baseline, timeout);
         if run.fault != FaultName::Baseline && run.measured.stage == FaultStage::Recovered {
-            verdict.judge_recovery(baseline, timeout);
+            verdict.check_recovery(baseline, timeout);
         }
-        verdict.judge_writes();
-        verdict.judge_model(baseline);
+        verdict.check_writes();
+        verdict.check_model(baseline);
         verdict.findings.shared_sort_by_key(|(grade, _)| std::cmp::Reverse(*grade));
         verdict
     }
@@ -78,7 +78,7 @@ impl<'a> FaultVerdict<'a> {
     }
 
     /// Adds a finding if the command ended before it had seen the whole fault.
-    fn judge_stage(&mut self, timeout: Span) {
+    fn check_stage(&mut self, timeout: Span) {
         let run = self.run;
         let was_stopped = run.exit_code.is_none();
         let timeout_suffix = if was_stopped {
@@ -105,7 +105,7 @@ impl<'a> FaultVerdict<'a> {
     }
 
     /// Judges the command's exit code, or its failure to exit.
-    fn judge_exit(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
+    fn check_exit(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
         if self.run.fault == FaultName::Baseline
             && let Some(code) = self.run.exit_code
             && code != 0
@@ -120,8 +120,8 @@ impl<'a> FaultVerdict<'a> {
 
         match self.run.exit_code {
             Some(0) => {}
-            Some(code) => self.judge_error_exit(code, baseline),
-            None => self.judge_stopped(baseline, timeout),
+            Some(code) => self.check_error_exit(code, baseline),
+            None => self.check_stopped(baseline, timeout),
         }
     }
 
@@ -129,7 +129,7 @@ impl<'a> FaultVerdict<'a> {
         matches!(self.run.measured.stage, FaultStage::DuringFault | FaultStage::Recovered)
     }
 
-    fn judge_error_exit(&mut self, code: i32, baseline: &FinishedFaultRun) {
+    fn check_error_exit(&mut self, code: i32, baseline: &FinishedFaultRun) {
         let exited = format!("the command exited with {code}");
         if baseline.exit_code.is_none() && self.run.elapsed > baseline.elapsed {
             let text = format!("{exited} after the baseline was stopped; raise `--timeout`");
@@ -142,7 +142,7 @@ impl<'a> FaultVerdict<'a> {
     }
 
     /// Judges a command that had to be stopped.
-    fn judge_stopped(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
+    fn check_stopped(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
         if !self.saw_fault() {
             return;
         }
@@ -162,7 +162,7 @@ impl<'a> FaultVerdict<'a> {
     }
 
     /// Judges whether the client returned to the work that it does in the baseline.
-    fn judge_recovery(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
+    fn check_recovery(&mut self, baseline: &FinishedFaultRun, timeout: Span) {
         let measured = &self.run.measured;
         let time_since_recovery = Span(measured.watched_us);
         let (Some(work), Some(baseline_work)) = (&measured.work, &baseline.measured.work) else {
@@ -172,18 +172,18 @@ impl<'a> FaultVerdict<'a> {
 
         let both_succeeded = self.run.exit_code == Some(0) && baseline.exit_code == Some(0);
         match work.recovery(baseline_work, both_succeeded) {
-            WorkRecovery::After(span) => self.recovery = JudgedRecovery::After(span),
-            WorkRecovery::Silent => self.add(
+            WorkRecovery::After(span) => self.recovery = RecoveryVerdict::After(span),
+            WorkRecovery::NoTraffic => self.add(
                 FaultGrade::Unknown,
                 "no command succeeded on the affected shard after the cluster had recovered",
             ),
-            WorkRecovery::Doubtful(stalled) => {
+            WorkRecovery::Inconclusive(stalled) => {
                 let text = format!("the client may not have recovered: {}", list(&stalled));
                 self.add(FaultGrade::Unknown, text);
             }
             WorkRecovery::Failing(stalled) => {
-                self.recovery = JudgedRecovery::NotWithin(time_since_recovery);
-                let had_enough_time = time_since_recovery >= RECOVERY_ALLOWED.min(timeout);
+                self.recovery = RecoveryVerdict::TimedOut(time_since_recovery);
+                let had_enough_time = time_since_recovery >= RECOVERY_TIME_LIMIT.min(timeout);
                 let grade = if had_enough_time { FaultGrade::Fail } else { FaultGrade::Unknown };
                 let text = format!(
                     "the client had not recovered {} after the cluster: {}",
@@ -196,7 +196,7 @@ impl<'a> FaultVerdict<'a> {
     }
 
     /// Adds a finding for each kind of lost or repeated write.
-    fn judge_writes(&mut self) {
+    fn check_writes(&mut self) {
         let writes = &self.run.measured.writes;
 
         if writes.lost_by_this_client > 0 {
@@ -251,7 +251,7 @@ impl<'a> FaultVerdict<'a> {
     }
 
     /// Withdraws a failure if the fault made the command use a feature that the simulator lacks.
-    fn judge_model(&mut self, baseline: &FinishedFaultRun) {
+    fn check_model(&mut self, baseline: &FinishedFaultRun) {
         let mut missing = self.run.measured.unmodelled.clone();
         if self.run.fault != FaultName::Baseline {
             missing.retain(|name| !baseline.measured.unmodelled.contains(name));
@@ -274,10 +274,11 @@ fn write_count(count: u64) -> String {
 }
 
 fn list(stalled: &[StalledWork]) -> String {
-    const SHOWN: usize = 4;
-    let mut clauses: Vec<String> = stalled.iter().take(SHOWN).map(ToString::to_string).collect();
-    if stalled.len() > SHOWN {
-        clauses.push(format!("and {} more", stalled.len() - SHOWN));
+    const SHOWN_MAX: usize = 4;
+    let mut clauses: Vec<String> =
+        stalled.iter().take(SHOWN_MAX).map(ToString::to_string).collect();
+    if stalled.len() > SHOWN_MAX {
+        clauses.push(format!("and {} more", stalled.len() - SHOWN_MAX));
     }
     clauses.join(", ")
 }

@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::traffic::attempts::{Activity, Attempt, AttemptOutcome};
+use crate::traffic::attempts::{Attempt, AttemptKind, AttemptOutcome};
 use crate::traffic::command::ReplyClass;
 use crate::traffic::kinds::key_pattern;
 use crate::traffic::{ShardLayout, TrafficAudit};
@@ -23,17 +23,17 @@ pub struct WorkWindow<'a> {
     pub shards: &'a ShardLayout,
     pub victim: NodeNo,
     /// True if the victim has not responded since the fault.
-    pub is_victim_gone: bool,
-    pub began: Time,
+    pub is_victim_down: bool,
+    pub began_at: Time,
     /// When the cluster had recovered.
-    pub recovered: Time,
+    pub recovered_at: Time,
     /// When the clients exited.
-    pub ended: Time,
+    pub ended_at: Time,
 }
 
 impl WorkWindow<'_> {
     fn micros_since_fault(&self, at: Time) -> u64 {
-        at.since(self.began).0
+        at.since(self.began_at).0
     }
 }
 
@@ -78,14 +78,14 @@ impl fmt::Display for WorkKind {
 /// A series of events. Like all times in a profile, these are microseconds since the fault began.
 /// Earlier events count as happening at zero.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Series {
+pub(super) struct EventSeries {
     pub(super) count: u64,
     pub(super) first: u64,
     pub(super) last: u64,
     pub(super) longest_gap: u64,
 }
 
-impl Series {
+impl EventSeries {
     fn add(&mut self, from: u64, until: u64) {
         if self.count == 0 {
             self.first = from;
@@ -112,9 +112,9 @@ pub(super) enum WorkFailure {
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct WorkRecord {
-    pub(super) successes: Series,
+    pub(super) successes: EventSeries,
     /// The failures after the cluster had recovered.
-    pub(super) failures: Series,
+    pub(super) failures: EventSeries,
     /// The last failure that no success has followed, or else the last of `failures`.
     pub(super) last_failure: Option<WorkFailure>,
     /// The first success after the cluster had recovered.
@@ -134,7 +134,7 @@ pub(super) struct WorkRecord {
 impl WorkRecord {
     fn add_failure(&mut self, attempt: &Attempt, window: &WorkWindow<'_>) {
         self.is_stuck |= attempt.outcome == AttemptOutcome::Stuck;
-        if attempt.at >= window.recovered {
+        if attempt.at >= window.recovered_at {
             let at = window.micros_since_fault(attempt.at);
             self.failures.add(at, at);
             self.settled = None;
@@ -143,8 +143,8 @@ impl WorkRecord {
 
     fn add_success(&mut self, from: Time, until: Time, window: &WorkWindow<'_>) {
         self.successes.add(window.micros_since_fault(from), window.micros_since_fault(until));
-        if until >= window.recovered {
-            let at = window.micros_since_fault(from.max(window.recovered));
+        if until >= window.recovered_at {
+            let at = window.micros_since_fault(from.max(window.recovered_at));
             self.resumed.get_or_insert(at);
             self.settled.get_or_insert(at);
         }
@@ -188,7 +188,7 @@ fn group_by_kind<'a>(
     attempts: &'a [Attempt],
     keys: &'a [Cow<'_, str>],
     patterns: &'a [String],
-) -> BTreeMap<(Activity, WorkScope<&'a str>), Vec<&'a Attempt>> {
+) -> BTreeMap<(AttemptKind, WorkScope<&'a str>), Vec<&'a Attempt>> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let mut tracked_patterns = BTreeSet::new();
     for attempt in attempts {
@@ -217,7 +217,7 @@ fn group_by_kind<'a>(
 impl TrafficAudit {
     /// Summarises the work of the real clients.
     #[must_use]
-    pub fn work(&self, window: &WorkWindow<'_>) -> WorkProfile {
+    pub fn work_profile(&self, window: &WorkWindow<'_>) -> WorkProfile {
         let attempts = self.attempts(window);
         let keys = self.keys.names();
         let patterns: Vec<String> = keys.iter().map(|key| key_pattern(key)).collect();
@@ -226,9 +226,9 @@ impl TrafficAudit {
         let mut kinds = Vec::new();
         for ((activity, scope), group) in group_by_kind(&attempts, &keys, &patterns) {
             let operation = match activity {
-                Activity::Command(operation) => &*operations[operation as usize],
-                Activity::Subscription => "the subscription",
-                Activity::Message => "receiving messages",
+                AttemptKind::Command(operation) => &*operations[operation as usize],
+                AttemptKind::Subscription => "the subscription",
+                AttemptKind::Message => "receiving messages",
             };
             let kind = WorkKind { operation: operation.to_owned(), scope: scope.into_owned() };
             kinds.push((kind, self.work_record(&group, window)));
@@ -237,8 +237,8 @@ impl TrafficAudit {
         let affected = self.attempts_depending_on(window.victim, &attempts);
         WorkProfile {
             kinds,
-            recovered: window.micros_since_fault(window.recovered),
-            ended: window.micros_since_fault(window.ended),
+            recovered: window.micros_since_fault(window.recovered_at),
+            ended: window.micros_since_fault(window.ended_at),
             victim_resumed: self.work_record(&affected, window).resumed,
             lacks_replicas: self.has_last_wait_failed,
         }
@@ -270,7 +270,7 @@ impl TrafficAudit {
     /// Summarises the attempts at one kind of work, which are in chronological order.
     fn work_record(&self, attempts: &[&Attempt], window: &WorkWindow<'_>) -> WorkRecord {
         // "Late" is the second half of the time from the cluster's recovery to the end of the run.
-        let late_from = Time(window.recovered.0.midpoint(window.ended.0));
+        let late_from = Time(window.recovered_at.0.midpoint(window.ended_at.0));
         let mut record = WorkRecord::default();
         let mut last_failure = None;
         let mut late_listeners = Listeners::default();
@@ -278,7 +278,7 @@ impl TrafficAudit {
         for attempt in attempts {
             let succeeded_until = match attempt.outcome {
                 AttemptOutcome::Served => attempt.at,
-                AttemptOutcome::Listened(succeeded_until) => succeeded_until,
+                AttemptOutcome::Waiting(succeeded_until) => succeeded_until,
                 failure => {
                     last_failure = Some(failure);
                     record.add_failure(attempt, window);
@@ -295,7 +295,7 @@ impl TrafficAudit {
 
             if succeeded_until >= late_from {
                 record.late_successes += 1;
-                if matches!(attempt.outcome, AttemptOutcome::Listened(_)) {
+                if matches!(attempt.outcome, AttemptOutcome::Waiting(_)) {
                     late_listeners.add(attempt.connection, attempt.at, succeeded_until);
                 }
             }

@@ -20,7 +20,7 @@ pub struct LostWrite {
     /// When the write was acknowledged, and by which node.
     pub acknowledged: (Time, NodeNo),
     /// How long the client had waited for the acknowledgement.
-    pub waited: Span,
+    pub ack_latency: Span,
     pub cause: WriteLossCause,
     /// The time of the promotion, restart or flush that lost the write, if one did.
     pub lost_at: Option<Time>,
@@ -39,18 +39,18 @@ pub struct WriteFindings {
     pub undecided: u64,
     pub undecided_keys: BTreeSet<String>,
     /// The number of retries that changed the data a second time.
-    pub twice: u64,
+    pub duplicates: u64,
     /// The command and key of the first of them.
-    pub first_twice: Option<String>,
+    pub first_duplicate: Option<String>,
     /// The number of repeated writes that may be such retries.
-    pub maybe_twice: u64,
-    pub first_maybe_twice: Option<String>,
+    pub possible_duplicates: u64,
+    pub first_possible_duplicate: Option<String>,
     /// The number of writes, such as pops, that took data which no client ever received.
     pub undelivered: u64,
     pub first_undelivered: Option<String>,
     /// The number of conditional writes that succeeded unseen, and whose retry was declined.
-    pub unseen_claims: u64,
-    pub first_unseen_claim: Option<String>,
+    pub unseen_conditional_writes: u64,
+    pub first_unseen_conditional_write: Option<String>,
 }
 
 impl TrafficAudit {
@@ -60,7 +60,8 @@ impl TrafficAudit {
     pub fn writes(&self, world: &World) -> WriteFindings {
         let layout = ShardLayout::of(world);
         let key_names = self.keys.names();
-        let mut findings = WriteFindings { undecided: self.muted, ..WriteFindings::default() };
+        let mut findings =
+            WriteFindings { undecided: self.skipped_commands, ..WriteFindings::default() };
         let mut surviving = Vec::new();
 
         for (index, command) in self.commands.iter().enumerate() {
@@ -76,7 +77,7 @@ impl TrafficAudit {
             }
 
             // Only an acknowledged write counts as lost.
-            let Some(acknowledged_at) = command.acknowledged() else { continue };
+            let Some(acknowledged_at) = command.acknowledged_at() else { continue };
             findings.acknowledged += u64::from(is_real);
             match status {
                 WriteStatus::Kept => {}
@@ -92,13 +93,14 @@ impl TrafficAudit {
                         key: key_names[key as usize].to_string(),
                         is_real,
                         acknowledged: (acknowledged_at, write.node),
-                        waited: acknowledged_at.since(command.sent),
+                        ack_latency: acknowledged_at.since(command.sent_at),
                         cause,
                         lost_at: None,
                         sent_after_replacement: None,
                     };
                     if matches!(cause, WriteLossCause::StaleMaster { .. }) {
-                        lost.sent_after_replacement = fork.map(|fork| command.sent.since(fork.at));
+                        lost.sent_after_replacement =
+                            fork.map(|fork| command.sent_at.since(fork.at));
                     } else {
                         lost.lost_at = fork.map(|fork| fork.at);
                     }
@@ -107,7 +109,7 @@ impl TrafficAudit {
             }
         }
 
-        self.judge_retries(&surviving, &mut findings);
+        self.evaluate_retries(&surviving, &mut findings);
         findings
     }
 }

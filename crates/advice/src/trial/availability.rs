@@ -1,6 +1,6 @@
 //! Reads the outages of each shard from the record of service.
 
-use crate::trial::{Outage, OutageDetails, ShardOutcome};
+use crate::trial::{OutageDetails, ShardOutage, ShardOutcome};
 use sim_engine::service::{Downtime, OutagePeriod, ServiceHistory, ServiceRecord};
 use sim_engine::world::InitialMaster;
 use sim_engine::world::observe::LONG_STALL;
@@ -32,20 +32,20 @@ impl<'a> TrialDowntime<'a> {
 
     /// Returns the availability of a master's slots. The other fields have their defaults.
     pub(super) fn of_shard(&self, master: &InitialMaster) -> ShardOutcome {
-        let downtime = within(&self.clients, &master.slots);
+        let downtime = outages_affecting(&self.clients, &master.slots);
         let served_nowhere = downtime.filter(|period| period.service.served_by.is_none());
         let mut details = OutageDetails {
             cause: downtime.by_cause().first().map(|cause| cause.service.access),
-            if_switching: self.longest(&served_nowhere),
-            doomed: self.doomed_time(&master.slots),
+            for_switching_client: self.longest(&served_nowhere),
+            doomed_write_time: self.doomed_time(&master.slots),
             ..OutageDetails::default()
         };
 
         // Each side of a partition has its own outages.
         for (side, side_downtime) in self.record.sides.iter().zip(&self.sides) {
-            let longest = Some(self.longest(&within(side_downtime, &master.slots)));
+            let longest = Some(self.longest(&outages_affecting(side_downtime, &master.slots)));
             if side.nodes.contains(&master.node) {
-                details.on_own_side = details.on_own_side.max(longest);
+                details.on_master_side = details.on_master_side.max(longest);
             } else {
                 details.on_other_side = details.on_other_side.max(longest);
             }
@@ -53,7 +53,7 @@ impl<'a> TrialDowntime<'a> {
 
         ShardOutcome {
             outages: self.outages(&downtime),
-            switching_outages: self.outages(&served_nowhere),
+            switching_client_outages: self.outages(&served_nowhere),
             served: !downtime.is_ongoing(),
             details,
             ..ShardOutcome::default()
@@ -68,11 +68,13 @@ impl<'a> TrialDowntime<'a> {
         Span(doomed.map(|period| period.length().0).sum())
     }
 
-    fn outages(&self, downtime: &Downtime) -> Vec<Outage> {
-        let mut outages: Vec<Outage> = Vec::new();
+    fn outages(&self, downtime: &Downtime) -> Vec<ShardOutage> {
+        let mut outages: Vec<ShardOutage> = Vec::new();
         for (from, to) in downtime.intervals() {
-            let outage =
-                Outage { from: from.max(self.fault).since(self.fault), to: to.since(self.fault) };
+            let outage = ShardOutage {
+                from: from.max(self.fault).since(self.fault),
+                to: to.since(self.fault),
+            };
             // A short interruption, such as the pause of a manual failover, only delays a request.
             if outage.length() < LONG_STALL && to < self.record.clients.end() {
                 continue;
@@ -87,12 +89,12 @@ impl<'a> TrialDowntime<'a> {
     }
 
     fn longest(&self, downtime: &Downtime) -> Span {
-        self.outages(downtime).into_iter().map(Outage::length).max().unwrap_or_default()
+        self.outages(downtime).into_iter().map(ShardOutage::length).max().unwrap_or_default()
     }
 }
 
 /// Returns the outages that affect any of `slots`.
-fn within(downtime: &Downtime, slots: &SlotSet) -> Downtime {
+fn outages_affecting(downtime: &Downtime, slots: &SlotSet) -> Downtime {
     downtime.filter(|period| slots.overlaps_range(period.first, period.last))
 }
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::trial::{Run, ShardOutcome};
+use crate::trial::{ShardOutcome, TrialRun};
 use sim_engine::network::graph::{Path, Paths};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::World;
@@ -25,16 +25,16 @@ pub struct Heal {
     /// The nodes that were outside the side with the most masters.
     pub(crate) cut_off: Vec<NodeNo>,
     /// The nodes that the clients did not reach.
-    pub(crate) hidden: Vec<NodeNo>,
+    pub(crate) unreachable_nodes: Vec<NodeNo>,
 }
 
 pub(super) struct HealLog<'a> {
     plan: &'a Plan,
     node_timeout: Span,
     /// The paths that carry no reply within the node timeout.
-    severed: BTreeSet<(Site, Site)>,
+    broken_paths: BTreeSet<(Site, Site)>,
     has_closed_path: bool,
-    severed_since: Time,
+    broken_since: Time,
     last_fault: Option<Time>,
     pub(super) heals: Vec<Heal>,
 }
@@ -45,9 +45,9 @@ impl<'a> HealLog<'a> {
         HealLog {
             plan,
             node_timeout: timeouts.min().unwrap_or_default(),
-            severed: BTreeSet::new(),
+            broken_paths: BTreeSet::new(),
             has_closed_path: false,
-            severed_since: Time::ZERO,
+            broken_since: Time::ZERO,
             last_fault: None,
             heals: Vec::new(),
         }
@@ -62,21 +62,23 @@ impl<'a> HealLog<'a> {
 
         let mut severed = BTreeSet::new();
         let mut has_closed_path = false;
-        for (from, to, path) in world.graph().impaired().filter(|&(.., path)| self.severs(path)) {
+        for (from, to, path) in
+            world.graph().impaired().filter(|&(.., path)| self.is_broken_path(path))
+        {
             severed.insert((from, to));
             has_closed_path |= path.is_closed();
         }
 
-        if self.severed.is_empty() {
-            self.severed_since = last_fault;
-        } else if !self.severed.is_subset(&severed) && !self.is_brief_flap(last_fault) {
+        if self.broken_paths.is_empty() {
+            self.broken_since = last_fault;
+        } else if !self.broken_paths.is_subset(&severed) && !self.is_brief_flap(last_fault) {
             self.heals.push(self.heal(last_fault.since(first_fault)));
         }
-        self.severed = severed;
+        self.broken_paths = severed;
         self.has_closed_path = has_closed_path;
     }
 
-    fn severs(&self, path: Path) -> bool {
+    fn is_broken_path(&self, path: Path) -> bool {
         path.cut
             || path.loss_per_mille >= SEVERE_LOSS_PER_MILLE
             || path.delay.low >= self.node_timeout.half()
@@ -85,12 +87,12 @@ impl<'a> HealLog<'a> {
     /// Returns true for a short cut of a pattern. There are so many that any outage would span one.
     fn is_brief_flap(&self, end: Time) -> bool {
         let has_pattern = self.plan.steps.iter().any(|step| matches!(step.step, Step::Pattern(_)));
-        has_pattern && end.since(self.severed_since) < self.node_timeout
+        has_pattern && end.since(self.broken_since) < self.node_timeout
     }
 
     fn heal(&self, after: Span) -> Heal {
         let mut paths = Paths::new(self.plan.nodes.len() as u32);
-        for &(from, to) in &self.severed {
+        for &(from, to) in &self.broken_paths {
             paths.change(from, to, |path| path.cut = true);
         }
 
@@ -100,7 +102,7 @@ impl<'a> HealLog<'a> {
         let largest = paths.components().into_iter().max_by_key(count_voters).unwrap_or_default();
         let is_hidden = |&node: &NodeNo| {
             let client_paths = [(Site::Clients, node.into()), (node.into(), Site::Clients)];
-            client_paths.iter().any(|path| self.severed.contains(path))
+            client_paths.iter().any(|path| self.broken_paths.contains(path))
         };
 
         let members = || self.plan.roster.members();
@@ -108,12 +110,12 @@ impl<'a> HealLog<'a> {
             after,
             is_partition: self.has_closed_path,
             cut_off: members().filter(|node| !largest.contains(node)).collect(),
-            hidden: members().filter(is_hidden).collect(),
+            unreachable_nodes: members().filter(is_hidden).collect(),
         }
     }
 }
 
-impl Run {
+impl TrialRun {
     /// Returns the last heal until which some slots are unavailable on every side.
     pub(crate) fn awaited_heal(&self) -> Option<&Heal> {
         let is_awaited = |heal: &&Heal| self.shards.iter().any(|shard| shard.awaits(heal.after));
@@ -125,7 +127,7 @@ impl ShardOutcome {
     fn awaits(&self, heal: Span) -> bool {
         // A client that stays with a replaced master has an outage that the cluster does not have.
         let is_replaced = self.successors.iter().any(|&(since, _)| since < heal);
-        let outages = if is_replaced { &self.switching_outages } else { &self.outages };
+        let outages = if is_replaced { &self.switching_client_outages } else { &self.outages };
         outages.iter().any(|outage| outage.from < heal && heal <= outage.to)
     }
 }

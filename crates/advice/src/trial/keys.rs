@@ -94,9 +94,9 @@ fn connect(world: &mut World, node: NodeNo) -> Option<ClientNo> {
 
 /// The keys that are looked for at the end of a run.
 #[derive(Debug, Default)]
-pub(super) struct KeyCensus(BTreeSet<Vec<u8>>);
+pub(super) struct KeyInventory(BTreeSet<Vec<u8>>);
 
-impl KeyCensus {
+impl KeyInventory {
     /// Adds the trial's keys that any running node has.
     pub(super) fn collect(&mut self, world: &World) {
         let keys = running_nodes(world)

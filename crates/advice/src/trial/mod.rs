@@ -20,7 +20,7 @@ mod settling;
 
 pub use keys::{KEYS_PER_SHARD, KeyCount, key_in};
 pub(crate) use keys::{key_slots, running_nodes};
-pub use outcome::{NodeState, Outage, OutageDetails, Run, ShardOutcome};
+pub use outcome::{FinalNodeState, OutageDetails, ShardOutage, ShardOutcome, TrialRun};
 pub use probe::run;
 pub use results::{SortedSample, Trial, TrialRunner};
 pub use script::{begin, finish, mark_fault, mark_remedy};

@@ -15,7 +15,7 @@ use sim_store::time::Span;
 
 /// The result of one run.
 #[derive(Debug, Clone)]
-pub struct Run {
+pub struct TrialRun {
     /// The outcome for each master's slots, in the order of `Plan::masters`.
     pub shards: Vec<ShardOutcome>,
     /// The number of acknowledged writes that the plan's workloads lost.
@@ -23,10 +23,10 @@ pub struct Run {
     /// The nodes that are not running at the end.
     pub down: Vec<NodeNo>,
     /// The final state of each node, indexed by node number.
-    pub nodes: Vec<NodeState>,
+    pub nodes: Vec<FinalNodeState>,
     /// The nodes that were stopped, paused or loading at each point at which this set changed, with
     /// the time since the fault.
-    pub absences: Vec<(Span, Vec<NodeNo>)>,
+    pub down_periods: Vec<(Span, Vec<NodeNo>)>,
     /// The times at which severed paths were restored, in order.
     pub heals: Vec<Heal>,
     /// The events of the pod steps, in order.
@@ -34,7 +34,7 @@ pub struct Run {
     /// Whether all slots were available before the fault.
     pub started_healthy: bool,
     /// Whether a fault cut the clients off from a node.
-    pub cuts_clients: bool,
+    pub partitions_clients: bool,
     /// The error that ended the run early, if any.
     pub failure: Option<Diagnostic>,
 }
@@ -44,9 +44,9 @@ pub struct Run {
 pub struct ShardOutcome {
     /// The outages after the fault, in order. An outage that never ends lasts until the end of the
     /// run.
-    pub outages: Vec<Outage>,
+    pub outages: Vec<ShardOutage>,
     /// The outages of a client that switches to a serving master at once.
-    pub switching_outages: Vec<Outage>,
+    pub switching_client_outages: Vec<ShardOutage>,
     /// Whether all of the slots accept writes at the end.
     pub served: bool,
     /// Whether two running masters claim one of the slots at the end.
@@ -68,32 +68,32 @@ pub struct OutageDetails {
     /// The state at the end if the shard is not served, and otherwise the longest state of outage.
     pub cause: Option<Access>,
     /// The longest outage for a client that switches to a serving master at once.
-    pub if_switching: Span,
+    pub for_switching_client: Span,
     /// The longest outage on a side of a partition that contains the shard's original master.
-    pub on_own_side: Option<Span>,
+    pub on_master_side: Option<Span>,
     /// The longest outage on any other side.
     pub on_other_side: Option<Span>,
     /// The time during which a master accepted doomed writes.
-    pub doomed: Span,
+    pub doomed_write_time: Span,
 }
 
 /// A period in which some slots of a shard do not accept writes. Times are relative to the fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Outage {
+pub struct ShardOutage {
     pub from: Span,
     pub to: Span,
 }
 
 /// The state of a node at the end of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NodeState {
+pub struct FinalNodeState {
     pub address: SocketAddr,
     pub id: Option<NodeId>,
     /// Whether the node is running as a master that claims slots.
     pub owns_slots: bool,
     pub is_master: bool,
     /// Whether the node is running under a new ID, because it has lost its nodes.conf or was reset.
-    pub is_stranger: bool,
+    pub has_new_id: bool,
     /// Whether the node is running and has a working replication link to a master.
     pub is_synced: bool,
     /// Whether the node refuses writes because of `min-replicas-to-write`.
@@ -104,7 +104,7 @@ pub struct NodeState {
     pub has_lost_unsaved_writes: bool,
 }
 
-impl Run {
+impl TrialRun {
     /// Returns true if all slots are available at the end.
     #[must_use]
     pub fn has_recovered(&self) -> bool {
@@ -114,12 +114,12 @@ impl Run {
     /// Returns the nodes that were stopped, paused or loading at a time after the fault.
     #[must_use]
     pub fn absent_at(&self, time: Span) -> &[NodeNo] {
-        let latest = self.absences.iter().rfind(|(since, _)| *since <= time);
+        let latest = self.down_periods.iter().rfind(|(since, _)| *since <= time);
         latest.map_or(&[], |(_, nodes)| nodes)
     }
 }
 
-impl Outage {
+impl ShardOutage {
     #[must_use]
     pub fn length(self) -> Span {
         Span(self.to.0 - self.from.0)
@@ -141,20 +141,20 @@ impl ShardOutcome {
     }
 }
 
-impl NodeState {
-    pub(super) fn of(world: &World, node: NodeNo, first_id: Option<NodeId>) -> NodeState {
+impl FinalNodeState {
+    pub(super) fn of(world: &World, node: NodeNo, first_id: Option<NodeId>) -> FinalNodeState {
         let view = WorldView(world);
         let id = view.id(node);
         let myself = view.myself(node);
         let server = world.node(node);
         let is_master = myself.is_some() && server.is_some_and(|server| server.is_master());
 
-        NodeState {
+        FinalNodeState {
             address: world.address(node),
             id,
             owns_slots: is_master && myself.as_ref().is_some_and(|myself| myself.slot_count > 0),
             is_master,
-            is_stranger: myself.is_some() && first_id.is_some() && id != first_id,
+            has_new_id: myself.is_some() && first_id.is_some() && id != first_id,
             is_synced: !is_master
                 && server.is_some_and(|server| !server.replication.lacks_master()),
             lacks_replicas: is_master && server.is_some_and(sim_node::Node::lacks_good_replicas),

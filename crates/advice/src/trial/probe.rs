@@ -6,11 +6,11 @@ use std::rc::Rc;
 
 use crate::trial::availability::TrialDowntime;
 use crate::trial::healing::HealLog;
-use crate::trial::keys::{self, KeyCensus};
+use crate::trial::keys::{self, KeyInventory};
 use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
-use crate::trial::settling::ActivityWatch;
-use crate::trial::{NodeState, Run, ShardOutcome};
+use crate::trial::settling::ActivityMonitor;
+use crate::trial::{FinalNodeState, ShardOutcome, TrialRun};
 use sim_engine::stage::Simulation;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::{ClientNo, ProcessStatus, World};
@@ -26,13 +26,13 @@ const INTERVAL: Span = Span::millis(20);
 /// The interval between the more expensive checks.
 const SLOW_INTERVAL: Span = Span::millis(500);
 /// The time for the keys to reach the replicas before they are saved.
-const REPLICATION: Span = Span::secs(1);
+const REPLICATION_WAIT: Span = Span::secs(1);
 /// How long clients keep writing after the last moment at which a write was at risk.
-const WRITES_LINGER: Span = Span::secs(1);
+const EXTRA_WRITE_TIME: Span = Span::secs(1);
 
 /// The progress of filling the cluster with keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Filling {
+enum FillPhase {
     Empty,
     Written(Time),
     Saved(Time),
@@ -41,18 +41,18 @@ enum Filling {
 
 struct TrialProbe<'a> {
     plan: &'a Plan,
-    marks: &'a PhaseTimes,
-    activity: Rc<RefCell<ActivityWatch>>,
+    phase_times: &'a PhaseTimes,
+    activity: Rc<RefCell<ActivityMonitor>>,
     roles: ShardRoles<'a>,
     heals: HealLog<'a>,
-    filling: Filling,
+    fill_phase: FillPhase,
     connections: Vec<ClientNo>,
-    census: KeyCensus,
+    key_inventory: KeyInventory,
     /// The ID of each node at the start.
     first_ids: Vec<Option<NodeId>>,
     has_reached_fault: bool,
     /// The longest delay of a step in the script.
-    last_delay: Span,
+    max_step_delay: Span,
     writes_until: Time,
     /// The cause of each lost write.
     losses: Vec<WriteLossCause>,
@@ -62,21 +62,21 @@ struct TrialProbe<'a> {
 
 /// Runs a trial's plan with one seed. Returns the result and the final state.
 #[must_use]
-pub fn run(plan: &Plan, seed: Seed) -> (Run, World) {
+pub fn run(plan: &Plan, seed: Seed) -> (TrialRun, World) {
     let options = Options { seed: Some(seed), without_logs: true, ..Options::default() };
     let marks = PhaseTimes::default();
     let mut probe = TrialProbe {
         plan,
-        marks: &marks,
+        phase_times: &marks,
         activity: Rc::default(),
         roles: ShardRoles::new(&plan.masters),
         heals: HealLog::new(plan),
-        filling: Filling::Empty,
+        fill_phase: FillPhase::Empty,
         connections: Vec::new(),
-        census: KeyCensus::default(),
+        key_inventory: KeyInventory::default(),
         first_ids: vec![None; plan.nodes.len()],
         has_reached_fault: false,
-        last_delay: plan.steps.iter().filter_map(|step| step.after).max().unwrap_or_default(),
+        max_step_delay: plan.steps.iter().filter_map(|step| step.after).max().unwrap_or_default(),
         writes_until: Time::ZERO,
         losses: Vec::new(),
         next_sample: Time::ZERO,
@@ -87,7 +87,7 @@ pub fn run(plan: &Plan, seed: Seed) -> (Run, World) {
     // The runner's output sets the phase times, which the probe reads during the run.
     let mut sink = &marks;
     let finished = runner::run_sampled(plan, &options, &mut sink, observer, &mut probe);
-    let run = Run { failure: finished.summary.failure, ..probe.result(&finished.world) };
+    let run = TrialRun { failure: finished.summary.failure, ..probe.result(&finished.world) };
     (run, finished.world)
 }
 
@@ -98,13 +98,13 @@ impl Sampler for TrialProbe<'_> {
 
     fn sample(&mut self, simulation: &mut Simulation, is_idle: bool) -> ControlFlow<()> {
         let now = simulation.now();
-        if now < self.next_sample || self.marks.begin.get().is_none() {
+        if now < self.next_sample || self.phase_times.begin.get().is_none() {
             return ControlFlow::Continue(());
         }
         self.next_sample = now + INTERVAL;
 
         // Until the fault, the cluster is filled with keys.
-        let Some(fault_at) = self.marks.fault.get() else {
+        let Some(fault_at) = self.phase_times.fault.get() else {
             self.roles.update(&simulation.world, Time::ZERO);
             self.fill(&mut simulation.world);
             return ControlFlow::Continue(());
@@ -114,7 +114,7 @@ impl Sampler for TrialProbe<'_> {
             self.has_reached_fault = true;
             self.roles.restart_clock();
             // The script may have added keys since the trial wrote its own.
-            self.census.collect(&simulation.world);
+            self.key_inventory.collect(&simulation.world);
         }
         self.roles.update(&simulation.world, fault_at);
         self.heals.update(
@@ -135,7 +135,7 @@ impl TrialProbe<'_> {
         fault_at: Time,
         is_idle: bool,
     ) -> ControlFlow<()> {
-        let Some(final_wait_start) = self.marks.finish.get() else {
+        let Some(final_wait_start) = self.phase_times.finish.get() else {
             return ControlFlow::Continue(());
         };
         let now = simulation.now();
@@ -171,22 +171,22 @@ impl TrialProbe<'_> {
     /// replicated, and then records which keys exist.
     fn fill(&mut self, world: &mut World) {
         let now = world.now();
-        match self.filling {
-            Filling::Empty => {
+        match self.fill_phase {
+            FillPhase::Empty => {
                 self.first_ids = self.plan.roster.all().map(|node| world.first_id(node)).collect();
                 self.connections = keys::write(self.plan, world);
-                self.filling = Filling::Written(now);
+                self.fill_phase = FillPhase::Written(now);
             }
-            Filling::Written(at) if now >= at + REPLICATION => {
+            FillPhase::Written(at) if now >= at + REPLICATION_WAIT => {
                 self.connections.extend(keys::save(self.plan, world));
-                self.filling = Filling::Saved(now);
+                self.fill_phase = FillPhase::Saved(now);
             }
-            Filling::Saved(at) if now >= at + REPLICATION => {
+            FillPhase::Saved(at) if now >= at + REPLICATION_WAIT => {
                 for client in self.connections.drain(..) {
                     world.client_close(client);
                 }
-                self.census.collect(world);
-                self.filling = Filling::Done;
+                self.key_inventory.collect(world);
+                self.fill_phase = FillPhase::Done;
             }
             _ => {}
         }
@@ -205,10 +205,10 @@ impl TrialProbe<'_> {
         let last_risk = if self.are_writes_at_risk(world) {
             now
         } else {
-            let last_scheduled_fault = fault_at + self.last_delay;
+            let last_scheduled_fault = fault_at + self.max_step_delay;
             self.activity.borrow().last_fault.max(last_scheduled_fault)
         };
-        self.writes_until = self.writes_until.max(last_risk + WRITES_LINGER);
+        self.writes_until = self.writes_until.max(last_risk + EXTRA_WRITE_TIME);
 
         let should_run = now < self.writes_until;
         for planned in self.plan.workloads.iter().filter(|workload| workload.started) {
@@ -225,13 +225,13 @@ impl TrialProbe<'_> {
         if !world.graph().all_intact() || self.roles.shards.iter().any(|shard| shard.is_split) {
             return true;
         }
-        let Some((_, absent)) = self.roles.absences.last() else { return false };
+        let Some((_, absent)) = self.roles.down_periods.last() else { return false };
         absent.iter().any(|&node| world.status(node) != ProcessStatus::Down)
     }
 
     /// Builds the result of the run from the samples and the final state of `world`.
-    fn result(mut self, world: &World) -> Run {
-        let fault_at = self.marks.fault.get().unwrap_or(Time::ZERO);
+    fn result(mut self, world: &World) -> TrialRun {
+        let fault_at = self.phase_times.fault.get().unwrap_or(Time::ZERO);
         self.roles.update(world, fault_at);
         let record = self.activity.borrow().service.to_record(world.now());
         let downtime = TrialDowntime::new(&record, fault_at);
@@ -239,7 +239,7 @@ impl TrialProbe<'_> {
         let mut nodes = Vec::new();
         let mut down = Vec::new();
         for node in self.plan.roster.all() {
-            let mut state = NodeState::of(world, node, self.first_ids[node.index()]);
+            let mut state = FinalNodeState::of(world, node, self.first_ids[node.index()]);
             state.has_lost_unsaved_writes = self.losses.contains(&WriteLossCause::Restart(node))
                 && !self.plan.nodes[node.index()].config.appendonly;
             nodes.push(state);
@@ -248,17 +248,17 @@ impl TrialProbe<'_> {
             }
         }
 
-        Run {
+        TrialRun {
             shards: self.shard_outcomes(world, &downtime, fault_at),
             lost_writes: self.losses.len() as u64,
             down,
             nodes,
-            absences: self.roles.absences,
+            down_periods: self.roles.down_periods,
             heals: self.heals.heals,
             started_healthy: !self.has_reached_fault
                 || downtime.started_healthy(&self.plan.masters),
-            cuts_clients: self.activity.borrow().cuts_clients,
-            pods: self.marks.pods.take(),
+            partitions_clients: self.activity.borrow().partitions_clients,
+            pods: self.phase_times.pods.take(),
             failure: None,
         }
     }
@@ -270,8 +270,8 @@ impl TrialProbe<'_> {
         downtime: &TrialDowntime<'_>,
         fault_at: Time,
     ) -> Vec<ShardOutcome> {
-        let remedy_after = self.marks.remedy.get().map(|at| at.since(fault_at));
-        let key_counts = self.census.count(&self.plan.masters, world);
+        let remedy_after = self.phase_times.remedy.get().map(|at| at.since(fault_at));
+        let key_counts = self.key_inventory.count(&self.plan.masters, world);
 
         let mut outcomes = Vec::new();
         for (shard, master) in self.plan.masters.iter().enumerate() {

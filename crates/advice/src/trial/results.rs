@@ -2,7 +2,7 @@
 
 use rayon::prelude::*;
 
-use crate::trial::{self, Outage, Run, ShardOutcome};
+use crate::trial::{self, ShardOutage, ShardOutcome, TrialRun};
 use sim_engine::network::NodeNo;
 use sim_runner::sweep::nearest_rank;
 use sim_scenario::diagnostic::Diagnostic;
@@ -11,19 +11,19 @@ use sim_store::rng::Seed;
 use sim_store::time::Span;
 
 /// Give up after this many runs if the cluster has not recovered in any of them.
-const ENOUGH_IF_STUCK: u32 = 20;
+const STUCK_RUNS_MAX: u32 = 20;
 
 /// The thread pool and progress callback for executing runs.
 pub struct TrialRunner<'a> {
     pub pool: &'a rayon::ThreadPool,
     /// Called after each run.
-    pub done: &'a (dyn Fn() + Sync),
+    pub on_run_done: &'a (dyn Fn() + Sync),
 }
 
 /// The results of running one scenario with many seeds.
 #[derive(Debug, Clone)]
 pub struct Trial {
-    pub(crate) results: Vec<Run>,
+    pub(crate) results: Vec<TrialRun>,
 }
 
 /// A sorted sample with one value per run.
@@ -39,10 +39,10 @@ impl TrialRunner<'_> {
 
     /// Like [`run`](Self::run), but stops early if the cluster does not recover in any of the
     /// initial runs.
-    pub(crate) fn run_until_clear(&self, plan: &Plan, runs: u32) -> Trial {
-        let mut trial = self.run_seeds(plan, 0..runs.min(ENOUGH_IF_STUCK));
-        if trial.recovered() > 0 {
-            trial.results.extend(self.run_seeds(plan, ENOUGH_IF_STUCK..runs).results);
+    pub(crate) fn run_with_early_stop(&self, plan: &Plan, runs: u32) -> Trial {
+        let mut trial = self.run_seeds(plan, 0..runs.min(STUCK_RUNS_MAX));
+        if trial.recovered_runs() > 0 {
+            trial.results.extend(self.run_seeds(plan, STUCK_RUNS_MAX..runs).results);
         }
         trial
     }
@@ -52,9 +52,9 @@ impl TrialRunner<'_> {
         Trial { results: self.pool.install(|| runs.collect()) }
     }
 
-    fn run_seed(&self, plan: &Plan, seed: u32) -> Run {
+    fn run_seed(&self, plan: &Plan, seed: u32) -> TrialRun {
         let (run, _) = trial::run(plan, Seed(seed.into()));
-        (self.done)();
+        (self.on_run_done)();
         run
     }
 }
@@ -71,8 +71,8 @@ impl<T: Ord + Copy + Default> SortedSample<T> {
     /// Returns the given percentile without interpolation, or the default value if the sample is
     /// empty.
     #[must_use]
-    pub fn percentile(&self, per_cent: usize) -> T {
-        nearest_rank(&self.0, per_cent).unwrap_or_default()
+    pub fn percentile(&self, percent: usize) -> T {
+        nearest_rank(&self.0, percent).unwrap_or_default()
     }
 
     #[must_use]
@@ -96,18 +96,18 @@ impl Trial {
 
     /// Returns the result of each run, in the order of the seeds.
     #[must_use]
-    pub fn results(&self) -> &[Run] {
+    pub fn results(&self) -> &[TrialRun] {
         &self.results
     }
 
     /// Returns the number of keys that their slots' masters have at the end of each run.
     #[must_use]
-    pub fn kept(&self) -> SortedSample<u32> {
+    pub fn kept_keys(&self) -> SortedSample<u32> {
         self.sample(|run| run.shards.iter().map(|shard| shard.keys.kept).sum())
     }
 
     /// Takes one measurement from each run.
-    fn sample<T: Ord + Copy>(&self, measure: impl Fn(&Run) -> T) -> SortedSample<T> {
+    fn sample<T: Ord + Copy>(&self, measure: impl Fn(&TrialRun) -> T) -> SortedSample<T> {
         self.results.iter().map(measure).collect()
     }
 
@@ -125,19 +125,19 @@ impl Trial {
 
     /// Returns the number of runs that ended with all slots available.
     #[must_use]
-    pub fn recovered(&self) -> usize {
+    pub fn recovered_runs(&self) -> usize {
         self.results.iter().filter(|run| run.has_recovered()).count()
     }
 
     /// Returns true if every run ended with all slots available.
     #[must_use]
     pub fn always_recovered(&self) -> bool {
-        self.recovered() == self.runs()
+        self.recovered_runs() == self.runs()
     }
 
     /// Returns the number of acknowledged writes lost in each run.
     #[must_use]
-    pub fn lost(&self) -> SortedSample<u64> {
+    pub fn lost_writes(&self) -> SortedSample<u64> {
         self.results.iter().map(|run| run.lost_writes).collect()
     }
 
@@ -145,12 +145,12 @@ impl Trial {
     /// recover are omitted.
     #[must_use]
     pub fn mitigated_after(&self, shards: &[usize]) -> SortedSample<Span> {
-        let each = self.results.iter().filter_map(|run| {
+        let per_run = self.results.iter().filter_map(|run| {
             let spans: Option<Vec<Span>> =
                 shards.iter().map(|&shard| run.shards[shard].mitigated_after).collect();
             spans?.into_iter().max()
         });
-        each.collect()
+        per_run.collect()
     }
 
     /// Returns true if all of `shards` were available at the end of every run.
@@ -163,13 +163,13 @@ impl Trial {
     /// is counted until the end of the run.
     #[must_use]
     pub fn outage(&self, shards: &[usize]) -> SortedSample<Span> {
-        self.longest(shards, Outage::length)
+        self.measure_longest_outage(shards, ShardOutage::length)
     }
 
     /// Returns the time from the fault to the start of the longest outage among `shards`.
     #[must_use]
-    pub fn begins_after(&self, shards: &[usize]) -> SortedSample<Span> {
-        self.longest(shards, |outage| outage.from)
+    pub fn outage_start(&self, shards: &[usize]) -> SortedSample<Span> {
+        self.measure_longest_outage(shards, |outage| outage.from)
     }
 
     /// Returns the time from the fault to the end of the last outage among `shards`.
@@ -182,7 +182,11 @@ impl Trial {
     }
 
     /// Measures the longest outage among `shards` in each run.
-    fn longest(&self, shards: &[usize], measure: impl Fn(Outage) -> Span) -> SortedSample<Span> {
+    fn measure_longest_outage(
+        &self,
+        shards: &[usize],
+        measure: impl Fn(ShardOutage) -> Span,
+    ) -> SortedSample<Span> {
         self.sample(|run| {
             let outages = shards.iter().flat_map(|&shard| &run.shards[shard].outages).copied();
             outages.max_by_key(|outage| outage.length()).map_or(Span::ZERO, &measure)
@@ -200,12 +204,12 @@ impl Trial {
     pub fn promoted(&self, shard: usize) -> Option<NodeNo> {
         let mut replicas = self.outcomes(shard).filter_map(|outcome| outcome.promoted);
         let first = replicas.next()?;
-        replicas.all(|heir| heir == first).then_some(first)
+        replicas.all(|successor| successor == first).then_some(first)
     }
 
     /// Returns the number of runs with at least one failover.
-    pub(crate) fn replaced(&self) -> usize {
-        let is_replaced = |run: &&Run| run.shards.iter().any(|shard| shard.promoted.is_some());
+    pub(crate) fn runs_with_failover(&self) -> usize {
+        let is_replaced = |run: &&TrialRun| run.shards.iter().any(|shard| shard.promoted.is_some());
         self.results.iter().filter(is_replaced).count()
     }
 
@@ -221,7 +225,7 @@ impl Trial {
     }
 
     /// Returns true if any run had an outage or lost data.
-    pub(crate) fn was_noticed(&self) -> bool {
+    pub(crate) fn had_impact(&self) -> bool {
         let lost_writes = self.results.iter().any(|run| run.lost_writes > 0);
         let mut shards = self.results.iter().flat_map(|run| &run.shards);
         lost_writes || shards.any(|shard| !shard.outages.is_empty() || shard.keys.missing() > 0)
@@ -229,15 +233,15 @@ impl Trial {
 
     /// Returns the run to explain: the first that did not recover, else the first that lost keys,
     /// else the first.
-    pub(crate) fn witness(&self) -> Option<&Run> {
-        let loses_keys = |run: &&Run| run.shards.iter().any(|shard| shard.lost_keys() > 0);
+    pub(crate) fn representative_run(&self) -> Option<&TrialRun> {
+        let loses_keys = |run: &&TrialRun| run.shards.iter().any(|shard| shard.lost_keys() > 0);
         let stuck = self.results.iter().find(|run| !run.has_recovered());
         stuck.or_else(|| self.results.iter().find(loses_keys)).or(self.results.first())
     }
 
     /// Returns the nodes that are down at the end of the witness run.
-    pub(crate) fn down(&self) -> &[NodeNo] {
-        self.witness().map_or(&[], |run| &run.down)
+    pub(crate) fn down_nodes(&self) -> &[NodeNo] {
+        self.representative_run().map_or(&[], |run| &run.down)
     }
 
     /// Returns the share of each run's keys of `shards` that are gone, in per cent.
@@ -271,16 +275,16 @@ mod tests {
 
     /// Returns a trial of a single shard, with one run for each outcome.
     fn trial_of(outcomes: impl IntoIterator<Item = ShardOutcome>) -> Trial {
-        let runs = outcomes.into_iter().map(|outcome| Run {
+        let runs = outcomes.into_iter().map(|outcome| TrialRun {
             shards: vec![outcome],
             lost_writes: 0,
             down: Vec::new(),
             nodes: Vec::new(),
-            absences: Vec::new(),
+            down_periods: Vec::new(),
             heals: Vec::new(),
             pods: Vec::new(),
             started_healthy: true,
-            cuts_clients: false,
+            partitions_clients: false,
             failure: None,
         });
         Trial { results: runs.collect() }
@@ -293,10 +297,10 @@ mod tests {
     #[test]
     fn the_longest_outage_need_not_be_the_last() {
         let outages = [(2, 9), (20, 21)]
-            .map(|(from, to)| Outage { from: Span::secs(from), to: Span::secs(to) });
+            .map(|(from, to)| ShardOutage { from: Span::secs(from), to: Span::secs(to) });
         let trial = trial_of([ShardOutcome { outages: outages.to_vec(), ..served() }]);
         assert_eq!(trial.outage(&[0]).worst(), Span::secs(7));
-        assert_eq!(trial.begins_after(&[0]).worst(), Span::secs(2));
+        assert_eq!(trial.outage_start(&[0]).worst(), Span::secs(2));
         assert_eq!(trial.recovered_after(&[0]).worst(), Span::secs(21));
     }
 
@@ -315,10 +319,10 @@ mod tests {
         let lossy =
             ShardOutcome { keys: KeyCount { written: 1, kept: 0, stranded: 0 }, ..served() };
         let mut trial = trial_of([served(), lossy, ShardOutcome::default()]);
-        assert!(!trial.witness().unwrap().has_recovered());
+        assert!(!trial.representative_run().unwrap().has_recovered());
 
         trial.results.pop();
-        assert_eq!(trial.witness().unwrap().shards[0].lost_keys(), 1);
+        assert_eq!(trial.representative_run().unwrap().shards[0].lost_keys(), 1);
     }
 
     #[test]

@@ -12,19 +12,19 @@ struct NodePresence {
     pid: Option<u32>,
     is_present: bool,
     /// A version number of the slot map, if the node is a master that claims slots.
-    claims: Option<u64>,
+    slot_map_revision: Option<u64>,
 }
 
 struct SlotClaims {
     /// For each shard, the claiming member with the highest config epoch.
-    strongest: Vec<Option<(Epoch, NodeNo)>>,
+    highest_claimants: Vec<Option<(Epoch, NodeNo)>>,
     /// The slots that several masters claim.
     contested: SlotSet,
 }
 
 /// The masters of one shard since the fault.
 #[derive(Debug, Clone, Default)]
-pub(super) struct ShardHistory {
+pub(super) struct ShardMasterHistory {
     pub(super) is_split: bool,
     pub(super) successors: Vec<(Span, NodeNo)>,
 }
@@ -34,14 +34,14 @@ pub(super) struct ShardHistory {
 pub(super) struct ShardRoles<'a> {
     masters: &'a [InitialMaster],
     presences: Vec<NodePresence>,
-    pub(super) shards: Vec<ShardHistory>,
-    pub(super) absences: Vec<(Span, Vec<NodeNo>)>,
+    pub(super) shards: Vec<ShardMasterHistory>,
+    pub(super) down_periods: Vec<(Span, Vec<NodeNo>)>,
 }
 
 impl<'a> ShardRoles<'a> {
     pub(super) fn new(masters: &'a [InitialMaster]) -> ShardRoles<'a> {
-        let shards = vec![ShardHistory::default(); masters.len()];
-        ShardRoles { masters, presences: Vec::new(), shards, absences: Vec::new() }
+        let shards = vec![ShardMasterHistory::default(); masters.len()];
+        ShardRoles { masters, presences: Vec::new(), shards, down_periods: Vec::new() }
     }
 
     /// Moves the changes so far to time zero.
@@ -51,8 +51,8 @@ impl<'a> ShardRoles<'a> {
                 *since = Span::ZERO;
             }
         }
-        if let Some((_, absent)) = self.absences.pop() {
-            self.absences = vec![(Span::ZERO, absent)];
+        if let Some((_, absent)) = self.down_periods.pop() {
+            self.down_periods = vec![(Span::ZERO, absent)];
         }
     }
 
@@ -71,16 +71,16 @@ impl<'a> ShardRoles<'a> {
         if has_changed {
             let now = world.now().since(origin);
             self.record_masters(world, now);
-            self.record_absences(now);
+            self.record_down_periods(now);
         }
     }
 
     fn record_masters(&mut self, world: &World, now: Span) {
-        let SlotClaims { strongest, contested } = self.slot_claims(world);
+        let SlotClaims { highest_claimants, contested } = self.slot_claims(world);
         for (index, master) in self.masters.iter().enumerate() {
             let shard = &mut self.shards[index];
             let previous = shard.successors.last().map_or(master.node, |&(_, node)| node);
-            if let Some((_, owner)) = strongest[index]
+            if let Some((_, owner)) = highest_claimants[index]
                 && owner != previous
             {
                 shard.successors.push((now, owner));
@@ -95,9 +95,9 @@ impl<'a> ShardRoles<'a> {
     fn slot_claims(&self, world: &World) -> SlotClaims {
         let mut claimed = SlotSet::default();
         let mut contested = SlotSet::default();
-        let mut strongest = vec![None; self.masters.len()];
+        let mut highest_claimants = vec![None; self.masters.len()];
 
-        for (node, _) in self.nodes().filter(|(_, presence)| presence.claims.is_some()) {
+        for (node, _) in self.nodes().filter(|(_, presence)| presence.slot_map_revision.is_some()) {
             let Some(bus) = world.node(node).and_then(Node::cluster) else { continue };
             let epoch = bus.table.peer(bus.myself).config_epoch;
 
@@ -114,22 +114,23 @@ impl<'a> ShardRoles<'a> {
                 for (shard, master) in self.masters.iter().enumerate() {
                     let is_member = master.node == node || master.replicas.contains(&node);
                     if is_member && master.slots.overlaps_range(first, last) {
-                        strongest[shard] = strongest[shard].max(Some((epoch, node)));
+                        highest_claimants[shard] =
+                            highest_claimants[shard].max(Some((epoch, node)));
                     }
                 }
             }
         }
-        SlotClaims { strongest, contested }
+        SlotClaims { highest_claimants, contested }
     }
 
-    fn record_absences(&mut self, now: Span) {
+    fn record_down_periods(&mut self, now: Span) {
         let absent: Vec<NodeNo> = self
             .nodes()
             .filter(|(_, presence)| !presence.is_present)
             .map(|(node, _)| node)
             .collect();
-        if self.absences.last().is_none_or(|(_, known)| *known != absent) {
-            self.absences.push((now, absent));
+        if self.down_periods.last().is_none_or(|(_, known)| *known != absent) {
+            self.down_periods.push((now, absent));
         }
     }
 
@@ -148,7 +149,7 @@ impl NodePresence {
         NodePresence {
             pid: world.pid(node),
             is_present,
-            claims: owner.map(|bus| bus.slots.revision()),
+            slot_map_revision: owner.map(|bus| bus.slots.revision()),
         }
     }
 }
@@ -161,13 +162,13 @@ mod tests {
     fn absences_are_recorded_on_change_and_restart_at_the_fault() {
         let mut roles = ShardRoles::new(&[]);
         roles.presences = vec![NodePresence::default(); 2];
-        roles.record_absences(Span::secs(1));
-        roles.record_absences(Span::secs(2));
+        roles.record_down_periods(Span::secs(1));
+        roles.record_down_periods(Span::secs(2));
         roles.presences[0].is_present = true;
-        roles.record_absences(Span::secs(3));
-        assert_eq!(roles.absences.len(), 2);
+        roles.record_down_periods(Span::secs(3));
+        assert_eq!(roles.down_periods.len(), 2);
 
         roles.restart_clock();
-        assert_eq!(roles.absences, [(Span::ZERO, vec![NodeNo(1)])]);
+        assert_eq!(roles.down_periods, [(Span::ZERO, vec![NodeNo(1)])]);
     }
 }

@@ -18,7 +18,7 @@ const OVERDUE_PING: Millis = Millis(500);
 
 /// An observer of faults and protocol events.
 #[derive(Debug, Default)]
-pub(super) struct ActivityWatch {
+pub(super) struct ActivityMonitor {
     last_event: Time,
     /// The time of the last fault, apart from starting a process.
     pub(super) last_fault: Time,
@@ -27,10 +27,10 @@ pub(super) struct ActivityWatch {
     pub(super) service: ServiceLog,
     /// The outages that are going on, unless a record has arrived since they were computed.
     cached_outages: Option<Downtime>,
-    pub(super) cuts_clients: bool,
+    pub(super) partitions_clients: bool,
 }
 
-impl Observer for ActivityWatch {
+impl Observer for ActivityMonitor {
     fn subscription(&self) -> Subscription {
         View::FULL_SUBSCRIPTION
     }
@@ -54,7 +54,7 @@ impl Observer for ActivityWatch {
                     self.terminating.push(*node);
                 }
                 if let Fault::Cut(paths) = fault {
-                    self.cuts_clients |= paths
+                    self.partitions_clients |= paths
                         .iter()
                         .any(|&(from, to)| from == Site::Clients || to == Site::Clients);
                 }
@@ -65,7 +65,7 @@ impl Observer for ActivityWatch {
     }
 }
 
-impl ActivityWatch {
+impl ActivityMonitor {
     /// Returns true if the cluster has been quiet for long enough to rule out further changes.
     /// Time before `since` does not count.
     ///

@@ -15,7 +15,8 @@ use std::net::IpAddr;
 use crate::remedy::Action;
 use crate::whatif::question::Mitigation;
 use crate::whatif::{
-    Answer, FaultOutcome, Reason, SortedSample, Trial, TrialRunner, WhatifQuestion, roles_at_end,
+    FaultOutcome, NoRecoveryReason, Prediction, SortedSample, Trial, TrialRunner, WhatifQuestion,
+    roles_at_end,
 };
 use sim_engine::network::NodeNo;
 use sim_engine::world::InitialMaster;
@@ -37,18 +38,18 @@ pub enum Advice {
         lost: SortedSample<u64>,
     },
     /// Run CLUSTER FAILOVER FORCE on replicas that have automatic failover disabled.
-    Force {
+    ForceFailover {
         replicas: Vec<NodeNo>,
         /// The recovery time, measured from the CLUSTER FAILOVER FORCE command.
         served_after: SortedSample<Span>,
         lost: SortedSample<u64>,
     },
     /// Do not restart the failed masters first, because they would come back with stale data.
-    DoNotStart {
+    AvoidRestart {
         /// The number of acknowledged writes lost if the masters are restarted first.
         lost: SortedSample<u64>,
         /// Whether enabling AOF prevents the loss.
-        is_fine_with_aof: bool,
+        is_safe_with_aof: bool,
     },
     /// Restart the failed nodes.
     Start {
@@ -56,15 +57,15 @@ pub enum Advice {
         served_after: SortedSample<Span>,
         lost: SortedSample<u64>,
         /// Whether enabling AOF prevents the restart from losing writes.
-        is_fine_with_aof: bool,
+        is_safe_with_aof: bool,
     },
     /// Set `cluster-require-full-coverage no`, so that the unaffected slots stay available.
-    ServeTheRest {
+    DisableFullCoverage {
         /// How long the unaffected slots take to come back after the setting is changed.
         served_after: SortedSample<Span>,
     },
     /// Restart the failed nodes soon, because these masters have no replica until then.
-    StartSoon(Vec<NodeNo>),
+    RestartSoon(Vec<NodeNo>),
     /// Before planned maintenance, run CLUSTER FAILOVER on these replicas so that no master is
     /// stopped.
     FailOverFirst {
@@ -107,45 +108,45 @@ pub enum Advice {
 /// Simulates candidate mitigations for one fault.
 struct Advisor<'a> {
     question: &'a WhatifQuestion<'a>,
-    bench: &'a TrialRunner<'a>,
-    answer: &'a Answer,
+    runner: &'a TrialRunner<'a>,
+    prediction: &'a Prediction,
     /// The plan with the masters and replicas that the cluster has after the fault.
-    after: Plan,
+    plan_after_fault: Plan,
     untested: RefCell<Vec<Rejected>>,
 }
 
 /// Returns the advice in display order, and the errors from any mitigations that could not be
 /// tested.
-pub(super) fn of(
+pub(super) fn find_mitigations(
     question: &WhatifQuestion<'_>,
-    bench: &TrialRunner<'_>,
-    answer: &Answer,
+    runner: &TrialRunner<'_>,
+    prediction: &Prediction,
 ) -> (Vec<Advice>, Vec<Rejected>) {
-    let Some(run) = answer.trial.witness() else { return (Vec::new(), Vec::new()) };
-    let after = roles_at_end(&answer.plan, run);
-    let advisor = Advisor { question, bench, answer, after, untested: RefCell::default() };
+    let Some(run) = prediction.trial.representative_run() else { return (Vec::new(), Vec::new()) };
+    let plan_after_fault = roles_at_end(&prediction.plan, run);
+    let advisor =
+        Advisor { question, runner, prediction, plan_after_fault, untested: RefCell::default() };
 
-    let advice = match &answer.verdict {
-        FaultOutcome::Stuck(reason) => advisor.unstick(reason),
-        FaultOutcome::Sometimes(_) => {
-            advisor.unstick(&Reason::of_trial(&answer.plan, &answer.trial))
-        }
+    let advice = match &prediction.verdict {
+        FaultOutcome::Stuck(reason) => advisor.recovery_advice(reason),
+        FaultOutcome::RecoversInSomeRuns(_) => advisor
+            .recovery_advice(&NoRecoveryReason::of_trial(&prediction.plan, &prediction.trial)),
         FaultOutcome::Recovers => {
             let durability = advisor.append_only().or_else(|| advisor.min_replicas());
-            [advisor.fail_over_first(), advisor.start_soon(), durability]
+            [advisor.fail_over_first(), advisor.advise_restart_soon(), durability]
                 .into_iter()
                 .flatten()
                 .collect()
         }
-        FaultOutcome::Unnoticed => advisor.start_soon().into_iter().collect(),
-        FaultOutcome::DownAlready => Vec::new(),
+        FaultOutcome::NoImpact => advisor.advise_restart_soon().into_iter().collect(),
+        FaultOutcome::AlreadyDown => Vec::new(),
     };
     (advice, advisor.untested.into_inner())
 }
 
 impl Advisor<'_> {
     /// Returns the advice for a cluster that does not recover on its own.
-    fn unstick(&self, reason: &Reason) -> Vec<Advice> {
+    fn recovery_advice(&self, reason: &NoRecoveryReason) -> Vec<Advice> {
         let mut advice = self.restore_service(reason);
         if advice.is_empty() {
             advice = self.repair();
@@ -155,26 +156,28 @@ impl Advisor<'_> {
     }
 
     /// Tries the failovers and restarts that address `reason`.
-    fn restore_service(&self, reason: &Reason) -> Vec<Advice> {
+    fn restore_service(&self, reason: &NoRecoveryReason) -> Vec<Advice> {
         match reason {
-            Reason::NoMajority { left, of } => {
-                let take_over = self.take_over(*left, *of);
+            NoRecoveryReason::NoMajority { running, total } => {
+                let take_over = self.take_over(*running, *total);
                 if take_over.is_empty() {
                     return self.start();
                 }
-                [take_over, self.do_not_start()].concat()
+                [take_over, self.warn_against_restart()].concat()
             }
-            Reason::NoHeir(masters) => [self.force(masters), self.start()].concat(),
-            Reason::TooFewReplicas(_) => self.start(),
+            NoRecoveryReason::NoEligibleReplica(masters) => {
+                [self.force_failover(masters), self.start()].concat()
+            }
+            NoRecoveryReason::TooFewReplicas(_) => self.start(),
             _ => Vec::new(),
         }
     }
 
     /// Tries the changes that make the same fault less harmful.
-    fn limit_impact(&self, reason: &Reason) -> Vec<Advice> {
+    fn limit_impact(&self, reason: &NoRecoveryReason) -> Vec<Advice> {
         let mut advice = Vec::new();
         match reason {
-            Reason::NoMajority { of: all_masters, .. } => {
+            NoRecoveryReason::NoMajority { total: all_masters, .. } => {
                 // If some masters are empty, suggest rebalancing. A failover would only move the
                 // single point of failure elsewhere.
                 if let Some(spread) = self.spread_slots() {
@@ -183,8 +186,8 @@ impl Advisor<'_> {
                 advice.extend(self.fail_over_first());
                 advice.extend(self.move_masters(*all_masters));
             }
-            Reason::NoHeir(masters) => {
-                advice.extend(self.serve_the_rest());
+            NoRecoveryReason::NoEligibleReplica(masters) => {
+                advice.extend(self.disable_full_coverage());
                 advice.extend(self.fail_over_first());
                 advice.extend(self.relocate_replica(masters));
             }
@@ -198,7 +201,7 @@ impl Advisor<'_> {
         let mut shards = trial.shards_losing_keys();
         shards.retain(|&shard| {
             let mitigated = trial.lost_share(&[shard]);
-            let baseline = self.answer.trial.lost_share(&[shard]);
+            let baseline = self.prediction.trial.lost_share(&[shard]);
             mitigated.worst() > baseline.worst() || mitigated.median() > baseline.median()
         });
         shards
@@ -207,7 +210,7 @@ impl Advisor<'_> {
     /// Returns true if every run recovers without promoting a disconnected replica. An action can
     /// also do that indirectly, by restoring the quorum.
     fn recovers(&self, trial: &Trial) -> bool {
-        trial.always_recovered() && !self.answer.promotes_disconnected(trial)
+        trial.always_recovered() && !self.prediction.promotes_disconnected(trial)
     }
 
     /// Returns true if every run recovers, and loses no more keys than from the fault alone.
@@ -222,21 +225,26 @@ impl Advisor<'_> {
     }
 
     fn plan(&self) -> &Plan {
-        &self.answer.plan
+        &self.prediction.plan
     }
 
     /// Returns the indices of all masters that own slots.
     fn shards(&self) -> Vec<usize> {
-        self.answer.hit.iter().chain(&self.answer.others).copied().collect()
+        self.prediction
+            .affected_masters
+            .iter()
+            .chain(&self.prediction.unaffected_masters)
+            .copied()
+            .collect()
     }
 
     fn is_down(&self, node: NodeNo) -> bool {
-        self.answer.down.contains(&node)
+        self.prediction.down.contains(&node)
     }
 
     /// Returns true if a replica is running, and is not known to lack its master's data.
     fn is_promotable(&self, node: NodeNo) -> bool {
-        !self.is_down(node) && self.answer.disconnection(node).is_none()
+        !self.is_down(node) && self.prediction.disconnection(node).is_none()
     }
 
     fn may_take_over(&self, node: NodeNo) -> bool {
@@ -253,11 +261,11 @@ impl Advisor<'_> {
 
     /// Simulates the fault with a mitigation. Returns `None` if a run fails or ends with two
     /// masters for a slot, or if the scenario is invalid. Validation errors are recorded in `untested`.
-    fn attempt(&self, change: &Mitigation) -> Option<Trial> {
-        self.attempt_on(self.question, change)
+    fn simulate(&self, change: &Mitigation) -> Option<Trial> {
+        self.simulate_on(self.question, change)
     }
 
-    fn attempt_on(&self, question: &WhatifQuestion<'_>, change: &Mitigation) -> Option<Trial> {
+    fn simulate_on(&self, question: &WhatifQuestion<'_>, change: &Mitigation) -> Option<Trial> {
         let plan = match question.plan_with(change) {
             Ok(plan) => plan,
             Err(rejected) => {
@@ -266,7 +274,7 @@ impl Advisor<'_> {
             }
         };
 
-        let trial = self.bench.run(&plan, RUNS.min(self.question.runs));
+        let trial = self.runner.run(&plan, RUNS.min(self.question.runs));
         let is_split =
             trial.results().iter().flat_map(|run| &run.shards).any(|shard| shard.is_split);
         if trial.failure().is_some() || is_split {
@@ -275,14 +283,14 @@ impl Advisor<'_> {
         Some(trial)
     }
 
-    /// Simulates the fault, then runs `after` once the cluster has had time to recover on its own.
-    fn attempt_after(&self, after: Vec<Action>) -> Option<Trial> {
-        self.attempt(&Mitigation { after, ..Mitigation::default() })
+    /// Simulates the fault, then runs `after_fault` once the cluster has had time to recover on its own.
+    fn simulate_after(&self, after_fault: Vec<Action>) -> Option<Trial> {
+        self.simulate(&Mitigation { after_fault, ..Mitigation::default() })
     }
 
     /// Returns the actions that resume or restart the nodes taken down by the fault, if any.
     fn start_all(&self) -> Option<Vec<Action>> {
-        let (paused, stopped) = self.answer.paused_and_stopped();
+        let (paused, stopped) = self.prediction.paused_and_stopped();
         let address = |node| self.plan().roster.address(node);
         let mut actions = vec![
             Action::Resume(paused.into_iter().map(address).collect()),

@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use crate::remedy::{Action, FailoverMode, NodeAccess, Shell};
-use crate::settings::SettingsAccount;
+use crate::remedy::{Action, CommandFormatter, FailoverOption, NodeAccess};
+use crate::settings::SettingsNotes;
 use crate::start::{Disconnection, Link, StartingState};
-use crate::whatif::faults::{self, Extent};
+use crate::whatif::faults::{self, FaultTimes};
 use crate::whatif::outages::OUTAGE_TOLERANCE;
 use crate::whatif::question::WaitTimes;
 use crate::whatif::symmetry::CanonicalForm;
@@ -21,15 +21,15 @@ use sim_store::time::Span;
 
 /// The result of a what-if analysis.
 #[derive(Debug)]
-pub struct Answer {
+pub struct Prediction {
     pub plan: Plan,
     pub trial: Trial,
     pub verdict: FaultOutcome,
     /// The indices of the masters that were hit directly. A master counts as hit if it was down,
     /// was replaced, or had a longer outage than the other masters.
-    pub hit: Vec<usize>,
+    pub affected_masters: Vec<usize>,
     /// The indices of the other slot-owning masters.
-    pub others: Vec<usize>,
+    pub unaffected_masters: Vec<usize>,
     /// The mitigations that were tested, in display order.
     pub advice: Vec<Advice>,
     /// The pod settings that mitigate a Kubernetes fault.
@@ -40,26 +40,26 @@ pub struct Answer {
     pub down: Vec<NodeNo>,
     /// The nodes that were already down, plus those that the fault stops or pauses, even
     /// temporarily.
-    pub away: Vec<NodeNo>,
+    pub down_nodes: Vec<NodeNo>,
     /// The total duration of the faults, from the first start to the last end. `None` if it is
     /// zero.
-    pub lasts: Option<Span>,
+    pub duration: Option<Span>,
     /// Whether the faults only terminate processes.
     pub only_kills: bool,
     /// The assumed duration of a partition, if the user did not specify one.
-    pub cut: Option<Span>,
+    pub assumed_partition_time: Option<Span>,
     /// Whether a fault restarts a process without any downtime of its own.
-    pub restarts_at_once: bool,
+    pub restarts_immediately: bool,
     /// Whether a fault ends a process, as opposed to pausing it or cutting it off.
     pub stops_processes: bool,
     /// The downtime of a reboot, if the faults include one.
-    pub reboot: Option<Span>,
+    pub reboot_time: Option<Span>,
     /// The downtime of a node that restarts at another address, if it has one.
     pub move_time: Option<Span>,
     /// The name of the equivalent case that was simulated instead of this one.
-    pub same_as: Option<String>,
+    pub equivalent_case: Option<String>,
     /// The assumed and unused parts of the settings.
-    pub settings: SettingsAccount,
+    pub settings: SettingsNotes,
     pub(crate) cluster: ListedCluster,
     pub(crate) start: StartingState,
 }
@@ -69,12 +69,12 @@ pub struct Answer {
 pub(crate) enum Instruction {
     Command(String),
     /// The next command promotes this replica, whose link the input does not show.
-    CheckLink(NodeNo, FailoverMode),
+    CheckLink(NodeNo, FailoverOption),
     /// The next command promotes this replica, which may have skipped writes.
     CheckErrors(NodeNo),
 }
 
-impl Answer {
+impl Prediction {
     /// Returns the command lines that carry out a piece of advice.
     #[must_use]
     pub fn commands(&self, advice: &Advice) -> Vec<String> {
@@ -89,33 +89,34 @@ impl Answer {
 
     /// Returns the commands of a piece of advice, each after the check that it depends on.
     pub(crate) fn instructions(&self, advice: &Advice) -> Vec<Instruction> {
-        let mut shell = Shell::of(&self.cluster);
+        let mut formatter = CommandFormatter::of(&self.cluster);
         for node in self.plan.roster.all() {
             let listed = self.plan.roster.address(node);
             let address = self.address(node);
             if address != listed {
-                shell.relocate(listed, address, self.access_after_move(node, address));
+                formatter.relocate(listed, address, self.access_after_move(node, address));
             }
         }
 
         let mut lines = Vec::new();
         for action in advice.actions(self) {
-            if let Action::Failover(address, mode) = action {
-                lines.extend(self.promotion_checks(address, mode));
+            if let Action::Failover(address, option) = action {
+                lines.extend(self.promotion_checks(address, option));
             }
-            let commands =
-                action.commands(&shell).expect("no action in `Advice::actions` takes a node ID");
+            let commands = action
+                .commands(&formatter)
+                .expect("no action in `Advice::actions` takes a node ID");
             lines.extend(commands.into_iter().map(Instruction::Command));
         }
         lines
     }
 
-    fn promotion_checks(&self, replica: SocketAddr, mode: FailoverMode) -> Vec<Instruction> {
+    fn promotion_checks(&self, replica: SocketAddr, option: FailoverOption) -> Vec<Instruction> {
         let directory = &self.plan.roster;
-        let node = match mode {
-            FailoverMode::Planned => directory.at(replica),
+        let node = match option {
+            FailoverOption::Planned => directory.at(replica),
             // These follow the fault, which may have moved the node.
-            FailoverMode::Force | FailoverMode::Takeover => {
+            FailoverOption::Force | FailoverOption::Takeover => {
                 directory.all().find(|&node| self.address(node) == replica)
             }
         };
@@ -124,7 +125,7 @@ impl Answer {
 
         let mut checks = Vec::new();
         if self.start.link(address) != Some(Link::Up) {
-            checks.push(Instruction::CheckLink(node, mode));
+            checks.push(Instruction::CheckLink(node, option));
         }
         let listed = self.cluster.nodes.iter().find(|listed| listed.address == address);
         if listed.is_some_and(|listed| listed.facts.has_unexpected_errors) {
@@ -156,7 +157,7 @@ impl Answer {
     /// Returns the nodes that the fault leaves paused, and those that it leaves stopped.
     pub(crate) fn paused_and_stopped(&self) -> (Vec<NodeNo>, Vec<NodeNo>) {
         let absent = self.plan.absent();
-        let run = self.trial.witness();
+        let run = self.trial.representative_run();
         let failed = self.down.iter().filter(|node| !absent.contains(node));
         failed.partition(|node| run.is_some_and(|run| run.nodes[node.index()].has_process))
     }
@@ -179,7 +180,7 @@ impl Answer {
     /// Returns the address that a node has after the fault.
     #[must_use]
     pub fn address(&self, node: NodeNo) -> SocketAddr {
-        let run = self.trial.witness();
+        let run = self.trial.representative_run();
         run.map_or(self.plan.roster.address(node), |run| run.nodes[node.index()].address)
     }
 
@@ -195,41 +196,45 @@ impl WhatifQuestion<'_> {
     ///
     /// # Errors
     /// Fails if a fault or a setting is invalid.
-    pub fn answer(&self, bench: &TrialRunner<'_>) -> Result<Answer, Box<Rejected>> {
-        let mut answer = self.answer_without_advice(bench)?;
-        self.advise(bench, &mut answer);
-        Ok(answer)
+    pub fn predict(&self, runner: &TrialRunner<'_>) -> Result<Prediction, Box<Rejected>> {
+        let mut prediction = self.predict_without_advice(runner)?;
+        self.advise(runner, &mut prediction);
+        Ok(prediction)
     }
 
-    /// Simulates the possible mitigations and adds the effective ones to `answer`.
-    pub fn advise(&self, bench: &TrialRunner<'_>, answer: &mut Answer) {
+    /// Simulates the possible mitigations and adds the effective ones to `prediction`.
+    pub fn advise(&self, runner: &TrialRunner<'_>, prediction: &mut Prediction) {
         // Every mitigation needs control over failover, placement or the servers' settings.
         if self.cluster.deployment.managed.is_some() {
             return;
         }
-        (answer.advice, answer.untested) = advice::of(self, bench, answer);
-        answer.pod_advice = super::pods::advice(bench, answer);
+        (prediction.advice, prediction.untested) =
+            advice::find_mitigations(self, runner, prediction);
+        prediction.pod_advice = super::pods::advice(runner, prediction);
     }
 
-    /// Like [`answer`](Self::answer), but skips the mitigations.
+    /// Like [`predict`](Self::predict), but skips the mitigations.
     ///
     /// # Errors
     /// Fails if a fault or a setting is invalid.
-    pub fn answer_without_advice(&self, bench: &TrialRunner<'_>) -> Result<Answer, Box<Rejected>> {
+    pub fn predict_without_advice(
+        &self,
+        runner: &TrialRunner<'_>,
+    ) -> Result<Prediction, Box<Rejected>> {
         let plan = self.plan()?;
-        let trial = bench.run_until_clear(&plan, self.runs);
-        Ok(self.answer_of(plan, trial))
+        let trial = runner.run_with_early_stop(&plan, self.runs);
+        Ok(self.build_prediction(plan, trial))
     }
 
     /// Answers each case without advice. Of several equivalent cases, only the first is simulated.
     ///
     /// # Errors
     /// Fails if a fault or a setting is invalid.
-    pub fn answer_cases(
+    pub fn predict_cases(
         &self,
         cases: &[Case],
-        bench: &TrialRunner<'_>,
-    ) -> Result<Vec<Answer>, Box<Rejected>> {
+        runner: &TrialRunner<'_>,
+    ) -> Result<Vec<Prediction>, Box<Rejected>> {
         // Validate all cases before simulating any.
         let mut plans = Vec::new();
         for case in cases {
@@ -237,10 +242,11 @@ impl WhatifQuestion<'_> {
         }
 
         // Network settings can make the latency depend on where a node is.
-        let is_network_uniform = !self.set.iter().any(|set| set.trim().starts_with("network"));
+        let is_network_uniform =
+            !self.overrides.iter().any(|set| set.trim().starts_with("network"));
         let start = self.starting_state();
         let mut simulated: Vec<(CanonicalForm, usize)> = Vec::new();
-        let mut answers: Vec<Answer> = Vec::new();
+        let mut predictions: Vec<Prediction> = Vec::new();
         for (index, plan) in plans.into_iter().enumerate() {
             let form = if is_network_uniform { CanonicalForm::of(&plan, &start) } else { None };
 
@@ -249,46 +255,48 @@ impl WhatifQuestion<'_> {
                 && let Some((earlier_form, earlier_index)) =
                     simulated.iter().find(|(earlier_form, _)| earlier_form.is_equivalent(form))
             {
-                let trial = earlier_form.translate(&answers[*earlier_index].trial, form, &plan);
-                let same_as = Some(cases[*earlier_index].name.clone());
-                answers.push(Answer { same_as, ..self.answer_of(plan, trial) });
+                let trial = earlier_form.translate(&predictions[*earlier_index].trial, form, &plan);
+                let equivalent_case = Some(cases[*earlier_index].name.clone());
+                predictions
+                    .push(Prediction { equivalent_case, ..self.build_prediction(plan, trial) });
                 continue;
             }
 
-            let trial = bench.run_until_clear(&plan, self.runs);
+            let trial = runner.run_with_early_stop(&plan, self.runs);
             if let Some(form) = form
                 && trial.failure().is_none()
             {
                 simulated.push((form, index));
             }
-            answers.push(self.answer_of(plan, trial));
+            predictions.push(self.build_prediction(plan, trial));
         }
-        Ok(answers)
+        Ok(predictions)
     }
 
     /// Summarises the simulated runs of `plan` as an answer, which has no advice yet.
-    fn answer_of(&self, plan: Plan, trial: Trial) -> Answer {
-        let (hit, others) = split_by_impact(&plan, &trial);
-        let lasts = Extent::of(&plan).last_end;
-        let away = faults::targeted_nodes(&plan).into_iter().chain(plan.absent()).collect();
-        Answer {
+    fn build_prediction(&self, plan: Plan, trial: Trial) -> Prediction {
+        let (affected_masters, unaffected_masters) = split_by_impact(&plan, &trial);
+        let duration = FaultTimes::of(&plan).last_end;
+        let down_nodes = faults::targeted_nodes(&plan).into_iter().chain(plan.absent()).collect();
+        Prediction {
             verdict: FaultOutcome::of(&plan, &trial),
-            hit,
-            others,
+            affected_masters,
+            unaffected_masters,
             advice: Vec::new(),
             pod_advice: None,
             untested: Vec::new(),
-            down: trial.down().to_vec(),
-            away,
-            lasts: (lasts > Span::ZERO).then_some(lasts),
+            down: trial.down_nodes().to_vec(),
+            down_nodes,
+            duration: (duration > Span::ZERO).then_some(duration),
             only_kills: faults::only_kills(&plan),
-            cut: faults::stays_cut(&plan).then(|| WaitTimes::of(&plan).cut),
-            restarts_at_once: faults::restarts_at_once(&plan),
+            assumed_partition_time: faults::has_unhealed_partition(&plan)
+                .then(|| WaitTimes::of(&plan).partition),
+            restarts_immediately: faults::restarts_immediately(&plan),
             stops_processes: faults::stops_processes(&plan),
-            reboot: faults::reboot_time(&plan),
+            reboot_time: faults::reboot_time(&plan),
             move_time: faults::move_time(&plan),
-            same_as: None,
-            settings: SettingsAccount::default().completed(&plan, &self.cluster),
+            equivalent_case: None,
+            settings: SettingsNotes::default().with_ignored_directives(&plan, &self.cluster),
             cluster: self.cluster.clone(),
             start: self.starting_state(),
             plan,
@@ -321,10 +329,10 @@ fn has_lost_master(plan: &Plan, trial: &Trial, shard: usize) -> bool {
         return true;
     }
 
-    let Some(run) = trial.witness() else { return false };
+    let Some(run) = trial.representative_run() else { return false };
     let master = plan.masters[shard].node;
     let had_outage = !run.shards[shard].outages.is_empty();
-    had_outage && run.absences.iter().any(|(_, nodes)| nodes.contains(&master))
+    had_outage && run.down_periods.iter().any(|(_, nodes)| nodes.contains(&master))
 }
 
 fn typical_outage(trial: &Trial, shard: usize) -> Span {

@@ -10,7 +10,7 @@ use sim_store::time::Span;
 
 /// The kind of target that `each` iterates over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Each {
+pub enum TargetKind {
     /// Every running master that owns slots.
     Master,
     Host,
@@ -26,26 +26,26 @@ pub struct Case {
     pub faults: Vec<String>,
 }
 
-impl Each {
+impl TargetKind {
     /// All variants and their keywords.
-    pub const ALL: [(&'static str, Each); 3] =
-        [("master", Each::Master), ("host", Each::Host), ("zone", Each::Zone)];
+    pub const ALL: [(&'static str, TargetKind); 3] =
+        [("master", TargetKind::Master), ("host", TargetKind::Host), ("zone", TargetKind::Zone)];
 
-    /// Returns the keyword that follows `each`.
+    /// Returns the keyword that follows `kind`.
     #[must_use]
-    pub fn word(self) -> &'static str {
-        Each::ALL.iter().find(|(_, each)| *each == self).map_or("", |(word, _)| word)
+    pub fn keyword(self) -> &'static str {
+        TargetKind::ALL.iter().find(|(_, kind)| *kind == self).map_or("", |(word, _)| word)
     }
 }
 
 impl WhatifQuestion<'_> {
-    /// Returns the kind of target if any fault uses `each`.
+    /// Returns the kind of target if any fault uses `kind`.
     #[must_use]
-    pub fn each(&self) -> Option<Each> {
-        for (word, each) in Each::ALL {
+    pub fn target_kind(&self) -> Option<TargetKind> {
+        for (word, kind) in TargetKind::ALL {
             let phrase = format!("each {word}");
             if self.faults.iter().any(|fault| fault.contains(&phrase)) {
-                return Some(each);
+                return Some(kind);
             }
         }
         None
@@ -54,34 +54,34 @@ impl WhatifQuestion<'_> {
     /// Measures the cost of a short node timeout by pausing a master for four seconds. Returns the
     /// number of runs with a failover and the total number of runs.
     #[must_use]
-    pub fn stall_failovers(&self, bench: &TrialRunner<'_>) -> Option<(usize, usize)> {
+    pub fn stall_failovers(&self, runner: &TrialRunner<'_>) -> Option<(usize, usize)> {
         const RUNS: u32 = 40;
         let master = self.running_masters().next()?;
         let master = self.settings(&self.files).ok()?.roster.at(master.address)?;
         let pause = Step::Process(ProcessAction::Pause, vec![master]).with_duration(Span::secs(4));
 
         let without_faults = WhatifQuestion { faults: Vec::new(), ..self.clone() };
-        let plan = without_faults.plan_of(&Mitigation::default(), &[pause]).ok()?;
-        let trial = bench.run(&plan, self.runs.min(RUNS));
-        Some((trial.replaced(), trial.runs()))
+        let plan = without_faults.plan_with_extra_faults(&Mitigation::default(), &[pause]).ok()?;
+        let trial = runner.run(&plan, self.runs.min(RUNS));
+        Some((trial.runs_with_failover(), trial.runs()))
     }
 
     /// Returns one case for each target of the given kind.
     #[must_use]
-    pub fn cases(&self, each: Each) -> Vec<Case> {
-        let names = match each {
-            Each::Master => self.running_masters().map(ListedNode::display_name).collect(),
-            Each::Host => self.cluster.machines(),
-            Each::Zone => self.zone_names(),
+    pub fn cases(&self, kind: TargetKind) -> Vec<Case> {
+        let names = match kind {
+            TargetKind::Master => self.running_masters().map(ListedNode::display_name).collect(),
+            TargetKind::Host => self.cluster.machines(),
+            TargetKind::Zone => self.zone_names(),
         };
 
-        let phrase = format!("each {}", each.word());
+        let phrase = format!("each {}", kind.keyword());
         let mut cases = Vec::new();
         for name in names {
-            let target = match each {
-                Each::Master => name.clone(),
-                Each::Host => format!("host {name}"),
-                Each::Zone => format!("zone {name}"),
+            let target = match kind {
+                TargetKind::Master => name.clone(),
+                TargetKind::Host => format!("host {name}"),
+                TargetKind::Zone => format!("zone {name}"),
             };
             let faults = self.faults.iter().map(|fault| fault.replace(&phrase, &target)).collect();
             cases.push(Case { name, faults });

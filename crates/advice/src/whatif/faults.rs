@@ -7,27 +7,27 @@ use sim_scenario::step::{self, Pattern, ProcessAction, Step};
 use sim_store::time::Span;
 
 /// The source name shown in error messages for a fault.
-pub(super) const FAULT: &str = "the fault";
+pub(super) const FAULT_SOURCE_NAME: &str = "the fault";
 
 /// Fault times, relative to the start of the first fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Extent {
+pub(super) struct FaultTimes {
     /// The time at which the last fault starts.
     pub(super) last_start: Span,
     /// The time at which the last fault ends.
     pub(super) last_end: Span,
 }
 
-impl Extent {
-    pub(super) fn of(plan: &Plan) -> Extent {
-        let mut extent = Extent::default();
+impl FaultTimes {
+    pub(super) fn of(plan: &Plan) -> FaultTimes {
+        let mut times = FaultTimes::default();
         for step in steps(plan) {
             let begins = step.after.unwrap_or(Span::ZERO);
-            extent.last_start = extent.last_start.max(begins);
-            extent.last_end =
-                extent.last_end.max(begins + step.duration.unwrap_or(Span::ZERO) + length(step));
+            times.last_start = times.last_start.max(begins);
+            times.last_end =
+                times.last_end.max(begins + step.duration.unwrap_or(Span::ZERO) + length(step));
         }
-        extent
+        times
     }
 }
 
@@ -46,11 +46,11 @@ fn length(step: &PlannedStep) -> Span {
 
 /// Returns the steps that come from the user's faults.
 pub(super) fn steps(plan: &Plan) -> impl Iterator<Item = &PlannedStep> {
-    plan.steps.iter().filter(|step| plan.source.piece(step.span.start).name == FAULT)
+    plan.steps.iter().filter(|step| plan.source.piece(step.span.start).name == FAULT_SOURCE_NAME)
 }
 
 /// Returns true if the faults create a partition and never heal it.
-pub(super) fn stays_cut(plan: &Plan) -> bool {
+pub(super) fn has_unhealed_partition(plan: &Plan) -> bool {
     let mut is_cut = false;
     for step in steps(plan).filter(|step| step.duration.is_none()) {
         if let Step::Faults(faults) = &step.step {
@@ -73,7 +73,7 @@ pub(super) fn only_kills(plan: &Plan) -> bool {
 }
 
 /// Returns true if a fault restarts a process without saying how long it stays down.
-pub(super) fn restarts_at_once(plan: &Plan) -> bool {
+pub(super) fn restarts_immediately(plan: &Plan) -> bool {
     steps(plan).any(|step| {
         step.duration.is_none()
             && matches!(step.step, Step::Process(ProcessAction::Restart, _) | Step::RestartAt(..))
@@ -125,7 +125,7 @@ pub(super) fn targets_only_down_nodes(plan: &Plan) -> bool {
 }
 
 /// Returns true if every fault could be planned maintenance, such as a stop, restart or power-off.
-pub(super) fn could_be_planned(plan: &Plan) -> bool {
+pub(super) fn may_be_maintenance(plan: &Plan) -> bool {
     steps(plan).all(|step| match step.step {
         Step::Process(action, _) => !matches!(
             action,
@@ -139,7 +139,7 @@ pub(super) fn could_be_planned(plan: &Plan) -> bool {
 /// Groups command-line arguments into faults. Unquoted words such as `kill host 10.0.0.5` are
 /// joined into one fault, unless a later argument starts a new step.
 #[must_use]
-pub fn as_typed(words: &[String]) -> Vec<String> {
+pub fn group_arguments(words: &[String]) -> Vec<String> {
     if !is_one_unquoted_fault(words) {
         return words.to_vec();
     }
@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     fn typed(words: &[&str]) -> Vec<String> {
-        as_typed(&words.iter().map(|&word| word.to_owned()).collect::<Vec<_>>())
+        group_arguments(&words.iter().map(|&word| word.to_owned()).collect::<Vec<_>>())
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! syntax.
 
 use crate::whatif::WhatifQuestion;
-use crate::whatif::faults::FAULT;
+use crate::whatif::faults::FAULT_SOURCE_NAME;
 use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
 use sim_scenario::listing::ListedNode;
 use sim_scenario::source::Source;
@@ -34,7 +34,7 @@ pub(super) fn add_hints(
     let Rejected { source, diagnostics } = &mut *rejected;
     for diagnostic in diagnostics {
         let piece = source.piece(diagnostic.span.start);
-        if piece.name != FAULT {
+        if piece.name != FAULT_SOURCE_NAME {
             continue;
         }
 

@@ -24,9 +24,11 @@ mod verdict;
 pub use crate::start::CredentialError;
 pub use crate::trial::{SortedSample, Trial, TrialRunner};
 pub use crate::whatif::advice::Advice;
-pub use crate::whatif::answer::Answer;
-pub use crate::whatif::each::{Case, Each};
-pub use crate::whatif::faults::as_typed;
+pub use crate::whatif::answer::Prediction;
+pub use crate::whatif::each::{Case, TargetKind};
+pub use crate::whatif::faults::group_arguments;
 pub use crate::whatif::question::WhatifQuestion;
-pub use crate::whatif::verdict::{FaultOutcome, Reason, roles_at, without_eligible_replica};
+pub use crate::whatif::verdict::{
+    FaultOutcome, NoRecoveryReason, roles_at, without_eligible_replica,
+};
 pub(crate) use verdict::roles_at_end;

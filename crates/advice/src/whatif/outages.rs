@@ -1,20 +1,20 @@
 //! Groups the outages of shards by when they happen and by how long they last.
 
-use crate::trial::{Outage, Run, SortedSample};
-use crate::whatif::Answer;
+use crate::trial::{ShardOutage, SortedSample, TrialRun};
+use crate::whatif::Prediction;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// Times within this tolerance are treated as equal.
 pub(super) const OUTAGE_TOLERANCE: Span = Span::secs(1);
 
-fn outages<'a>(run: &'a Run, shards: &'a [usize]) -> impl Iterator<Item = Outage> + 'a {
+fn outages<'a>(run: &'a TrialRun, shards: &'a [usize]) -> impl Iterator<Item = ShardOutage> + 'a {
     shards.iter().flat_map(|&shard| run.shards[shard].outages.iter().copied())
 }
 
 /// Counts the periods that remain when the overlapping outages of `shards` are merged.
-fn count_periods(run: &Run, shards: &[usize]) -> usize {
-    let mut outages: Vec<Outage> = outages(run, shards).collect();
+fn count_periods(run: &TrialRun, shards: &[usize]) -> usize {
+    let mut outages: Vec<ShardOutage> = outages(run, shards).collect();
     outages.shared_sort_by_key(|outage| outage.from);
 
     let mut periods = 0;
@@ -29,7 +29,7 @@ fn count_periods(run: &Run, shards: &[usize]) -> usize {
 }
 
 /// Returns those of `shards` that are unavailable at `time`.
-fn down_at(run: &Run, shards: &[usize], time: Span) -> Vec<usize> {
+fn down_at(run: &TrialRun, shards: &[usize], time: Span) -> Vec<usize> {
     let down = shards.iter().copied().filter(|&shard| {
         run.shards[shard].outages.iter().any(|outage| outage.from <= time && time < outage.to)
     });
@@ -50,7 +50,7 @@ impl OutageTiming {
     }
 }
 
-impl Answer {
+impl Prediction {
     /// Groups the affected masters by similar outage duration and start. If this would produce more
     /// than six groups, returns a single group instead.
     #[must_use]
@@ -58,8 +58,8 @@ impl Answer {
         const GROUPS_MAX: usize = 6;
 
         let mut timings = Vec::new();
-        for &shard in &self.hit {
-            let start = self.trial.begins_after(&[shard]).median();
+        for &shard in &self.affected_masters {
+            let start = self.trial.outage_start(&[shard]).median();
             let length = self.trial.outage(&[shard]).median();
             timings.push((OutageTiming { start, length }, shard));
         }
@@ -75,7 +75,7 @@ impl Answer {
         }
 
         if groups.len() > GROUPS_MAX {
-            return vec![self.hit.clone()];
+            return vec![self.affected_masters.clone()];
         }
         groups.into_iter().map(|(_, shards)| shards).collect()
     }
@@ -117,7 +117,7 @@ impl Answer {
 
     /// Returns the shards that have an outage in the median run, but always recover.
     pub(crate) fn recovering_shards(&self) -> Vec<usize> {
-        let all = self.hit.iter().chain(&self.others).copied();
+        let all = self.affected_masters.iter().chain(&self.unaffected_masters).copied();
         all.filter(|&shard| self.trial.always_serves(&[shard]))
             .filter(|&shard| self.trial.outage(&[shard]).median() > Span::ZERO)
             .collect()
@@ -125,8 +125,8 @@ impl Answer {
 
     /// Returns the median time from the fault until all of `shards` are unavailable for good.
     #[must_use]
-    pub fn stuck_after(&self, shards: &[usize]) -> Span {
-        let begins = |run: &Run| {
+    pub fn permanent_outage_start(&self, shards: &[usize]) -> Span {
+        let begins = |run: &TrialRun| {
             let last = shards.iter().filter_map(|&shard| run.shards[shard].outages.last());
             last.map(|outage| outage.from).max().unwrap_or_default()
         };

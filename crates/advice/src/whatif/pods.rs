@@ -1,7 +1,7 @@
 //! Kubernetes faults: their scheduling, and advice on the settings of the pods.
 
 use crate::trial::{Trial, TrialRunner};
-use crate::whatif::Answer;
+use crate::whatif::Prediction;
 use sim_runner::runner::record::PodChange;
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::{Budget, PodOptions, PodStep, Readiness, Step};
@@ -115,8 +115,12 @@ fn outage_if_safe(plan: &Plan, trial: &Trial) -> Option<Span> {
 }
 
 /// Simulates the fault with `settings` applied to every pod step. See [`outage_if_safe`].
-fn outage_with(bench: &TrialRunner<'_>, answer: &Answer, settings: &[PodSetting]) -> Option<Span> {
-    let mut plan = answer.plan.clone();
+fn outage_with(
+    runner: &TrialRunner<'_>,
+    prediction: &Prediction,
+    settings: &[PodSetting],
+) -> Option<Span> {
+    let mut plan = prediction.plan.clone();
     for planned in &mut plan.steps {
         let Step::Pods(step) = &mut planned.step else { continue };
         for setting in settings {
@@ -124,33 +128,33 @@ fn outage_with(bench: &TrialRunner<'_>, answer: &Answer, settings: &[PodSetting]
         }
     }
 
-    let trial = bench.run(&plan, RUNS.min(answer.trial.runs() as u32));
+    let trial = runner.run(&plan, RUNS.min(prediction.trial.runs() as u32));
     outage_if_safe(&plan, &trial)
 }
 
 /// Recommends pod settings that mitigate the fault, if any do. Simulates it with all settings, and
 /// then greedily drops those that make no difference.
-pub(super) fn advice(bench: &TrialRunner<'_>, answer: &Answer) -> Option<PodAdvice> {
+pub(super) fn advice(runner: &TrialRunner<'_>, prediction: &Prediction) -> Option<PodAdvice> {
     // Leave out the settings that the pods already have.
     let mut settings = PodSetting::ALL.to_vec();
     settings.retain(|setting| {
-        steps(&answer.plan).any(|step| setting.applied_to(step, step.options) != step.options)
+        steps(&prediction.plan).any(|step| setting.applied_to(step, step.options) != step.options)
     });
 
     // The hook could hand a shard over to a replica that lacks its keys.
-    if answer.start.disconnected().next().is_some() {
+    if prediction.start.disconnected().next().is_some() {
         settings.retain(|&setting| setting != PodSetting::FailoverHook);
     }
 
     // The baseline is `None` if the fault does lasting damage.
-    let baseline = outage_if_safe(&answer.plan, &answer.trial);
+    let baseline = outage_if_safe(&prediction.plan, &prediction.trial);
     let is_harmless = baseline.is_some_and(|outage| outage <= TOLERANCE);
     if settings.is_empty() || is_harmless {
         return None;
     }
 
     // Unless they prevent lasting damage, the settings have to more than halve the outage.
-    let best_outage = outage_with(bench, answer, &settings)?;
+    let best_outage = outage_with(runner, prediction, &settings)?;
     if baseline.is_some_and(|outage| best_outage.times(2) >= outage) {
         return None;
     }
@@ -162,7 +166,7 @@ pub(super) fn advice(bench: &TrialRunner<'_>, answer: &Answer) -> Option<PodAdvi
         if without_setting.is_empty() {
             continue;
         }
-        let Some(outage) = outage_with(bench, answer, &without_setting) else { continue };
+        let Some(outage) = outage_with(runner, prediction, &without_setting) else { continue };
         if outage <= best_outage + TOLERANCE {
             advice = PodAdvice { settings: without_setting, outage };
         }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use crate::remedy::{self, Action};
 use crate::start::{CredentialError, Credentials, Link, StartingState};
 use crate::trial;
-use crate::whatif::faults::{Extent, FAULT, stays_cut};
+use crate::whatif::faults::{FAULT_SOURCE_NAME, FaultTimes, has_unhealed_partition};
 use crate::whatif::{hints, together};
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
@@ -33,7 +33,7 @@ pub struct WhatifQuestion<'a> {
     /// Each zone's name and hosts.
     pub zones: Vec<(String, Vec<String>)>,
     /// Scenario overrides in the form `key=value`.
-    pub set: Vec<String>,
+    pub overrides: Vec<String>,
     /// The total number of writes per second.
     pub rate: u32,
     /// The maximum number of runs.
@@ -46,17 +46,17 @@ pub struct WhatifQuestion<'a> {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Mitigation {
     /// Actions to take in advance. Outages during these actions are not counted.
-    pub(super) before: Vec<Action>,
+    pub(super) in_advance: Vec<Action>,
     /// Actions to take just before the fault. Outages during these actions are counted.
-    pub(super) first: Vec<Action>,
+    pub(super) before_fault: Vec<Action>,
     /// Actions to take after the cluster has had time to recover on its own.
-    pub(super) after: Vec<Action>,
+    pub(super) after_fault: Vec<Action>,
     /// Additional scenario overrides in the form `key=value`.
-    pub(super) set: Vec<String>,
+    pub(super) overrides: Vec<String>,
 }
 
 /// Rejects a fault such as `kill 2 masters`. The report assumes that all runs have the same victims.
-fn reject_counts(plan: &Plan) -> Result<(), Box<Rejected>> {
+fn reject_node_counts(plan: &Plan) -> Result<(), Box<Rejected>> {
     let Some(step) = plan.steps.iter().find(|step| NodeCount::find(&step.text).is_some()) else {
         return Ok(());
     };
@@ -100,7 +100,7 @@ impl WhatifQuestion<'_> {
     }
 
     fn credentials(&self) -> Credentials {
-        Credentials::read(self.redis_conf.as_deref(), &self.files, &self.set)
+        Credentials::read(self.redis_conf.as_deref(), &self.files, &self.overrides)
     }
 
     /// Returns true if the listing or the settings show that clients need a password.
@@ -122,15 +122,15 @@ impl WhatifQuestion<'_> {
     }
 
     pub(super) fn starting_state(&self) -> StartingState {
-        StartingState::with_overrides(&self.cluster, self.credentials().error(), &self.set)
+        StartingState::with_overrides(&self.cluster, self.credentials().error(), &self.overrides)
     }
 
     fn load(&self, set: &[String], files: &dyn FileSource) -> Result<Plan, Box<Rejected>> {
         // The simulated servers run without passwords.
-        let mut set = [&self.set, set].concat();
+        let mut set = [&self.overrides, set].concat();
         set.retain(|setting| !Credentials::are_set_by(setting));
 
-        let head = self.head();
+        let head = self.scenario_header();
         let mut plan =
             sim_scenario::load_with_cluster(SETTINGS, head.as_bytes(), &set, &self.cluster, files)?;
         plan.roster.chart = self.cluster.deployment.chart;
@@ -140,49 +140,50 @@ impl WhatifQuestion<'_> {
 
     /// Builds the scenario with `mitigation` applied.
     pub(super) fn plan_with(&self, mitigation: &Mitigation) -> Result<Plan, Box<Rejected>> {
-        self.plan_of(mitigation, &[])
+        self.plan_with_extra_faults(mitigation, &[])
     }
 
     /// Builds the scenario with `mitigation` applied, and with generated faults in addition to the
     /// user's.
-    pub(super) fn plan_of(
+    pub(super) fn plan_with_extra_faults(
         &self,
         mitigation: &Mitigation,
         generated: &[TimedStep],
     ) -> Result<Plan, Box<Rejected>> {
         reject_possible_outage(&self.cluster)?;
-        let settings = self.load(&mitigation.set, &self.files)?;
+        let settings = self.load(&mitigation.overrides, &self.files)?;
         let mut state = self.starting_state();
-        state.apply_overrides(&mitigation.set);
+        state.apply_overrides(&mitigation.overrides);
         let mut script = state.begin_trial(settings);
-        push_actions(&mut script, &mitigation.before);
+        push_actions(&mut script, &mitigation.in_advance);
 
         trial::mark_fault(&mut script);
-        push_actions(&mut script, &mitigation.first);
+        push_actions(&mut script, &mitigation.before_fault);
         for step in generated {
             script.push(step.clone());
         }
         // The meaning of `host 10.0.0.5` depends on the cluster, which a mitigation may have changed.
-        let faults = self.faults.iter().map(|text| ExtraStep { source_name: FAULT, text });
+        let faults =
+            self.faults.iter().map(|text| ExtraStep { source_name: FAULT_SOURCE_NAME, text });
         script.parse(&faults.collect::<Vec<_>>());
-        reject_counts(&script.plan)?;
+        reject_node_counts(&script.plan)?;
         super::pods::start_in_background(&mut script);
 
         // Heal an open-ended partition, and give the cluster time to recover before any remedy.
         let times = WaitTimes::of(&script.plan);
-        let extent = Extent::of(&script.plan);
+        let extent = FaultTimes::of(&script.plan);
         if let Some(heal) = default_heal(&script.plan) {
             script.push(Step::wait(heal));
             script.push(Fault::Heal);
         }
         super::pods::wait(&mut script);
-        if !mitigation.after.is_empty() {
-            script.push(Step::wait(ceil_secs(extent.last_end + times.stuck)));
+        if !mitigation.after_fault.is_empty() {
+            script.push(Step::wait(ceil_secs(extent.last_end + times.failover_wait)));
         }
 
         // Wait for temporary faults to end before evaluating the outcome.
         let horizon = ceil_secs(extent.last_end + times.horizon);
-        let mut plan = self.finish_script(script, &mitigation.after, horizon)?;
+        let mut plan = self.finish_script(script, &mitigation.after_fault, horizon)?;
         together::make_simultaneous(&mut plan);
         Ok(plan)
     }
@@ -194,19 +195,19 @@ impl WhatifQuestion<'_> {
         actions: &[Action],
         horizon: Span,
     ) -> Result<Plan, Box<Rejected>> {
-        let rejected = match remedy::script(script.clone(), actions, horizon) {
+        let rejected = match remedy::build_script(script.clone(), actions, horizon) {
             Ok(plan) => return Ok(plan),
             Err(rejected) => rejected,
         };
 
         // Some targets may just be down already. If not, the first error stands.
         script.plan.strict = false;
-        let plan = remedy::script(script, actions, horizon).ok().and_then(without_down_nodes);
+        let plan = remedy::build_script(script, actions, horizon).ok().and_then(without_down_nodes);
         plan.ok_or_else(|| hints::add_hints(self, rejected))
     }
 
     /// Returns the scenario's TOML with an empty script.
-    fn head(&self) -> String {
+    fn scenario_header(&self) -> String {
         let conf = match &self.redis_conf {
             Some(name) => format!("redis-conf = {}\n", quoted(name)),
             None => String::new(),
@@ -283,9 +284,9 @@ fn without_down_nodes(mut plan: Plan) -> Option<Plan> {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WaitTimes {
     /// The default duration of a partition, which is long enough for a failover.
-    pub(super) cut: Span,
+    pub(super) partition: Span,
     /// The time to wait for an automatic failover before applying a mitigation.
-    stuck: Span,
+    failover_wait: Span,
     /// The latest time at which a failover is still expected, allowing for two failed elections.
     horizon: Span,
 }
@@ -295,8 +296,8 @@ impl WaitTimes {
         let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.0);
         let timeout = Span::millis(timeouts.max().unwrap_or_default().unsigned_abs());
         WaitTimes {
-            cut: ceil_secs(timeout.times(2) + Span::secs(2)),
-            stuck: ceil_secs(timeout.times(2) + Span::secs(10)),
+            partition: ceil_secs(timeout.times(2) + Span::secs(2)),
+            failover_wait: ceil_secs(timeout.times(2) + Span::secs(10)),
             horizon: ceil_secs(timeout.times(6) + Span::secs(20)),
         }
     }
@@ -304,7 +305,8 @@ impl WaitTimes {
 
 /// Returns the time at which a partition is healed, if the faults leave it open.
 fn default_heal(plan: &Plan) -> Option<Span> {
-    stays_cut(plan).then(|| ceil_secs(Extent::of(plan).last_start + WaitTimes::of(plan).cut))
+    has_unhealed_partition(plan)
+        .then(|| ceil_secs(FaultTimes::of(plan).last_start + WaitTimes::of(plan).partition))
 }
 
 /// Rounds up to a whole number of seconds.
@@ -315,7 +317,7 @@ fn ceil_secs(span: Span) -> Span {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::remedy::FailoverMode;
+    use crate::remedy::FailoverOption;
     use sim_runner::runner::record::{Ending, Silence};
     use sim_runner::runner::{self, Options};
     use sim_scenario::{argv, draft};
@@ -329,7 +331,7 @@ mod tests {
             faults: Vec::new(),
             redis_conf: None,
             zones: Vec::new(),
-            set: argv!["config.cluster-node-timeout=1000"],
+            overrides: argv!["config.cluster-node-timeout=1000"],
             rate: 10,
             runs: 1,
             files: &|_| Err(String::new()),
@@ -338,17 +340,19 @@ mod tests {
         let replica = masters[0].replicas[0];
         let address = directory.address(replica);
         let change = Mitigation {
-            first: vec![
-                Action::Failover(address, FailoverMode::Planned),
+            before_fault: vec![
+                Action::Failover(address, FailoverOption::Planned),
                 Action::AwaitPromotion(address),
             ],
-            after: vec![Action::Sleep(1)],
+            after_fault: vec![Action::Sleep(1)],
             ..Mitigation::default()
         };
         let faults = vec![format!("partition {} | rest", directory.name(replica))];
         let typed = WhatifQuestion { faults, ..question.clone() }.plan_with(&change).unwrap();
 
-        let mut file = sim_scenario::parse("", question.head().as_bytes(), &question.set).unwrap();
+        let mut file =
+            sim_scenario::parse("", question.scenario_header().as_bytes(), &question.overrides)
+                .unwrap();
         file.cluster.as_mut().unwrap().value.nodes =
             Some(sim_scenario::located::Located::new(question.cluster.to_string()));
         file.script.value = typed.steps.iter().flat_map(|step| step.lines()).collect();

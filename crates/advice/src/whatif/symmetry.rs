@@ -7,7 +7,7 @@
 //! they only break ties, which the seeds vary anyway.
 
 use crate::start::{Disconnection, StartingState};
-use crate::trial::{NodeState, Run, Trial};
+use crate::trial::{FinalNodeState, Trial, TrialRun};
 use crate::whatif::faults;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
@@ -17,11 +17,11 @@ use sim_store::shared_sort::SharedSort;
 
 /// Everything that distinguishes one node from another in a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct NodePart {
+struct NodeSignature {
     /// For each group of nodes that a fault step names, whether this node is in it.
     groups: Vec<bool>,
     is_absent: bool,
-    never_takes_over: bool,
+    nofailover: bool,
     has_aof: bool,
     disconnection: Option<Disconnection>,
 }
@@ -31,7 +31,7 @@ struct NodePart {
 struct CanonicalShard {
     index: usize,
     slots: u16,
-    parts: Vec<NodePart>,
+    signatures: Vec<NodeSignature>,
     nodes: Vec<NodeNo>,
 }
 
@@ -67,7 +67,7 @@ fn loses_files(fault: &Fault) -> bool {
 
 /// Returns the part of each node in the faults, by node number, or `None` if the faults may depend
 /// on more than that.
-fn node_parts(plan: &Plan, start: &StartingState) -> Option<Vec<NodePart>> {
+fn node_signatures(plan: &Plan, start: &StartingState) -> Option<Vec<NodeSignature>> {
     let mut all_groups = Vec::new();
     for planned in faults::steps(plan) {
         if planned.has_runtime_placeholders {
@@ -77,21 +77,21 @@ fn node_parts(plan: &Plan, start: &StartingState) -> Option<Vec<NodePart>> {
     }
 
     let absent = plan.absent();
-    let parts = (0..).map(NodeNo).zip(&plan.nodes).map(|(node, planned)| NodePart {
+    let signatures = (0..).map(NodeNo).zip(&plan.nodes).map(|(node, planned)| NodeSignature {
         groups: all_groups.iter().map(|group| group.contains(&node)).collect(),
         is_absent: absent.contains(&node),
-        never_takes_over: planned.config.replica_no_failover,
+        nofailover: planned.config.replica_no_failover,
         has_aof: planned.config.appendonly,
         disconnection: start.disconnection(planned.address),
     });
-    Some(parts.collect())
+    Some(signatures.collect())
 }
 
 impl CanonicalShard {
     fn is_equivalent(&self, other: &CanonicalShard) -> bool {
         let tolerance = 1 + self.slots / 100;
         let is_only_one_empty = (self.slots == 0) != (other.slots == 0);
-        self.parts == other.parts
+        self.signatures == other.signatures
             && !is_only_one_empty
             && self.slots.abs_diff(other.slots) <= tolerance
     }
@@ -115,29 +115,31 @@ impl Renumbering {
     }
 
     /// Renumbers the shards and nodes of a run, so that it becomes a run of `plan`.
-    fn apply(&self, run: &Run, plan: &Plan) -> Run {
+    fn apply(&self, run: &TrialRun, plan: &Plan) -> TrialRun {
         // Every field is listed, so that a new one cannot be overlooked. The pod events are copied
         // as they are, with the node numbers of the simulated run.
-        let Run {
+        let TrialRun {
             shards,
             down,
             nodes,
-            absences,
+            down_periods,
             heals: _,
             pods: _,
             lost_writes: _,
             started_healthy: _,
-            cuts_clients: _,
+            partitions_clients: _,
             failure: _,
         } = run;
 
         let mut renumbered = run.clone();
         renumbered.down = self.sorted_nodes(down);
-        renumbered.absences =
-            absences.iter().map(|(since, absent)| (*since, self.sorted_nodes(absent))).collect();
+        renumbered.down_periods = down_periods
+            .iter()
+            .map(|(since, absent)| (*since, self.sorted_nodes(absent)))
+            .collect();
         for heal in &mut renumbered.heals {
             heal.cut_off = self.sorted_nodes(&heal.cut_off);
-            heal.hidden = self.sorted_nodes(&heal.hidden);
+            heal.unreachable_nodes = self.sorted_nodes(&heal.unreachable_nodes);
         }
 
         for (outcome, &index) in shards.iter().zip(&self.shards) {
@@ -152,10 +154,10 @@ impl Renumbering {
         // A node has the ID and the address of its new number, unless the fault changed them.
         for (state, &node) in nodes.iter().zip(&self.nodes) {
             let planned = &plan.nodes[node.index()];
-            let id = if state.is_stranger { state.id } else { planned.id };
+            let id = if state.has_new_id { state.id } else { planned.id };
             let has_moved = plan.roster.at(state.address).is_none();
             let address = if has_moved { state.address } else { planned.address };
-            renumbered.nodes[node.index()] = NodeState { address, id, ..*state };
+            renumbered.nodes[node.index()] = FinalNodeState { address, id, ..*state };
         }
         renumbered
     }
@@ -167,17 +169,17 @@ impl CanonicalForm {
     ///
     /// Returns `None` if the faults are of a kind whose equivalence cannot be established.
     pub(super) fn of(plan: &Plan, start: &StartingState) -> Option<CanonicalForm> {
-        let node_parts = node_parts(plan, start)?;
+        let node_parts = node_signatures(plan, start)?;
 
         let mut shards = Vec::new();
         for (index, master) in plan.masters.iter().enumerate() {
             let mut nodes = master.replicas.clone();
             nodes.shared_sort_by_key(|node| &node_parts[node.index()]);
             nodes.insert(0, master.node);
-            let parts = nodes.iter().map(|node| node_parts[node.index()].clone()).collect();
-            shards.push(CanonicalShard { index, slots: master.slots.len(), parts, nodes });
+            let signatures = nodes.iter().map(|node| node_parts[node.index()].clone()).collect();
+            shards.push(CanonicalShard { index, slots: master.slots.len(), signatures, nodes });
         }
-        shards.shared_sort_by(|a, b| (&a.parts, a.slots).cmp(&(&b.parts, b.slots)));
+        shards.shared_sort_by(|a, b| (&a.signatures, a.slots).cmp(&(&b.signatures, b.slots)));
 
         // A node outside of all shards could not be renumbered.
         let members: usize = shards.iter().map(|shard| shard.nodes.len()).sum();

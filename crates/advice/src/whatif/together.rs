@@ -3,7 +3,7 @@
 //! A script waits for a step such as `stop` or `restart` to complete before it starts the next one.
 //! A node that restarts in that way is back before its peers go down, which hides the worst effects.
 
-use crate::whatif::faults::FAULT;
+use crate::whatif::faults::FAULT_SOURCE_NAME;
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Pattern, ProcessAction, Step};
@@ -11,7 +11,7 @@ use sim_store::time::Span;
 
 /// The downtime of nodes that move at the same time. It ensures that all of them have exited before
 /// the first one announces its new address.
-const MOVE_TAKES: Span = Span::secs(1);
+const MOVE_DOWNTIME: Span = Span::secs(1);
 
 /// Turns the user's blocking faults into timers that fire at once. A fault stays as it is if a later
 /// one depends on its completion, as `lose disk 7000` depends on `stop 7000`.
@@ -19,7 +19,7 @@ pub(super) fn make_simultaneous(plan: &mut Plan) {
     let mut faults: Vec<&mut PlannedStep> = plan
         .steps
         .iter_mut()
-        .filter(|step| plan.source.piece(step.span.start).name == FAULT)
+        .filter(|step| plan.source.piece(step.span.start).name == FAULT_SOURCE_NAME)
         .collect();
     overlap_moves(&mut faults);
 
@@ -31,7 +31,7 @@ pub(super) fn make_simultaneous(plan: &mut Plan) {
         }
         // A step with unknown targets may depend on any earlier fault.
         let Some(nodes) = targets(step) else { break };
-        if blocks(&step.step) && !nodes.iter().any(|node| needed_later.contains(node)) {
+        if is_blocking(&step.step) && !nodes.iter().any(|node| needed_later.contains(node)) {
             step.after = Some(Span::ZERO);
         }
         needed_later.extend(nodes);
@@ -46,7 +46,7 @@ fn overlap_moves(faults: &mut [&mut PlannedStep]) {
     for step in moves {
         let simultaneous = delays.iter().filter(|&&delay| delay == step.after).count();
         if simultaneous > 1 {
-            step.duration.get_or_insert(MOVE_TAKES);
+            step.duration.get_or_insert(MOVE_DOWNTIME);
         }
     }
 }
@@ -66,7 +66,7 @@ fn targets(step: &PlannedStep) -> Option<Vec<NodeNo>> {
     }
 }
 
-fn blocks(step: &Step) -> bool {
+fn is_blocking(step: &Step) -> bool {
     use ProcessAction::{Reboot, Restart, Stop};
     matches!(
         step,

@@ -1,6 +1,6 @@
 //! Classifies whether a cluster recovers from a fault on its own.
 
-use crate::trial::{Run, Trial};
+use crate::trial::{Trial, TrialRun};
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_store::rules::majority;
@@ -10,39 +10,39 @@ use sim_store::time::Span;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FaultOutcome {
     /// Some slots were unavailable before the fault.
-    DownAlready,
+    AlreadyDown,
     /// There is no outage, and no data is lost.
-    Unnoticed,
+    NoImpact,
     /// All slots become available again in every run.
     Recovers,
     /// The cluster only recovers in some runs. The value is the number of runs that recovered.
-    Sometimes(usize),
+    RecoversInSomeRuns(usize),
     /// Some slots stay unavailable until an operator intervenes.
-    Stuck(Reason),
+    Stuck(NoRecoveryReason),
 }
 
 /// Why slots stay unavailable.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reason {
+pub enum NoRecoveryReason {
     /// Too few masters are left to form a quorum.
     NoMajority {
         /// The number of slot-owning masters that are still running.
-        left: usize,
+        running: usize,
         /// The total number of slot-owning masters.
-        of: usize,
+        total: usize,
     },
     /// These masters are down and have no replica that is eligible for failover.
-    NoHeir(Vec<NodeNo>),
+    NoEligibleReplica(Vec<NodeNo>),
     /// These masters came back with a new node ID and without their slots.
-    Strangers(Vec<NodeNo>),
+    NewNodeIds(Vec<NodeNo>),
     /// These nodes came back at new addresses at the same time, and cannot find each other.
-    Moved(Vec<NodeNo>),
+    AddressesChanged(Vec<NodeNo>),
     /// These masters refuse writes because of `min-replicas-to-write`.
     TooFewReplicas(Vec<NodeNo>),
     /// These masters are down, and their running replicas do not win an election.
     NotPromoted(Vec<NodeNo>),
     /// The cause could not be determined.
-    Unclear,
+    Unknown,
 }
 
 impl FaultOutcome {
@@ -50,40 +50,42 @@ impl FaultOutcome {
     #[must_use]
     pub fn of(plan: &Plan, trial: &Trial) -> FaultOutcome {
         if !trial.started_healthy() {
-            return FaultOutcome::DownAlready;
+            return FaultOutcome::AlreadyDown;
         }
 
-        let recovered = trial.recovered();
+        let recovered = trial.recovered_runs();
         if recovered == 0 {
-            FaultOutcome::Stuck(Reason::of_trial(plan, trial))
+            FaultOutcome::Stuck(NoRecoveryReason::of_trial(plan, trial))
         } else if recovered < trial.runs() {
-            FaultOutcome::Sometimes(recovered)
-        } else if trial.was_noticed() {
+            FaultOutcome::RecoversInSomeRuns(recovered)
+        } else if trial.had_impact() {
             FaultOutcome::Recovers
         } else {
-            FaultOutcome::Unnoticed
+            FaultOutcome::NoImpact
         }
     }
 }
 
-impl Reason {
+impl NoRecoveryReason {
     /// Determines why slots are unavailable at the end of the first run that does not recover.
     #[must_use]
-    pub fn of_trial(plan: &Plan, trial: &Trial) -> Reason {
-        trial.witness().map_or(Reason::Unclear, |run| Reason::of_run(plan, run))
+    pub fn of_trial(plan: &Plan, trial: &Trial) -> NoRecoveryReason {
+        trial
+            .representative_run()
+            .map_or(NoRecoveryReason::Unknown, |run| NoRecoveryReason::of_run(plan, run))
     }
 
     /// Returns the first reason that explains why slots are still unavailable at the end of `run`.
-    fn of_run(plan: &Plan, run: &Run) -> Reason {
+    fn of_run(plan: &Plan, run: &TrialRun) -> NoRecoveryReason {
         let plan = &roles_at_end(plan, run);
-        let obstacle = Reason::of(plan, &run.down);
-        if obstacle != Reason::Unclear {
+        let obstacle = NoRecoveryReason::of(plan, &run.down);
+        if obstacle != NoRecoveryReason::Unknown {
             return obstacle;
         }
 
-        let with_new_id = unserved_masters(plan, run, |node| run.nodes[node.index()].is_stranger);
+        let with_new_id = unserved_masters(plan, run, |node| run.nodes[node.index()].has_new_id);
         if !with_new_id.is_empty() {
-            return Reason::Strangers(with_new_id);
+            return NoRecoveryReason::NewNodeIds(with_new_id);
         }
 
         let running = plan.roster.members().filter(|node| !run.down.contains(node));
@@ -92,41 +94,45 @@ impl Reason {
             .collect();
         // A single node that moves can still reach its peers at their old addresses.
         if moved.len() > 1 {
-            return Reason::Moved(moved);
+            return NoRecoveryReason::AddressesChanged(moved);
         }
 
         let down = unserved_masters(plan, run, |node| run.down.contains(&node));
         if !down.is_empty() {
-            return Reason::NotPromoted(down);
+            return NoRecoveryReason::NotPromoted(down);
         }
 
         let refusing = unserved_masters(plan, run, |node| run.nodes[node.index()].lacks_replicas);
         if !refusing.is_empty() {
-            return Reason::TooFewReplicas(refusing);
+            return NoRecoveryReason::TooFewReplicas(refusing);
         }
-        Reason::Unclear
+        NoRecoveryReason::Unknown
     }
 
     /// Determines what prevents a failover while the nodes in `down` are down.
     #[must_use]
-    pub fn of(plan: &Plan, down: &[NodeNo]) -> Reason {
+    pub fn of(plan: &Plan, down: &[NodeNo]) -> NoRecoveryReason {
         let voters = plan.masters.iter().filter(|master| !master.slots.is_empty());
         let total = voters.clone().count();
         let running = voters.filter(|master| !down.contains(&master.node)).count();
         if running < majority(total) {
-            return Reason::NoMajority { left: running, of: total };
+            return NoRecoveryReason::NoMajority { running, total };
         }
 
         let without_replica = without_eligible_replica(plan, down);
         if !without_replica.is_empty() {
-            return Reason::NoHeir(without_replica);
+            return NoRecoveryReason::NoEligibleReplica(without_replica);
         }
-        Reason::Unclear
+        NoRecoveryReason::Unknown
     }
 }
 
 /// Returns the masters that match `predicate` and whose slots are unavailable at the end of `run`.
-fn unserved_masters(plan: &Plan, run: &Run, predicate: impl Fn(NodeNo) -> bool) -> Vec<NodeNo> {
+fn unserved_masters(
+    plan: &Plan,
+    run: &TrialRun,
+    predicate: impl Fn(NodeNo) -> bool,
+) -> Vec<NodeNo> {
     plan.masters
         .iter()
         .zip(&run.shards)
@@ -136,14 +142,14 @@ fn unserved_masters(plan: &Plan, run: &Run, predicate: impl Fn(NodeNo) -> bool) 
 }
 
 /// Returns `plan` with the masters and replicas that `run` ends with.
-pub(crate) fn roles_at_end(plan: &Plan, run: &Run) -> Plan {
+pub(crate) fn roles_at_end(plan: &Plan, run: &TrialRun) -> Plan {
     roles_at(plan, run, None)
 }
 
 /// Returns `plan` with the masters and replicas that a run has at `time` after the fault, or at its
 /// end. Earlier failovers decide what a later fault hits.
 #[must_use]
-pub fn roles_at(plan: &Plan, run: &Run, time: Option<Span>) -> Plan {
+pub fn roles_at(plan: &Plan, run: &TrialRun, time: Option<Span>) -> Plan {
     let mut plan = plan.clone();
     for (master, shard) in plan.masters.iter_mut().zip(&run.shards) {
         let latest =

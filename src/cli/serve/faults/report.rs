@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::cli::serve::faults::run_file;
 use crate::cli::terminal::width;
 use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
-use sim_advice::traffic::{FaultGrade, FaultName, FaultVerdict, JudgedRecovery, MeasuredWrites};
+use sim_advice::traffic::{FaultGrade, FaultName, FaultVerdict, MeasuredWrites, RecoveryVerdict};
 use sim_runner::report::json::VERSION;
 use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
@@ -71,7 +71,7 @@ fn cells(verdict: &FaultVerdict<'_>) -> [String; 8] {
     let writes = &run.measured.writes;
     [
         run.fault.name().to_owned(),
-        verdict.grade().word().to_owned(),
+        verdict.grade().label().to_owned(),
         run.exit_code.map_or("stopped".to_owned(), |code| code.to_string()),
         writes.acknowledged.to_string(),
         at_least(writes.lost_by_any_client, writes.lost_unknown),
@@ -79,9 +79,9 @@ fn cells(verdict: &FaultVerdict<'_>) -> [String; 8] {
         at_least(writes.applied_twice, writes.applied_twice_unknown),
         match verdict.recovery {
             _ if run.fault == FaultName::Baseline => "-".to_owned(),
-            JudgedRecovery::After(span) => seconds(span),
-            JudgedRecovery::NotWithin(span) => format!(">{}", seconds(span)),
-            JudgedRecovery::Unknown => "unknown".to_owned(),
+            RecoveryVerdict::After(span) => seconds(span),
+            RecoveryVerdict::TimedOut(span) => format!(">{}", seconds(span)),
+            RecoveryVerdict::Unknown => "unknown".to_owned(),
         },
     ]
 }
@@ -140,7 +140,7 @@ impl FaultReport<'_> {
             v: VERSION,
             kind: "fault",
             fault: run.fault.name().to_owned(),
-            verdict: verdict.grade().word(),
+            verdict: verdict.grade().label(),
             findings: findings(verdict),
             node: None,
             exit_code: run.exit_code,
@@ -158,11 +158,11 @@ impl FaultReport<'_> {
             record.cluster_recovery_us = measured.fault_us;
         }
         match verdict.recovery {
-            JudgedRecovery::After(span) => record.client_recovery_us = Some(span.as_micros()),
-            JudgedRecovery::NotWithin(span) => {
+            RecoveryVerdict::After(span) => record.client_recovery_us = Some(span.as_micros()),
+            RecoveryVerdict::TimedOut(span) => {
                 record.not_recovered_after_us = Some(span.as_micros())
             }
-            JudgedRecovery::Unknown => {}
+            RecoveryVerdict::Unknown => {}
         }
         record
     }

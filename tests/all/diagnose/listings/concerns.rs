@@ -21,7 +21,7 @@ fn report(texts: &[&str]) -> (String, Value) {
     let texts = Vec::from_iter(texts.iter().map(|&text| (0, text)));
     let diagnosis =
         Diagnosis::read(&texts).unwrap_or_else(|errors| panic!("{texts:?}: {errors:?}"));
-    assert_eq!(diagnosis.troubles(), [], "{texts:?}");
+    assert_eq!(diagnosis.problems(), [], "{texts:?}");
 
     let report = DiagnosisReport { diagnosis: &diagnosis, findings: &[] };
     let mut text = Vec::new();
@@ -239,7 +239,7 @@ fn a_problem_accounts_for_its_symptoms() {
          Could not connect to Redis at 10.0.0.2:6379: Connection refused\n"
     );
     let diagnosis = Diagnosis::read(&[(0, &text)]).unwrap();
-    assert_eq!(diagnosis.concerns(&diagnosis.troubles()), []);
+    assert_eq!(diagnosis.concerns(&diagnosis.problems()), []);
 }
 
 #[test]
@@ -290,7 +290,7 @@ fn nodes_that_a_filter_may_have_dropped_are_not_reported_as_missing() {
 fn open_slots_are_read_from_the_warnings_of_redis_trib() {
     let text = format!("{HEALTHY}[WARNING] Node 10.0.0.1:6379 has slots in migrating state (7,8).");
     let diagnosis = Diagnosis::read(&[(0, &text)]).unwrap();
-    let problems = diagnosis.troubles();
+    let problems = diagnosis.problems();
     assert!(
         matches!(&problems[..], [Problem::OpenSlots(slots)] if slots.len() == 2),
         "{problems:?}"

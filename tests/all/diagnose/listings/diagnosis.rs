@@ -1,6 +1,6 @@
 //! Tests that `sim diagnose` finds the problems of a cluster and suggests remedies that work.
 
-use sim_advice::diagnosis::{Diagnosis, Finding, Problem, RemedyKind};
+use sim_advice::diagnosis::{Diagnosis, DiagnosisFinding, Problem, RemedyKind};
 use sim_advice::report::diagnosis::DiagnosisReport;
 
 /// Three masters with a replica each on three hosts.
@@ -32,7 +32,7 @@ fn as_listed_by(text: &str, address: &str) -> String {
     text.replace("myself,", "").replace(&flags, &format!("{flags}myself,"))
 }
 
-fn printed(diagnosis: &Diagnosis, findings: &[Finding]) -> String {
+fn printed(diagnosis: &Diagnosis, findings: &[DiagnosisFinding]) -> String {
     let mut out = Vec::new();
     DiagnosisReport { diagnosis, findings }.text(&mut out).unwrap();
     let text = String::from_utf8(out).unwrap();
@@ -52,8 +52,8 @@ fn only_finding(text: &str) -> (Problem, RemedyKind, String) {
     let report = printed(&diagnosis, &findings);
     assert_eq!(findings.len(), 1, "{report}");
     let finding = findings.remove(0);
-    let kind = finding.remedy.unwrap_or_else(|| panic!("no remedy: {report}")).way;
-    (finding.trouble, kind, report)
+    let kind = finding.remedy.unwrap_or_else(|| panic!("no remedy: {report}")).kind;
+    (finding.problem, kind, report)
 }
 
 const DOWN: (&str, &str) =
@@ -75,8 +75,8 @@ fn a_dead_master_without_replicas_has_to_start_again() {
     let diagnosis = diagnosis(&[&text]);
     let findings = diagnosis.findings();
     let report = printed(&diagnosis, &findings);
-    assert!(matches!(findings[0].trouble, Problem::NoHeir(_)), "{report}");
-    assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.way), Some(RemedyKind::Start));
+    assert!(matches!(findings[0].problem, Problem::NoLiveReplica(_)), "{report}");
+    assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.kind), Some(RemedyKind::Start));
     assert!(
         in_one_line(&report).contains(
             "1. Slots 5461-10922 are unavailable: 10.0.0.2:6379 and 10.0.0.3:6380 are down (a master and its \
@@ -91,7 +91,7 @@ fn a_dead_master_without_replicas_has_to_start_again() {
 fn without_a_majority_a_replica_is_promoted_by_force() {
     let third = ("16379 master - 0 1 3 connected", "16379 master,fail - 1 1 3 disconnected");
     let (trouble, kind, report) = only_finding(&changed(&[DOWN, third]));
-    assert!(matches!(trouble, Problem::NoMajority { of: 3, .. }), "{report}");
+    assert!(matches!(trouble, Problem::NoMajority { total: 3, .. }), "{report}");
     assert_eq!(kind, RemedyKind::TakeOver);
     assert!(report.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover takeover"), "{report}");
 }
@@ -99,14 +99,14 @@ fn without_a_majority_a_replica_is_promoted_by_force() {
 #[test]
 fn a_dead_master_with_a_replica_is_replaced() {
     let (trouble, kind, _) = only_finding(&changed(&[DOWN]));
-    assert!(matches!(trouble, Problem::NotReplacedYet(_)));
+    assert!(matches!(trouble, Problem::FailoverPending(_)));
     assert_eq!(kind, RemedyKind::Wait);
 }
 
 #[test]
 fn slots_without_an_owner_go_back_to_their_master() {
     let (trouble, kind, report) = only_finding(&changed(&[("5461-10922", "5461-8000 8002-10922")]));
-    assert!(matches!(trouble, Problem::Unowned(slots) if slots.len() == 1));
+    assert!(matches!(trouble, Problem::UnownedSlots(slots) if slots.len() == 1));
     assert_eq!(kind, RemedyKind::AddSlots);
     assert!(report.contains("-h 10.0.0.2 -p 6379 cluster addslots 8001"), "{report}");
 }
@@ -116,7 +116,7 @@ fn interrupted_migration_is_fixed() {
     let to = "0-5460 [93->-2222222222222222222222222222222222222222]";
     let (trouble, kind, report) = only_finding(&changed(&[("0-5460", to)]));
     assert!(matches!(trouble, Problem::OpenSlots(moves) if moves.len() == 1));
-    assert_eq!(kind, RemedyKind::Fix);
+    assert_eq!(kind, RemedyKind::ClusterFix);
     assert!(report.contains("from 10.0.0.1:6379 to 10.0.0.2:6379"), "{report}");
 }
 
@@ -125,7 +125,7 @@ fn masters_are_spread_over_hosts() {
     // Move the second master to the host of the first.
     let text = changed(&[("10.0.0.2:6379@16379", "10.0.0.1:6381@16381")]);
     let (trouble, kind, report) = only_finding(&text);
-    assert!(matches!(trouble, Problem::MastersOnOneHost { of: 3, .. }), "{report}");
+    assert!(matches!(trouble, Problem::MastersOnOneHost { total: 3, .. }), "{report}");
     assert_eq!(kind, RemedyKind::FailOver);
 }
 
@@ -144,15 +144,19 @@ fn a_master_gets_a_replica() {
         "dddddddddddddddddddddddddddddddddddddddd 10.0.0.4:6379@16379 master - 0 1 0 connected\n";
     let diagnosis = diagnosis(&[&(gone + spare)]);
     let findings = diagnosis.findings();
-    assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.way), Some(RemedyKind::Replicate));
-    assert!(matches!(findings[1].trouble, Problem::Empty(_)), "{}", printed(&diagnosis, &findings));
+    assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.kind), Some(RemedyKind::Replicate));
+    assert!(
+        matches!(findings[1].problem, Problem::EmptyMasters(_)),
+        "{}",
+        printed(&diagnosis, &findings)
+    );
 }
 
 #[test]
 fn nodes_that_have_gone_are_forgotten() {
     let gone = "dddddddddddddddddddddddddddddddddddddddd :0@0 slave,noaddr - 1 1 0 disconnected\n";
     let (trouble, kind, report) = only_finding(&(HEALTHY.to_owned() + gone));
-    assert!(matches!(trouble, Problem::Leftovers(_)));
+    assert!(matches!(trouble, Problem::StaleEntries(_)));
     assert_eq!(kind, RemedyKind::Forget);
     assert!(report.contains("--cluster call 10.0.0.1:6379 cluster forget"), "{report}");
 }
@@ -168,8 +172,8 @@ fn listings_that_disagree_are_compared() {
             "16380 master - 0 1 7 connected 5461-10922",
         ),
     ]);
-    let troubles = diagnosis(&[&new, &old]).troubles();
-    let Problem::TwoOwners { claims, slots } = &troubles[0] else { panic!("{troubles:?}") };
+    let troubles = diagnosis(&[&new, &old]).problems();
+    let Problem::ConflictingOwners { claims, slots } = &troubles[0] else { panic!("{troubles:?}") };
     assert_eq!((claims.len(), slots.len()), (2, 5_462));
     assert!(claims.iter().all(|(_, believers)| believers.len() == 1));
     let without: String = old
@@ -180,10 +184,10 @@ fn listings_that_disagree_are_compared() {
     let diagnosis = diagnosis(&[HEALTHY, &without]);
     let findings = diagnosis.findings();
     assert!(
-        matches!(&findings[0].trouble, Problem::Stranger { unknown, .. } if unknown.len() == 1)
+        matches!(&findings[0].problem, Problem::MissingPeers { unknown, .. } if unknown.len() == 1)
     );
     assert_eq!(
-        findings[0].remedy.as_ref().map(|remedy| remedy.way),
+        findings[0].remedy.as_ref().map(|remedy| remedy.kind),
         Some(RemedyKind::Meet),
         "{}",
         printed(&diagnosis, &findings)
@@ -191,7 +195,7 @@ fn listings_that_disagree_are_compared() {
 }
 
 /// Returns the commands that a finding suggests.
-fn commands(finding: &Finding) -> &[String] {
+fn commands(finding: &DiagnosisFinding) -> &[String] {
     finding.remedy.as_ref().map_or(&[], |remedy| &remedy.commands)
 }
 
@@ -204,7 +208,10 @@ fn the_owner_of_disputed_slots_claims_them_anew() {
     let findings = diagnosis.findings();
     let report = printed(&diagnosis, &findings);
     assert!(
-        matches!(&findings[..], [Finding { trouble: Problem::TwoOwners { .. }, .. }]),
+        matches!(
+            &findings[..],
+            [DiagnosisFinding { problem: Problem::ConflictingOwners { .. }, .. }]
+        ),
         "{report}"
     );
     assert_eq!(commands(&findings[0]), ["redis-cli -h 10.0.0.1 -p 6379 cluster bumpepoch"]);
@@ -217,16 +224,20 @@ fn each_cause_of_trouble_is_named() {
     let third = ("16379 master - 0 1 3 connected", "16379 master,fail - 1 1 3 disconnected");
     let replica = ("16380 slave 2222", "16380 slave,fail 2222");
     let lost = diagnosis(&[&changed(&[DOWN, third, replica])]);
-    let troubles = lost.troubles();
-    let [Problem::NoMajority { down, of: 3 }, Problem::NoHeir(stuck), ..] = &troubles[..] else {
+    let troubles = lost.problems();
+    let [Problem::NoMajority { down, total: 3 }, Problem::NoLiveReplica(stuck), ..] = &troubles[..]
+    else {
         panic!("{troubles:?}")
     };
     assert_eq!((down.len(), stuck.len()), (2, 1));
     // One slot is unassigned and another is migrating.
     let open = ("0-5460", "0-5460 [93->-2222222222222222222222222222222222222222]");
     let text = changed(&[("5461-10922", "5461-8000 8002-10922"), open]);
-    let troubles = diagnosis(&[&text]).troubles();
-    assert!(matches!(&troubles[..], [Problem::Unowned(_), Problem::OpenSlots(_)]), "{troubles:?}");
+    let troubles = diagnosis(&[&text]).problems();
+    assert!(
+        matches!(&troubles[..], [Problem::UnownedSlots(_), Problem::OpenSlots(_)]),
+        "{troubles:?}"
+    );
 }
 
 #[test]
@@ -270,7 +281,7 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
     // Redis 8 lists no slots for a shard whose nodes have all failed.
     let one = first.clone() + &shard("5461\n10922", second, "online") + &shard("", third, "fail");
     let (trouble, kind, report) = only_finding(&one);
-    assert!(matches!(trouble, Problem::NoHeir(masters) if masters.len() == 1), "{report}");
+    assert!(matches!(trouble, Problem::NoLiveReplica(masters) if masters.len() == 1), "{report}");
     assert_eq!(kind, RemedyKind::Start);
     assert!(
         in_one_line(&report).contains(
@@ -280,8 +291,9 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
         "{report}"
     );
     let two = first + &shard("", second, "fail") + &shard("", third, "fail");
-    let troubles = diagnosis(&[&two]).troubles();
-    let [Problem::NoMajority { of: 3, .. }, Problem::NoHeir(masters)] = &troubles[..] else {
+    let troubles = diagnosis(&[&two]).problems();
+    let [Problem::NoMajority { total: 3, .. }, Problem::NoLiveReplica(masters)] = &troubles[..]
+    else {
         panic!("{troubles:?}")
     };
     assert_eq!(masters.len(), 2);
@@ -317,12 +329,12 @@ fn check_without(away: &[&str]) -> String {
 #[ignore = "slow"]
 fn nodes_that_redis_cli_could_not_reach_need_a_full_listing() {
     let (trouble, kind, report) = only_finding(&check_without(&["10.0.0.1:6380", "10.0.0.3:6379"]));
-    assert!(matches!(trouble, Problem::NoHeir(masters) if masters.len() == 1), "{report}");
-    assert_eq!(kind, RemedyKind::Identify);
+    assert!(matches!(trouble, Problem::NoLiveReplica(masters) if masters.len() == 1), "{report}");
+    assert_eq!(kind, RemedyKind::CollectNodeIds);
     assert!(report.contains("10.0.0.1:6380") && report.contains("10.0.0.3:6379"), "{report}");
     let (trouble, kind, report) = only_finding(&check_without(&["10.0.0.1:6380"]));
     assert!(matches!(trouble, Problem::Down(nodes) if nodes.len() == 1), "{report}");
-    assert_eq!(kind, RemedyKind::Identify);
+    assert_eq!(kind, RemedyKind::CollectNodeIds);
     assert!(
         report.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"),
         "{report}"
@@ -331,12 +343,12 @@ fn nodes_that_redis_cli_could_not_reach_need_a_full_listing() {
     // The unreachable master is only mentioned in its own replica's entry.
     let text = check_without(&["10.0.0.3:6379", "10.0.0.3:6380"]);
     let findings = diagnosis(&[&text]).findings();
-    let bare = findings.iter().find(|it| matches!(it.trouble, Problem::NoReplica(_))).unwrap();
-    assert_eq!(bare.remedy.as_ref().map(|remedy| remedy.way), Some(RemedyKind::Ask));
+    let bare = findings.iter().find(|it| matches!(it.problem, Problem::NoReplica(_))).unwrap();
+    assert_eq!(bare.remedy.as_ref().map(|remedy| remedy.kind), Some(RemedyKind::CollectListing));
     // Connection errors from an earlier, unrelated command are ignored.
     let elsewhere = "$ redis-cli --cluster check 10.9.9.9:6379\nCould not connect to Redis at 10.9.9.9:6379: \
                      Connection refused\n$ redis-cli --cluster check 10.0.0.1:6379\n";
-    assert_eq!(diagnosis(&[&(elsewhere.to_owned() + &check_without(&[]))]).troubles(), []);
+    assert_eq!(diagnosis(&[&(elsewhere.to_owned() + &check_without(&[]))]).problems(), []);
 }
 
 #[test]
@@ -348,12 +360,12 @@ fn node_flagged_pfail_by_one_peer_is_not_assumed_dead() {
         matches!(trouble, Problem::Suspected { suspects, .. } if suspects.len() == 1),
         "{report}"
     );
-    assert_eq!(kind, RemedyKind::Ask);
+    assert_eq!(kind, RemedyKind::CollectListing);
     assert!(report.contains("redis-cli -h 10.0.0.3 -p 6379 cluster nodes"), "{report}");
     assert!(!report.contains("takeover"), "{report}");
     let other = as_listed_by(HEALTHY, "10.0.0.3:6379@16379");
-    let troubles = diagnosis(&[&text, &other]).troubles();
-    assert!(matches!(&troubles[..], [Problem::CutLink { .. }]), "{troubles:?}");
+    let troubles = diagnosis(&[&text, &other]).problems();
+    assert!(matches!(&troubles[..], [Problem::BrokenBusLink { .. }]), "{troubles:?}");
     let now = sim_scenario::listing::read_for_analysis(&text).unwrap();
     assert!(now.nodes.iter().all(|node| node.is_up));
     assert!(now.notes.iter().any(|note| note.contains("10.0.0.2:6379")), "{:?}", now.notes);
@@ -372,9 +384,9 @@ fn pfail_in_all_listings_means_a_lost_majority() {
         matches!(trouble, Problem::Suspected { suspects, .. } if suspects.len() == 2),
         "{report}"
     );
-    assert_eq!(kind, RemedyKind::Ask);
-    let troubles = diagnosis(&[&text, &as_listed_by(&text, "10.0.0.2:6380@16380")]).troubles();
-    assert!(matches!(&troubles[..], [Problem::NoMajority { of: 3, .. }]), "{troubles:?}");
+    assert_eq!(kind, RemedyKind::CollectListing);
+    let troubles = diagnosis(&[&text, &as_listed_by(&text, "10.0.0.2:6380@16380")]).problems();
+    assert!(matches!(&troubles[..], [Problem::NoMajority { total: 3, .. }]), "{troubles:?}");
 }
 
 const NO_FAILOVER: (&str, &str) = ("16380 slave 2222", "16380 slave,nofailover 2222");
@@ -383,7 +395,7 @@ const NO_FAILOVER: (&str, &str) = ("16380 slave 2222", "16380 slave,nofailover 2
 fn nofailover_replica_is_reported() {
     let (trouble, kind, report) = only_finding(&changed(&[NO_FAILOVER]));
     assert!(matches!(trouble, Problem::NoFailover(masters) if masters.len() == 1), "{report}");
-    assert_eq!(kind, RemedyKind::Allow);
+    assert_eq!(kind, RemedyKind::EnableFailover);
     assert!(report.contains("1. 10.0.0.3:6380 has automatic failover disabled"), "{report}");
     assert!(
         report.contains("-h 10.0.0.3 -p 6380 config set cluster-replica-no-failover no"),
@@ -395,7 +407,10 @@ fn nofailover_replica_is_reported() {
 #[ignore = "slow"]
 fn nofailover_replica_of_a_dead_master_is_promoted() {
     let (trouble, kind, report) = only_finding(&changed(&[NO_FAILOVER, DOWN]));
-    assert!(matches!(trouble, Problem::HeldBack(masters) if masters.len() == 1), "{report}");
+    assert!(
+        matches!(trouble, Problem::FailoverDisabled(masters) if masters.len() == 1),
+        "{report}"
+    );
     assert_eq!(kind, RemedyKind::Promote);
     assert!(report.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover force"), "{report}");
 }
@@ -423,7 +438,7 @@ fn cluster_slots_does_not_show_which_nodes_are_down() {
     let replica = format!(",[\"10.0.0.3\",6380,\"{}\",[]]", "b".repeat(40));
     assert!(text.contains(&replica));
     let (_, kind, report) = only_finding(&text.replace(&replica, ""));
-    assert_eq!(kind, RemedyKind::Ask, "{report}");
+    assert_eq!(kind, RemedyKind::CollectListing, "{report}");
     let with_nodes = diagnosis(&[&text, HEALTHY]);
     assert!(printed(&with_nodes, &with_nodes.findings()).starts_with("Healthy"));
 }

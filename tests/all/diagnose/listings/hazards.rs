@@ -164,7 +164,7 @@ fn a_warning_about_an_unknown_master_needs_a_failed_one_in_the_listing() {
     let warning = "*** WARNING: 10.0.26.1:23001 claims to be slave of unknown node ID \
                    04e40c21a8b3eb8b6834862bd7f17689d35314a4.";
     let input = diagnosis(&format!("{SWAP}{warning}\n"));
-    assert_eq!(input.concerns(&input.troubles()).len(), 1);
+    assert_eq!(input.concerns(&input.problems()).len(), 1);
 }
 
 #[test]

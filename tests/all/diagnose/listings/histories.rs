@@ -1,7 +1,7 @@
 //! Tests the advice for listings that fit several histories, and the use of their details.
 
 use sim_advice::diagnosis::{
-    BranchCase, Deferral, Diagnosis, Finding, KeyLoss, Precondition, Problem, RemedyKind,
+    BranchCase, Deferral, Diagnosis, DiagnosisFinding, KeyLoss, Precondition, Problem, RemedyKind,
 };
 
 const FORGOTTEN: &str = include_str!("../../../data/diagnose/forgotten-master.txt");
@@ -15,7 +15,7 @@ fn diagnosis(text: &str) -> Diagnosis {
     Diagnosis::read(&[(0, text)]).unwrap_or_else(|errors| panic!("{errors:?}"))
 }
 
-fn commands(finding: &Finding) -> &[String] {
+fn commands(finding: &DiagnosisFinding) -> &[String] {
     &finding.remedy.as_ref().unwrap_or_else(|| panic!("{finding:?}")).commands
 }
 
@@ -27,7 +27,7 @@ fn healthy() -> String {
 #[ignore = "slow"]
 fn the_replica_of_a_forgotten_master_takes_over() {
     let findings = diagnosis(FORGOTTEN).findings();
-    assert!(matches!(&findings[..], [Finding { trouble: Problem::Forgotten { .. }, .. }]));
+    assert!(matches!(&findings[..], [DiagnosisFinding { problem: Problem::Forgotten { .. }, .. }]));
     assert_eq!(
         commands(&findings[0]),
         ["redis-cli -h 10.1.0.14 -p 6379 cluster failover takeover"]
@@ -59,7 +59,7 @@ fn the_most_recent_copy_decides_between_promoting_and_starting() {
     assert_eq!(promote.safeguards[0].checks[0], "redis-cli -h 10.1.0.14 -p 6379 info");
     assert_eq!(promote.commands, ["redis-cli -h 10.1.0.14 -p 6379 cluster failover force"]);
     assert_eq!(promote.loss, Some(KeyLoss::Unreplicated));
-    assert_eq!((start.way, &start.loss), (RemedyKind::Start, &Some(KeyLoss::SinceLastSave)));
+    assert_eq!((start.kind, &start.loss), (RemedyKind::Start, &Some(KeyLoss::SinceLastSave)));
     assert!(matches!(&give_up.loss, Some(KeyLoss::Slots(slots)) if slots.len() == 5_461));
 }
 
@@ -80,8 +80,8 @@ fn a_replica_with_keys_is_preferred_to_a_master_that_lost_its_identity() {
     let outsider = LONE.replace("connected", "connected 0-5460");
     let both = format!("{STRANGER}$ redis-cli -h 10.1.0.11 cluster nodes\n{outsider}");
     let remedy = diagnosis(&both).findings().remove(0).remedy.unwrap();
-    let kinds: Vec<RemedyKind> = remedy.steps[0].iter().map(|branch| branch.way).collect();
-    assert_eq!(kinds, [RemedyKind::Promote, RemedyKind::Adopt]);
+    let kinds: Vec<RemedyKind> = remedy.steps[0].iter().map(|branch| branch.kind).collect();
+    assert_eq!(kinds, [RemedyKind::Promote, RemedyKind::Readmit]);
 }
 
 #[test]
@@ -89,8 +89,8 @@ fn a_replica_with_keys_is_preferred_to_a_master_that_lost_its_identity() {
 fn a_master_without_its_identity_is_readmitted_after_the_other_repairs() {
     let text = include_str!("../../../data/diagnose/lost-identity-and-no-quorum.txt");
     let findings = diagnosis(text).findings();
-    let kind = |at: usize| findings[at].remedy.as_ref().map(|remedy| remedy.steps[0][0].way);
-    assert_eq!((kind(0), kind(1)), (Some(RemedyKind::TakeOver), Some(RemedyKind::Adopt)));
+    let kind = |at: usize| findings[at].remedy.as_ref().map(|remedy| remedy.steps[0][0].kind);
+    assert_eq!((kind(0), kind(1)), (Some(RemedyKind::TakeOver), Some(RemedyKind::Readmit)));
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn no_fix_is_promised_for_an_open_slot_on_a_replica() {
     let findings = diagnosis(OPEN).findings();
     assert!(matches!(
         &findings[..],
-        [Finding { trouble: Problem::OpenOnReplica(..), remedy: None, .. }]
+        [DiagnosisFinding { problem: Problem::OpenSlotOnReplica(..), remedy: None, .. }]
     ));
 }
 
@@ -118,7 +118,7 @@ fn closing_a_slot_beside_a_failed_master_comes_with_a_warning() {
     let open = open.replace("6-5460", "6-5460 [6->-640d87e741e6aa4c669a82a4cd304787960513ab]");
     let loss = |text: &str| {
         let finding = diagnosis(text).findings().remove(0);
-        assert!(matches!(finding.trouble, Problem::OpenSlots(_)), "{finding:?}");
+        assert!(matches!(finding.problem, Problem::OpenSlots(_)), "{finding:?}");
         finding.remedy.unwrap().steps.last().unwrap()[0].loss.clone()
     };
     assert_eq!(loss(&open), None);
@@ -136,22 +136,22 @@ fn a_problem_that_an_earlier_step_fixes_gets_no_commands() {
 
 #[test]
 fn details_of_a_listing_prevent_a_healthy_verdict() {
-    let troubles = |text: String| diagnosis(&text).troubles();
+    let troubles = |text: String| diagnosis(&text).problems();
     assert_eq!(troubles(healthy()), []);
     let skewed = healthy()
         .replace("0-4 6-5460", "0-16000")
         .replace("5 5461-10922", "16001-16200")
         .replace("10923-16383", "16201-16383");
-    assert!(matches!(&troubles(skewed)[..], [Problem::Skewed(_)]));
+    assert!(matches!(&troubles(skewed)[..], [Problem::SkewedSlots(_)]));
     let chained = format!(
         "{}{} 10.1.2.17:6379@16379 slave a17a5326f2e39180944411e24041543fbc693e23 0 1 3 connected\n",
         healthy(),
         "e".repeat(40)
     );
-    assert!(matches!(&troubles(chained)[..], [Problem::Chained(_)]));
+    assert!(matches!(&troubles(chained)[..], [Problem::ChainedReplicas(_)]));
     let stale = healthy().replace("10.1.1.15", "10.9.9.9");
     let peer = healthy().replace("myself,", "").replace("11:6379@16379 ", "11:6379@16379 myself,");
-    assert!(matches!(&troubles(stale + &peer)[..], [Problem::OwnAddress(_)]));
+    assert!(matches!(&troubles(stale + &peer)[..], [Problem::WrongOwnAddress(_)]));
     let info = "# Replication\nrole:slave\nmaster_link_status:down\n";
     assert!(matches!(&troubles(healthy() + info)[..], [Problem::LinkDown(_)]));
     let loading = "# Persistence\nloading:1\n# Replication\nrole:slave\n";

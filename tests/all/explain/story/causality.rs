@@ -2,7 +2,7 @@
 
 use rayon::prelude::*;
 
-use sim_advice::traffic::audited_story;
+use sim_advice::traffic::audited_trace;
 use sim_engine::invariants::{Invariant, Violation};
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::profile::Profile;
@@ -197,7 +197,7 @@ fn lost_write_is_not_explained_by_a_later_restart() {
     let plan = read(CLUSTER, &steps);
     let question = Question::LostWrite(Some("b".to_owned()));
     let trace =
-        audited_story(&plan, &Options::default(), &question.recording_options(), &mut Silence);
+        audited_trace(&plan, &Options::default(), &question.recording_options(), &mut Silence);
     let answer = why::answer(&trace, &question, None).unwrap();
     assert_eq!(answer.chain.last().unwrap().text, "7000 restarts");
     check_chain(&answer, answer.time_origin + Span::secs(1), "lost b");

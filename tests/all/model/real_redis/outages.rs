@@ -78,15 +78,15 @@ fn outage_after_a_kill_matches_the_prediction() {
         cluster,
         redis_conf: None,
         zones: Vec::new(),
-        set: vec!["config.cluster-node-timeout=1000".to_owned()],
+        overrides: vec!["config.cluster-node-timeout=1000".to_owned()],
         rate: 200,
         runs: 100,
         files: &|_| Err("there are none".to_owned()),
     };
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
     let answer =
-        question.answer_without_advice(&TrialRunner { pool: &pool, done: &|| () }).unwrap();
-    let predicted = answer.trial.outage(&answer.hit);
+        question.predict_without_advice(&TrialRunner { pool: &pool, on_run_done: &|| () }).unwrap();
+    let predicted = answer.trial.outage(&answer.affected_masters);
     let ms = |span: Option<Span>| span.unwrap().as_millis() as i64;
     let [least, median, most] = [0, 50, 100].map(|at| ms(real.percentile(at)));
     let shown = format!(

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use sim_advice::whatif::{Advice, Answer, TrialRunner, WhatifQuestion};
+use sim_advice::whatif::{Advice, Prediction, TrialRunner, WhatifQuestion};
 use sim_scenario::draft;
 use sim_store::resp::args;
 use sim_store::time::Span;
@@ -85,35 +85,40 @@ fn measure_outages(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Du
 }
 
 /// Returns the prediction of `sim whatif` for `fault` on this cluster.
-fn predict(servers: &Servers, fault: &str) -> Answer {
+fn predict(servers: &Servers, fault: &str) -> Prediction {
     let listing = servers.call(0, "CLUSTER NODES").text().unwrap().to_owned();
     let question = WhatifQuestion {
         faults: vec![fault.replace("MASTER", &servers.address(0))],
         cluster: draft::cluster("nodes.txt", listing.as_bytes()).unwrap(),
         redis_conf: None,
         zones: Vec::new(),
-        set: vec![format!("config.cluster-node-timeout={NODE_TIMEOUT}")],
+        overrides: vec![format!("config.cluster-node-timeout={NODE_TIMEOUT}")],
         rate: 200,
         runs: 3,
         files: &|_| Err("there are none".to_owned()),
     };
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
-    question.answer(&TrialRunner { pool: &pool, done: &|| () }).unwrap()
+    question.predict(&TrialRunner { pool: &pool, on_run_done: &|| () }).unwrap()
 }
 
 /// Asserts that only the first master's slots were unavailable, and for about the predicted time.
 fn assert_outage_as_predicted(servers: &Servers, fault: &str, outages: [Duration; 3]) {
-    let answer = predict(servers, fault);
+    let prediction = predict(servers, fault);
     let [first, other, third] = outages;
     let port_of = |&at: &usize| {
-        let master = answer.plan.masters[at].node;
-        answer.plan.nodes[master.index()].address.port()
+        let master = prediction.plan.masters[at].node;
+        prediction.plan.nodes[master.index()].address.port()
     };
-    let hit: Vec<u16> = answer.hit.iter().map(port_of).collect();
+    let hit: Vec<u16> = prediction.affected_masters.iter().map(port_of).collect();
     assert_eq!(hit, [servers.port(0)], "{fault}");
-    assert_eq!(answer.trial.outage(&answer.others).worst(), Span::ZERO, "{fault}");
+    assert_eq!(
+        prediction.trial.outage(&prediction.unaffected_masters).worst(),
+        Span::ZERO,
+        "{fault}"
+    );
     assert!(other < OUTAGE_THRESHOLD && third < OUTAGE_THRESHOLD, "{fault}: {outages:?}");
-    let predicted = answer.trial.outage(&answer.hit).median().as_millis() as i64;
+    let predicted =
+        prediction.trial.outage(&prediction.affected_masters).median().as_millis() as i64;
     let shown = format!("{fault}: {outages:?}, predicted {predicted} ms");
     eprintln!("{shown}");
     // A simulated shutdown under load waits up to a second for the replica's acknowledgement.
@@ -169,9 +174,9 @@ fn a_master_that_is_dead_for_five_seconds_is_not_replaced() {
 fn failover_before_a_stop_avoids_the_outage() {
     let binaries = Binaries::find();
     let mut servers = cluster(&binaries);
-    let answer = predict(&servers, "stop MASTER");
-    let first = answer.advice.iter().find_map(|advice| match advice {
-        Advice::FailOverFirst { outage, .. } => Some((answer.commands(advice), outage.worst())),
+    let prediction = predict(&servers, "stop MASTER");
+    let first = prediction.advice.iter().find_map(|advice| match advice {
+        Advice::FailOverFirst { outage, .. } => Some((prediction.commands(advice), outage.worst())),
         _ => None,
     });
     let (commands, outage) = first.expect("the advice should be to fail over first");

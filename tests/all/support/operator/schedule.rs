@@ -37,7 +37,9 @@ pub fn broken_cluster<'b>(
 
 fn has_problem(cluster: &mut TestCluster<'_>, state: &Snapshot) -> bool {
     let input: String = state.servers.iter().map(|server| server.pasted(false)).collect();
-    cluster.diagnose(&input).is_none_or(|it| !matches!(&it.troubles()[..], [Problem::OneHost(_)]))
+    cluster
+        .diagnose(&input)
+        .is_none_or(|it| !matches!(&it.problems()[..], [Problem::SingleHost(_)]))
 }
 
 /// Favours the faults that leave lasting damage, and omits those that real servers do not support.

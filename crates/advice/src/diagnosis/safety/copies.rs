@@ -4,7 +4,7 @@ use sim_scenario::listing::{ListedNode, NodeInfo};
 
 /// The data of a replica, relative to its master's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Position {
+pub(super) enum ReplicaPosition {
     NotAhead,
     Ahead,
     Inconclusive,
@@ -18,13 +18,13 @@ pub(super) fn key_count(node: &ListedNode) -> Option<u64> {
     info(node)?.keys
 }
 
-fn lasting_keys(info: &NodeInfo) -> Option<u64> {
+fn non_expiring_keys(info: &NodeInfo) -> Option<u64> {
     info.keys?.checked_sub(info.expiring_keys.unwrap_or(0))
 }
 
 /// Returns `None` if INFO is missing. Neither figure decides alone: deletions and expiry lower a key
 /// count, and a restart from an AOF can reset an offset.
-pub(super) fn position(replica: &ListedNode, master: &ListedNode) -> Option<Position> {
+pub(super) fn position(replica: &ListedNode, master: &ListedNode) -> Option<ReplicaPosition> {
     let own = info(replica)?;
     let upstream = info(master)?;
     let has_more_keys = own.keys? > upstream.keys?;
@@ -33,29 +33,29 @@ pub(super) fn position(replica: &ListedNode, master: &ListedNode) -> Option<Posi
     let ids_differ = own.replication_id != upstream.replication_id;
 
     if own.replication_id.is_some() && !ids_differ {
-        return Some(Position::NotAhead);
+        return Some(ReplicaPosition::NotAhead);
     }
-    if offset >= master_offset && lasting_keys(own) > lasting_keys(upstream) {
-        return Some(Position::Ahead);
+    if offset >= master_offset && non_expiring_keys(own) > non_expiring_keys(upstream) {
+        return Some(ReplicaPosition::Ahead);
     }
     if offset == master_offset && offset > 0 {
-        return Some(Position::NotAhead);
+        return Some(ReplicaPosition::NotAhead);
     }
 
     let has_reliable_offset = master_offset > 0 && upstream.is_aof_enabled == Some(false);
     let is_later = offset > master_offset && (has_more_keys || has_reliable_offset);
     if is_later || (has_more_keys && upstream.keys == Some(0)) {
-        return Some(Position::Ahead);
+        return Some(ReplicaPosition::Ahead);
     }
     let is_earlier = offset < master_offset && !has_more_keys && !ids_differ;
-    Some(if is_earlier { Position::NotAhead } else { Position::Inconclusive })
+    Some(if is_earlier { ReplicaPosition::NotAhead } else { ReplicaPosition::Inconclusive })
 }
 
 /// Returns true if the master has lost all keys, and the replica has not.
 pub(in crate::diagnosis) fn has_only_copy(replica: &ListedNode, master: &ListedNode) -> bool {
     key_count(master) == Some(0)
         && key_count(replica) > Some(0)
-        && position(replica, master) == Some(Position::Ahead)
+        && position(replica, master) == Some(ReplicaPosition::Ahead)
 }
 
 /// Returns true if a promotion would enforce a `maxmemory` that the data does not fit.

@@ -8,14 +8,14 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use crate::diagnosis::evidence::author;
-use crate::diagnosis::safety::copies::{Position, info, key_count, lacks_memory, position};
+use crate::diagnosis::evidence::queried_node;
+use crate::diagnosis::safety::copies::{ReplicaPosition, info, key_count, lacks_memory, position};
 use crate::diagnosis::safety::hazards::Hazard;
 use crate::diagnosis::safety::restarts::{is_replaced_master, uptime};
 use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview, UnsafeStep};
 use crate::diagnosis::shards::BrokenShard;
 use crate::diagnosis::{Diagnosis, Problem, Safeguard, SafetyTest, is_slotless_master};
-use crate::remedy::{Action, Shell};
+use crate::remedy::{Action, CommandFormatter};
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
@@ -24,13 +24,13 @@ use sim_store::rules::Version;
 use sim_store::slot::{SLOTS, SlotSet};
 
 /// With more masters than this, one command checks all of them.
-const COUNTED_SINGLY_MAX: usize = 10;
+const INDIVIDUAL_CHECKS_MAX: usize = 10;
 
 fn is_link_up(node: &ListedNode) -> Option<bool> {
     info(node)?.is_link_up
 }
 
-fn failed(test: SafetyTest, nodes: Vec<NodeId>) -> Safeguard {
+fn failed_safeguard(test: SafetyTest, nodes: Vec<NodeId>) -> Safeguard {
     Safeguard { has_failed: true, ..Safeguard::new(test, nodes) }
 }
 
@@ -43,42 +43,44 @@ fn may_have_databases(node: &ListedNode) -> bool {
 
 impl SafetyReview<'_> {
     /// Returns the safeguards against `hazard`. There are none if the input rules it out.
-    pub(super) fn cover(&self, hazard: &Hazard) -> Result<Vec<Safeguard>, UnsafeStep> {
+    pub(super) fn safeguards_for(&self, hazard: &Hazard) -> Result<Vec<Safeguard>, UnsafeStep> {
         let mut guards = match hazard {
-            Hazard::ChoiceOfCopy(index) => {
-                let shard = &self.broken[*index];
-                let holders = self.guard_other_holders(shard);
+            Hazard::CopySelection(index) => {
+                let shard = &self.broken_shards[*index];
+                let holders = self.guard_copies_outside_shard(shard);
                 let copies = shard.copies().map(|node| node.id).chain(holders.nodes.clone());
                 vec![self.guard_shard(shard), holders, self.backup(copies.collect())]
             }
-            Hazard::Elections => vec![self.hold(SafetyTest::Election, &self.candidates)],
-            Hazard::ChangeOfShard(replica) => self.guard_move(*replica),
+            Hazard::Elections => {
+                vec![self.block_failover(SafetyTest::FailoverDisabled, &self.candidates)]
+            }
+            Hazard::ShardChange(replica) => self.guard_move(*replica),
             Hazard::Handover(replica) => vec![self.guard_handover(*replica)?],
-            Hazard::Eviction(address) => vec![failed(
-                SafetyTest::Memory,
-                self.input.ids(|node| {
+            Hazard::Eviction(address) => vec![failed_safeguard(
+                SafetyTest::FitsMaxmemory,
+                self.input.matching_ids(|node| {
                     node.address == *address && lacks_memory(node, self.input.master_of(node))
                 }),
             )],
             Hazard::Resync(ids) => {
                 self.guard_resyncs(|node| ids.contains(&node.id) && is_link_up(node) != Some(true))
             }
-            Hazard::ReplicaMigration { gaining } => self.guard_migrants(gaining),
+            Hazard::ReplicaMigration { gaining } => self.guard_replica_migration(gaining),
             Hazard::RestoredLinks => self.guard_restored_links(),
             Hazard::Rejoin(ids) => self.guard_rejoin(ids),
-            Hazard::DisputedSlots => self.guard_disputes(),
-            Hazard::Claims(master) => vec![self.guard_claims(&[*master])],
+            Hazard::DisputedSlots => self.guard_disputed_slots(),
+            Hazard::SlotClaims(master) => vec![self.guard_claims(&[*master])],
             Hazard::ForeignClaims(index) => {
-                Vec::from_iter(self.guard_foreign_claims(&self.broken[*index])?)
+                Vec::from_iter(self.guard_foreign_claims(&self.broken_shards[*index])?)
             }
-            Hazard::Assignment { slots, to } => self.guard_assignment(slots, *to),
+            Hazard::SlotAssignment { slots, to } => self.guard_assignment(slots, *to),
             Hazard::SlotlessMaster(address, id) => {
-                Vec::from_iter(self.guard_emptiness(*address, *id))
+                Vec::from_iter(self.guard_empty_node(*address, *id))
             }
             Hazard::OtherDatabases => Vec::from_iter(self.guard_databases()),
             Hazard::OpenSlots => self.guard_open_slots(),
             Hazard::UnmovedKeys => self.guard_unmoved_keys(),
-            Hazard::MigrationMarks(id) => vec![self.guard_marks(*id)?],
+            Hazard::MigrationMarks(id) => vec![self.guard_migration_marks(*id)?],
             Hazard::Unknown => return Err(UnsafeStep::default()),
         };
         guards.retain(|guard| !guard.nodes.is_empty());
@@ -90,29 +92,34 @@ impl SafetyReview<'_> {
         let mut guard = self.guard(test, shard.copies().map(|node| node.id).collect(), &[]);
         guard.slots = shard.slots.clone();
 
-        for replica in shard.live.iter().filter(|replica| key_count(replica).is_none()) {
-            guard.checks.push(self.shell.command(replica.address, &argv!["info"]));
+        for replica in shard.live_replicas.iter().filter(|replica| key_count(replica).is_none()) {
+            guard.checks.push(self.formatter.command(replica.address, &argv!["info"]));
         }
 
-        if let (Some(address), Some(claim)) = (shard.claimant, &shard.claim) {
+        if let (Some(address), Some(claim)) = (shard.claimant, &shard.claimant_entry) {
             guard.nodes.retain(|id| *id != shard.master.id || shard.may_restart_master());
             guard.nodes.insert(0, claim.id);
-            guard.checks.push(self.shell.command(address, &argv!["info"]));
-            guard.backups.push(self.shell.command(address, &argv!["bgsave"]));
+            guard.checks.push(self.formatter.command(address, &argv!["info"]));
+            guard.backups.push(self.formatter.command(address, &argv!["bgsave"]));
         }
         guard
     }
 
     /// Names the nodes that are not listed in the shard, but may have belonged to it.
-    fn guard_other_holders(&self, shard: &BrokenShard) -> Safeguard {
-        let mut holders = self.input.ids(|node| {
+    fn guard_copies_outside_shard(&self, shard: &BrokenShard) -> Safeguard {
+        let mut holders = self.input.matching_ids(|node| {
             let shard_master = self.input.master_of(node).unwrap_or(node);
             is_slotless_master(shard_master)
                 && key_count(node) != Some(0)
-                && self.broken.iter().flat_map(BrokenShard::copies).all(|copy| copy.id != node.id)
+                && self
+                    .broken_shards
+                    .iter()
+                    .flat_map(BrokenShard::copies)
+                    .all(|copy| copy.id != node.id)
         });
-        for entry in self.input.outsiders.iter().flat_map(|view| &view.entries) {
-            let is_claimant = shard.claim.as_ref().is_some_and(|claim| claim.id == entry.id);
+        for entry in self.input.non_members.iter().flat_map(|view| &view.entries) {
+            let is_claimant =
+                shard.claimant_entry.as_ref().is_some_and(|claim| claim.id == entry.id);
             if !is_claimant && !entry.slots.intersection(&shard.slots).is_empty() {
                 holders.push(entry.id);
             }
@@ -122,7 +129,7 @@ impl SafetyReview<'_> {
         if !shard.may_restart_master() {
             holders.extend(self.input.node(shard.master.id).map(|master| master.id));
         }
-        self.guard(SafetyTest::OtherHolders, holders, &[argv!["info", "keyspace"]])
+        self.guard(SafetyTest::NoCopyOutsideShard, holders, &[argv!["info", "keyspace"]])
     }
 
     /// A shard whose only replica moves away depends on its master until another one has synced.
@@ -133,21 +140,21 @@ impl SafetyReview<'_> {
             guards.push(self.backup(vec![id]));
         }
         if !replica.nofailover {
-            guards.push(self.hold(SafetyTest::FirstSync, &[replica]));
+            guards.push(self.block_failover(SafetyTest::NoFailoverBeforeSync, &[replica]));
         }
         guards
     }
 
     /// Returns a safeguard that disables automatic failover on `replicas` during the step.
-    fn hold(&self, test: SafetyTest, replicas: &[&ListedNode]) -> Safeguard {
+    fn block_failover(&self, test: SafetyTest, replicas: &[&ListedNode]) -> Safeguard {
         let mut guard = Safeguard::new(test, Vec::new());
         for replica in replicas {
             let set = |value: &str| {
-                self.shell.command(replica.address, &argv!["config", "set", NO_FAILOVER, value])
+                self.formatter.command(replica.address, &argv!["config", "set", NO_FAILOVER, value])
             };
             guard.nodes.push(replica.id);
-            guard.holds.push(set("yes"));
-            guard.releases.push(set("no"));
+            guard.election_blocks.push(set("yes"));
+            guard.election_unblocks.push(set("no"));
         }
         guard
     }
@@ -177,12 +184,12 @@ impl SafetyReview<'_> {
                 guards.extend([self.backup(ids.clone()), self.guard_files(ids)]);
                 continue;
             };
-            let rescuer = self.rescuers.iter().find(|other| other.master() == node.master());
-            guards.push(match position(node, rescuer.unwrap_or(&master)) {
-                _ if rescuer == Some(&node) => self.backup(ids),
-                Some(Position::NotAhead) => continue,
-                Some(Position::Ahead) => failed(SafetyTest::InSync, ids),
-                Some(Position::Inconclusive) => Safeguard::new(SafetyTest::NoRollback, ids),
+            let successor = self.successors.iter().find(|other| other.master() == node.master());
+            guards.push(match position(node, successor.unwrap_or(&master)) {
+                _ if successor == Some(&node) => self.backup(ids),
+                Some(ReplicaPosition::NotAhead) => continue,
+                Some(ReplicaPosition::Ahead) => failed_safeguard(SafetyTest::InSync, ids),
+                Some(ReplicaPosition::Inconclusive) => Safeguard::new(SafetyTest::NoRollback, ids),
                 None => self.guard(SafetyTest::InSync, vec![node.id, master.id], &[argv!["info"]]),
             });
         }
@@ -191,8 +198,9 @@ impl SafetyReview<'_> {
 
     /// A stopped node is always backed up, because no input shows what its files have.
     fn guard_rejoin(&self, ids: &[NodeId]) -> Vec<Safeguard> {
-        let replaced = self.input.ids(|node| ids.contains(&node.id) && is_replaced_master(node));
-        let successors = self.input.ids(|node| {
+        let replaced =
+            self.input.matching_ids(|node| ids.contains(&node.id) && is_replaced_master(node));
+        let successors = self.input.matching_ids(|node| {
             !replaced.is_empty() && node.slots().is_some() && !self.input.has_replicas(node.id)
         });
 
@@ -200,21 +208,21 @@ impl SafetyReview<'_> {
         let stopped = ids.iter().filter_map(|id| self.input.node(*id));
         guards.extend(stopped.filter_map(|node| self.guard_stopped_node(node)));
         if !self.input.disagreements().is_empty() {
-            guards.push(Safeguard::new(SafetyTest::SavedClaims, ids.to_vec()));
+            guards.push(Safeguard::new(SafetyTest::NoSavedSlotClaims, ids.to_vec()));
         } else if self.input.shows_resharding() {
-            guards.push(Safeguard::new(SafetyTest::SavedClaims, replaced));
+            guards.push(Safeguard::new(SafetyTest::NoSavedSlotClaims, replaced));
         }
         guards
     }
 
     /// Protects the writes that only a stopped node may have.
     fn guard_stopped_node(&self, node: &ListedNode) -> Option<Safeguard> {
-        let shortfalls = self.input.shortfalls(node);
-        if !shortfalls.is_empty() {
-            let masters = shortfalls.iter().map(|shortfall| shortfall.master.address);
+        let evidences = self.input.key_loss_evidence(node);
+        if !evidences.is_empty() {
+            let masters = evidences.iter().map(|evidence| evidence.master.address);
             return Some(Safeguard {
                 test: SafetyTest::MissingKeys,
-                restores: masters.map(|master| self.shell.restore_keys(master)).collect(),
+                restores: masters.map(|master| self.formatter.restore_keys(master)).collect(),
                 ..self.guard_files(vec![node.id])
             });
         }
@@ -224,8 +232,8 @@ impl SafetyReview<'_> {
             && master.is_up
             && uptime(master).is_none()
         {
-            let checks = vec![self.shell.command(master.address, &argv!["info"])];
-            let guard = Safeguard::new(SafetyTest::MasterHistory, vec![node.id]);
+            let checks = vec![self.formatter.command(master.address, &argv!["info"])];
+            let guard = Safeguard::new(SafetyTest::MasterUnchanged, vec![node.id]);
             return Some(Safeguard { checks, ..guard });
         }
         self.input.may_be_ahead(node).then(|| self.guard_files(vec![node.id]))
@@ -233,16 +241,17 @@ impl SafetyReview<'_> {
 
     /// Counts the keys of running nodes in place, and those of stopped ones in a standalone server.
     fn guard_files(&self, ids: Vec<NodeId>) -> Safeguard {
-        let has_stopped_nodes = self.layout.running(&ids).count() < ids.len();
-        let mut guard = self.guard(SafetyTest::Files, ids, &[argv!["info", "keyspace"]]);
+        let has_stopped_nodes = self.layout.running_nodes(&ids).count() < ids.len();
+        let mut guard =
+            self.guard(SafetyTest::NoNewerDataOnDisk, ids, &[argv!["info", "keyspace"]]);
         if has_stopped_nodes {
-            guard.checks.extend(Shell::inspect_copy(self.input.version()));
+            guard.checks.extend(CommandFormatter::inspect_copy(self.input.version()));
         }
         guard
     }
 
     /// The replicas of a broken shard are covered by the choice of its copy.
-    fn guard_migrants(&self, gaining: &[NodeId]) -> Vec<Safeguard> {
+    fn guard_replica_migration(&self, gaining: &[NodeId]) -> Vec<Safeguard> {
         let mut replica_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let listed = self.layout.cluster().nodes.iter().filter_map(ListedNode::master);
         for master in listed.chain(gaining.iter().copied()) {
@@ -257,8 +266,8 @@ impl SafetyReview<'_> {
     }
 
     fn guard_restored_links(&self) -> Vec<Safeguard> {
-        let ends = self.layout.with_replicas(&self.input.ends_of_broken_links());
-        let replicas = self.layout.ids(|node| {
+        let ends = self.layout.with_replicas(&self.input.nodes_with_broken_links());
+        let replicas = self.layout.matching_ids(|node| {
             node.is_up
                 && ends.contains(&node.id)
                 && self.layout.master_of(node).is_some_and(|master| master.is_up)
@@ -266,57 +275,66 @@ impl SafetyReview<'_> {
 
         // A link that is cut silently stays `up` until `repl-timeout`.
         let mut guards = self.guard_resyncs(|node| replicas.contains(&node.id));
-        guards.push(Safeguard::new(SafetyTest::Stopped, self.input.ids(|node| !node.is_up)));
+        guards.push(Safeguard::new(
+            SafetyTest::NodesStopped,
+            self.input.matching_ids(|node| !node.is_up),
+        ));
         guards.extend([self.guard_claims(&ends), self.backup(replicas)]);
         guards
     }
 
     fn guard_claims(&self, ids: &[NodeId]) -> Safeguard {
-        let unlisted = self
-            .input
-            .ids(|node| node.is_up && ids.contains(&node.id) && !self.input.has_listing(node));
-        self.guard(SafetyTest::Claims, unlisted, &[argv!["cluster", "nodes"]])
+        let unlisted = self.input.matching_ids(|node| {
+            node.is_up && ids.contains(&node.id) && !self.input.has_listing(node)
+        });
+        self.guard(SafetyTest::NoExtraSlotClaims, unlisted, &[argv!["cluster", "nodes"]])
     }
 
-    fn guard_emptiness(&self, address: SocketAddr, id: NodeId) -> Option<Safeguard> {
+    fn guard_empty_node(&self, address: SocketAddr, id: NodeId) -> Option<Safeguard> {
         if let Some(keys) = self.layout.node(id).and_then(key_count) {
-            return (keys > 0).then(|| failed(SafetyTest::NoKeys, vec![id]));
+            return (keys > 0).then(|| failed_safeguard(SafetyTest::NoKeys, vec![id]));
         }
-        let checks = vec![self.shell.command(address, &argv!["info", "keyspace"])];
+        let checks = vec![self.formatter.command(address, &argv!["info", "keyspace"])];
         Some(Safeguard { checks, ..Safeguard::new(SafetyTest::NoKeys, vec![id]) })
     }
 
     fn guard_databases(&self) -> Option<Safeguard> {
         let has_others = |node: &ListedNode| info(node)?.has_other_databases;
-        let shown =
-            self.input.ids(|node| node.master().is_none() && has_others(node) == Some(true));
+        let shown = self
+            .input
+            .matching_ids(|node| node.master().is_none() && has_others(node) == Some(true));
         if !shown.is_empty() {
-            return Some(failed(SafetyTest::OneDatabase, shown));
+            return Some(failed_safeguard(SafetyTest::OnlyDatabaseZero, shown));
         }
 
         let masters = self.input.running_masters();
         let masters = masters.filter(|node| has_others(node).is_none() && may_have_databases(node));
         let mut guard =
-            Safeguard::new(SafetyTest::OneDatabase, masters.map(|node| node.id).collect());
+            Safeguard::new(SafetyTest::OnlyDatabaseZero, masters.map(|node| node.id).collect());
         let via = self.input.entry_point()?;
-        guard.checks.push(self.shell.manager("call", &[via], &argv!["info", "keyspace"], false));
+        guard.checks.push(self.formatter.cluster_manager_command(
+            "call",
+            &[via],
+            &argv!["info", "keyspace"],
+            false,
+        ));
         Some(guard)
     }
 
     /// Protects each claimant that can lose, either by its epoch or because a rival's is bumped.
-    fn guard_disputes(&self) -> Vec<Safeguard> {
+    fn guard_disputed_slots(&self) -> Vec<Safeguard> {
         let mut guards = Vec::new();
         for problem in self.input.disagreements() {
-            let Problem::TwoOwners { slots, claims } = problem else { continue };
+            let Problem::ConflictingOwners { slots, claims } = problem else { continue };
             let rivals: Vec<_> = claims.iter().filter_map(|(id, _)| self.input.node(*id)).collect();
             let certain_winner = self.input.owner_of(&slots).filter(|owner| {
-                self.broken.is_empty()
+                self.broken_shards.is_empty()
                     && rivals.iter().all(|rival| {
                         rival.id == owner.id || rival.config_epoch < owner.config_epoch
                     })
             });
 
-            let losers = self.input.ids(|node| {
+            let losers = self.input.matching_ids(|node| {
                 rivals.contains(&node)
                     && node.is_up
                     && Some(node) != certain_winner
@@ -329,7 +347,7 @@ impl SafetyReview<'_> {
     }
 
     fn guard_foreign_claims(&self, shard: &BrokenShard) -> Result<Option<Safeguard>, UnsafeStep> {
-        let Some(claim) = &shard.claim else { return Ok(None) };
+        let Some(claim) = &shard.claimant_entry else { return Ok(None) };
         let slots = claim.slots.without(&shard.slots);
         if slots.is_empty() {
             return Ok(None);
@@ -351,7 +369,7 @@ impl SafetyReview<'_> {
         // While a slot has an owner, only a migration puts its keys elsewhere.
         let mut exposed: SlotSet =
             self.input.open_slots_of_masters().iter().map(|open| open.slot).collect();
-        exposed.union_with(&self.input.survey.unowned);
+        exposed.union_with(&self.input.merged.unowned);
         let exposed = exposed.intersection(slots);
         let Some(first) = exposed.iter().next() else { return vec![self.guard_unlisted_marks()] };
 
@@ -360,11 +378,12 @@ impl SafetyReview<'_> {
             .running_masters()
             .filter(|master| Some(master.address) != to && key_count(master) != Some(0));
         let repaired =
-            self.broken.iter().filter(|shard| shard.slots.intersection(slots).is_empty());
+            self.broken_shards.iter().filter(|shard| shard.slots.intersection(slots).is_empty());
         let masters = others.chain(repaired.map(|shard| &shard.master));
         let masters = Vec::from_iter(masters.map(|master| master.id));
 
-        let test = if to.is_some() { SafetyTest::KeysInSlots } else { SafetyTest::OneHolder };
+        let test =
+            if to.is_some() { SafetyTest::NoKeysInOtherSlots } else { SafetyTest::KeysOnOneMaster };
         let checks = [argv!["cluster", "countkeysinslot", first], argv!["info", "keyspace"]];
         vec![Safeguard { slots: exposed.clone(), ..self.guard_masters(test, masters, &checks) }]
     }
@@ -386,30 +405,31 @@ impl SafetyReview<'_> {
     /// without slots gets no failover, so its replicas may still have them.
     fn guard_open_slots(&self) -> Vec<Safeguard> {
         let moves = self.input.open_slots_of_masters();
-        let absent =
-            self.input.ids(|node| !node.is_up && moves.iter().any(|open| open.to == Some(node.id)));
+        let absent = self
+            .input
+            .matching_ids(|node| !node.is_up && moves.iter().any(|open| open.to == Some(node.id)));
 
         let mut holders = Vec::new();
         for open in &moves {
-            let masters = self.input.counterparts(open).into_iter();
+            let masters = self.input.migration_peers(open).into_iter();
             holders.extend(masters.chain(self.input.owner_of_slot(open.slot)).map(|node| node.id));
         }
         let unseen = self.input.with_replicas(&absent);
         vec![
-            self.backup(self.input.ids(|node| holders.contains(&node.id))),
+            self.backup(self.input.matching_ids(|node| holders.contains(&node.id))),
             self.guard_files(unseen),
             self.guard_unlisted_marks(),
         ]
     }
 
     /// Only a new listing can show that a migration has ended.
-    fn guard_marks(&self, id: NodeId) -> Result<Safeguard, UnsafeStep> {
+    fn guard_migration_marks(&self, id: NodeId) -> Result<Safeguard, UnsafeStep> {
         for open in &self.input.open_slots_of_masters() {
             let mut holders = self
                 .input
                 .owner_of_slot(open.slot)
                 .into_iter()
-                .chain(self.input.counterparts(open));
+                .chain(self.input.migration_peers(open));
             if open.from == Some(id) || open.to == Some(id) || holders.any(|node| node.id == id) {
                 return Err(UnsafeStep::default());
             }
@@ -421,8 +441,8 @@ impl SafetyReview<'_> {
     /// those that an interrupted rebalance leaves.
     fn guard_unlisted_marks(&self) -> Safeguard {
         let may_have_moved =
-            self.earlier.iter().any(|action| matches!(action, Action::Rebalance(_)));
-        let unlisted = self.input.ids(|node| {
+            self.earlier_actions.iter().any(|action| matches!(action, Action::Rebalance(_)));
+        let unlisted = self.input.matching_ids(|node| {
             node.is_up
                 && node.master().is_none()
                 && (may_have_moved || !self.input.has_listing(node))
@@ -431,7 +451,9 @@ impl SafetyReview<'_> {
         let mut guard = Safeguard::new(SafetyTest::NoOtherOpenSlots, unlisted);
         guard.slots = self.input.open_slots_of_masters().iter().map(|open| open.slot).collect();
         guard.checks.extend(
-            self.input.entry_point().map(|via| self.shell.manager("check", &[via], &[], false)),
+            self.input
+                .entry_point()
+                .map(|via| self.formatter.cluster_manager_command("check", &[via], &[], false)),
         );
         guard
     }
@@ -443,12 +465,13 @@ impl SafetyReview<'_> {
         ids: Vec<NodeId>,
         checks: &[Vec<String>],
     ) -> Safeguard {
-        let Some(via) = self.input.entry_point().filter(|_| ids.len() > COUNTED_SINGLY_MAX) else {
+        let Some(via) = self.input.entry_point().filter(|_| ids.len() > INDIVIDUAL_CHECKS_MAX)
+        else {
             return self.guard(test, ids, checks);
         };
         let on_all = |words: &Vec<String>| {
             let options = [words.clone(), argv!["--cluster-only-masters"]].concat();
-            self.shell.manager("call", &[via], &options, false)
+            self.formatter.cluster_manager_command("call", &[via], &options, false)
         };
 
         let mut guard = Safeguard::new(test, ids);
@@ -459,17 +482,19 @@ impl SafetyReview<'_> {
     /// Returns a safeguard that runs `checks` on each running node of `ids`.
     fn guard(&self, test: SafetyTest, ids: Vec<NodeId>, checks: &[Vec<String>]) -> Safeguard {
         let mut commands = Vec::new();
-        for node in self.layout.running(&ids) {
-            commands.extend(checks.iter().map(|words| self.shell.command(node.address, words)));
+        for node in self.layout.running_nodes(&ids) {
+            commands.extend(checks.iter().map(|words| self.formatter.command(node.address, words)));
         }
         Safeguard { checks: commands, ..Safeguard::new(test, ids) }
     }
 
     /// The backup precedes the whole plan, so only the nodes that are running now can save.
     fn backup(&self, ids: Vec<NodeId>) -> Safeguard {
-        let backups =
-            self.input.running(&ids).map(|node| self.shell.command(node.address, &argv!["bgsave"]));
-        Safeguard { backups: backups.collect(), ..Safeguard::new(SafetyTest::Backup, ids) }
+        let backups = self
+            .input
+            .running_nodes(&ids)
+            .map(|node| self.formatter.command(node.address, &argv!["bgsave"]));
+        Safeguard { backups: backups.collect(), ..Safeguard::new(SafetyTest::BackupOnly, ids) }
     }
 }
 
@@ -477,7 +502,7 @@ impl Diagnosis {
     /// Returns true if the input has the node's own, current listing.
     pub(in crate::diagnosis) fn has_listing(&self, node: &ListedNode) -> bool {
         self.views.iter().any(|view| {
-            view.has_epochs() && view.shows_current_state() && author(view) == Some(node.id)
+            view.has_epochs() && view.shows_current_state() && queried_node(view) == Some(node.id)
         })
     }
 
@@ -491,14 +516,14 @@ impl Diagnosis {
 
     /// Returns the nodes that cannot reach some of their peers. Gossip can restore all such links
     /// once one of them is repaired.
-    fn ends_of_broken_links(&self) -> Vec<NodeId> {
-        let mut ends = [self.moved(), self.unreachable()].concat();
+    fn nodes_with_broken_links(&self) -> Vec<NodeId> {
+        let mut ends = [self.moved_nodes(), self.unreachable_nodes()].concat();
         for problem in self.suspicions().into_iter().chain(self.disagreements()) {
-            if let Problem::CutLink { asked, others: peers }
-            | Problem::Suspected { asked, suspects: peers }
-            | Problem::Stranger { asked, unknown: peers } = problem
+            if let Problem::BrokenBusLink { queried, others: peers }
+            | Problem::Suspected { queried, suspects: peers }
+            | Problem::MissingPeers { queried, unknown: peers } = problem
             {
-                ends.extend(peers.into_iter().chain(asked));
+                ends.extend(peers.into_iter().chain(queried));
             }
         }
         ends

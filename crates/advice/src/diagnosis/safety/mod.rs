@@ -12,11 +12,11 @@ mod hazards;
 mod restarts;
 
 pub(super) use copies::has_only_copy;
-pub(crate) use restarts::Shortfall;
+pub(crate) use restarts::KeyLossEvidence;
 
 use crate::diagnosis::shards::BrokenShard;
 use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind, Safeguard};
-use crate::remedy::{Action, Assumed, Shell};
+use crate::remedy::{Action, AssumedValue, CommandFormatter};
 use hazards::Hazard;
 use sim_scenario::listing::ListedNode;
 
@@ -28,27 +28,27 @@ pub(super) struct SafetyReview<'a> {
     input: &'a Diagnosis,
     /// The cluster after the earlier steps. A node whose role they changed has no INFO.
     layout: &'a Diagnosis,
-    earlier: &'a [Action],
+    earlier_actions: &'a [Action],
     /// The shards for which the operator chooses a copy.
-    broken: &'a [BrokenShard],
+    broken_shards: &'a [BrokenShard],
     /// The replicas that replace an empty master before it can reach them.
-    rescuers: &'a [&'a ListedNode],
+    successors: &'a [&'a ListedNode],
     /// The replicas that an election could promote.
     candidates: Vec<&'a ListedNode>,
-    shell: Shell,
+    formatter: CommandFormatter,
 }
 
 /// The error for a step that the input shows to be harmful, or whose harm no check can rule out.
 #[derive(Debug, Default)]
 pub(super) struct UnsafeStep {
     /// The tests that the input fails.
-    pub(super) dangers: Vec<Safeguard>,
+    pub(super) failed_checks: Vec<Safeguard>,
 }
 
 impl UnsafeStep {
     /// Returns the advice that takes the place of the step.
     pub(super) fn branch(&self) -> AdviceBranch {
-        let safeguards = self.dangers.clone();
+        let safeguards = self.failed_checks.clone();
         AdviceBranch { safeguards, ..AdviceBranch::new(RemedyKind::Untested, Vec::new()) }
     }
 }
@@ -77,27 +77,31 @@ impl<'a> SafetyReview<'a> {
         SafetyReview {
             input,
             layout: input,
-            earlier: &[],
-            broken: &[],
-            rescuers: &[],
+            earlier_actions: &[],
+            broken_shards: &[],
+            successors: &[],
             candidates: input.election_candidates(),
-            shell: input.shell(),
+            formatter: input.command_formatter(),
         }
     }
 
-    pub(super) fn after(self, earlier: &'a [Action], layout: &'a Diagnosis) -> Self {
-        SafetyReview { layout, earlier, ..self }
+    pub(super) fn with_earlier_actions(
+        self,
+        earlier_actions: &'a [Action],
+        layout: &'a Diagnosis,
+    ) -> Self {
+        SafetyReview { layout, earlier_actions, ..self }
     }
 
-    pub(super) fn repairing(self, broken: &'a [BrokenShard]) -> Self {
-        SafetyReview { broken, ..self }
+    pub(super) fn with_broken_shards(self, broken_shards: &'a [BrokenShard]) -> Self {
+        SafetyReview { broken_shards, ..self }
     }
 
-    pub(super) fn rescuing(mut self, rescuers: &'a [&'a ListedNode]) -> Self {
-        self.candidates.retain(|replica| !rescuers.contains(replica));
+    pub(super) fn with_successors(mut self, successors: &'a [&'a ListedNode]) -> Self {
+        self.candidates.retain(|replica| !successors.contains(replica));
         // An empty master becomes a replica, and must not be elected before it has synced.
-        self.candidates.extend(rescuers.iter().filter_map(|node| self.input.master_of(node)));
-        SafetyReview { rescuers, ..self }
+        self.candidates.extend(successors.iter().filter_map(|node| self.input.master_of(node)));
+        SafetyReview { successors, ..self }
     }
 
     pub(super) fn approve(
@@ -107,31 +111,32 @@ impl<'a> SafetyReview<'a> {
     ) -> Result<ApprovedStep, UnsafeStep> {
         let mut branch = AdviceBranch::new(kind, Vec::new());
         branch.safeguards =
-            self.cover_all(actions.iter().flat_map(|action| self.hazards(action)))?;
+            self.safeguards_for_all(actions.iter().flat_map(|action| self.hazards(action)))?;
 
         for action in &actions {
-            match action.commands(&self.shell) {
+            match action.commands(&self.formatter) {
                 Ok(commands) => branch.commands.extend(commands),
-                Err(Assumed) => {
-                    branch = self.input.ask_for_nodes(RemedyKind::Identify, None, &[]);
+                Err(AssumedValue) => {
+                    branch =
+                        self.input.request_cluster_nodes(RemedyKind::CollectNodeIds, None, &[]);
                     break;
                 }
             }
             if let Action::Start(nodes) = action {
-                branch.starts.extend(self.input.ids(|node| nodes.contains(&node.address)));
+                branch.starts.extend(self.input.matching_ids(|node| nodes.contains(&node.address)));
             }
         }
         Ok(ApprovedStep { actions, branch })
     }
 
     /// Returns the action that prevents elections, as the safeguard against them prints it.
-    pub(super) fn hold_elections(&self) -> Action {
+    pub(super) fn block_elections(&self) -> Action {
         let on = self.candidates.iter().map(|replica| replica.address).collect();
         Action::ConfigSet { on, name: NO_FAILOVER, value: "yes".to_owned() }
     }
 
     /// Returns one safeguard for each kind of test that `hazards` need.
-    fn cover_all(
+    fn safeguards_for_all(
         &self,
         hazards: impl IntoIterator<Item = Hazard>,
     ) -> Result<Vec<Safeguard>, UnsafeStep> {
@@ -139,12 +144,16 @@ impl<'a> SafetyReview<'a> {
         let mut guards = Vec::new();
         for hazard in hazards {
             if !covered.contains(&hazard) {
-                guards.extend(self.cover(&hazard)?);
+                guards.extend(self.safeguards_for(&hazard)?);
                 covered.push(hazard);
             }
         }
-        let dangers = Safeguard::merge(guards.iter().filter(|guard| guard.has_failed));
-        if dangers.is_empty() { Ok(Safeguard::merge(&guards)) } else { Err(UnsafeStep { dangers }) }
+        let failed_checks = Safeguard::merge(guards.iter().filter(|guard| guard.has_failed));
+        if failed_checks.is_empty() {
+            Ok(Safeguard::merge(&guards))
+        } else {
+            Err(UnsafeStep { failed_checks })
+        }
     }
 }
 
@@ -152,10 +161,12 @@ impl Diagnosis {
     /// Returns the safeguards for a repair that needs no command, such as that of a network link.
     pub(crate) fn safeguards_of_manual_repair(&self, problem: &Problem) -> Vec<Safeguard> {
         let hazards = match problem {
-            Problem::Unreachable(_) | Problem::CutLink { .. } => Hazard::of_reconnection(),
+            Problem::Unreachable(_) | Problem::BrokenBusLink { .. } => Hazard::of_reconnection(),
             Problem::LinkDown(replicas) => vec![Hazard::Resync(replicas.clone())],
             _ => return Vec::new(),
         };
-        SafetyReview::new(self).cover_all(hazards).unwrap_or_else(|step| step.dangers)
+        SafetyReview::new(self)
+            .safeguards_for_all(hazards)
+            .unwrap_or_else(|step| step.failed_checks)
     }
 }

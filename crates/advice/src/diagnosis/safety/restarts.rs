@@ -17,10 +17,10 @@ const RESYNC_SECS: u64 = 600;
 const TOLERANCE_SECS: u64 = 10;
 
 /// The signs that a master has lost its keys. At least one of them is present.
-pub(crate) struct Shortfall<'a> {
+pub(crate) struct KeyLossEvidence<'a> {
     pub(crate) master: &'a ListedNode,
     /// A typical master, if it has far more keys per slot.
-    pub(crate) denser: Option<&'a ListedNode>,
+    pub(crate) denser_master: Option<&'a ListedNode>,
     pub(crate) was_promoted_empty: bool,
 }
 
@@ -51,18 +51,18 @@ fn was_promoted_empty(master: &ListedNode) -> bool {
 
 impl Diagnosis {
     /// Returns the masters that seem to have lost keys which `stopped` may still have.
-    pub(crate) fn shortfalls(&self, stopped: &ListedNode) -> Vec<Shortfall<'_>> {
-        let mut shortfalls = Vec::new();
+    pub(crate) fn key_loss_evidence(&self, stopped: &ListedNode) -> Vec<KeyLossEvidence<'_>> {
+        let mut evidences = Vec::new();
         for master in self.possible_masters(stopped) {
-            let denser = self.far_denser_master(master);
+            let denser_master = self.denser_median_master(master);
             // A promotion stays in INFO long after the replicas have synced.
             let was_promoted_empty =
                 stopped.master() != Some(master.id) && was_promoted_empty(master);
-            if denser.is_some() || was_promoted_empty {
-                shortfalls.push(Shortfall { master, denser, was_promoted_empty });
+            if denser_master.is_some() || was_promoted_empty {
+                evidences.push(KeyLossEvidence { master, denser_master, was_promoted_empty });
             }
         }
-        shortfalls
+        evidences
     }
 
     /// Returns true if there is a reason to compare the files of `stopped` with its master's data.
@@ -85,7 +85,7 @@ impl Diagnosis {
     /// Returns true if `master` may have restarted too late for its stopped replica to resync.
     fn may_have_missed_restart(&self, replica: &ListedNode, master: &ListedNode) -> bool {
         let Some(own) = uptime(master) else { return true };
-        let Some(silence) = self.silent_seconds(replica.id) else { return true };
+        let Some(silence) = self.seconds_since_pong(replica.id) else { return true };
 
         // In a new cluster, a short uptime is no sign of a restart.
         let others = self.cluster().nodes.iter().filter(|node| node.id != master.id);
@@ -109,7 +109,7 @@ impl Diagnosis {
     }
 
     /// Returns the median of the other masters with keys, if it has far more per slot than `master`.
-    fn far_denser_master(&self, master: &ListedNode) -> Option<&ListedNode> {
+    fn denser_median_master(&self, master: &ListedNode) -> Option<&ListedNode> {
         let keys = key_count(master)?;
         let mut others = Vec::from_iter(
             self.shards().filter(|other| other.id != master.id && key_count(other) > Some(0)),

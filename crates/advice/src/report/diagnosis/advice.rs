@@ -1,7 +1,7 @@
 //! The instructions that resolve each problem.
 
 use crate::diagnosis::{
-    AdviceBranch, BranchCase, Finding, KeyLoss, Problem, RemedyKind, SafetyTest,
+    AdviceBranch, BranchCase, DiagnosisFinding, KeyLoss, Problem, RemedyKind, SafetyTest,
 };
 use crate::report::diagnosis::recovery::WAIT;
 use crate::report::diagnosis::safeguards::withheld_restart;
@@ -47,7 +47,7 @@ impl DiagnosisReport<'_> {
 
         // A shard repair prints the backup itself, after its urgent steps.
         let first_risk = self.findings.iter().position(|finding| {
-            self.guards_of(finding).iter().any(|guard| guard.test == SafetyTest::Backup)
+            self.guards_of(finding).iter().any(|guard| guard.test == SafetyTest::BackupOnly)
         });
         if let Some((index, backup)) = first_risk.zip(self.backup())
             && fixes.iter().all(|fix| !fix.paragraphs.contains(&backup))
@@ -68,21 +68,23 @@ impl DiagnosisReport<'_> {
         fixes
     }
 
-    fn paragraphs(&self, finding: &Finding) -> Vec<AdviceParagraph> {
+    fn paragraphs(&self, finding: &DiagnosisFinding) -> Vec<AdviceParagraph> {
         let Some(remedy) = &finding.remedy else { return self.paragraphs_without_remedy(finding) };
         if remedy.steps.iter().flatten().any(|branch| branch.master.is_some()) {
             return self.recovery();
         }
 
         let mut paragraphs = Vec::new();
-        let moves_keys =
-            matches!(remedy.way, RemedyKind::Fix | RemedyKind::Rebalance | RemedyKind::AddMaster);
+        let moves_keys = matches!(
+            remedy.kind,
+            RemedyKind::ClusterFix | RemedyKind::Rebalance | RemedyKind::AddMaster
+        );
         if moves_keys && self.limits_writes() {
             paragraphs.push(paragraph(ALLOW_WRITES, &[]));
         }
         for branch in remedy.steps.iter().flatten() {
-            let step = (self.branch(&finding.trouble, branch), branch.commands.clone());
-            if branch.case == Some(BranchCase::IsGone)
+            let step = (self.branch(&finding.problem, branch), branch.commands.clone());
+            if branch.case == Some(BranchCase::PermanentlyDown)
                 && let [guard] = &branch.safeguards[..]
             {
                 // Only the alternative needs this check, so it must not read as a step of its own.
@@ -90,37 +92,37 @@ impl DiagnosisReport<'_> {
                     step.0.replacen("instead", "instead, unless the check finds an open slot", 1);
                 paragraphs.push((text, [guard.checks.clone(), step.1].concat()));
             } else {
-                paragraphs.extend(self.guarded(&branch.safeguards, step));
+                paragraphs.extend(self.with_safeguards(&branch.safeguards, step));
             }
         }
         paragraphs
     }
 
-    fn paragraphs_without_remedy(&self, finding: &Finding) -> Vec<AdviceParagraph> {
-        let text = self.without_remedy(finding);
+    fn paragraphs_without_remedy(&self, finding: &DiagnosisFinding) -> Vec<AdviceParagraph> {
+        let text = self.advice_without_remedy(finding);
         if text.is_empty() {
             return Vec::new();
         }
-        self.guarded(&self.guards_of(finding), (text, Vec::new()))
+        self.with_safeguards(&self.guards_of(finding), (text, Vec::new()))
     }
 
     /// Returns the text that belongs before the commands of a finding's remedy.
-    pub(in crate::report) fn advice(&self, finding: &Finding) -> String {
+    pub(in crate::report) fn advice(&self, finding: &DiagnosisFinding) -> String {
         if let Some(guard) = self.guards_of(finding).iter().find(|guard| guard.has_failed) {
-            return capitalize(&self.danger(guard)) + ".";
+            return capitalize(&self.describe_failed_check(guard)) + ".";
         }
-        let Some(remedy) = &finding.remedy else { return self.without_remedy(finding) };
+        let Some(remedy) = &finding.remedy else { return self.advice_without_remedy(finding) };
         let mut texts = Vec::new();
         let branches = remedy.steps.iter().filter_map(|step| step.first());
         if branches.clone().any(|branch| !branch.safeguards.is_empty()) {
             texts.push("First do the checks and backups in `instructions`.".to_owned());
         }
-        texts.extend(branches.map(|branch| self.branch(&finding.trouble, branch)));
+        texts.extend(branches.map(|branch| self.branch(&finding.problem, branch)));
         texts.join(" ")
     }
 
     /// Returns the advice for a finding that has no tested fix, or an empty string if none is due.
-    pub(super) fn without_remedy(&self, finding: &Finding) -> String {
+    pub(super) fn advice_without_remedy(&self, finding: &DiagnosisFinding) -> String {
         if let Some(error) = &finding.error {
             return format!("No fix could be tested in simulation ({error}).");
         }
@@ -128,10 +130,10 @@ impl DiagnosisReport<'_> {
             return String::new();
         }
 
-        let text = match &finding.trouble {
-            Problem::OneHost(_) => "",
-            Problem::Zone(problem) => return placement::advice(problem),
-            Problem::CutLink { .. } => {
+        let text = match &finding.problem {
+            Problem::SingleHost(_) => "",
+            Problem::ZoneRisk(problem) => return placement::advice(problem),
+            Problem::BrokenBusLink { .. } => {
                 "Check that the nodes can reach each other's bus ports (after the `@`)."
             }
             Problem::Unreachable(_) => {
@@ -140,7 +142,7 @@ impl DiagnosisReport<'_> {
                     that case, add `kubectl get pods -o wide`, or put the `redis-cli -h ADDRESS` \
                     command before each listing."
             }
-            Problem::OpenOnReplica(..) => {
+            Problem::OpenSlotOnReplica(..) => {
                 "There is no tested fix: `redis-cli --cluster fix` cannot clear a mark on a \
                  replica (valkey-io/valkey#998 and #1664). Get the master's listing to see \
                  whether it has the mark too. If it does not, the mark is probably stale."
@@ -150,23 +152,23 @@ impl DiagnosisReport<'_> {
                 "Look for the cause in the replica's log, such as a wrong `masterauth`, a blocked \
                     port or a full resync in progress. Do not promote it."
             }
-            Problem::OwnAddress(_) => {
+            Problem::WrongOwnAddress(_) => {
                 "Unless this is due to NAT, set `cluster-announce-ip` to the current address."
             }
-            Problem::Outsiders(ids)
-                if ids.iter().all(|id| self.diagnosis.claims_of_outsider(*id).is_some()) =>
+            Problem::NotJoined(ids)
+                if ids.iter().all(|id| self.diagnosis.non_member_claims(*id).is_some()) =>
             {
                 "Keep clients away from such a node, and do not MEET it while it claims slots. \
                     Copy any keys that only it has, then replace it with an empty node."
             }
-            Problem::Unowned(_) if self.masters() == 0 => {
+            Problem::UnownedSlots(_) if self.master_count() == 0 => {
                 "If this is a new cluster, create it with `redis-cli --cluster create`."
             }
             Problem::MastersOnOneHost { .. } => {
                 "There is no tested fix with the running nodes. Spread the masters over at least \
                  three hosts: start or add a replica on another host, and run `sim diagnose` again."
             }
-            Problem::Leftovers(_) => {
+            Problem::StaleEntries(_) => {
                 "Pass the CLUSTER NODES of every node. CLUSTER FORGET needs a node's real ID, which \
                  an entry in handshake does not show."
             }
@@ -177,18 +179,18 @@ impl DiagnosisReport<'_> {
 
     /// Describes a branch: its condition, what to do, and then what is lost.
     fn branch(&self, problem: &Problem, branch: &AdviceBranch) -> String {
-        let master = branch.master.map(|id| self.holder(id)).unwrap_or_default();
+        let master = branch.master.map(|id| self.copy_holder_name(id)).unwrap_or_default();
         let mut conditions = Vec::new();
         if let Some(case) = &branch.case {
             conditions.push(match case {
                 BranchCase::HasNewestCopy(id) => {
-                    format!("{} has the most recent copy", self.holder(*id))
+                    format!("{} has the most recent copy", self.copy_holder_name(*id))
                 }
                 BranchCase::NoCopy => "no node has a copy".to_owned(),
-                BranchCase::IsGone => "a node is gone for good".to_owned(),
+                BranchCase::PermanentlyDown => "a node is gone for good".to_owned(),
             });
         }
-        if matches!(branch.way, RemedyKind::TakeOver | RemedyKind::StartReplica)
+        if matches!(branch.kind, RemedyKind::TakeOver | RemedyKind::StartReplica)
             && branch.master.is_some()
         {
             conditions.push(format!("{master} is really down and not just partitioned"));
@@ -198,7 +200,7 @@ impl DiagnosisReport<'_> {
         if !conditions.is_empty() {
             text = format!("if {}, {text}", conditions.join(" and "));
         }
-        if branch.way == RemedyKind::AddNode
+        if branch.kind == RemedyKind::AddNode
             && matches!(problem, Problem::NoReplica(masters) if masters.len() > 1)
         {
             text += ". Repeat this for each master without a replica, with its ID and a new node";
@@ -210,8 +212,8 @@ impl DiagnosisReport<'_> {
     }
 
     /// Names a node that may have a copy. The ID of a forgotten master is made up.
-    pub(super) fn holder(&self, id: NodeId) -> String {
-        if self.diagnosis.claims_of_outsider(id).is_some() {
+    pub(super) fn copy_holder_name(&self, id: NodeId) -> String {
+        if self.diagnosis.non_member_claims(id).is_some() {
             return format!("the lone node {}", self.diagnosis.name(id));
         }
         match self.diagnosis.node(id) {
@@ -221,15 +223,15 @@ impl DiagnosisReport<'_> {
     }
 
     /// Names all of the nodes, because an instruction applies to each.
-    pub(super) fn holders(&self, ids: &[NodeId]) -> String {
-        Vec::from_iter(ids.iter().map(|id| self.holder(*id))).join(", ")
+    pub(super) fn copy_holder_names(&self, ids: &[NodeId]) -> String {
+        Vec::from_iter(ids.iter().map(|id| self.copy_holder_name(*id))).join(", ")
     }
 
     /// Returns the instruction to restart nodes, with a warning for those whose pods are gone.
     fn restart(&self, branch: &AdviceBranch) -> String {
         let ids = &branch.starts;
         let subject = if ids.len() == 1 { "It" } else { "Each" };
-        let names = self.holders(ids);
+        let names = self.copy_holder_names(ids);
         let mut text = if withheld_restart(&branch.safeguards).is_some() {
             format!(
                 "keep {names} stopped while the files have writes that the cluster lacks. \
@@ -266,7 +268,7 @@ impl DiagnosisReport<'_> {
         let pronoun = if affected_nodes.len() == 1 { "it" } else { "them" };
         let repairs_shard = branch.master.is_some();
 
-        let text = match (branch.way, problem) {
+        let text = match (branch.kind, problem) {
             (RemedyKind::Wait, _) if repairs_shard => WAIT,
             (RemedyKind::TakeOver | RemedyKind::Promote, _) if repairs_shard => {
                 if branch.case != Some(BranchCase::NoCopy) {
@@ -277,15 +279,15 @@ impl DiagnosisReport<'_> {
             (RemedyKind::Untested, _) => {
                 "change nothing: the simulation confirmed no repair for this case"
             }
-            (RemedyKind::Identify, _) => IDENTIFY,
-            (RemedyKind::Forget, _) if branch.case == Some(BranchCase::IsGone) => {
+            (RemedyKind::CollectNodeIds, _) => IDENTIFY,
+            (RemedyKind::Forget, _) if branch.case == Some(BranchCase::PermanentlyDown) => {
                 if branch.commands.len() == 1 {
                     "remove it instead"
                 } else {
                     "remove it instead. There is one FORGET for each node, in the same order"
                 }
             }
-            (RemedyKind::Fix, _)
+            (RemedyKind::ClusterFix, _)
                 if branch
                     .safeguards
                     .iter()
@@ -293,7 +295,7 @@ impl DiagnosisReport<'_> {
             {
                 "close the slots with redis-cli"
             }
-            (RemedyKind::Fix, _) => {
+            (RemedyKind::ClusterFix, _) => {
                 let needs_password = self.diagnosis.cluster().deployment.needs_password;
                 let auth = if needs_password { ", with `auth PASSWORD` before `keys`" } else { "" };
                 return format!(
@@ -302,39 +304,43 @@ impl DiagnosisReport<'_> {
                 );
             }
             (RemedyKind::TakeOver, _) => {
-                let ids = Vec::from_iter(self.diagnosis.rescuers().iter().map(|node| node.id));
-                let figures = self.figures(&ids);
+                let ids = Vec::from_iter(
+                    self.diagnosis.replicas_of_wiped_masters().iter().map(|node| node.id),
+                );
+                let figures = self.describe_node_stats(&ids);
                 return format!("promote the replica first, or a resync erases it: {figures}");
             }
-            (RemedyKind::Meet, Problem::Moved(_)) => "connect the nodes at their new addresses",
+            (RemedyKind::Meet, Problem::AddressChanged(_)) => {
+                "connect the nodes at their new addresses"
+            }
             (RemedyKind::Replicate, Problem::LinkDown(_)) => {
                 "replace the outdated `master_host` with the master's current address"
             }
-            (RemedyKind::Wait | RemedyKind::Promote | RemedyKind::Claim, _) => {
+            (RemedyKind::Wait | RemedyKind::Promote | RemedyKind::BumpEpoch, _) => {
                 "check again in a minute: connected nodes usually converge on their own. If they \
                  still disagree, check that they can reach each other's bus ports (after the \
                  `@`), then bump the owner's config epoch"
             }
-            (RemedyKind::Ask, _)
+            (RemedyKind::CollectListing, _)
                 if self.diagnosis.may_be_excerpt()
-                    && self.diagnosis.question(problem).is_none() =>
+                    && self.diagnosis.listing_request(problem).is_none() =>
             {
                 "the listing may be an excerpt. Pass all of it, along with this reply"
             }
-            (RemedyKind::Ask, Problem::NoReplica(_) | Problem::Unowned(_)) => {
+            (RemedyKind::CollectListing, Problem::NoReplica(_) | Problem::UnownedSlots(_)) => {
                 "this listing can omit nodes that are down. Run CLUSTER NODES to see them"
             }
-            (RemedyKind::Ask, Problem::Lone(_)) => {
+            (RemedyKind::CollectListing, Problem::IsolatedNode(_)) => {
                 "do not assign slots to it if the other nodes form a cluster, because that creates a \
                     second one. It then has to join with MEET and REPLICATE. For the exact commands, \
                     get the listing of another node and pass both to `sim diagnose`"
             }
-            (RemedyKind::Ask, Problem::LostAddress(_)) => {
+            (RemedyKind::CollectListing, Problem::LostAddress(_)) => {
                 "forget nothing yet. If the masters are running under the same IDs, as after pods \
                  have swapped addresses, this node only needs a CLUSTER MEET with each. Get the \
                  listings of the other nodes, and pass them all to `sim diagnose`"
             }
-            (RemedyKind::Ask, _) => {
+            (RemedyKind::CollectListing, _) => {
                 "before changing anything, get a listing from another node. Add it, or the connection error, to the input"
             }
             (RemedyKind::Start, _) if !branch.commands.is_empty() => {
@@ -347,15 +353,15 @@ impl DiagnosisReport<'_> {
                     "stop any server at the address of {master}, then start this replica and promote it"
                 );
             }
-            (RemedyKind::Adopt, _) => {
+            (RemedyKind::Readmit, _) => {
                 "readmit it under its new ID, and answer `yes` to any question"
             }
             (RemedyKind::Reassign, _) => "as a last resort, give the slots to another master",
-            (RemedyKind::Cover, _) => {
+            (RemedyKind::AssignUnownedSlots, _) => {
                 "assign each slot to the master that has its keys, and answer `yes`"
             }
             (RemedyKind::Join, _) => "join each empty node as a replica",
-            (RemedyKind::Allow, _) => {
+            (RemedyKind::EnableFailover, _) => {
                 "if this is unintended, enable failover, and update redis.conf to match"
             }
             (RemedyKind::AddSlots, _) => {
@@ -365,7 +371,7 @@ impl DiagnosisReport<'_> {
             (RemedyKind::FailOver, _) => {
                 "move masters to other hosts with a manual failover, which pauses writes briefly"
             }
-            (RemedyKind::Replicate, Problem::ReplicasOnItsHost(_)) => {
+            (RemedyKind::Replicate, Problem::ReplicasOnMasterHost(_)) => {
                 "move replicas to masters on other hosts"
             }
             (RemedyKind::Replicate, Problem::NoReplica(_)) => "use spare nodes as replicas",
@@ -377,7 +383,7 @@ impl DiagnosisReport<'_> {
             (RemedyKind::AddNode, _) => {
                 "start an empty node on another host, and add it as a replica"
             }
-            (RemedyKind::Rebalance, Problem::Skewed(_)) => {
+            (RemedyKind::Rebalance, Problem::SkewedSlots(_)) => {
                 "unless this is intended, rebalance the slots"
             }
             (RemedyKind::Rebalance, _) => "rebalance slots onto the empty masters",

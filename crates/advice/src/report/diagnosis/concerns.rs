@@ -4,8 +4,8 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
-use crate::diagnosis::{Concern, Diagnosis, EvidenceGap, Problem, Symptom};
-use crate::report::diagnosis::{symptoms, wrapped};
+use crate::diagnosis::{Concern, Diagnosis, MissingEvidence, Problem, Symptom};
+use crate::report::diagnosis::{symptoms, write_wrapped};
 use crate::report::words::join_names;
 use sim_runner::story::narration::slots_phrase;
 use sim_scenario::listing::EvidenceKind;
@@ -15,7 +15,7 @@ use sim_store::id::NodeId;
 /// The maximum number of lines that the text quotes for each explanation. JSON has all of them.
 const QUOTES_MAX: usize = 8;
 
-const ASK_FOR_LISTINGS: &str = "Pass the CLUSTER NODES of every node, taken at the same time.";
+const LISTINGS_REQUEST: &str = "Pass the CLUSTER NODES of every node, taken at the same time.";
 
 #[derive(Serialize)]
 pub(super) struct ConcernRecord {
@@ -42,7 +42,7 @@ impl ConcernRecord {
     /// Describes `concern` for the text and JSON reports.
     pub(super) fn new(diagnosis: &Diagnosis, concern: &Concern) -> ConcernRecord {
         match concern {
-            Concern::Signal(signal, count) => {
+            Concern::Evidence(signal, count) => {
                 let (kind, text) = explain(&signal.kind);
                 let quote = Some(signal.quote.clone());
                 let nodes = node_names(diagnosis, signal.node.as_slice());
@@ -55,20 +55,20 @@ impl ConcernRecord {
                      listing after one node timeout, and check the bus port if this persists.",
                     join_names(&nodes)
                 );
-                Self::unquoted("disconnected", text, nodes)
+                Self::without_quote("disconnected", text, nodes)
             }
             Concern::RolesDiffer(ids) => {
                 let nodes = node_names(diagnosis, ids);
                 let text = format!(
-                    "The listings disagree on the role or master of {}. {ASK_FOR_LISTINGS}",
+                    "The listings disagree on the role or master of {}. {LISTINGS_REQUEST}",
                     join_names(&nodes)
                 );
-                Self::unquoted("contradiction", text, nodes)
+                Self::without_quote("contradiction", text, nodes)
             }
             Concern::Symptom(symptom, evidence) => Self::of_symptom(*symptom, evidence, 1),
-            Concern::Gap(gap) => {
+            Concern::MissingEvidence(gap) => {
                 let (kind, text) = explain_gap(*gap);
-                Self::unquoted(kind, text.to_owned(), Vec::new())
+                Self::without_quote(kind, text.to_owned(), Vec::new())
             }
             Concern::Credentials(error, ids) => {
                 let nodes = node_names(diagnosis, ids);
@@ -77,7 +77,7 @@ impl ConcernRecord {
                      pass INFO that shows master_link_status:up for {}.",
                     join_names(&nodes)
                 );
-                Self::unquoted("credentials", text, nodes)
+                Self::without_quote("credentials", text, nodes)
             }
             Concern::PrivateAddress(id) => {
                 let name = diagnosis.name(*id);
@@ -87,22 +87,22 @@ impl ConcernRecord {
                      may not reach. It counts as a separate host, but may be one of the others. Pass \
                      the CLUSTER NODES of another node, which shows its public address."
                 );
-                Self::unquoted("private-address", text, vec![name])
+                Self::without_quote("private-address", text, vec![name])
             }
             Concern::LogWarnings => {
                 let text = "The listing shows no problem, but it does not account for the logs.";
-                Self::unquoted("log-warnings", text.to_owned(), Vec::new())
+                Self::without_quote("log-warnings", text.to_owned(), Vec::new())
             }
             Concern::PartlyAssigned(slots) => {
                 let slots = slots_phrase(slots);
                 let text =
-                    format!("Only some listings have an owner for {slots}. {ASK_FOR_LISTINGS}");
-                Self::unquoted("contradiction", text, Vec::new())
+                    format!("Only some listings have an owner for {slots}. {LISTINGS_REQUEST}");
+                Self::without_quote("contradiction", text, Vec::new())
             }
         }
     }
 
-    fn unquoted(kind: &'static str, text: String, nodes: Vec<String>) -> ConcernRecord {
+    fn without_quote(kind: &'static str, text: String, nodes: Vec<String>) -> ConcernRecord {
         ConcernRecord { kind, text, quote: None, count: 1, nodes }
     }
 }
@@ -112,24 +112,24 @@ fn node_names(diagnosis: &Diagnosis, ids: &[NodeId]) -> Vec<String> {
 }
 
 /// Returns the name in JSON and the explanation of a gap in the evidence.
-fn explain_gap(gap: EvidenceGap) -> (&'static str, &'static str) {
-    match gap {
-        EvidenceGap::CurrentState => (
+fn explain_gap(evidence: MissingEvidence) -> (&'static str, &'static str) {
+    match evidence {
+        MissingEvidence::CurrentState => (
             "state-unknown",
             "A nodes.conf, CLUSTER SLOTS or the proposal of `--cluster create` does not show which \
              nodes are running and connected now. Pass the CLUSTER NODES of a running node.",
         ),
-        EvidenceGap::OwnEntry => (
+        MissingEvidence::OwnEntry => (
             "incomplete",
             "No entry is flagged `myself`, so the listing was cut, edited or reformatted, and \
              nodes may be missing from this report. Pass the complete output.",
         ),
-        EvidenceGap::UnknownText => (
+        MissingEvidence::UnknownText => (
             "not-understood",
             "The lines at the end of this report were not understood. If they are comments, delete \
              them or start them with `#`.",
         ),
-        EvidenceGap::UnknownSettings => {
+        MissingEvidence::UnknownSettings => {
             ("not-understood", "Some settings in --config were not understood.")
         }
     }
@@ -152,7 +152,7 @@ fn explain(kind: &EvidenceKind) -> (&'static str, String) {
             "contradiction",
             &*format!(
                 "CLUSTER INFO matches no listing. If a listing is incomplete or outdated, the rest of \
-                 this report may be wrong. {ASK_FOR_LISTINGS}"
+                 this report may be wrong. {LISTINGS_REQUEST}"
             ),
         ),
         EvidenceKind::UncoveredSlots
@@ -160,12 +160,12 @@ fn explain(kind: &EvidenceKind) -> (&'static str, String) {
         | EvidenceKind::NoReplica
         | EvidenceKind::OpenSlots => (
             "contradiction",
-            &*format!("redis-cli reports a problem that no listing shows. {ASK_FOR_LISTINGS}"),
+            &*format!("redis-cli reports a problem that no listing shows. {LISTINGS_REQUEST}"),
         ),
         EvidenceKind::Disagreement => (
             "contradiction",
             &*format!(
-                "The nodes disagree on who owns the slots, but redis-cli does not show how. {ASK_FOR_LISTINGS}"
+                "The nodes disagree on who owns the slots, but redis-cli does not show how. {LISTINGS_REQUEST}"
             ),
         ),
         EvidenceKind::RoleDiffers => (
@@ -198,19 +198,19 @@ fn explain(kind: &EvidenceKind) -> (&'static str, String) {
 /// Fails if writing to `out` fails.
 pub fn write_unsimulated(diagnosis: &Diagnosis, out: &mut dyn Write) -> io::Result<()> {
     // The simulation reproduces broken links, but not a node that is loading.
-    let mut problems = diagnosis.troubles();
+    let mut problems = diagnosis.problems();
     problems.retain(|problem| !matches!(problem, Problem::Loading(_)));
     let unsynced = diagnosis.unsynced_replicas();
     if !unsynced.is_empty() {
         problems.push(Problem::LinkDown(unsynced));
     }
     let mut concerns = diagnosis.concerns(&problems);
-    concerns.retain(|concern| !matches!(concern, Concern::Gap(_)));
+    concerns.retain(|concern| !matches!(concern, Concern::MissingEvidence(_)));
     if concerns.is_empty() {
         return Ok(());
     }
 
-    wrapped(
+    write_wrapped(
         out,
         "",
         "The prediction may be too optimistic, because the following is not simulated. Check \
@@ -243,7 +243,7 @@ pub(super) fn write_records(
             quotes.push((source + &quote, record.count));
         }
 
-        wrapped(out, "- ", &text)?;
+        write_wrapped(out, "- ", &text)?;
         write_quotes(&quotes, out)?;
     }
     Ok(())
@@ -268,7 +268,7 @@ pub(super) fn write_quotes(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     for (quote, count) in quotes.iter().take(QUOTES_MAX) {
-        wrapped(out, &format!("    {count}x "), quote.as_ref())?;
+        write_wrapped(out, &format!("    {count}x "), quote.as_ref())?;
     }
 
     let omitted: usize = quotes.iter().skip(QUOTES_MAX).map(|(_, count)| count).sum();

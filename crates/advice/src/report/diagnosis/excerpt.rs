@@ -5,14 +5,14 @@ use std::io::{self, Write};
 
 use crate::diagnosis::{Excerpt, Symptom};
 use crate::report::diagnosis::concerns::{self, ConcernRecord, IgnoredLine};
-use crate::report::diagnosis::{DiagnosisRecord, wrapped};
+use crate::report::diagnosis::{DiagnosisRecord, write_wrapped};
 use sim_runner::report::json::VERSION;
 use sim_runner::report::write_json_line;
 
-const LIMITS: &str = "Nothing was simulated, and there may be other problems. For a tested plan, \
+const CAVEAT: &str = "Nothing was simulated, and there may be other problems. For a tested plan, \
     pass the complete CLUSTER NODES of every running node, taken at the same time.";
 
-const LIMITS_WITH_SHARED_ADDRESS: &str = "Nothing was simulated, and there may be other problems. \
+const SHARED_ADDRESS_CAVEAT: &str = "Nothing was simulated, and there may be other problems. \
     Once each node has its own address, run `sim diagnose` on new listings.";
 
 /// Writes the report as text.
@@ -20,11 +20,11 @@ const LIMITS_WITH_SHARED_ADDRESS: &str = "Nothing was simulated, and there may b
 /// # Errors
 /// Fails if writing to `out` fails.
 pub fn write_text(excerpt: &Excerpt, out: &mut dyn Write) -> io::Result<()> {
-    let lead = if has_shared_address(excerpt) { "The input shows" } else { "It does show" };
-    wrapped(out, "", &format!("{} {lead} the following:", limitation(excerpt)))?;
+    let intro = if has_shared_address(excerpt) { "The input shows" } else { "It does show" };
+    write_wrapped(out, "", &format!("{} {intro} the following:", limitation(excerpt)))?;
     concerns::write_records(records(excerpt), out)?;
     writeln!(out)?;
-    wrapped(out, "", limits(excerpt))?;
+    write_wrapped(out, "", caveat(excerpt))?;
 
     if !excerpt.other_lines.is_empty() {
         writeln!(out, "Not explained:")?;
@@ -43,7 +43,7 @@ pub fn write_json(excerpt: &Excerpt, out: &mut dyn Write) -> io::Result<()> {
         v: VERSION,
         healthy: false,
         summary: None,
-        unknown: Some(limits(excerpt)),
+        unknown: Some(caveat(excerpt)),
         caveats: vec![limitation(excerpt)],
         listings: 0,
         nodes: 0,
@@ -61,12 +61,12 @@ fn has_shared_address(excerpt: &Excerpt) -> bool {
     excerpt.symptoms.contains_key(&Symptom::SharedAddress)
 }
 
-fn limits(excerpt: &Excerpt) -> &'static str {
-    if has_shared_address(excerpt) { LIMITS_WITH_SHARED_ADDRESS } else { LIMITS }
+fn caveat(excerpt: &Excerpt) -> &'static str {
+    if has_shared_address(excerpt) { SHARED_ADDRESS_CAVEAT } else { CAVEAT }
 }
 
 fn limitation(excerpt: &Excerpt) -> String {
-    match &excerpt.defect {
+    match &excerpt.parse_error {
         Some((error, line)) => {
             format!("The input cannot be read as a whole cluster (line {line}: {error}).")
         }

@@ -4,7 +4,8 @@
 //! the plan can forbid.
 
 use crate::diagnosis::{
-    AdviceBranch, Availability, BranchCase, Finding, KeyLoss, Problem, RemedyKind, SafetyTest,
+    AdviceBranch, Availability, BranchCase, DiagnosisFinding, KeyLoss, Problem, RemedyKind,
+    SafetyTest,
 };
 use crate::report::diagnosis::DiagnosisReport;
 use crate::report::diagnosis::safeguards::withheld_restart;
@@ -26,10 +27,10 @@ impl DiagnosisReport<'_> {
             Availability::ReadOnly(ids) => {
                 format!("Writes are refused on {} (min-replicas-to-write).", self.names(&ids))
             }
-            Availability::Refused(ids) if ids.len() == self.masters() => {
+            Availability::ClusterDown(ids) if ids.len() == self.master_count() => {
                 "By default, no slot is served: every master considers the cluster down.".to_owned()
             }
-            Availability::Refused(ids) => format!(
+            Availability::ClusterDown(ids) => format!(
                 "Not all slots are served: by default, clients get CLUSTERDOWN from {}.",
                 self.names(&ids)
             ),
@@ -72,7 +73,7 @@ impl DiagnosisReport<'_> {
                 has_check = true;
                 break;
             }
-            steps.extend(self.gist(finding));
+            steps.extend(self.summarise_advice(finding));
             if self.needs_new_diagnosis(finding) {
                 break;
             }
@@ -92,13 +93,15 @@ impl DiagnosisReport<'_> {
     }
 
     /// Returns true if the advice for a finding has a check that the operator must evaluate.
-    fn has_check(&self, finding: &Finding) -> bool {
+    fn has_check(&self, finding: &DiagnosisFinding) -> bool {
         let mut guards = Vec::new();
         if finding.remedy.is_none() {
             guards = self.guards_of(finding);
         }
         // The check of an alternative only rules out that alternative.
-        for branch in branches(finding).filter(|branch| branch.case != Some(BranchCase::IsGone)) {
+        for branch in
+            branches(finding).filter(|branch| branch.case != Some(BranchCase::PermanentlyDown))
+        {
             if branch.loss == Some(KeyLoss::KeysOfStoppedNodes) {
                 return true;
             }
@@ -108,10 +111,11 @@ impl DiagnosisReport<'_> {
     }
 
     /// Returns true if the advice for a finding ends with running `sim diagnose` again.
-    fn needs_new_diagnosis(&self, finding: &Finding) -> bool {
+    fn needs_new_diagnosis(&self, finding: &DiagnosisFinding) -> bool {
         self.guards_of(finding).iter().any(|guard| guard.has_failed)
-            || branches(finding)
-                .any(|branch| matches!(branch.way, RemedyKind::Ask | RemedyKind::Identify))
+            || branches(finding).any(|branch| {
+                matches!(branch.kind, RemedyKind::CollectListing | RemedyKind::CollectNodeIds)
+            })
     }
 
     /// Returns the instruction that cannot wait for the rest of the report.
@@ -123,24 +127,24 @@ impl DiagnosisReport<'_> {
         Some(format!(
             "Prevent automatic restarts of {} now: a master that returns with older data \
              overwrites its replicas.",
-            self.holders(&ids)
+            self.copy_holder_names(&ids)
         ))
     }
 
     /// Summarises advice that has no check as a lowercase clause.
-    fn gist(&self, finding: &Finding) -> Option<String> {
+    fn summarise_advice(&self, finding: &DiagnosisFinding) -> Option<String> {
         let guards = self.guards_of(finding);
         if let Some(guard) = guards.iter().find(|guard| guard.has_failed) {
             let names = self.names(&guard.nodes);
             return Some(match guard.test {
-                SafetyTest::Memory => format!("raise the `maxmemory` of {names}"),
+                SafetyTest::FitsMaxmemory => format!("raise the `maxmemory` of {names}"),
                 _ => format!("protect the keys of {names}, which the repair would put at risk"),
             });
         }
         let Some(remedy) = &finding.remedy else {
-            let text = match finding.trouble {
-                _ if self.without_remedy(finding).is_empty() => return None,
-                Problem::Unreachable(_) | Problem::CutLink { .. } => "repair the network",
+            let text = match finding.problem {
+                _ if self.advice_without_remedy(finding).is_empty() => return None,
+                Problem::Unreachable(_) | Problem::BrokenBusLink { .. } => "repair the network",
                 Problem::LinkDown(_) => "repair the replication link",
                 Problem::Loading(_) => "wait for the data to load",
                 _ => return None,
@@ -149,8 +153,10 @@ impl DiagnosisReport<'_> {
         };
 
         let branch = remedy.steps.first()?.first()?;
-        let text = match branch.way {
-            RemedyKind::Ask | RemedyKind::Identify => "collect the output requested below",
+        let text = match branch.kind {
+            RemedyKind::CollectListing | RemedyKind::CollectNodeIds => {
+                "collect the output requested below"
+            }
             RemedyKind::Start => {
                 return Some(format!(
                     "restart {}",
@@ -162,19 +168,21 @@ impl DiagnosisReport<'_> {
             RemedyKind::TakeOver => {
                 "replace each empty master with its replica before you reconnect"
             }
-            RemedyKind::Wait | RemedyKind::Claim => "check whether the nodes agree in a minute",
+            RemedyKind::Wait | RemedyKind::BumpEpoch => "check whether the nodes agree in a minute",
             RemedyKind::Meet | RemedyKind::Join => "connect the nodes with CLUSTER MEET",
-            RemedyKind::Fix => "close the open slots",
-            RemedyKind::AddSlots | RemedyKind::Cover | RemedyKind::Reassign => "assign the slots",
-            RemedyKind::Allow => "check whether automatic failover should be disabled",
+            RemedyKind::ClusterFix => "close the open slots",
+            RemedyKind::AddSlots | RemedyKind::AssignUnownedSlots | RemedyKind::Reassign => {
+                "assign the slots"
+            }
+            RemedyKind::EnableFailover => "check whether automatic failover should be disabled",
             RemedyKind::FailOver => "spread the masters with a manual failover",
             RemedyKind::Replicate => "attach replicas with CLUSTER REPLICATE",
-            RemedyKind::AddNode if self.affected(&finding.trouble).0.len() > 1 => {
+            RemedyKind::AddNode if self.affected(&finding.problem).0.len() > 1 => {
                 "add a replica to each master that has none"
             }
             RemedyKind::AddNode => "add a replica",
             RemedyKind::AddMaster => "add a master",
-            RemedyKind::Rebalance if matches!(finding.trouble, Problem::Skewed(_)) => {
+            RemedyKind::Rebalance if matches!(finding.problem, Problem::SkewedSlots(_)) => {
                 "check whether the slots should be uneven"
             }
             RemedyKind::Rebalance => "rebalance the slots",
@@ -185,6 +193,6 @@ impl DiagnosisReport<'_> {
     }
 }
 
-fn branches(finding: &Finding) -> impl Iterator<Item = &AdviceBranch> {
+fn branches(finding: &DiagnosisFinding) -> impl Iterator<Item = &AdviceBranch> {
     finding.remedy.iter().flat_map(|remedy| remedy.steps.iter().flatten())
 }

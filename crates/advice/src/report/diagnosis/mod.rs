@@ -15,7 +15,7 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
-use crate::diagnosis::{Concern, Deferral, Diagnosis, Finding, Problem};
+use crate::diagnosis::{Concern, Deferral, Diagnosis, DiagnosisFinding, Problem};
 use crate::report::diagnosis::concerns::{ConcernRecord, IgnoredLine};
 pub use crate::report::diagnosis::outage::PossibleOutage;
 use crate::report::words::{join_all, join_names};
@@ -28,7 +28,7 @@ use sim_scenario::units::plural;
 #[derive(Debug)]
 pub struct DiagnosisReport<'a> {
     pub diagnosis: &'a Diagnosis,
-    pub findings: &'a [Finding],
+    pub findings: &'a [DiagnosisFinding],
 }
 
 /// The warning shown when the only input is CLUSTER SLOTS output.
@@ -85,7 +85,7 @@ impl DiagnosisReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.problems(&self.troubles(), out)?;
+        self.write_problems(&self.found_problems(), out)?;
         self.plan(out)
     }
 
@@ -93,34 +93,35 @@ impl DiagnosisReport<'_> {
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
-    pub fn problems(&self, troubles: &[Problem], out: &mut dyn Write) -> io::Result<()> {
-        if self.diagnosis.is_blind_to_failures() {
-            wrapped(out, "", CLUSTER_SLOTS_WARNING)?;
+    pub fn write_problems(&self, problems: &[Problem], out: &mut dyn Write) -> io::Result<()> {
+        if self.diagnosis.may_hide_failures() {
+            write_wrapped(out, "", CLUSTER_SLOTS_WARNING)?;
             writeln!(out)?;
-        } else if !troubles.is_empty() {
-            wrapped(out, "", &self.headline(troubles))?;
-            wrapped(out, "", &self.restart_warning().unwrap_or_default())?;
+        } else if !problems.is_empty() {
+            write_wrapped(out, "", &self.headline(problems))?;
+            write_wrapped(out, "", &self.restart_warning().unwrap_or_default())?;
             writeln!(out)?;
         }
 
         if let Some(warning) = self.guess_warning() {
-            wrapped(out, "", &warning)?;
+            write_wrapped(out, "", &warning)?;
             writeln!(out)?;
         }
 
-        let concerns = self.diagnosis.concerns(troubles);
-        if troubles.is_empty() && concerns.is_empty() {
-            return wrapped(out, "", &self.healthy());
+        let concerns = self.diagnosis.concerns(problems);
+        if problems.is_empty() && concerns.is_empty() {
+            return write_wrapped(out, "", &self.healthy_summary());
         }
-        for (number, trouble) in (1..).zip(troubles) {
-            wrapped(out, &format!("{number}. "), &self.trouble(trouble))?;
+        for (number, problem) in (1..).zip(problems) {
+            write_wrapped(out, &format!("{number}. "), &self.describe_problem(problem))?;
         }
 
         if !concerns.is_empty() {
-            let has_only_gaps = concerns.iter().all(|concern| matches!(concern, Concern::Gap(_)));
-            let heading = if troubles.is_empty() && has_only_gaps {
+            let has_only_gaps =
+                concerns.iter().all(|concern| matches!(concern, Concern::MissingEvidence(_)));
+            let heading = if problems.is_empty() && has_only_gaps {
                 "The listing shows no problem, but that is not enough for an all-clear:"
-            } else if troubles.is_empty() {
+            } else if problems.is_empty() {
                 "The cluster may not be healthy:"
             } else {
                 "\nAlso in the input:"
@@ -142,9 +143,9 @@ impl DiagnosisReport<'_> {
             let numbers = join_all(&Vec::from_iter(fix.numbers.iter().map(usize::to_string)));
             for (index, (text, commands)) in fix.paragraphs.iter().enumerate() {
                 if index == 0 {
-                    wrapped(out, "-> ", &format!("Fix for {numbers}: {text}"))?;
+                    write_wrapped(out, "-> ", &format!("Fix for {numbers}: {text}"))?;
                 } else {
-                    wrapped(out, " - ", text)?;
+                    write_wrapped(out, " - ", text)?;
                 }
                 for command in commands {
                     write_command(out, "     ", command)?;
@@ -153,7 +154,7 @@ impl DiagnosisReport<'_> {
             writeln!(out)?;
         }
 
-        wrapped(out, "", &self.footer())?;
+        write_wrapped(out, "", &self.footer())?;
         self.write_requests(out)?;
 
         // Doubts about the placement can wait until all nodes are running.
@@ -163,7 +164,7 @@ impl DiagnosisReport<'_> {
             caveats = Vec::from_iter(placement::settings_caveat(cluster));
         }
         for caveat in caveats {
-            wrapped(out, "", &caveat)?;
+            write_wrapped(out, "", &caveat)?;
         }
         concerns::write_ignored_lines(self.diagnosis, out)
     }
@@ -173,7 +174,9 @@ impl DiagnosisReport<'_> {
         let diagnosis = self.diagnosis;
         let (extent, commands) = if !self.findings.is_empty() {
             ("fuller", Vec::from_iter(self.assumptions().and(diagnosis.info_request())))
-        } else if !self.unchecked().is_empty() && diagnosis.cluster().deployment.managed.is_none() {
+        } else if !self.unchecked_items().is_empty()
+            && diagnosis.cluster().deployment.managed.is_none()
+        {
             ("full", diagnosis.full_check_requests())
         } else {
             return Ok(());
@@ -200,7 +203,7 @@ impl DiagnosisReport<'_> {
     /// Fails if writing to `out` fails.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         let diagnosis = self.diagnosis;
-        let concerns = diagnosis.concerns(&self.troubles());
+        let concerns = diagnosis.concerns(&self.found_problems());
         let mut caveats = placement::caveats(diagnosis.cluster());
         caveats.extend(self.guess_warning());
 
@@ -222,12 +225,12 @@ impl DiagnosisReport<'_> {
         let record = DiagnosisRecord {
             v: VERSION,
             healthy: self.is_all_clear(),
-            summary: (!self.findings.is_empty()).then(|| self.headline(&self.troubles())),
-            unknown: diagnosis.is_blind_to_failures().then_some(CLUSTER_SLOTS_WARNING),
+            summary: (!self.findings.is_empty()).then(|| self.headline(&self.found_problems())),
+            unknown: diagnosis.may_hide_failures().then_some(CLUSTER_SLOTS_WARNING),
             caveats,
             listings: diagnosis.listing_count(),
             nodes: diagnosis.cluster().nodes.len(),
-            masters: self.masters(),
+            masters: self.master_count(),
             hosts: diagnosis.cluster().machines().len(),
             findings,
             concerns: concerns
@@ -235,19 +238,19 @@ impl DiagnosisReport<'_> {
                 .map(|concern| ConcernRecord::new(diagnosis, concern))
                 .collect(),
             ignored_lines: concerns::ignored_lines(diagnosis),
-            unchecked: self.unchecked(),
+            unchecked: self.unchecked_items(),
         };
         write_json_line(out, &record)
     }
 
-    fn finding_record(&self, finding: &Finding) -> FindingRecord {
-        let (nodes, slots) = self.affected(&finding.trouble);
+    fn finding_record(&self, finding: &DiagnosisFinding) -> FindingRecord {
+        let (nodes, slots) = self.affected(&finding.problem);
         let advice = self.advice(finding);
         let remedy = finding.remedy.as_ref();
 
         FindingRecord {
-            kind: words::kind(&finding.trouble),
-            text: self.trouble(&finding.trouble),
+            kind: words::kind(&finding.problem),
+            text: self.describe_problem(&finding.problem),
             nodes: nodes.into_iter().map(|id| self.diagnosis.name(id)).collect(),
             slots: slots.runs().map(|(first, last)| [first.number(), last.number()]).collect(),
             advice: if advice.is_empty() { None } else { Some(advice) },
@@ -263,8 +266,8 @@ impl DiagnosisReport<'_> {
         self.findings.is_empty() && self.diagnosis.concerns(&[]).is_empty()
     }
 
-    fn troubles(&self) -> Vec<Problem> {
-        self.findings.iter().map(|finding| finding.trouble.clone()).collect()
+    fn found_problems(&self) -> Vec<Problem> {
+        self.findings.iter().map(|finding| finding.problem.clone()).collect()
     }
 
     /// Names the nodes that the input mentions only as unreachable.
@@ -281,21 +284,21 @@ impl DiagnosisReport<'_> {
         ))
     }
 
-    fn masters(&self) -> usize {
+    fn master_count(&self) -> usize {
         self.diagnosis.shards().count()
     }
 
-    fn healthy(&self) -> String {
+    fn healthy_summary(&self) -> String {
         let replicas = placement::summary(self.diagnosis);
         let agree = if self.diagnosis.listing_count() > 1 { " The listings agree." } else { "" };
         format!(
             "Healthy as far as checked: {} masters own all slots, {replicas}.{agree}",
-            self.masters()
+            self.master_count()
         )
     }
 
     /// Returns the things that the input does not show.
-    fn unchecked(&self) -> Vec<&'static str> {
+    fn unchecked_items(&self) -> Vec<&'static str> {
         let cluster = self.diagnosis.cluster();
         let mut unchecked = Vec::new();
         if self.diagnosis.listing_count() < cluster.nodes.iter().filter(|node| node.is_up).count() {
@@ -343,7 +346,7 @@ impl DiagnosisReport<'_> {
         }
 
         sentences.push(format!("Checked {}.", plural(nodes.len(), "node")));
-        let unchecked = self.unchecked();
+        let unchecked = self.unchecked_items();
         if !unchecked.is_empty() {
             sentences.push(format!("Not checked: {}.", unchecked.join("; ")));
         }
@@ -390,11 +393,11 @@ impl DiagnosisReport<'_> {
 #[must_use]
 pub fn outage_causes(diagnosis: &Diagnosis) -> Vec<String> {
     let report = DiagnosisReport { diagnosis, findings: &[] };
-    diagnosis.outage_problems().iter().map(|problem| report.trouble(problem)).collect()
+    diagnosis.outage_problems().iter().map(|problem| report.describe_problem(problem)).collect()
 }
 
 /// Writes a wrapped paragraph with `mark` as its hanging prefix.
-fn wrapped(out: &mut dyn Write, mark: &str, text: &str) -> io::Result<()> {
+fn write_wrapped(out: &mut dyn Write, mark: &str, text: &str) -> io::Result<()> {
     if text.is_empty() {
         Ok(())
     } else {

@@ -32,7 +32,7 @@ impl PossibleOutage {
                 report.names(&Vec::from_iter(flagged.map(|entry| entry.id)))
             ));
         }
-        if let Some(quote) = diagnosis.down_report() {
+        if let Some(quote) = diagnosis.cluster_down_quote() {
             reasons.push(format!("The input contains `{quote}`."));
         }
         if reasons.is_empty() {

@@ -41,7 +41,7 @@ fn placement_caveats(cluster: &ListedCluster) -> Vec<String> {
         let namespace = kubernetes.and_then(|kubernetes| kubernetes.namespace.as_ref());
         let namespace_flag = namespace.map_or_else(String::new, |name| format!(" -n {name}"));
         let suggestion = format!("add the output of `kubectl get pods{namespace_flag} -o wide`");
-        caveats.push(match lacking(cluster, |node| node.facts.worker.is_some()) {
+        caveats.push(match name_nodes_without(cluster, |node| node.facts.worker.is_some()) {
             Some(names) => format!(
                 "Placement is partly unknown: no pod table shows the worker of {names}, so each \
                  such address counts as a separate host. To check, {suggestion}."
@@ -56,13 +56,13 @@ fn placement_caveats(cluster: &ListedCluster) -> Vec<String> {
             ),
         });
     }
-    let zoneless = lacking(cluster, |node| node.facts.zone.is_some());
+    let zoneless = name_nodes_without(cluster, |node| node.facts.zone.is_some());
     caveats.extend(zoneless.map(|names| format!("The zone of {names} is unknown (see --zone).")));
     caveats
 }
 
 /// Names the running nodes that lack a property, if any other node has it.
-fn lacking(cluster: &ListedCluster, has: fn(&ListedNode) -> bool) -> Option<String> {
+fn name_nodes_without(cluster: &ListedCluster, has: fn(&ListedNode) -> bool) -> Option<String> {
     let nodes = cluster.nodes.iter().filter(|node| node.is_up && !has(node));
     let mut names: Vec<String> = nodes.map(ListedNode::display_name).collect();
     if names.len() > NAMES_MAX + 1 {
@@ -107,9 +107,9 @@ pub(super) fn text(diagnosis: &Diagnosis, problem: &ZoneProblem) -> String {
         ),
         ZoneRisk::WholeShards => {
             let names: Vec<String> = masters.iter().map(|id| diagnosis.name(*id)).collect();
-            let their = if names.len() == 1 { "its" } else { "their" };
+            let possessive = if names.len() == 1 { "its" } else { "their" };
             format!(
-                "{} and all of {their} replicas are in zone {zone}: if it fails, {their} slots \
+                "{} and all of {possessive} replicas are in zone {zone}: if it fails, {possessive} slots \
                  will be unavailable.",
                 join_names(&names)
             )

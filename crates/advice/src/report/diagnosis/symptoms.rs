@@ -66,7 +66,7 @@ pub(super) fn explain(symptom: Symptom) -> (&'static str, &'static str) {
              unpublished container port, 127.0.0.1 first in `bind`, and NAT without the right \
              `cluster-announce-ip`.",
         ),
-        Symptom::SilentBus => (
+        Symptom::NoBusMessages => (
             "silent-bus",
             "A node has received no message on the cluster bus. Unless it has only just started, \
              its peers are down, have new addresses, or cannot be reached on their bus ports (by \
@@ -89,7 +89,7 @@ pub(super) fn explain(symptom: Symptom) -> (&'static str, &'static str) {
              so. If the others form a cluster, this node is new, was reset or has lost its \
              nodes.conf: it has to join them, and must not be assigned slots.",
         ),
-        Symptom::Alone => (
+        Symptom::NoPeers => (
             "alone",
             "A node knows no peer. Unless it is meant to run alone with all 16384 slots, it never \
              met the others, has forgotten them or has lost its nodes.conf. If `--cluster create` \

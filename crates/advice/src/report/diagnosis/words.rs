@@ -16,39 +16,39 @@ const RANGES_MAX: usize = 4;
 /// Returns the stable identifier of a problem, as used in JSON output.
 pub(super) fn kind(trouble: &Problem) -> &'static str {
     match trouble {
-        Problem::Lone(_) => "lone-node",
-        Problem::Moved(_) => "new-addresses",
+        Problem::IsolatedNode(_) => "lone-node",
+        Problem::AddressChanged(_) => "new-addresses",
         Problem::Unreachable(_) => "unreachable",
         Problem::Forgotten { .. } => "forgotten-master",
-        Problem::OpenOnReplica(..) => "open-slots-on-replica",
+        Problem::OpenSlotOnReplica(..) => "open-slots-on-replica",
         Problem::Loading(_) => "loading",
         Problem::LinkDown(_) => "link-down",
-        Problem::Chained(_) => "chained-replicas",
-        Problem::Orphans(_) => "replicas-without-master",
-        Problem::Outsiders(_) => "not-joined",
-        Problem::OwnAddress(_) => "address-differs",
-        Problem::Skewed(_) => "skewed-slots",
+        Problem::ChainedReplicas(_) => "chained-replicas",
+        Problem::UnknownMaster(_) => "replicas-without-master",
+        Problem::NotJoined(_) => "not-joined",
+        Problem::WrongOwnAddress(_) => "address-differs",
+        Problem::SkewedSlots(_) => "skewed-slots",
         Problem::NoMajority { .. } => "no-majority",
-        Problem::NoHeir(_) => "no-heir",
-        Problem::NotReplacedYet(_) => "not-replaced-yet",
-        Problem::HeldBack(_) => "held-back",
+        Problem::NoLiveReplica(_) => "no-heir",
+        Problem::FailoverPending(_) => "not-replaced-yet",
+        Problem::FailoverDisabled(_) => "held-back",
         Problem::LostAddress(_) => "lost-address",
-        Problem::Unowned(_) => "unowned-slots",
+        Problem::UnownedSlots(_) => "unowned-slots",
         Problem::Suspected { .. } => "suspected",
-        Problem::CutLink { .. } => "cut-link",
-        Problem::TwoOwners { .. } => "two-owners",
-        Problem::Stranger { .. } => "unknown-nodes",
+        Problem::BrokenBusLink { .. } => "cut-link",
+        Problem::ConflictingOwners { .. } => "two-owners",
+        Problem::MissingPeers { .. } => "unknown-nodes",
         Problem::OpenSlots(_) => "open-slots",
-        Problem::OneHost(_) => "one-host",
+        Problem::SingleHost(_) => "one-host",
         Problem::FewMasters(_) => "few-masters",
         Problem::MastersOnOneHost { .. } => "masters-on-one-host",
         Problem::NoReplica(_) => "no-replica",
         Problem::NoFailover(_) => "no-failover",
-        Problem::ReplicasOnItsHost(_) => "replicas-on-its-host",
-        Problem::Zone(problem) => placement::kind(problem),
+        Problem::ReplicasOnMasterHost(_) => "replicas-on-its-host",
+        Problem::ZoneRisk(problem) => placement::kind(problem),
         Problem::Down(_) => "down",
-        Problem::Empty(_) => "masters-without-slots",
-        Problem::Leftovers(_) => "leftovers",
+        Problem::EmptyMasters(_) => "masters-without-slots",
+        Problem::StaleEntries(_) => "leftovers",
     }
 }
 
@@ -78,7 +78,7 @@ pub(super) fn shard(owned: &SlotSet) -> String {
 }
 
 /// Starts a sentence, for example with `Slot 5 is` or `Slots 0-5460 are`.
-fn slots_are(set: &SlotSet) -> String {
+fn slots_with_verb(set: &SlotSet) -> String {
     let verb = if set.len() == 1 { "is" } else { "are" };
     format!("{} {verb}", capitalize(&slots(set)))
 }
@@ -88,7 +88,7 @@ impl DiagnosisReport<'_> {
         join_names(&ids.iter().map(|id| self.diagnosis.name(*id)).collect::<Vec<_>>())
     }
 
-    fn with_slots(&self, ids: &[NodeId]) -> (Vec<NodeId>, SlotSet) {
+    fn nodes_with_slots(&self, ids: &[NodeId]) -> (Vec<NodeId>, SlotSet) {
         (ids.to_vec(), union(ids.iter().filter_map(|id| self.diagnosis.node(*id)?.slots())))
     }
 
@@ -98,37 +98,37 @@ impl DiagnosisReport<'_> {
             Problem::NoMajority { down: ids, .. }
             | Problem::MastersOnOneHost { masters: ids, .. }
             | Problem::FewMasters(ids)
-            | Problem::NotReplacedYet(ids)
-            | Problem::HeldBack(ids)
+            | Problem::FailoverPending(ids)
+            | Problem::FailoverDisabled(ids)
             | Problem::NoFailover(ids)
             | Problem::NoReplica(ids)
-            | Problem::Moved(ids)
-            | Problem::Unreachable(ids) => self.with_slots(ids),
-            Problem::Lone(id)
-            | Problem::Skewed(id)
+            | Problem::AddressChanged(ids)
+            | Problem::Unreachable(ids) => self.nodes_with_slots(ids),
+            Problem::IsolatedNode(id)
+            | Problem::SkewedSlots(id)
             | Problem::LostAddress(id)
-            | Problem::ReplicasOnItsHost(id) => self.with_slots(&[*id]),
+            | Problem::ReplicasOnMasterHost(id) => self.nodes_with_slots(&[*id]),
             Problem::Forgotten { replicas, slots } => (replicas.clone(), slots.clone()),
-            Problem::OpenOnReplica(id, slots) => (vec![*id], slots.clone()),
+            Problem::OpenSlotOnReplica(id, slots) => (vec![*id], slots.clone()),
             Problem::Loading(ids)
             | Problem::LinkDown(ids)
-            | Problem::Chained(ids)
-            | Problem::Orphans(ids)
-            | Problem::Outsiders(ids)
-            | Problem::OwnAddress(ids) => (ids.clone(), SlotSet::default()),
-            Problem::NoHeir(masters) => {
-                self.with_slots(&self.diagnosis.with_dead_replicas(masters))
+            | Problem::ChainedReplicas(ids)
+            | Problem::UnknownMaster(ids)
+            | Problem::NotJoined(ids)
+            | Problem::WrongOwnAddress(ids) => (ids.clone(), SlotSet::default()),
+            Problem::NoLiveReplica(masters) => {
+                self.nodes_with_slots(&self.diagnosis.with_dead_replicas(masters))
             }
-            Problem::Unowned(slots) => (Vec::new(), slots.clone()),
-            Problem::TwoOwners { slots, claims } => {
+            Problem::UnownedSlots(slots) => (Vec::new(), slots.clone()),
+            Problem::ConflictingOwners { slots, claims } => {
                 (claims.iter().map(|(owner, _)| *owner).collect(), slots.clone())
             }
-            Problem::Stranger { unknown: ids, .. }
+            Problem::MissingPeers { unknown: ids, .. }
             | Problem::Suspected { suspects: ids, .. }
-            | Problem::CutLink { others: ids, .. }
+            | Problem::BrokenBusLink { others: ids, .. }
             | Problem::Down(ids)
-            | Problem::Empty(ids)
-            | Problem::Leftovers(ids) => (ids.clone(), SlotSet::default()),
+            | Problem::EmptyMasters(ids)
+            | Problem::StaleEntries(ids) => (ids.clone(), SlotSet::default()),
             Problem::OpenSlots(moves) => {
                 let mut nodes: Vec<NodeId> =
                     moves.iter().flat_map(|open| [open.from, open.to]).flatten().collect();
@@ -136,21 +136,21 @@ impl DiagnosisReport<'_> {
                 nodes.dedup();
                 (nodes, moves.iter().map(|open| open.slot).collect())
             }
-            Problem::Zone(problem) => self.with_slots(&problem.masters),
-            Problem::OneHost(_) => (Vec::new(), SlotSet::default()),
+            Problem::ZoneRisk(problem) => self.nodes_with_slots(&problem.masters),
+            Problem::SingleHost(_) => (Vec::new(), SlotSet::default()),
         }
     }
 
     /// Describes a problem and its consequences for the operator.
-    pub(in crate::report) fn trouble(&self, trouble: &Problem) -> String {
+    pub(in crate::report) fn describe_problem(&self, trouble: &Problem) -> String {
         let (ids, affected_slots) = self.affected(trouble);
         let names = self.names(&ids);
         let slots = slots(&affected_slots);
         let is_one = ids.len() == 1;
-        let (is, has) = if is_one { ("is", "has") } else { ("are", "have") };
+        let (is, has_or_have) = if is_one { ("is", "has") } else { ("are", "have") };
 
         match trouble {
-            Problem::Lone(_) if affected_slots.is_empty() => {
+            Problem::IsolatedNode(_) if affected_slots.is_empty() => {
                 "This node knows no other node and has no slots. If every node looks like this, \
                  the cluster was never created, or all nodes lost their state: run `redis-cli \
                  --cluster create` with all their addresses. If a CLUSTER MEET had no effect, \
@@ -158,13 +158,13 @@ impl DiagnosisReport<'_> {
                  new, was reset or has lost its nodes.conf."
                     .to_owned()
             }
-            Problem::Lone(_) => format!(
+            Problem::IsolatedNode(_) => format!(
                 "This node knows no other node and claims only {slots}. If the cluster is new, \
                     the nodes never met: check that they reach each other's bus ports (by default, \
                     the port plus 10000). Otherwise it may have lost its nodes.conf but kept its \
                     keys. Do not wipe it."
             ),
-            Problem::Moved(ids) => format!(
+            Problem::AddressChanged(ids) => format!(
                 "{names} {is} running, but other nodes use an old address or have none.{}",
                 self.describe_isolation(ids)
             ),
@@ -176,66 +176,71 @@ impl DiagnosisReport<'_> {
                 "{} unavailable: a master was probably forgotten before a failover. Its \
                     replica ({names}, listed as `slave -`) may have the only copy of the keys, so do \
                     not assign the slots to another master.",
-                slots_are(&affected_slots)
+                slots_with_verb(&affected_slots)
             ),
-            Problem::OpenOnReplica(..) => {
+            Problem::OpenSlotOnReplica(..) => {
                 format!(
                     "Replica {names} marks {slots} as migrating or importing, but no listed master does."
                 )
             }
-            Problem::Loading(_) => format!("{names} {is} loading data or {has} not synced yet."),
+            Problem::Loading(_) => {
+                format!("{names} {is} loading data or {has_or_have} not synced yet.")
+            }
             Problem::LinkDown(_) => format!(
                 "The replication link of {names} is down, so a failover could lose writes or not \
                  happen."
             ),
-            Problem::Chained(_) => {
+            Problem::ChainedReplicas(_) => {
                 format!(
                     "{names} {is} listed as replicating from another replica, and cannot be \
                     elected in that role."
                 )
             }
-            Problem::Orphans(_) => {
+            Problem::UnknownMaster(_) => {
                 format!("{names} {is} listed as replicating from an unknown master (`slave -`).")
             }
-            Problem::Outsiders(_) => format!(
+            Problem::NotJoined(_) => format!(
                 "{names} {is} not part of the cluster. A node that knows no peer is new, was \
                  reset or has lost its nodes.conf."
             ),
-            Problem::OwnAddress(_) => format!(
+            Problem::WrongOwnAddress(_) => format!(
                 "{names} {is} listed at another address in the `myself` entry than by peers, so \
                     clients may be sent to the wrong address."
             ),
-            Problem::Skewed(_) => format!(
+            Problem::SkewedSlots(_) => format!(
                 "{names} owns {} % of the slots, far more than the other masters.",
                 usize::from(affected_slots.len()) * 100 / usize::from(SLOTS)
             ),
-            Problem::NoMajority { down, of } => format!(
-                "{} unavailable: {names} {is} down. With {} of {of} slot-owning \
+            Problem::NoMajority { down, total } => format!(
+                "{} unavailable: {names} {is} down. With {} of {total} slot-owning \
                     masters left, there is no quorum for a failover.",
-                slots_are(&affected_slots),
-                of - down.len()
+                slots_with_verb(&affected_slots),
+                total - down.len()
             ),
-            Problem::NoHeir(masters) => {
+            Problem::NoLiveReplica(masters) => {
                 // The output of `redis-cli --cluster check` does not show which unreachable node is
                 // the master.
                 let replica_count = ids.len() - masters.len();
-                let why = match (masters.len(), replica_count) {
+                let reason = match (masters.len(), replica_count) {
                     (_, 0) => ", and no replica is listed".to_owned(),
                     (1, 1) => " (a master and its replica)".to_owned(),
                     (1, _) => " (a master and its replicas)".to_owned(),
                     (masters, _) => format!(" ({masters} masters and their replicas)"),
                 };
-                format!("{} unavailable: {names} {is} down{why}.", slots_are(&affected_slots))
+                format!(
+                    "{} unavailable: {names} {is} down{reason}.",
+                    slots_with_verb(&affected_slots)
+                )
             }
-            Problem::NotReplacedYet(masters) => format!(
+            Problem::FailoverPending(masters) => format!(
                 "{} unavailable: {names} {is} down, and no replica is listed as \
                  promoted yet.{}",
-                slots_are(&affected_slots),
+                slots_with_verb(&affected_slots),
                 self.describe_unconnected_replicas(masters)
             ),
-            Problem::HeldBack(masters) => format!(
+            Problem::FailoverDisabled(masters) => format!(
                 "{} unavailable: {names} {is} down, and {}.",
-                slots_are(&affected_slots),
+                slots_with_verb(&affected_slots),
                 self.describe_nofailover(masters)
             ),
             Problem::NoFailover(masters) => format!(
@@ -244,49 +249,49 @@ impl DiagnosisReport<'_> {
                 if is_one { "" } else { "one of " }
             ),
             Problem::LostAddress(id) => self.describe_lost_address(*id, &affected_slots),
-            Problem::Unowned(_) => format!(
+            Problem::UnownedSlots(_) => format!(
                 "{} unavailable{}: no listed node owns {}. Unless \
                  cluster-require-full-coverage is set to no, a node with this view returns \
                  CLUSTERDOWN for every key.",
-                slots_are(&affected_slots),
-                if self.diagnosis.may_lack_lines() { " if the listing is complete" } else { "" },
+                slots_with_verb(&affected_slots),
+                if self.diagnosis.may_be_incomplete() { " if the listing is complete" } else { "" },
                 if affected_slots.len() == 1 { "it" } else { "them" },
             ),
-            Problem::TwoOwners { claims, .. } => {
+            Problem::ConflictingOwners { claims, .. } => {
                 let claims: Vec<String> = claims
                     .iter()
                     .map(|(owner, reporters)| self.describe_claim(*owner, reporters))
                     .collect();
                 format!("The nodes disagree on the owner of {slots}: {}.", claims.join("; "))
             }
-            Problem::Suspected { asked, suspects } => {
-                let them = if is_one { "it" } else { "them" };
+            Problem::Suspected { queried, suspects } => {
+                let pronoun = if is_one { "it" } else { "them" };
                 let interpretation = if self.are_half_of_the_masters(suspects) {
                     "Either the queried node is isolated, or the masters have lost quorum, \
                         in which case no replica can be elected."
                         .to_owned()
                 } else {
-                    format!("If other nodes can still reach {them}, this is not an outage.")
+                    format!("If other nodes can still reach {pronoun}, this is not an outage.")
                 };
                 format!(
                     "{} cannot reach {names} (flagged `fail?`). {interpretation}",
-                    self.source_name(*asked)
+                    self.source_name(*queried)
                 )
             }
-            Problem::CutLink { asked, .. } => format!(
+            Problem::BrokenBusLink { queried, .. } => format!(
                 "{} cannot reach {names} (flagged as failing), but other nodes can, which points \
                  to a broken link or a recent change.",
-                self.source_name(*asked)
+                self.source_name(*queried)
             ),
-            Problem::Stranger { asked, .. } => {
+            Problem::MissingPeers { queried, .. } => {
                 format!(
                     "{} is missing {names} from its node table, unlike other nodes.",
-                    self.source_name(*asked)
+                    self.source_name(*queried)
                 )
             }
             Problem::OpenSlots(moves) => self.describe_open_slots(moves, &affected_slots),
-            Problem::Zone(problem) => placement::text(self.diagnosis, problem),
-            Problem::OneHost(ip) => self.describe_single_host(*ip),
+            Problem::ZoneRisk(problem) => placement::text(self.diagnosis, problem),
+            Problem::SingleHost(ip) => self.describe_single_host(*ip),
             Problem::FewMasters(_) if is_one => {
                 format!(
                     "Only {names} owns slots: if it fails, no master is left to vote for a failover."
@@ -297,19 +302,19 @@ impl DiagnosisReport<'_> {
                     "Only {names} own slots: if one fails, the other cannot form a quorum for a failover."
                 )
             }
-            Problem::MastersOnOneHost { masters, of, .. } => {
+            Problem::MastersOnOneHost { masters, total, .. } => {
                 let host = placement::machine(self.diagnosis, masters.first());
                 let are_all_hosts_known =
                     self.diagnosis.shards().all(|node| self.diagnosis.has_host(node));
                 let bound = if are_all_hosts_known { "" } else { "At least " };
                 format!(
-                    "{bound}{} of {of} slot-owning masters are on host {host}: if it fails, the \
+                    "{bound}{} of {total} slot-owning masters are on host {host}: if it fails, the \
                         cluster loses quorum and cannot fail over.",
                     masters.len()
                 )
             }
             Problem::NoReplica(masters) => self.describe_no_replica(masters),
-            Problem::ReplicasOnItsHost(master) => {
+            Problem::ReplicasOnMasterHost(master) => {
                 let host = placement::machine(self.diagnosis, Some(master));
                 format!(
                     "{names} and all of its replicas share host {host}: if it fails, {slots} \
@@ -317,11 +322,11 @@ impl DiagnosisReport<'_> {
                 )
             }
             Problem::Down(ids) => self.describe_down(ids),
-            Problem::Empty(_) => format!(
+            Problem::EmptyMasters(_) => format!(
                 "{names} {is} listed without slots. Such a master has no vote in failovers. It \
                  may be new or drained, or a replaced master or former replica that still has keys."
             ),
-            Problem::Leftovers(_) => {
+            Problem::StaleEntries(_) => {
                 format!(
                     "{names} {is} still listed, but in handshake, without an address, or replaced."
                 )
@@ -348,7 +353,7 @@ impl DiagnosisReport<'_> {
              another ID has answered there, so the old ID may be gone for good."
         );
         if !owned.is_empty() {
-            text += &format!(" {} unavailable.", slots_are(owned));
+            text += &format!(" {} unavailable.", slots_with_verb(owned));
         }
         text
     }
@@ -361,7 +366,7 @@ impl DiagnosisReport<'_> {
     fn describe_open_slots(&self, moves: &[OpenSlotMove], slots: &SlotSet) -> String {
         let mut text = format!(
             "{} marked as moving{}, so keys may be on several nodes.",
-            slots_are(slots),
+            slots_with_verb(slots),
             self.describe_direction(moves)
         );
 
@@ -407,10 +412,10 @@ impl DiagnosisReport<'_> {
 
     fn describe_no_replica(&self, masters: &[NodeId]) -> String {
         let names = self.names(masters);
-        let has = if masters.len() == 1 { "has" } else { "have" };
+        let has_or_have = if masters.len() == 1 { "has" } else { "have" };
         let mut nodes = masters.iter().filter_map(|id| self.diagnosis.node(*id));
         if nodes.any(|node| !node.is_up) {
-            return format!("{names} {has} no listed replica to fail over to.");
+            return format!("{names} {has_or_have} no listed replica to fail over to.");
         }
 
         let (replica, fails) = if masters.len() == 1 {
@@ -419,7 +424,9 @@ impl DiagnosisReport<'_> {
             ("replicas", "one of them fails")
         };
         let running = if self.diagnosis.may_hide_replicas() { "running " } else { "" };
-        format!("{names} {has} no {running}{replica}: if {fails}, its slots become unavailable.")
+        format!(
+            "{names} {has_or_have} no {running}{replica}: if {fails}, its slots become unavailable."
+        )
     }
 
     /// Returns a sentence about the outage if the other masters lack a quorum without `ids`.
@@ -448,9 +455,12 @@ impl DiagnosisReport<'_> {
 
     /// Returns a message naming the replicas of `masters` that have automatic failover disabled.
     fn describe_nofailover(&self, masters: &[NodeId]) -> String {
-        let replicas = self.diagnosis.held_back(masters);
-        let has = if replicas.len() == 1 { "has" } else { "have" };
-        format!("{} {has} automatic failover disabled (`nofailover`)", self.names(&replicas))
+        let replicas = self.diagnosis.nofailover_replicas(masters);
+        let has_or_have = if replicas.len() == 1 { "has" } else { "have" };
+        format!(
+            "{} {has_or_have} automatic failover disabled (`nofailover`)",
+            self.names(&replicas)
+        )
     }
 
     /// Returns the display name of the node that produced a listing.
@@ -461,7 +471,7 @@ impl DiagnosisReport<'_> {
     fn are_half_of_the_masters(&self, ids: &[NodeId]) -> bool {
         let nodes = ids.iter().filter_map(|id| self.diagnosis.node(*id));
         let lost_votes = nodes.filter(|node| node.slots().is_some()).count();
-        self.masters().saturating_sub(lost_votes) < majority(self.masters())
+        self.master_count().saturating_sub(lost_votes) < majority(self.master_count())
     }
 
     /// Describes failed nodes that own no slots, and names running masters left without a replica.

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use serde_json::{Value, json};
 
 use crate::incident::{
-    ExplainedLines, LineTally, LogAnalysis, LogLevel, StackTrace, TopicEnd, TopicWeight,
+    ExplainedLines, LineCounts, LogAnalysis, LogLevel, LogSeverity, StackTrace, TopicEndCondition,
 };
 use crate::report::incident::short_ids;
 use sim_runner::report::width::Width;
@@ -18,14 +18,14 @@ const UNKNOWN_QUOTES: usize = 20;
 /// Writes the messages outside of incidents: problems, stack traces, unknown lines and remarks.
 pub(super) fn text(analysis: &LogAnalysis, out: &mut dyn Write) -> io::Result<()> {
     let (remarks, problems): (Vec<_>, Vec<_>) =
-        analysis.explained.iter().partition(|lines| lines.topic.weight == TopicWeight::Remark);
+        analysis.explained.iter().partition(|lines| lines.topic.weight == LogSeverity::Info);
     let title = if analysis.incidents.is_empty() { "The logs show" } else { "The logs also show" };
     section(title, &problems, out)?;
     for trace in &analysis.stack_traces {
         writeln!(out, "{}", Width::default().wrap_hanging("- ", &trace_text(trace)))?;
     }
 
-    let unknown = &analysis.not_understood;
+    let unknown = &analysis.unrecognised;
     if unknown.count() > 0 {
         writeln!(
             out,
@@ -47,14 +47,14 @@ fn section(title: &str, topics: &[&ExplainedLines], out: &mut dyn Write) -> io::
         writeln!(out, "{title}:\n")?;
     }
     for explained in topics {
-        write!(out, "{}", Width::default().wrap_hanging("- ", &meaning(explained)))?;
+        write!(out, "{}", Width::default().wrap_hanging("- ", &describe_topic(explained)))?;
         let limit = if explained.topic.name == "bug-report" { 1 } else { EXPLAINED_QUOTES };
         quotes(&explained.lines, limit, out)?;
     }
     Ok(())
 }
 
-fn quotes(lines: &LineTally, limit: usize, out: &mut dyn Write) -> io::Result<()> {
+fn quotes(lines: &LineCounts, limit: usize, out: &mut dyn Write) -> io::Result<()> {
     let mut left = lines.count();
     for group in lines.groups().into_iter().take(limit) {
         write!(out, "   {}:{}", group.file, group.line)?;
@@ -74,13 +74,13 @@ pub(super) fn count(number: u64, noun: &str) -> String {
     plural(usize::try_from(number).unwrap_or(usize::MAX), noun)
 }
 
-fn meaning(explained: &ExplainedLines) -> String {
+fn describe_topic(explained: &ExplainedLines) -> String {
     let topic = explained.topic;
     let mut sentences = vec![topic.meaning.as_str()];
     sentences.extend(&explained.details);
     match topic.ends_with.filter(|_| explained.has_ended) {
-        Some(TopicEnd::Sync) => sentences.push("A later resync succeeded."),
-        Some(TopicEnd::StateOk) => sentences.push("The state later changed to `ok`."),
+        Some(TopicEndCondition::Sync) => sentences.push("A later resync succeeded."),
+        Some(TopicEndCondition::StateOk) => sentences.push("The state later changed to `ok`."),
         None => sentences.extend(topic.if_ongoing.as_deref()),
     }
     sentences.join(" ")
@@ -101,14 +101,14 @@ pub(super) fn trace_json(trace: &StackTrace) -> Value {
 }
 
 pub(super) fn explained_json(explained: &ExplainedLines) -> Value {
-    let mut object = tally_json(&explained.lines);
+    let mut object = counts_json(&explained.lines);
     object["kind"] = json!(explained.topic.name);
-    object["problem"] = json!(explained.topic.weight != TopicWeight::Remark);
-    object["text"] = json!(meaning(explained));
+    object["problem"] = json!(explained.topic.weight != LogSeverity::Info);
+    object["text"] = json!(describe_topic(explained));
     object
 }
 
-pub(super) fn tally_json(lines: &LineTally) -> Value {
+pub(super) fn counts_json(lines: &LineCounts) -> Value {
     let groups = lines.groups().into_iter().map(|it| {
         let level = match it.level {
             LogLevel::Warning => Some("warning"),

@@ -66,11 +66,11 @@ impl IncidentReport<'_> {
             "v": VERSION,
             "incidents": self.analysis.incidents.iter().map(incident_json).collect::<Vec<_>>(),
             "logs": logs.collect::<Vec<_>>(),
-            "log_next_steps": next_steps::of(&self.analysis.incidents),
+            "log_next_steps": next_steps::collect(&self.analysis.incidents),
             "log_stack_traces": self.analysis.stack_traces.iter().map(lines::trace_json).collect::<Vec<_>>(),
             "log_notes": words::notes(self.analysis),
             "log_messages": self.analysis.explained.iter().map(lines::explained_json).collect::<Vec<_>>(),
-            "log_lines_not_understood": lines::tally_json(&self.analysis.not_understood),
+            "log_lines_not_understood": lines::counts_json(&self.analysis.unrecognised),
             "logs_all_clear": self.analysis.is_all_clear(),
         })
     }
@@ -114,7 +114,7 @@ fn incident_json(incident: &LoggedIncident) -> Value {
         "successor": successor,
         "flagged_at": incident.flagged_at.map(timestamp),
         "promoted_at": incident.promoted_at.map(timestamp),
-        "back_at": incident.back_at.map(timestamp),
+        "back_at": incident.returned_at.map(timestamp),
         "replica_wiped": incident.wiped_replica,
         "text": text.join(" ").trim_end(),
         "evidence": incident.evidence.iter().map(quote_json).collect::<Vec<_>>(),

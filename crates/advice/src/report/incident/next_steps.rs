@@ -9,10 +9,10 @@ use sim_runner::report::width::Width;
 use sim_store::id::NodeId;
 
 /// FAIL flags within this many seconds suggest a common cause.
-const TOGETHER_SECONDS: i64 = 5;
+const SIMULTANEOUS_SECS: i64 = 5;
 
 pub(super) fn text(incidents: &[LoggedIncident], out: &mut dyn Write) -> io::Result<()> {
-    let steps = of(incidents);
+    let steps = collect(incidents);
     if !steps.is_empty() {
         writeln!(out, "Next steps:\n")?;
     }
@@ -22,12 +22,12 @@ pub(super) fn text(incidents: &[LoggedIncident], out: &mut dyn Write) -> io::Res
     Ok(())
 }
 
-pub(super) fn of(incidents: &[LoggedIncident]) -> Vec<String> {
+pub(super) fn collect(incidents: &[LoggedIncident]) -> Vec<String> {
     let flags: Vec<(NodeId, i64)> =
         incidents.iter().filter_map(|it| it.node.id.zip(it.flagged_at)).collect();
     let mut steps = Vec::new();
     steps.extend(repeated_failure(&flags));
-    steps.extend(joint_failure(&flags));
+    steps.extend(simultaneous_failure(&flags));
     for step in incidents.iter().flat_map(|it| [for_outcome(it), for_cause(it)]).flatten() {
         if !steps.iter().any(|it| it == step) {
             steps.push(step.to_owned());
@@ -51,10 +51,10 @@ fn repeated_failure(flags: &[(NodeId, i64)]) -> Option<String> {
     ))
 }
 
-fn joint_failure(flags: &[(NodeId, i64)]) -> Option<String> {
+fn simultaneous_failure(flags: &[(NodeId, i64)]) -> Option<String> {
     let mut count = 0;
     for &(_, start) in flags {
-        let period = start..start + TOGETHER_SECONDS * 1_000;
+        let period = start..start + SIMULTANEOUS_SECS * 1_000;
         let nodes: BTreeSet<_> =
             flags.iter().filter(|(_, at)| period.contains(at)).map(|(id, _)| id).collect();
         count = count.max(nodes.len());
@@ -63,7 +63,7 @@ fn joint_failure(flags: &[(NodeId, i64)]) -> Option<String> {
         return None;
     }
     Some(format!(
-        "{count} nodes were flagged FAIL within {TOGETHER_SECONDS} s, which suggests a common \
+        "{count} nodes were flagged FAIL within {SIMULTANEOUS_SECS} s, which suggests a common \
          cause. Check whether they share a host, a disk or a network path, or were restarted \
          together."
     ))
@@ -77,7 +77,7 @@ fn for_cause(incident: &LoggedIncident) -> Option<&'static str> {
              masters or more are flagged `fail?` or `fail`, no automatic failover is possible: \
              start them, or restore the connections to their listed addresses and bus ports."
         }
-        FailureCause::Killed | FailureCause::Vanished | FailureCause::Exited => {
+        FailureCause::Killed | FailureCause::UncleanRestart | FailureCause::Exited => {
             "Find out whether and why the process ended: `dmesg -T` shows the OOM killer, and \
              `kubectl describe pod` the last state and failed probes. Forks and replication \
              buffers need memory beyond `maxmemory`."
@@ -87,19 +87,19 @@ fn for_cause(incident: &LoggedIncident) -> Option<&'static str> {
              events for a failed liveness probe, an eviction or a rollout. Before a planned stop \
              of a master, run CLUSTER FAILOVER on its replica."
         }
-        FailureCause::CutOff => {
+        FailureCause::Partitioned => {
             "Check the network, firewalls and network policies between the nodes' bus ports (by \
              default the client port plus 10000), in both directions."
         }
         FailureCause::Unknown if incident.flagged_at.is_none() => return None,
-        FailureCause::Silent | FailureCause::Unknown if !incident.has_survived => {
+        FailureCause::Unresponsive | FailureCause::Unknown if !incident.has_survived => {
             "On a flagged node, `uptime_in_seconds` in INFO shows whether it restarted. If it \
              did not, look for a stall (SLOWLOG GET, `latest_fork_usec`, a slow disk, swapping, \
              CPU throttling), and check that its peers list its right address and reach its bus \
              port. `cluster-node-timeout` must exceed the longest stall that you want to \
              tolerate."
         }
-        FailureCause::Stalled | FailureCause::Silent | FailureCause::Unknown => {
+        FailureCause::Stalled | FailureCause::Unresponsive | FailureCause::Unknown => {
             "SLOWLOG GET on the node shows slow commands, and `latest_fork_usec` in INFO a slow \
              fork. `cluster-node-timeout` must exceed the longest stall that you want to \
              tolerate."
@@ -117,7 +117,7 @@ fn for_outcome(incident: &LoggedIncident) -> Option<&'static str> {
              its replica has taken over."
         }
         _ if incident.is_majority_loss => return None,
-        FailoverOutcome::BackTooSoon => {
+        FailoverOutcome::RestartedBeforeFailover => {
             "No failover is expected if a master returns within about `cluster-node-timeout`. To \
              move the role before a restart, run CLUSTER FAILOVER on the replica."
         }

@@ -44,28 +44,30 @@ struct Severity {
     has_wiped_replica: bool,
     may_still_be_down: bool,
     cause_rank: u8,
-    is_of_master: bool,
+    is_master: bool,
 }
 
 fn severity(incident: &LoggedIncident) -> Severity {
-    use FailoverOutcome::{BackTooSoon, ManualTimedOut, NotNeeded, Promoted, Unknown};
+    use FailoverOutcome::{ManualTimedOut, NotNeeded, Promoted, RestartedBeforeFailover, Unknown};
 
-    let is_blocked =
-        !matches!(incident.outcome, Promoted | NotNeeded | BackTooSoon | ManualTimedOut | Unknown);
-    let has_ended = incident.back_at.or(incident.recovered_at).is_some();
+    let is_blocked = !matches!(
+        incident.outcome,
+        Promoted | NotNeeded | RestartedBeforeFailover | ManualTimedOut | Unknown
+    );
+    let has_ended = incident.returned_at.or(incident.recovered_at).is_some();
     let cause_rank = match incident.cause {
         FailureCause::Manual => 0,
         FailureCause::Stopped => 1,
-        FailureCause::Unknown | FailureCause::Exited | FailureCause::Silent => 2,
-        FailureCause::Stalled | FailureCause::CutOff => 3,
-        FailureCause::Killed | FailureCause::Vanished => 4,
+        FailureCause::Unknown | FailureCause::Exited | FailureCause::Unresponsive => 2,
+        FailureCause::Stalled | FailureCause::Partitioned => 3,
+        FailureCause::Killed | FailureCause::UncleanRestart => 4,
         FailureCause::CrashReport => 5,
     };
     Severity {
         has_wiped_replica: incident.wiped_replica,
         may_still_be_down: (is_blocked || incident.is_majority_loss) && !has_ended,
         cause_rank,
-        is_of_master: incident.is_master == Some(true),
+        is_master: incident.is_master == Some(true),
     }
 }
 

@@ -15,12 +15,14 @@ pub(super) const NOTHING_FOUND: &str = "These logs show no failure and no failov
 
 pub(super) fn cause_name(cause: FailureCause) -> &'static str {
     match cause {
-        FailureCause::CrashReport | FailureCause::Killed | FailureCause::Vanished => "crashed",
+        FailureCause::CrashReport | FailureCause::Killed | FailureCause::UncleanRestart => {
+            "crashed"
+        }
         FailureCause::Stopped => "stopped",
         FailureCause::Stalled => "stalled",
-        FailureCause::CutOff => "cut-off",
+        FailureCause::Partitioned => "cut-off",
         FailureCause::Manual => "manual",
-        FailureCause::Exited | FailureCause::Silent | FailureCause::Unknown => "unknown",
+        FailureCause::Exited | FailureCause::Unresponsive | FailureCause::Unknown => "unknown",
     }
 }
 
@@ -29,8 +31,8 @@ pub(super) fn possible_causes(incident: &LoggedIncident) -> Option<Vec<&'static 
     Some(match incident.cause {
         FailureCause::Unknown => return None,
         FailureCause::Exited => vec!["crashed", "stopped"],
-        FailureCause::Silent if incident.has_survived => vec!["stalled", "cut-off"],
-        FailureCause::Silent => vec!["stalled", "cut-off", "crashed"],
+        FailureCause::Unresponsive if incident.has_survived => vec!["stalled", "cut-off"],
+        FailureCause::Unresponsive => vec!["stalled", "cut-off", "crashed"],
         cause => vec![cause_name(cause)],
     })
 }
@@ -39,8 +41,8 @@ pub(super) fn outcome_name(outcome: FailoverOutcome) -> &'static str {
     match outcome {
         FailoverOutcome::Promoted => "promoted",
         FailoverOutcome::NotNeeded => "not-needed",
-        FailoverOutcome::BackTooSoon => "back-too-soon",
-        FailoverOutcome::Stranger => "stranger",
+        FailoverOutcome::RestartedBeforeFailover => "back-too-soon",
+        FailoverOutcome::NewNodeId => "stranger",
         FailoverOutcome::Forgotten => "forgotten",
         FailoverOutcome::NoQuorum => "no-quorum",
         FailoverOutcome::NotFlagged => "not-flagged",
@@ -104,7 +106,7 @@ pub(super) fn cause(incident: &LoggedIncident) -> String {
             "{subject} crashed: its process exited without logging a shutdown, as it does after \
              SIGKILL, the OOM killer or a fatal error."
         ),
-        FailureCause::Vanished => format!(
+        FailureCause::UncleanRestart => format!(
             "{subject} crashed, unless lines are missing: it started again without having logged \
              a shutdown. These logs show no refused connection; its host may have failed, or it \
              may have hung before it was killed."
@@ -115,7 +117,7 @@ pub(super) fn cause(incident: &LoggedIncident) -> String {
              the same process then continued. Look for a slow command, a fork, swapping, CPU \
              throttling or a paused machine."
         ),
-        FailureCause::CutOff => format!(
+        FailureCause::Partitioned => format!(
             "{subject} was cut off from a majority of the masters. It was running, and reported the cluster as down."
         ),
         FailureCause::Manual => format!("A manual failover of {node} was requested."),
@@ -123,11 +125,11 @@ pub(super) fn cause(incident: &LoggedIncident) -> String {
             "{subject} probably exited: its port refused connections. Cannot tell whether it \
              crashed, was stopped or was blocked by a firewall. {evidence_hint}"
         ),
-        FailureCause::Silent if incident.has_survived => format!(
+        FailureCause::Unresponsive if incident.has_survived => format!(
             "{subject} stalled or was cut off, and the same process then continued. The logs do not \
              show which: check SLOWLOG, forks, swapping and CPU throttling, and the network."
         ),
-        FailureCause::Silent => format!(
+        FailureCause::Unresponsive => format!(
             "{subject} stopped replying without closing its connections. Cannot tell whether it \
              stalled, was cut off or lost its host. {evidence_hint}"
         ),
@@ -160,12 +162,12 @@ pub(super) fn outcome(incident: &LoggedIncident) -> String {
                 format!("The state was `ok` again after {}.", duration(at - incident.at))
             })
         }
-        FailoverOutcome::Unknown => open_outcome(incident).to_owned(),
-        other => format!("These logs show no promotion: {}", obstacle(other)),
+        FailoverOutcome::Unknown => inconclusive_outcome(incident).to_owned(),
+        other => format!("These logs show no promotion: {}", no_promotion_reason(other)),
     };
 
-    let has_new_id = incident.outcome == FailoverOutcome::Stranger;
-    if !has_new_id && let Some(delay) = delay_clause(incident, incident.back_at) {
+    let has_new_id = incident.outcome == FailoverOutcome::NewNodeId;
+    if !has_new_id && let Some(delay) = delay_clause(incident, incident.returned_at) {
         text += &format!(" The failed node was reachable again{delay}.");
     }
     if incident.wiped_replica {
@@ -188,7 +190,7 @@ fn delay_clause(incident: &LoggedIncident, at: Option<i64>) -> Option<String> {
 }
 
 /// Describes the end of an incident whose logs neither prove nor exclude a promotion.
-fn open_outcome(incident: &LoggedIncident) -> &'static str {
+fn inconclusive_outcome(incident: &LoggedIncident) -> &'static str {
     if incident.recovered_at.is_some() {
         "A peer's cluster state changed to `fail` and back to `ok`, as it does when a replica takes \
          over. The replica's log would confirm that."
@@ -202,10 +204,12 @@ fn open_outcome(incident: &LoggedIncident) -> &'static str {
 }
 
 /// Completes the sentence "These logs show no promotion:" with the reason.
-fn obstacle(outcome: FailoverOutcome) -> &'static str {
+fn no_promotion_reason(outcome: FailoverOutcome) -> &'static str {
     match outcome {
-        FailoverOutcome::BackTooSoon => "the master was back before an election could start.",
-        FailoverOutcome::Stranger => {
+        FailoverOutcome::RestartedBeforeFailover => {
+            "the master was back before an election could start."
+        }
+        FailoverOutcome::NewNodeId => {
             "they have no FAIL flag for the master. It came back without its nodes.conf, and took \
              a new ID. Pass a listing to `sim diagnose` for the repair."
         }
@@ -254,7 +258,7 @@ pub(super) fn caveats(incident: &LoggedIncident) -> String {
             format!("{log} was matched to this node only by the time of its outage."),
         ),
         (
-            incident.needs_whole_log,
+            incident.assumes_complete_log,
             format!("This assumes that no later lines are missing from {log}."),
         ),
     ];

@@ -2,15 +2,15 @@
 
 use std::io;
 
-use crate::remedy::FailoverMode;
+use crate::remedy::FailoverOption;
 use crate::report::whatif::words::{
-    WrappingWriter, approx_duration, names, share, slots_of, wrapped, write_command,
+    WrappingWriter, approx_duration, names, share, slots_of, write_command, write_labelled,
 };
 use crate::report::whatif::{WhatifReport, display_names};
 use crate::report::words::{access_reminder, join_names};
 use crate::whatif::advice::Repair;
 use crate::whatif::answer::Instruction;
-use crate::whatif::{self, Advice, Answer, FaultOutcome, SortedSample, roles_at_end};
+use crate::whatif::{self, Advice, FaultOutcome, Prediction, SortedSample, roles_at_end};
 use sim_engine::network::NodeNo;
 use sim_runner::story::narration::capitalize;
 use sim_runner::story::narration::count;
@@ -22,19 +22,22 @@ const DIAGNOSE_FIRST: &str = "After the fault, run `sim diagnose` on the real st
 impl WhatifReport<'_> {
     /// Writes all advice, followed by a reminder if its commands need a password or TLS.
     pub(super) fn advice(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let all_advice = &self.answer.advice;
-        let is_stuck =
-            matches!(self.answer.verdict, FaultOutcome::Stuck(_) | FaultOutcome::Sometimes(_));
+        let all_advice = &self.prediction.advice;
+        let is_stuck = matches!(
+            self.prediction.verdict,
+            FaultOutcome::Stuck(_) | FaultOutcome::RecoversInSomeRuns(_)
+        );
         if is_stuck && !all_advice.iter().any(is_remedy) {
-            wrapped(out, "Do", &self.without_remedy())?;
+            write_labelled(out, "Do", &self.advice_without_remedy())?;
         }
 
-        let first_risk = all_advice.iter().position(|advice| advice.needs_diagnosis(self.answer));
+        let first_risk =
+            all_advice.iter().position(|advice| advice.needs_diagnosis(self.prediction));
         // `LosesKeys` is a warning about the advice that follows it.
         let mut lost_shards: &[usize] = &[];
         for (index, advice) in all_advice.iter().enumerate() {
             if first_risk == Some(index) {
-                wrapped(out, "Check", DIAGNOSE_FIRST)?;
+                write_labelled(out, "Check", DIAGNOSE_FIRST)?;
             }
             self.write_advice(advice, lost_shards, out)?;
             lost_shards = if let Advice::LosesKeys(shards) = advice { shards } else { &[] };
@@ -42,18 +45,18 @@ impl WhatifReport<'_> {
 
         let is_tls = self.question.cluster.deployment.is_tls;
         if let Some(reminder) = access_reminder(self.question.needs_password(), is_tls)
-            && all_advice.iter().any(|advice| !self.answer.commands(advice).is_empty())
+            && all_advice.iter().any(|advice| !self.prediction.commands(advice).is_empty())
         {
-            wrapped(out, "Note", &reminder)?;
+            write_labelled(out, "Note", &reminder)?;
         }
         Ok(())
     }
 
-    fn without_remedy(&self) -> String {
+    fn advice_without_remedy(&self) -> String {
         if let Some(service) = self.question.cluster.deployment.managed {
             return format!("If this happens, use the console or the support of {service}.");
         }
-        let condition = if self.answer.start.disconnected().next().is_some() {
+        let condition = if self.prediction.start.disconnected().next().is_some() {
             " without promoting a disconnected replica"
         } else {
             ""
@@ -65,14 +68,14 @@ impl WhatifReport<'_> {
     }
 
     fn write_commands(&self, advice: &Advice, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        for instruction in self.answer.instructions(advice) {
+        for instruction in self.prediction.instructions(advice) {
             match instruction {
                 Instruction::Command(line) => write_command(out, &line)?,
-                Instruction::CheckLink(replica, mode) => {
-                    wrapped(out, "", &link_check(self.answer, replica, mode))?;
+                Instruction::CheckLink(replica, option) => {
+                    write_labelled(out, "", &link_check(self.prediction, replica, option))?;
                 }
                 Instruction::CheckErrors(replica) => {
-                    wrapped(out, "", &error_check(self.answer, replica))?;
+                    write_labelled(out, "", &error_check(self.prediction, replica))?;
                 }
             }
         }
@@ -86,42 +89,45 @@ impl WhatifReport<'_> {
         lost_shards: &[usize],
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
-        let plan = &self.answer.plan;
+        let plan = &self.prediction.plan;
         match advice {
             Advice::LosesKeys(_) => Ok(()),
             Advice::TakeOver { replicas, served_after, lost }
-            | Advice::Force { replicas, served_after, lost } => {
-                let result = self.result(served_after, lost, lost_shards);
+            | Advice::ForceFailover { replicas, served_after, lost } => {
+                let result = self.describe_result(served_after, lost, lost_shards);
                 self.write_promotion(advice, replicas, lost_shards, &result, out)
             }
             Advice::Repair { repair, served_after, lost } => {
                 let warning = self.key_loss_warning(lost_shards);
-                wrapped(out, "Do", &format!("{warning}{}:", describe_repair(repair)))?;
+                write_labelled(out, "Do", &format!("{warning}{}:", describe_repair(repair)))?;
                 self.write_commands(advice, out)?;
-                wrapped(out, "", &self.result(served_after, lost, lost_shards))
+                write_labelled(out, "", &self.describe_result(served_after, lost, lost_shards))
             }
-            Advice::DoNotStart { lost, is_fine_with_aof } => {
-                wrapped(out, "Don't", &self.restart_warning(lost, *is_fine_with_aof, lost_shards))
+            Advice::AvoidRestart { lost, is_safe_with_aof } => write_labelled(
+                out,
+                "Don't",
+                &self.restart_warning(lost, *is_safe_with_aof, lost_shards),
+            ),
+            Advice::Start { served_after, lost, is_safe_with_aof } => {
+                self.write_restart(served_after, lost, *is_safe_with_aof, lost_shards, out)
             }
-            Advice::Start { served_after, lost, is_fine_with_aof } => {
-                self.write_restart(served_after, lost, *is_fine_with_aof, lost_shards, out)
-            }
-            Advice::ServeTheRest { served_after } => {
+            Advice::DisableFullCoverage { served_after } => {
                 self.write_partial_recovery(advice, served_after, out)
             }
-            Advice::StartSoon(unprotected) => {
-                let revive = self.revival();
+            Advice::RestartSoon(unprotected) => {
+                let restart = self.restart_instruction();
                 let masters = join_names(&names(plan, unprotected));
-                let has = if masters.contains(" and ") { "have" } else { "has" };
-                let text = format!("{revive} soon: until then, {masters} {has} no replica.");
-                wrapped(out, "Do", &text)
+                let has_or_have = if masters.contains(" and ") { "have" } else { "has" };
+                let text =
+                    format!("{restart} soon: until then, {masters} {has_or_have} no replica.");
+                write_labelled(out, "Do", &text)
             }
             Advice::FailOverFirst { replicas, outage, lost: _ } => {
-                self.fail_over_first(advice, replicas, outage, out)
+                self.advise_prior_failover(advice, replicas, outage, out)
             }
             Advice::SpreadSlots(_) => {
                 let text = "Rebalance the slots over all masters, so that each one can vote:";
-                wrapped(out, "Later", text)?;
+                write_labelled(out, "Later", text)?;
                 self.write_commands(advice, out)
             }
             Advice::MoveMasters(replicas) => {
@@ -130,7 +136,7 @@ impl WhatifReport<'_> {
                 } else {
                     "Move masters to other hosts:"
                 };
-                wrapped(out, "Later", text)?;
+                write_labelled(out, "Later", text)?;
                 self.write_commands(advice, out)
             }
             Advice::MoveReplica(replica, host) => {
@@ -139,7 +145,7 @@ impl WhatifReport<'_> {
                     whatif::names::node(plan, *replica),
                     whatif::names::machine(plan, *host)
                 );
-                wrapped(out, "Later", &text)
+                write_labelled(out, "Later", &text)
             }
             Advice::AddReplica(master, host) => {
                 let text = format!(
@@ -147,14 +153,14 @@ impl WhatifReport<'_> {
                     whatif::names::node(plan, *master),
                     whatif::names::machine(plan, *host)
                 );
-                wrapped(out, "Later", &text)
+                write_labelled(out, "Later", &text)
             }
             Advice::AppendOnly { lost } => {
                 let text = format!(
                     "Set appendonly yes, and run CONFIG REWRITE ({} in simulation). Without AOF, a restarted master only has its last RDB snapshot, if any.",
-                    losses(lost)
+                    describe_losses(lost)
                 );
-                wrapped(out, "Later", &text)
+                write_labelled(out, "Later", &text)
             }
             Advice::MinReplicas { lost } => {
                 let text = format!(
@@ -163,7 +169,7 @@ impl WhatifReport<'_> {
                         healthy replica.",
                     count(lost.median())
                 );
-                wrapped(out, "Later", &text)
+                write_labelled(out, "Later", &text)
             }
         }
     }
@@ -175,7 +181,7 @@ impl WhatifReport<'_> {
         format!(
             "This LOSES ALL KEYS of {}. First copy the data directories of their nodes, after \
              BGSAVE on any whose DBSIZE is above 0. ",
-            slots_of(&self.answer.plan, lost_shards)
+            slots_of(&self.prediction.plan, lost_shards)
         )
     }
 
@@ -194,7 +200,7 @@ impl WhatifReport<'_> {
         let text = format!(
             "{warning}If {names} {is} really down and not just partitioned, promote {targets}:"
         );
-        wrapped(out, "Do", &text)?;
+        write_labelled(out, "Do", &text)?;
         self.write_commands(advice, out)?;
 
         let other_shards = if self.failed_slot_owners() > replicas.len() {
@@ -202,15 +208,15 @@ impl WhatifReport<'_> {
         } else {
             ""
         };
-        wrapped(out, "", &format!("{other_shards}{result}"))
+        write_labelled(out, "", &format!("{other_shards}{result}"))
     }
 
     /// Counts the masters with slots that are down at the end of the witness run.
     fn failed_slot_owners(&self) -> usize {
-        let Some(run) = self.answer.trial.witness() else { return 0 };
-        let roles = roles_at_end(&self.answer.plan, run);
+        let Some(run) = self.prediction.trial.representative_run() else { return 0 };
+        let roles = roles_at_end(&self.prediction.plan, run);
         let owners = roles.masters.iter().filter(|master| !master.slots.is_empty());
-        owners.filter(|master| self.answer.down.contains(&master.node)).count()
+        owners.filter(|master| self.prediction.down.contains(&master.node)).count()
     }
 
     /// Explains the data loss from restarting the failed nodes first. The text follows the label
@@ -218,33 +224,33 @@ impl WhatifReport<'_> {
     fn restart_warning(
         &self,
         lost_writes: &SortedSample<u64>,
-        is_fine_with_aof: bool,
+        is_safe_with_aof: bool,
         lost_shards: &[usize],
     ) -> String {
         let FailedNodes { names, is_single } = self.failed_nodes();
         let mut action = format!("restart {names} first");
-        if is_fine_with_aof {
-            let they_have = if is_single { "it has" } else { "they have" };
-            action += &format!(", unless {they_have} AOF enabled");
+        if is_safe_with_aof {
+            let subject_and_verb = if is_single { "it has" } else { "they have" };
+            action += &format!(", unless {subject_and_verb} AOF enabled");
         }
 
         if !lost_shards.is_empty() {
             return format!(
                 "{action}: a master that comes back empty wipes its replicas, which LOSES ALL \
                  KEYS of {}.",
-                slots_of(&self.answer.plan, lost_shards)
+                slots_of(&self.prediction.plan, lost_shards)
             );
         }
 
-        let reload = if self.hit_masters_have_aof() {
+        let reload = if self.affected_masters_have_aof() {
             "an AOF can lack the last writes, and the replicas".to_owned()
-        } else if self.answer.hit.len() == 1 {
+        } else if self.prediction.affected_masters.len() == 1 {
             "the master reloads its last RDB snapshot, and its replicas".to_owned()
         } else {
-            let their = if is_single { "its" } else { "their" };
-            format!("{their} masters reload their last RDB snapshots, and the replicas")
+            let possessive = if is_single { "its" } else { "their" };
+            format!("{possessive} masters reload their last RDB snapshots, and the replicas")
         };
-        let loss = if self.hit_masters_have_aof() {
+        let loss = if self.affected_masters_have_aof() {
             format!("{} acknowledged writes lost in simulation", count(lost_writes.median()))
         } else {
             "every write since the last snapshot is lost".to_owned()
@@ -257,38 +263,41 @@ impl WhatifReport<'_> {
         &self,
         served_after: &SortedSample<Span>,
         lost_writes: &SortedSample<u64>,
-        is_fine_with_aof: bool,
+        is_safe_with_aof: bool,
         lost_shards: &[usize],
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
         let is_single = self.failed_nodes().is_single;
-        let revive = self.revival();
+        let restart = self.restart_instruction();
         let warning = self.key_loss_warning(lost_shards);
         let delay = median_and_worst(served_after);
-        let text = format!("{warning}{revive}. All slots are available again after {delay}.");
-        let is_alternative =
-            self.answer.advice.iter().any(|advice| matches!(advice, Advice::Force { .. }));
-        wrapped(out, if is_alternative { "Or" } else { "Do" }, &text)?;
+        let text = format!("{warning}{restart}. All slots are available again after {delay}.");
+        let is_alternative = self
+            .prediction
+            .advice
+            .iter()
+            .any(|advice| matches!(advice, Advice::ForceFailover { .. }));
+        write_labelled(out, if is_alternative { "Or" } else { "Do" }, &text)?;
 
         // Lost writes need no mention if the report already warns of lost keys.
-        let (_, stopped) = self.answer.paused_and_stopped();
+        let (_, stopped) = self.prediction.paused_and_stopped();
         if lost_writes.median() == 0
             || stopped.is_empty()
             || !lost_shards.is_empty()
-            || self.answer.loses_keys()
+            || self.prediction.loses_keys()
         {
             return Ok(());
         }
 
         let reload = if is_single { "it reloads its" } else { "they reload their" };
-        let text = if self.hit_masters_have_aof() {
+        let text = if self.affected_masters_have_aof() {
             "Writes that are not in the AOF on disk are lost.".to_owned()
-        } else if is_fine_with_aof {
+        } else if is_safe_with_aof {
             format!("Without AOF, {reload} last RDB snapshot and newer writes are lost.")
         } else {
             format!("{} last RDB snapshot, and newer writes are lost.", capitalize(reload))
         };
-        wrapped(out, "", &text)
+        write_labelled(out, "", &text)
     }
 
     /// Writes the command that lets the intact shards serve their slots while others are down.
@@ -298,47 +307,51 @@ impl WhatifReport<'_> {
         served_after: &SortedSample<Span>,
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
-        let others = share(&self.answer.plan, &self.answer.others);
+        let others = share(&self.prediction.plan, &self.prediction.unaffected_masters);
         let delay = median_and_worst(served_after);
         let text = format!(
             "Meanwhile, the following restores the other {others} of the slots in {delay}:"
         );
-        wrapped(out, "", &text)?;
+        write_labelled(out, "", &text)?;
 
-        let commands = self.answer.commands(advice);
+        let commands = self.prediction.commands(advice);
         if let Some(first) = commands.first() {
             write_command(out, first)?;
         }
         if commands.len() > 1 {
-            wrapped(out, "", &format!("Repeat it on all {} running nodes.", commands.len()))?;
+            write_labelled(
+                out,
+                "",
+                &format!("Repeat it on all {} running nodes.", commands.len()),
+            )?;
         }
         Ok(())
     }
 
     /// Describes the simulated outcome of a remedy.
-    fn result(
+    fn describe_result(
         &self,
         after: &SortedSample<Span>,
         lost: &SortedSample<u64>,
         lost_shards: &[usize],
     ) -> String {
-        let losses = if self.answer.loses_keys() || !lost_shards.is_empty() {
+        let losses = if self.prediction.loses_keys() || !lost_shards.is_empty() {
             "but the lost keys do not come back".to_owned()
         } else {
-            format!("with {}", losses(lost))
+            format!("with {}", describe_losses(lost))
         };
         format!("All slots are available again after {}, {losses}.", median_and_worst(after))
     }
 
     /// Advises a manual failover to `replicas` before planned maintenance, and states its impact.
-    fn fail_over_first(
+    fn advise_prior_failover(
         &self,
         advice: &Advice,
         replicas: &[NodeNo],
         outage: &SortedSample<Span>,
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
-        let keeps_pause = !self.answer.plan.version().has(Rule::UnpauseAfterFailover);
+        let keeps_pause = !self.prediction.plan.version().has(Rule::UnpauseAfterFailover);
         let impact = if keeps_pause {
             // The trial stops the old master at once, which hides most of the pause.
             "in this release, a replaced master then holds its clients' writes for 10 s or until \
@@ -354,35 +367,40 @@ impl WhatifReport<'_> {
             [_] => ("a replica", "it reports"),
             _ => ("replicas", "they report"),
         };
-        wrapped(out, "Before", &format!("For planned maintenance, fail over to {targets} first:"))?;
+        write_labelled(
+            out,
+            "Before",
+            &format!("For planned maintenance, fail over to {targets} first:"),
+        )?;
         self.write_commands(advice, out)?;
         let text = format!("Wait until {reports} `master` in `redis-cli … role`; {impact}.");
-        wrapped(out, "", &text)
+        write_labelled(out, "", &text)
     }
 
     /// Returns the instruction that brings the failed nodes back.
-    fn revival(&self) -> String {
-        let (paused, stopped) = self.answer.paused_and_stopped();
+    fn restart_instruction(&self) -> String {
+        let (paused, stopped) = self.prediction.paused_and_stopped();
         let mut clauses = Vec::new();
         for (verb, nodes) in [("resume", paused), ("restart", stopped)] {
             if !nodes.is_empty() {
-                let names = join_names(&display_names(&self.answer.plan, &nodes));
+                let names = join_names(&display_names(&self.prediction.plan, &nodes));
                 clauses.push(format!("{verb} {names}"));
             }
         }
         capitalize(&clauses.join(", and "))
     }
 
-    fn hit_masters_have_aof(&self) -> bool {
-        let Answer { plan, hit, .. } = self.answer;
-        let mut masters = hit.iter().map(|&shard| plan.masters[shard].node);
-        !hit.is_empty() && masters.all(|node| plan.nodes[node.index()].config.appendonly)
+    fn affected_masters_have_aof(&self) -> bool {
+        let Prediction { plan, affected_masters, .. } = self.prediction;
+        let mut masters = affected_masters.iter().map(|&shard| plan.masters[shard].node);
+        !affected_masters.is_empty()
+            && masters.all(|node| plan.nodes[node.index()].config.appendonly)
     }
 
     fn failed_nodes(&self) -> FailedNodes {
-        let plan = &self.answer.plan;
+        let plan = &self.prediction.plan;
         let absent = plan.absent();
-        let down = self.answer.down.iter().copied().filter(|node| !absent.contains(node));
+        let down = self.prediction.down.iter().copied().filter(|node| !absent.contains(node));
         let places = display_names(plan, &down.collect::<Vec<_>>());
         FailedNodes { names: join_names(&places), is_single: places.len() == 1 }
     }
@@ -395,34 +413,38 @@ struct FailedNodes {
 }
 
 /// Returns the checks that precede a piece of advice, as sentences.
-pub(super) fn checks(answer: &Answer, advice: &Advice) -> Vec<String> {
+pub(super) fn checks(prediction: &Prediction, advice: &Advice) -> Vec<String> {
     let mut checks = Vec::new();
-    if advice.needs_diagnosis(answer) {
+    if advice.needs_diagnosis(prediction) {
         checks.push(DIAGNOSE_FIRST.to_owned());
     }
-    for instruction in answer.instructions(advice) {
+    for instruction in prediction.instructions(advice) {
         match instruction {
             Instruction::Command(_) => {}
-            Instruction::CheckLink(replica, mode) => checks.push(link_check(answer, replica, mode)),
-            Instruction::CheckErrors(replica) => checks.push(error_check(answer, replica)),
+            Instruction::CheckLink(replica, option) => {
+                checks.push(link_check(prediction, replica, option))
+            }
+            Instruction::CheckErrors(replica) => checks.push(error_check(prediction, replica)),
         }
     }
     checks
 }
 
-fn link_check(answer: &Answer, replica: NodeNo, mode: FailoverMode) -> String {
-    let name = whatif::names::node(&answer.plan, replica);
-    match mode {
-        FailoverMode::Planned => format!("Stop unless INFO on {name} shows master_link_status:up."),
+fn link_check(prediction: &Prediction, replica: NodeNo, option: FailoverOption) -> String {
+    let name = whatif::names::node(&prediction.plan, replica);
+    match option {
+        FailoverOption::Planned => {
+            format!("Stop unless INFO on {name} shows master_link_status:up.")
+        }
         // The link to a failed master is always down.
-        FailoverMode::Force | FailoverMode::Takeover => {
+        FailoverOption::Force | FailoverOption::Takeover => {
             format!("Stop unless {name} had master_link_status:up until the fault.")
         }
     }
 }
 
-fn error_check(answer: &Answer, replica: NodeNo) -> String {
-    let name = whatif::names::node(&answer.plan, replica);
+fn error_check(prediction: &Prediction, replica: NodeNo) -> String {
+    let name = whatif::names::node(&prediction.plan, replica);
     format!(
         "Stop unless {name} has all of its master's writes: its `unexpected_error_replies` shows \
          that it may have skipped some."
@@ -430,8 +452,8 @@ fn error_check(answer: &Answer, replica: NodeNo) -> String {
 }
 
 fn is_remedy(advice: &Advice) -> bool {
-    use Advice::{Force, Repair, Start, TakeOver};
-    matches!(advice, TakeOver { .. } | Force { .. } | Start { .. } | Repair { .. })
+    use Advice::{ForceFailover, Repair, Start, TakeOver};
+    matches!(advice, TakeOver { .. } | ForceFailover { .. } | Start { .. } | Repair { .. })
 }
 
 fn describe_repair(repair: &Repair) -> String {
@@ -444,7 +466,7 @@ fn describe_repair(repair: &Repair) -> String {
         1 => steps.push("promote the replica"),
         _ => steps.push("promote the replicas"),
     }
-    if !repair.unguard.is_empty() {
+    if !repair.disable_min_replicas.is_empty() {
         steps.push("accept writes without a replica until one is back");
     }
     capitalize(&steps.join(", then "))
@@ -457,7 +479,7 @@ fn median_and_worst(spread: &SortedSample<Span>) -> String {
     if median == worst { median } else { format!("{median} (worst case {worst})") }
 }
 
-fn losses(lost: &SortedSample<u64>) -> String {
+fn describe_losses(lost: &SortedSample<u64>) -> String {
     match lost.worst() {
         0 => "no acknowledged writes lost".to_owned(),
         worst => format!("up to {} acknowledged writes lost", count(worst)),

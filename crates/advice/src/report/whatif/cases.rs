@@ -4,13 +4,13 @@ use std::cmp::Reverse;
 use std::io::{self, Write};
 
 use crate::report::whatif::words::{
-    WrappingWriter, approx_duration, paragraph, share, share_of_slots, slots_of,
+    WrappingWriter, approx_duration, share, share_of_slots, slots_of, write_paragraph,
 };
-use crate::report::whatif::{MARKED, RUNS_FOR_P99, assumptions, start};
+use crate::report::whatif::{HIGHLIGHT, RUNS_FOR_P99, assumptions, start};
 use crate::report::words::join_names;
-use crate::trial::Run;
+use crate::trial::TrialRun;
 use crate::trial::healing::Heal;
-use crate::whatif::{Answer, FaultOutcome, Reason, names, pods};
+use crate::whatif::{FaultOutcome, NoRecoveryReason, Prediction, names, pods};
 use sim_engine::network::NodeNo;
 use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::width::Width;
@@ -21,47 +21,48 @@ use sim_store::time::Span;
 /// The number of rows shown when the table is truncated.
 const ROWS_MAX: usize = 8;
 /// The cell text shown when the cluster does not recover.
-const NO: &str = "NO";
+const NO_RECOVERY_CELL: &str = "NO";
 
 /// The headline for a cluster that is down before any fault is injected.
-pub(super) const DOWN_ALREADY: &str = "Redis is already down: some slots are unavailable before the fault. Fix that first, then rerun this command.";
+pub(super) const ALREADY_DOWN: &str = "Redis is already down: some slots are unavailable before the fault. Fix that first, then rerun this command.";
 
 /// The result of one what-if case.
 #[derive(Debug)]
 pub struct WhatifCaseResult {
     /// The host, zone, master or setting value that identifies the case.
     pub name: String,
-    pub answer: Answer,
+    pub prediction: Prediction,
 }
 
 /// The results of applying a fault to each host, zone or master.
 #[derive(Debug)]
-pub struct Cases<'a> {
+pub struct CaseTable<'a> {
     /// What each case represents, such as `host`.
     pub kind: &'a str,
-    pub tried: &'a [WhatifCaseResult],
+    pub results: &'a [WhatifCaseResult],
     /// An example command that shows the full report for a single case.
     pub example: String,
 }
 
-impl Answer {
+impl Prediction {
     /// Returns the shards that are still unavailable at the end of at least one run.
-    pub(super) fn unserved(&self) -> Vec<usize> {
-        let all = self.hit.iter().chain(&self.others).copied();
+    pub(super) fn unavailable_shards(&self) -> Vec<usize> {
+        let all = self.affected_masters.iter().chain(&self.unaffected_masters).copied();
         all.filter(|&shard| !self.trial.always_serves(&[shard])).collect()
     }
 
     /// Returns the shards that never recover, if there are any. Otherwise returns the shards that
     /// were hit directly, plus the other shards if their outage is more than half as long.
     pub(super) fn most_affected(&self) -> Vec<usize> {
-        let unserved = self.unserved();
+        let unserved = self.unavailable_shards();
         if !unserved.is_empty() {
             return unserved;
         }
         let median_outage = |shards: &[usize]| self.trial.outage(shards).median();
-        let others_too = median_outage(&self.others).times(2) > median_outage(&self.hit);
-        let others = if others_too { self.others.as_slice() } else { &[] };
-        self.hit.iter().chain(others).copied().collect()
+        let others_too = median_outage(&self.unaffected_masters).times(2)
+            > median_outage(&self.affected_masters);
+        let others = if others_too { self.unaffected_masters.as_slice() } else { &[] };
+        self.affected_masters.iter().chain(others).copied().collect()
     }
 
     /// Ranks lost keys first, then lasting outages, stalls, and finally the extent of the outage.
@@ -73,7 +74,7 @@ impl Answer {
 
     fn is_fully_survived(&self) -> bool {
         self.is_survived()
-            && !self.needs_a_return()
+            && !self.needs_restart()
             && !self.needs_healing()
             && !self.loses_keys()
             && !self.stalls()
@@ -90,12 +91,18 @@ impl Answer {
     /// can recover without any of them.
     pub(super) fn awaited_masters(&self) -> Option<Vec<NodeNo>> {
         // Only a temporary fault has an end to wait for.
-        self.lasts?;
+        self.duration?;
 
-        let awaited: Vec<NodeNo> =
-            self.away.iter().copied().filter(|&node| self.is_unreplaced_master(node)).collect();
-        let covers_affected_shards =
-            self.hit.iter().all(|&shard| awaited.contains(&self.plan.masters[shard].node));
+        let awaited: Vec<NodeNo> = self
+            .down_nodes
+            .iter()
+            .copied()
+            .filter(|&node| self.is_unreplaced_master(node))
+            .collect();
+        let covers_affected_shards = self
+            .affected_masters
+            .iter()
+            .all(|&shard| awaited.contains(&self.plan.masters[shard].node));
         if awaited.is_empty() || !covers_affected_shards {
             return None;
         }
@@ -111,20 +118,20 @@ impl Answer {
 
     /// Returns true if the median outage of the affected shards exceeds the node timeout.
     pub(super) fn exceeds_node_timeout(&self) -> bool {
-        self.trial.outage(&self.hit).median() > self.node_timeout()
+        self.trial.outage(&self.affected_masters).median() > self.node_timeout()
     }
 
     /// Returns true if a process starts again after the fault.
     pub(super) fn has_restarts(&self) -> bool {
-        if self.restarts_at_once {
+        if self.restarts_immediately {
             return true;
         }
         if !self.stops_processes {
             return false;
         }
 
-        let Some(run) = self.trial.witness() else { return false };
-        let mut ever_absent = run.absences.iter().flat_map(|(_, nodes)| nodes);
+        let Some(run) = self.trial.representative_run() else { return false };
+        let mut ever_absent = run.down_periods.iter().flat_map(|(_, nodes)| nodes);
         ever_absent.any(|node| !self.down.contains(node))
     }
 
@@ -144,14 +151,14 @@ impl Answer {
 
     /// Returns true if the cluster only recovers once the failed nodes come back.
     #[must_use]
-    pub fn needs_a_return(&self) -> bool {
+    pub fn needs_restart(&self) -> bool {
         self.is_survived() && self.awaited_masters().is_some() && self.exceeds_node_timeout()
     }
 
     /// Returns the heal that restored service, for each run that needed one.
     pub(super) fn awaited_heals(&self) -> impl Iterator<Item = &Heal> {
         let recovered = self.trial.results().iter().filter(|run| run.has_recovered());
-        recovered.filter_map(Run::awaited_heal)
+        recovered.filter_map(TrialRun::awaited_heal)
     }
 
     /// Returns the number of runs in which service returns only once the network has healed.
@@ -160,7 +167,7 @@ impl Answer {
     }
 
     /// Names the event that such runs wait for.
-    pub(super) fn healing(&self) -> &'static str {
+    pub(super) fn awaited_heal_name(&self) -> &'static str {
         if self.awaited_heals().all(|heal| heal.is_partition) {
             "the partition heals"
         } else {
@@ -177,16 +184,16 @@ impl Answer {
     /// Returns true if all slots are available at the end of every run.
     #[must_use]
     pub fn is_survived(&self) -> bool {
-        matches!(self.verdict, FaultOutcome::Unnoticed | FaultOutcome::Recovers)
+        matches!(self.verdict, FaultOutcome::NoImpact | FaultOutcome::Recovers)
     }
 }
 
 /// Returns the simulated product and version, such as `Redis 8.10.2`.
 pub(super) fn servers(tried: &[WhatifCaseResult]) -> String {
-    tried.first().map_or_else(String::new, |tried| tried.answer.plan.version().display_title())
+    tried.first().map_or_else(String::new, |tried| tried.prediction.plan.version().display_title())
 }
 
-impl Cases<'_> {
+impl CaseTable<'_> {
     /// Writes the headline and the table at the default width.
     ///
     /// # Errors
@@ -201,28 +208,29 @@ impl Cases<'_> {
     /// Fails if writing to `out` fails.
     pub fn table_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let out = &mut WrappingWriter { out, width };
-        let answers: Vec<&Answer> = self.tried.iter().map(|case| &case.answer).collect();
-        let headline = self.headline() + &super::pods::stalled_cases(self.tried);
-        paragraph(out, &assumptions::qualified(headline, &answers))?;
+        let predictions: Vec<&Prediction> =
+            self.results.iter().map(|case| &case.prediction).collect();
+        let headline = self.headline() + &super::pods::stalled_cases(self.results);
+        write_paragraph(out, &assumptions::with_caveats(headline, &predictions))?;
         writeln!(out)?;
 
         self.write_rows(out)?;
 
         writeln!(out, "\nFor advice on one case, run: {}", self.example)?;
-        assumptions::write_not_understood(&answers, out)?;
-        let observed = start::observed_sentence(&answers);
-        let assumed = assumptions::of_any(&answers).join(", ");
-        paragraph(out, &format!("{}{observed} Assumptions: {assumed}.", self.describe_runs()))
+        assumptions::write_unrecognised(&predictions, out)?;
+        let observed = start::observed_sentence(&predictions);
+        let assumed = assumptions::for_any_case(&predictions).join(", ");
+        write_paragraph(out, &format!("{}{observed} Assumptions: {assumed}.", self.describe_runs()))
     }
 
     fn write_rows(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let mut cases: Vec<&WhatifCaseResult> = self.tried.iter().collect();
-        cases.shared_sort_by_key(|case| Reverse(case.answer.severity()));
+        let mut cases: Vec<&WhatifCaseResult> = self.results.iter().collect();
+        cases.shared_sort_by_key(|case| Reverse(case.prediction.severity()));
 
         let longest_name = cases.iter().map(|case| case.name.len()).max().unwrap_or(0);
         let columns = CaseColumns {
             width: longest_name.max(self.kind.len()),
-            p99: cases.iter().all(|case| case.answer.trial.runs() >= RUNS_FOR_P99),
+            p99: cases.iter().all(|case| case.prediction.trial.runs() >= RUNS_FOR_P99),
         };
         let header = [self.kind, "recovers", "slots down", "median", "p99", "worst"];
         columns.print(out, header, "details")?;
@@ -235,7 +243,7 @@ impl Cases<'_> {
         }
         if !omitted.is_empty() {
             let are_harmless =
-                omitted.iter().all(|case| case.answer.verdict == FaultOutcome::Unnoticed);
+                omitted.iter().all(|case| case.prediction.verdict == FaultOutcome::NoImpact);
             let summary = if are_harmless { "no outage" } else { "none worse than those above" };
             writeln!(out, "{} more, {summary}", omitted.len())?;
         }
@@ -244,15 +252,15 @@ impl Cases<'_> {
 
     fn describe_runs(&self) -> String {
         let kind = self.kind;
-        let counts = self.tried.iter().map(|case| case.answer.trial.runs());
+        let counts = self.results.iter().map(|case| case.prediction.trial.runs());
         let least = counts.clone().min().unwrap_or(0);
         let most = counts.max().unwrap_or(0);
         let runs = if least == most { most.to_string() } else { format!("{least} to {most}") };
         let mut text =
-            format!("Based on {runs} runs per {kind}, simulating {}.", servers(self.tried));
+            format!("Based on {runs} runs per {kind}, simulating {}.", servers(self.results));
 
-        let total = self.tried.len();
-        let simulated = self.select(|answer| answer.same_as.is_none()).len();
+        let total = self.results.len();
+        let simulated = self.select(|prediction| prediction.equivalent_case.is_none()).len();
         if simulated < total {
             text += &format!(
                 " Equivalent {kind}s (same roles, in shards of the same shape) share their runs: \
@@ -262,49 +270,51 @@ impl Cases<'_> {
         text
     }
 
-    fn select(&self, is_wanted: fn(&Answer) -> bool) -> Vec<&WhatifCaseResult> {
-        self.tried.iter().filter(|case| is_wanted(&case.answer)).collect()
+    fn select(&self, is_wanted: fn(&Prediction) -> bool) -> Vec<&WhatifCaseResult> {
+        self.results.iter().filter(|case| is_wanted(&case.prediction)).collect()
     }
 
     /// Summarises the cases: how many the cluster survives, and which lose keys or stay down.
     fn headline(&self) -> String {
-        let mut text = match self.tried.first() {
-            Some(first) if !is_down_already(self.tried) => self.survival_sentence(&first.answer),
-            _ => return DOWN_ALREADY.to_owned(),
+        let mut text = match self.results.first() {
+            Some(first) if !is_already_down(self.results) => {
+                self.survival_sentence(&first.prediction)
+            }
+            _ => return ALREADY_DOWN.to_owned(),
         };
 
-        let losing = self.select(Answer::loses_keys);
+        let losing = self.select(Prediction::loses_keys);
         if !losing.is_empty() {
-            text += &format!(" Without {}, keys are LOST.", alternatives(&losing));
+            text += &format!(" Without {}, keys are LOST.", join_case_names(&losing));
         }
 
-        let stuck = self.select(|answer| !answer.is_survived());
+        let stuck = self.select(|prediction| !prediction.is_survived());
         if !stuck.is_empty() {
             text += &format!(" {}.", describe_outage(&stuck));
         }
 
-        let down_until_return = self.select(Answer::needs_a_return);
+        let down_until_return = self.select(Prediction::needs_restart);
         if !down_until_return.is_empty() {
             let back =
                 if down_until_return.len() == 1 { "it is back" } else { "the failed one is back" };
             text += &format!(" {} until {back}.", describe_outage(&down_until_return));
         }
 
-        let down_until_healed = self.select(Answer::needs_healing);
+        let down_until_healed = self.select(Prediction::needs_healing);
         if !down_until_healed.is_empty() {
             let is_certain = |case: &&WhatifCaseResult| {
-                case.answer.runs_awaiting_healing() == case.answer.trial.runs()
+                case.prediction.runs_awaiting_healing() == case.prediction.trial.runs()
             };
             let runs = if down_until_healed.iter().all(is_certain) { "" } else { ", in some runs" };
             let outage = describe_outage(&down_until_healed);
-            let healing = down_until_healed[0].answer.healing();
+            let healing = down_until_healed[0].prediction.awaited_heal_name();
             text += &format!(" {outage} until {healing}{runs}.");
         }
         text
     }
 
     /// States how many cases the cluster survives. `sample` is the answer for any of them.
-    fn survival_sentence(&self, sample: &Answer) -> String {
+    fn survival_sentence(&self, sample: &Prediction) -> String {
         let server = sample.plan.version().product();
         let replaces_pods = pods::steps(&sample.plan).next().is_some();
         let survives = if replaces_pods {
@@ -320,8 +330,8 @@ impl Cases<'_> {
             (self.kind, format!("{}s", self.kind))
         };
 
-        let total = self.tried.len();
-        let survived = self.select(Answer::is_fully_survived).len();
+        let total = self.results.len();
+        let survived = self.select(Prediction::is_fully_survived).len();
         if survived == total {
             format!("{server} {survives} any one {singular} ({total} tested).")
         } else {
@@ -332,14 +342,14 @@ impl Cases<'_> {
 
 /// Returns a sentence such as `Without 10.0.0.3 or 10.0.0.4, all slots are unavailable`.
 fn describe_outage(tried: &[&WhatifCaseResult]) -> String {
-    let keys = tried.iter().max_by_key(|tried| tried.answer.affected_slots());
+    let keys = tried.iter().max_by_key(|tried| tried.prediction.affected_slots());
     let keys = keys.map_or(String::new(), |tried| {
-        share_of_slots(&tried.answer.plan, &tried.answer.most_affected())
+        share_of_slots(&tried.prediction.plan, &tried.prediction.most_affected())
     });
-    format!("Without {}, {keys} are unavailable", alternatives(tried))
+    format!("Without {}, {keys} are unavailable", join_case_names(tried))
 }
 
-fn alternatives(tried: &[&WhatifCaseResult]) -> String {
+fn join_case_names(tried: &[&WhatifCaseResult]) -> String {
     let names: Vec<String> = tried.iter().map(|tried| tried.name.clone()).collect();
     join_names(&names).replace(" and ", " or ")
 }
@@ -354,11 +364,11 @@ struct CaseColumns {
 }
 
 impl CaseColumns {
-    fn print(self, out: &mut WrappingWriter<'_>, cells: [&str; 6], why: &str) -> io::Result<()> {
+    fn print(self, out: &mut WrappingWriter<'_>, cells: [&str; 6], reason: &str) -> io::Result<()> {
         let [name, recovers, keys, median, p99, worst] = cells;
         let times = if self.p99 { vec![median, p99, worst] } else { vec![median, worst] };
         let times = padded_row(&vec![Column::right(6).gap(1); times.len()], &times);
-        self.line(out, [name, recovers, keys, &times], why)
+        self.line(out, [name, recovers, keys, &times], reason)
     }
 
     /// Writes one row, wrapping the last column onto further lines if necessary.
@@ -370,8 +380,12 @@ impl CaseColumns {
         // Measure the line before adding escape codes, which take no space.
         let indent = line.chars().count();
         let [_, recovers, ..] = cells;
-        if recovers == NO {
-            line = line.replacen(NO, &format!("{MARKED}{NO}{MARKED:#}"), 1);
+        if recovers == NO_RECOVERY_CELL {
+            line = line.replacen(
+                NO_RECOVERY_CELL,
+                &format!("{HIGHLIGHT}{NO_RECOVERY_CELL}{HIGHLIGHT:#}"),
+                1,
+            );
         }
 
         let detail_lines = out.width.minus(indent).wrap_lines(details);
@@ -387,78 +401,89 @@ impl CaseColumns {
 
     /// Writes the table row of one case: whether it recovers, the slots affected and the outage.
     fn row(self, case: &WhatifCaseResult, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let WhatifCaseResult { name, answer } = case;
-        let shards = answer.most_affected();
-        let details = why(answer);
-        let share = share(&answer.plan, &answer.simultaneously_down(&shards));
+        let WhatifCaseResult { name, prediction } = case;
+        let shards = prediction.most_affected();
+        let details = short_explanation(prediction);
+        let share = share(&prediction.plan, &prediction.simultaneously_down(&shards));
         let slots_down = if share == "100 %" { "all" } else { &share };
 
-        if !answer.is_survived() {
-            let recovers =
-                if matches!(answer.verdict, FaultOutcome::Sometimes(_)) { "sometimes" } else { NO };
+        if !prediction.is_survived() {
+            let recovers = if matches!(prediction.verdict, FaultOutcome::RecoversInSomeRuns(_)) {
+                "sometimes"
+            } else {
+                NO_RECOVERY_CELL
+            };
             return self.line(out, [name, recovers, slots_down, "indefinitely"], &details);
         }
 
-        let outage = answer.trial.outage(&shards);
+        let outage = prediction.trial.outage(&shards);
         if outage.worst() == Span::ZERO {
             return self.print(out, [name, "yes", "-", "-", "-", "-"], &details);
         }
 
         let [median, p99, worst] =
             [50, 99, 100].map(|percent| approx_duration(outage.percentile(percent)));
-        let recovers = if answer.needs_healing() { "on heal" } else { "yes" };
+        let recovers = if prediction.needs_healing() { "on heal" } else { "yes" };
         self.print(out, [name, recovers, slots_down, &median, &p99, &worst], &details)
     }
 }
 
 /// Returns true if every case started with the cluster already down.
 #[must_use]
-pub fn is_down_already(tried: &[WhatifCaseResult]) -> bool {
-    tried.iter().all(|tried| tried.answer.verdict == FaultOutcome::DownAlready)
+pub fn is_already_down(tried: &[WhatifCaseResult]) -> bool {
+    tried.iter().all(|tried| tried.prediction.verdict == FaultOutcome::AlreadyDown)
 }
 
 /// Returns a short explanation for the last column of the table.
-fn why(answer: &Answer) -> String {
-    let plan = &answer.plan;
-    match answer.trial.shards_losing_keys().as_slice() {
-        [] => cause(answer),
-        shards if answer.is_survived() => format!("keys of {} LOST", slots_of(plan, shards)),
-        shards => format!("{}; keys of {} LOST", cause(answer), slots_of(plan, shards)),
+fn short_explanation(prediction: &Prediction) -> String {
+    let plan = &prediction.plan;
+    match prediction.trial.shards_losing_keys().as_slice() {
+        [] => cause(prediction),
+        shards if prediction.is_survived() => format!("keys of {} LOST", slots_of(plan, shards)),
+        shards => format!("{}; keys of {} LOST", cause(prediction), slots_of(plan, shards)),
     }
 }
 
 /// Returns a short explanation of the verdict, for the table's `details` column.
-fn cause(answer: &Answer) -> String {
-    match &answer.verdict {
-        FaultOutcome::Stuck(Reason::Strangers(_)) => "master back with a new ID".to_owned(),
-        FaultOutcome::Stuck(Reason::Moved(_)) => "new addresses are unknown".to_owned(),
-        FaultOutcome::Stuck(Reason::TooFewReplicas(_)) => "too few replicas to write".to_owned(),
-        FaultOutcome::Stuck(Reason::NotPromoted(_)) => "no replica is elected".to_owned(),
-        FaultOutcome::Stuck(Reason::NoMajority { left: 0, of: 1 }) => {
+fn cause(prediction: &Prediction) -> String {
+    match &prediction.verdict {
+        FaultOutcome::Stuck(NoRecoveryReason::NewNodeIds(_)) => {
+            "master back with a new ID".to_owned()
+        }
+        FaultOutcome::Stuck(NoRecoveryReason::AddressesChanged(_)) => {
+            "new addresses are unknown".to_owned()
+        }
+        FaultOutcome::Stuck(NoRecoveryReason::TooFewReplicas(_)) => {
+            "too few replicas to write".to_owned()
+        }
+        FaultOutcome::Stuck(NoRecoveryReason::NotPromoted(_)) => "no replica is elected".to_owned(),
+        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running: 0, total: 1 }) => {
             "the only master with slots".to_owned()
         }
-        FaultOutcome::Stuck(Reason::NoMajority { left, of }) => {
-            format!("{} of {of} masters down: no quorum", of - left)
+        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { running, total }) => {
+            format!("{} of {total} masters down: no quorum", total - running)
         }
-        FaultOutcome::Stuck(Reason::NoHeir(masters)) => describe_missing_replicas(answer, masters),
-        FaultOutcome::DownAlready => "cluster already down".to_owned(),
-        _ if answer.stalls() => "STALLS".to_owned(),
-        FaultOutcome::Unnoticed if answer.targets_only_down_nodes() => "already down".to_owned(),
-        FaultOutcome::Unnoticed if answer.down.is_empty() => String::new(),
-        FaultOutcome::Unnoticed => "only replicas down".to_owned(),
-        _ => describe_failovers(answer),
+        FaultOutcome::Stuck(NoRecoveryReason::NoEligibleReplica(masters)) => {
+            describe_missing_replicas(prediction, masters)
+        }
+        FaultOutcome::AlreadyDown => "cluster already down".to_owned(),
+        _ if prediction.stalls() => "STALLS".to_owned(),
+        FaultOutcome::NoImpact if prediction.targets_only_down_nodes() => "already down".to_owned(),
+        FaultOutcome::NoImpact if prediction.down.is_empty() => String::new(),
+        FaultOutcome::NoImpact => "only replicas down".to_owned(),
+        _ => describe_failovers(prediction),
     }
 }
 
-fn describe_missing_replicas(answer: &Answer, masters: &[NodeNo]) -> String {
+fn describe_missing_replicas(prediction: &Prediction, masters: &[NodeNo]) -> String {
     let &[master] = masters else {
         return format!("{} masters with no eligible replica", masters.len());
     };
-    let address = names::node(&answer.plan, master);
-    let shard = answer.plan.masters.iter().find(|shard| shard.node == master);
+    let address = names::node(&prediction.plan, master);
+    let shard = prediction.plan.masters.iter().find(|shard| shard.node == master);
     let replicas = shard.map_or(&[][..], |shard| &shard.replicas);
 
-    if replicas.iter().any(|replica| !answer.down.contains(replica)) {
+    if replicas.iter().any(|replica| !prediction.down.contains(replica)) {
         return format!("{address}: replica has failover disabled");
     }
     match replicas.len() {
@@ -469,22 +494,23 @@ fn describe_missing_replicas(answer: &Answer, masters: &[NodeNo]) -> String {
 }
 
 /// Reports the lost writes if there are any, and otherwise the promoted replicas.
-fn describe_failovers(answer: &Answer) -> String {
-    let Answer { plan, trial, hit, .. } = answer;
-    if answer.promotes_disconnected(trial) {
+fn describe_failovers(prediction: &Prediction) -> String {
+    let Prediction { plan, trial, affected_masters, .. } = prediction;
+    if prediction.promotes_disconnected(trial) {
         return "disconnected replica promoted: writes LOST".to_owned();
     }
-    if answer.rollbacks() > 0 {
+    if prediction.rollbacks() > 0 {
         return "writes since the last snapshot LOST".to_owned();
     }
-    let lost_writes = trial.lost().median();
+    let lost_writes = trial.lost_writes().median();
     if lost_writes > 0 {
         return format!("{} writes lost", count(lost_writes));
     }
 
-    let promoted: Vec<NodeNo> = hit.iter().filter_map(|&shard| trial.promoted(shard)).collect();
+    let promoted: Vec<NodeNo> =
+        affected_masters.iter().filter_map(|&shard| trial.promoted(shard)).collect();
     match promoted[..] {
-        [] if trial.replaced() == 0 => "no failover".to_owned(),
+        [] if trial.runs_with_failover() == 0 => "no failover".to_owned(),
         [] => "failover varies by run".to_owned(),
         [replica] => format!("{} promoted", names::node(plan, replica)),
         _ => format!("{} replicas promoted", promoted.len()),

@@ -2,28 +2,28 @@
 
 use std::io;
 
-use crate::report::whatif::words::{WrappingWriter, share, slots_of, with_verb, wrapped};
+use crate::report::whatif::words::{WrappingWriter, share, slots_of, with_verb, write_labelled};
 use crate::report::whatif::{WhatifReport, display_names};
-use crate::trial::Run;
+use crate::trial::TrialRun;
 use sim_engine::network::NodeNo;
 
 impl WhatifReport<'_> {
     /// Returns the sentence that follows the verdict if keys are lost, or an empty string.
     pub(super) fn key_loss(&self) -> String {
-        let (plan, trial) = (&self.answer.plan, &self.answer.trial);
+        let (plan, trial) = (&self.prediction.plan, &self.prediction.trial);
         let shards = trial.shards_losing_keys();
         if shards.is_empty() {
             return String::new();
         }
         let amount = match trial.lost_share(&shards).worst() {
             100 => "ALL keys".to_owned(),
-            per_cent => format!("Up to {per_cent} % of the keys"),
+            percent => format!("Up to {percent} % of the keys"),
         };
         let scope = match share(plan, &shards).as_str() {
             "100 %" => "the cluster".to_owned(),
             share => format!("{} ({share} of the slots)", slots_of(plan, &shards)),
         };
-        let loses_keys = |run: &&Run| run.shards.iter().any(|shard| shard.lost_keys() > 0);
+        let loses_keys = |run: &&TrialRun| run.shards.iter().any(|shard| shard.lost_keys() > 0);
         let runs_with_loss = trial.results().iter().filter(loses_keys).count();
         let frequency = if runs_with_loss == trial.runs() {
             String::new()
@@ -34,9 +34,9 @@ impl WhatifReport<'_> {
     }
 
     /// Explains the loss of keys from the state of the affected shards' nodes.
-    pub(super) fn why_keys_are_lost(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let plan = &self.answer.plan;
-        let Some(run) = self.answer.trial.witness() else { return Ok(()) };
+    pub(super) fn explain_key_loss(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        let plan = &self.prediction.plan;
+        let Some(run) = self.prediction.trial.representative_run() else { return Ok(()) };
 
         let mut masters = Vec::new();
         let mut replicas: Vec<NodeNo> = Vec::new();
@@ -56,16 +56,16 @@ impl WhatifReport<'_> {
 
         let promotes_empty_replica =
             run.shards.iter().flat_map(|shard| &shard.successors).any(|&(_, node)| {
-                self.answer.disconnection(node).is_some_and(|link| link.is_empty)
+                self.prediction.disconnection(node).is_some_and(|link| link.is_empty)
             });
         if promotes_empty_replica {
             text += "An empty replica is promoted.";
         } else if masters.iter().all(|&master| has_returned(run, master)) {
             let names = display_names(plan, &masters);
             text += &format!("{} back empty", with_verb(&names, "comes", "come"));
-            if replicas.iter().any(|&replica| self.answer.disconnection(replica).is_some()) {
+            if replicas.iter().any(|&replica| self.prediction.disconnection(replica).is_some()) {
                 text += ".";
-            } else if replicas.iter().all(|replica| self.answer.away.contains(replica)) {
+            } else if replicas.iter().all(|replica| self.prediction.down_nodes.contains(replica)) {
                 text += ", and no replica has kept the keys.";
             } else {
                 text += " before a replica is promoted, and a full resync wipes the replicas too.";
@@ -73,11 +73,11 @@ impl WhatifReport<'_> {
         } else {
             text += "No running node of the shard has the keys.";
         }
-        wrapped(out, "Loss", &text)
+        write_labelled(out, "Loss", &text)
     }
 }
 
-fn has_returned(run: &Run, node: NodeNo) -> bool {
-    let was_absent = run.absences.iter().any(|(_, nodes)| nodes.contains(&node));
-    !run.down.contains(&node) && (was_absent || run.nodes[node.index()].is_stranger)
+fn has_returned(run: &TrialRun, node: NodeNo) -> bool {
+    let was_absent = run.down_periods.iter().any(|(_, nodes)| nodes.contains(&node));
+    !run.down.contains(&node) && (was_absent || run.nodes[node.index()].has_new_id)
 }

@@ -18,14 +18,14 @@ use std::io::{self, Write};
 
 use anstyle::Style;
 
-pub use crate::report::whatif::cases::{Cases, WhatifCaseResult, is_down_already};
+pub use crate::report::whatif::cases::{CaseTable, WhatifCaseResult, is_already_down};
 pub use crate::report::whatif::records::{csv, json};
-pub use crate::report::whatif::varied::{NODE_TIMEOUT, RULES, Varied};
-pub use crate::report::whatif::why::{down_already, may_be_down};
+pub use crate::report::whatif::varied::{NODE_TIMEOUT, RULES, VariedSettingTable};
+pub use crate::report::whatif::why::{write_already_down, write_possible_outage};
 use crate::report::whatif::words::{
-    WrappingWriter, approx_duration, paragraph, share_of_slots, slots_of, with_verb,
+    WrappingWriter, approx_duration, share_of_slots, slots_of, with_verb, write_paragraph,
 };
-use crate::whatif::{self, Answer, FaultOutcome, SortedSample, WhatifQuestion};
+use crate::whatif::{self, FaultOutcome, Prediction, SortedSample, WhatifQuestion};
 use sim_engine::network::NodeNo;
 use sim_runner::report::table::{Column, table};
 use sim_runner::report::width::Width;
@@ -37,14 +37,14 @@ use sim_store::time::Span;
 
 /// The minimum number of runs for reporting a 99th percentile.
 const RUNS_FOR_P99: usize = 100;
-const MARKED: Style = Style::new().invert();
+const HIGHLIGHT: Style = Style::new().invert();
 const BOLD: Style = Style::new().bold();
 
 /// Formats the result of a what-if analysis for an operator.
 #[derive(Clone, Copy)]
 pub struct WhatifReport<'a> {
     pub question: &'a WhatifQuestion<'a>,
-    pub answer: &'a Answer,
+    pub prediction: &'a Prediction,
 }
 
 impl WhatifReport<'_> {
@@ -53,7 +53,7 @@ impl WhatifReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.text_about("nodes.txt", Width::default(), out)
+        self.write_text_for_listing("nodes.txt", Width::default(), out)
     }
 
     /// Writes the report, wrapped to `width`. Suggested `sim` commands use `listing` as the file
@@ -61,34 +61,42 @@ impl WhatifReport<'_> {
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
-    pub fn text_about(&self, listing: &str, width: Width, out: &mut dyn Write) -> io::Result<()> {
+    pub fn write_text_for_listing(
+        &self,
+        listing: &str,
+        width: Width,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
         let out = &mut WrappingWriter { out, width };
-        let highlighted = format!("does {MARKED}NOT{MARKED:#} recover");
-        let answers = [self.answer];
-        let verdict = pods::stall_sentence(self.answer) + &self.verdict() + &self.key_loss();
-        let verdict = width.wrap_paragraph(&assumptions::qualified(verdict, &answers));
+        let highlighted = format!("does {HIGHLIGHT}NOT{HIGHLIGHT:#} recover");
+        let predictions = [self.prediction];
+        let verdict = pods::stall_sentence(self.prediction) + &self.verdict() + &self.key_loss();
+        let verdict = width.wrap_paragraph(&assumptions::with_caveats(verdict, &predictions));
         writeln!(out, "{}", verdict.replacen("does NOT recover", &highlighted, 1))?;
-        if matches!(self.answer.verdict, FaultOutcome::Recovers | FaultOutcome::Sometimes(_)) {
+        if matches!(
+            self.prediction.verdict,
+            FaultOutcome::Recovers | FaultOutcome::RecoversInSomeRuns(_)
+        ) {
             self.write_table(out)?;
             writeln!(out)?;
         }
 
         // The explanations come first, and then the advice.
         self.pod_problems(out)?;
-        self.why(out)?;
-        self.why_writes_fail(out)?;
-        self.why_keys_are_lost(out)?;
+        self.write_explanation(out)?;
+        self.explain_write_failures(out)?;
+        self.explain_key_loss(out)?;
         self.broken_links(out)?;
-        self.reboot(listing, out)?;
+        self.reboot_note(listing, out)?;
         self.advice(out)?;
         self.pod_advice(out)?;
-        assumptions::write_not_understood(&answers, out)?;
+        assumptions::write_unrecognised(&predictions, out)?;
 
-        let runs = plural(self.answer.trial.runs(), "run");
-        let observed = start::observed_sentence(&answers);
-        let mut assumed = vec![self.answer.plan.version().display_title()];
-        assumed.extend(assumptions::of(self.answer));
-        paragraph(
+        let runs = plural(self.prediction.trial.runs(), "run");
+        let observed = start::observed_sentence(&predictions);
+        let mut assumed = vec![self.prediction.plan.version().display_title()];
+        assumed.extend(assumptions::for_case(self.prediction));
+        write_paragraph(
             out,
             &format!("Based on {runs}.{observed} Assumptions: {} (see --set).", assumed.join(", ")),
         )
@@ -96,27 +104,29 @@ impl WhatifReport<'_> {
 
     /// Returns the report's opening sentences, which state whether the cluster recovers.
     fn verdict(&self) -> String {
-        let Answer { plan, trial, .. } = self.answer;
-        let still_down = self.answer.unserved();
-        let unserved = unserved(plan, &still_down);
+        let Prediction { plan, trial, .. } = self.prediction;
+        let still_down = self.prediction.unavailable_shards();
+        let unserved = describe_unavailable(plan, &still_down);
         let server = plan.version().product();
-        match &self.answer.verdict {
-            FaultOutcome::DownAlready => {
+        match &self.prediction.verdict {
+            FaultOutcome::AlreadyDown => {
                 format!(
                     "{server} is already down before the fault. Fix that first, then rerun this command."
                 )
             }
-            FaultOutcome::Unnoticed if self.answer.stalls() => {
+            FaultOutcome::NoImpact if self.prediction.stalls() => {
                 "All slots stay available up to that point.".to_owned()
             }
-            FaultOutcome::Unnoticed => format!("No impact on clients: {}.", self.why_unnoticed()),
+            FaultOutcome::NoImpact => {
+                format!("No impact on clients: {}.", self.explain_no_impact())
+            }
             FaultOutcome::Stuck(_) => {
                 format!(
                     "{server} does NOT recover on its own. {}",
-                    self.lasting_outage(&still_down)
+                    self.permanent_outage(&still_down)
                 )
             }
-            FaultOutcome::Sometimes(recovered_runs) => {
+            FaultOutcome::RecoversInSomeRuns(recovered_runs) => {
                 let runs = trial.runs();
                 format!(
                     "{server} recovers on its own in {recovered_runs} of {runs} runs. In the other \
@@ -128,17 +138,17 @@ impl WhatifReport<'_> {
     }
 
     /// Describes the outage of the `stuck` shards, and the other outages of the same runs.
-    fn lasting_outage(&self, stuck: &[usize]) -> String {
+    fn permanent_outage(&self, stuck: &[usize]) -> String {
         const NEGLIGIBLE_DELAY: Span = Span::secs(1);
 
-        let plan = &self.answer.plan;
-        let mut text = format!("{} until you intervene.", unserved(plan, stuck));
-        let stuck_after = self.answer.stuck_after(stuck);
+        let plan = &self.prediction.plan;
+        let mut text = format!("{} until you intervene.", describe_unavailable(plan, stuck));
+        let stuck_after = self.prediction.permanent_outage_start(stuck);
         if stuck_after > NEGLIGIBLE_DELAY {
             text = format!("After {}, {text}", approx_duration(stuck_after));
         }
 
-        if let Some((first_outage_after, shards)) = self.answer.first_outage(stuck)
+        if let Some((first_outage_after, shards)) = self.prediction.first_outage(stuck)
             && first_outage_after + NEGLIGIBLE_DELAY < stuck_after
         {
             let when = if first_outage_after > NEGLIGIBLE_DELAY {
@@ -150,10 +160,10 @@ impl WhatifReport<'_> {
                 &format!(" The first outage starts {when}, for {}.", share_of_slots(plan, &shards));
         }
 
-        let recovering = self.answer.recovering_shards();
+        let recovering = self.prediction.recovering_shards();
         if !recovering.is_empty() {
             let slots = share_of_slots(plan, &recovering);
-            let longest = approx_duration(self.answer.trial.outage(&recovering).worst());
+            let longest = approx_duration(self.prediction.trial.outage(&recovering).worst());
             text += &format!(" Another {slots} recover from an outage of up to {longest}.");
         }
         capitalize(&text)
@@ -161,18 +171,19 @@ impl WhatifReport<'_> {
 
     /// Describes the recovery time, the outage and any lost writes.
     fn recovery(&self) -> String {
-        let Answer { plan, trial, hit, others, .. } = self.answer;
+        let Prediction { plan, trial, affected_masters, unaffected_masters, .. } = self.prediction;
         let server = plan.version().product();
         let losses = self.lost_writes_sentence();
-        let all_shards: Vec<usize> = hit.iter().chain(others).copied().collect();
+        let all_shards: Vec<usize> =
+            affected_masters.iter().chain(unaffected_masters).copied().collect();
         let longest_outage = trial.outage(&all_shards).worst();
         if longest_outage == Span::ZERO {
             return format!("{server} keeps serving all slots.{losses}");
         }
 
-        let awaiting = self.answer.runs_awaiting_healing();
-        let healing = self.answer.healing();
-        let how = match self.answer.awaited_masters() {
+        let awaiting = self.prediction.runs_awaiting_healing();
+        let healing = self.prediction.awaited_heal_name();
+        let how = match self.prediction.awaited_masters() {
             _ if awaiting == trial.runs() => format!("only once {healing}"),
             _ if awaiting > 0 => {
                 format!("only once {healing} in {awaiting} of {} runs", trial.runs())
@@ -184,7 +195,7 @@ impl WhatifReport<'_> {
         };
         let worst = approx_duration(trial.recovered_after(&all_shards).worst());
         let outage = self.temporary_outage();
-        let switching = sides::switching_sentence(self.answer, longest_outage);
+        let switching = sides::switching_sentence(self.prediction, longest_outage);
         format!(
             "{server} recovers {how}, within {worst} of the fault. {outage}.{switching}{losses}"
         )
@@ -192,18 +203,18 @@ impl WhatifReport<'_> {
 
     /// Returns a sentence about lost writes, unless there are none or whole keys are lost.
     fn lost_writes_sentence(&self) -> String {
-        let lost = self.answer.trial.lost();
-        if self.answer.loses_keys() {
+        let lost = self.prediction.trial.lost_writes();
+        if self.prediction.loses_keys() {
             return String::new();
         }
-        if self.answer.promotes_disconnected(&self.answer.trial) {
+        if self.prediction.promotes_disconnected(&self.prediction.trial) {
             return " A disconnected replica can win the election, which LOSES every write since \
                 its last sync. The count below omits those that it has missed so far."
                 .to_owned();
         }
-        let rollbacks = self.answer.rollbacks();
+        let rollbacks = self.prediction.rollbacks();
         if rollbacks > 0 {
-            let runs = self.answer.trial.runs();
+            let runs = self.prediction.trial.runs();
             let frequency = if rollbacks < runs {
                 format!(" in {rollbacks} of {runs} runs")
             } else {
@@ -225,20 +236,20 @@ impl WhatifReport<'_> {
 
     /// Describes which slots are unavailable before the cluster recovers, and when.
     fn temporary_outage(&self) -> String {
-        let Answer { plan, trial, .. } = self.answer;
-        let affected = self.answer.most_affected();
-        let down_at_once = self.answer.simultaneously_down(&affected);
-        let unserved = unserved(plan, &down_at_once);
+        let Prediction { plan, trial, .. } = self.prediction;
+        let affected = self.prediction.most_affected();
+        let down_at_once = self.prediction.simultaneously_down(&affected);
+        let unserved = describe_unavailable(plan, &down_at_once);
         let longest = approx_duration(trial.outage(&affected).worst());
 
-        let periods = self.answer.separate_outages(&affected);
+        let periods = self.prediction.separate_outages(&affected);
         if periods > 1 {
             return format!(
                 "There are {periods} separate outages of up to {longest}. At worst, {unserved} at once"
             );
         }
 
-        let starts = affected.iter().map(|&shard| trial.begins_after(&[shard]).median());
+        let starts = affected.iter().map(|&shard| trial.outage_start(&[shard]).median());
         let first_start = starts.clone().min().unwrap_or_default();
         let last_start = starts.max().unwrap_or_default();
         let are_starts_staggered = last_start > first_start + Span::secs(3);
@@ -249,7 +260,7 @@ impl WhatifReport<'_> {
             );
         }
 
-        let starts_with_delay = trial.begins_after(&affected).median() > Span::secs(1);
+        let starts_with_delay = trial.outage_start(&affected).median() > Span::secs(1);
         if starts_with_delay {
             return format!("During that time, {unserved} for up to {longest}");
         }
@@ -257,16 +268,16 @@ impl WhatifReport<'_> {
     }
 
     /// Explains why the fault has no impact on clients.
-    fn why_unnoticed(&self) -> String {
-        let Answer { plan, down, away, .. } = self.answer;
+    fn explain_no_impact(&self) -> String {
+        let Prediction { plan, down, down_nodes, .. } = self.prediction;
         let already_down = plan.absent();
-        if self.answer.targets_only_down_nodes() {
+        if self.prediction.targets_only_down_nodes() {
             let names = display_names(plan, &already_down);
             return format!("{} already down", with_verb(&names, "is", "are"));
         }
 
         // If all nodes are running again at the end, describe those that were stopped or paused.
-        let mut failed = if down.is_empty() { away.clone() } else { down.clone() };
+        let mut failed = if down.is_empty() { down_nodes.clone() } else { down.clone() };
         failed.retain(|node| !already_down.contains(node));
         let includes_slot_owner = plan
             .masters
@@ -295,11 +306,11 @@ impl WhatifReport<'_> {
             Column::left(0).gap(3),
         ];
         let mut lines = vec![vec!["", "median", "p99", "worst", ""]];
-        for ImpactRow { label, figures: [median, p99, worst], note } in &rows {
+        for ImpactRow { label, values: [median, p99, worst], note } in &rows {
             lines.push(vec![label, median, p99, worst, note]);
         }
 
-        if self.answer.trial.runs() < RUNS_FOR_P99 {
+        if self.prediction.trial.runs() < RUNS_FOR_P99 {
             const P99: usize = 2;
             columns.remove(P99);
             for line in &mut lines {
@@ -312,9 +323,9 @@ impl WhatifReport<'_> {
     /// Returns a table row for each group of shards with similar outages, followed by the rows for
     /// particular clients, such as those on one side of a partition.
     fn affected_shard_rows(&self) -> Vec<ImpactRow> {
-        let Answer { plan, trial, hit, .. } = self.answer;
+        let Prediction { plan, trial, affected_masters, .. } = self.prediction;
         let mut rows = Vec::new();
-        for shards in self.answer.outage_groups() {
+        for shards in self.prediction.outage_groups() {
             let outage = trial.outage(&shards);
             if outage.worst() == Span::ZERO {
                 continue;
@@ -322,8 +333,8 @@ impl WhatifReport<'_> {
 
             let label = format!("{} unavailable", slots_of(plan, &shards));
             let mut row = ImpactRow::of_times(&label, &outage);
-            let periods = self.answer.separate_outages(&shards);
-            let start = trial.begins_after(&shards).median();
+            let periods = self.prediction.separate_outages(&shards);
+            let start = trial.outage_start(&shards).median();
             if periods > 1 {
                 row.note = format!("longest of {periods} outages");
             } else if start > Span::secs(1) {
@@ -332,49 +343,52 @@ impl WhatifReport<'_> {
             rows.push(row);
         }
 
-        for figure in sides::figures(self.answer) {
+        for value in sides::client_statistics(self.prediction) {
             // An indented label refers to the row above it, so add that row even without an outage.
-            if rows.is_empty() && figure.label.starts_with(' ') {
-                let label = format!("{} unavailable", slots_of(plan, hit));
-                rows.push(ImpactRow::of_times(&label, &trial.outage(hit)));
+            if rows.is_empty() && value.label.starts_with(' ') {
+                let label = format!("{} unavailable", slots_of(plan, affected_masters));
+                rows.push(ImpactRow::of_times(&label, &trial.outage(affected_masters)));
             }
-            rows.push(ImpactRow::of_times(figure.label, &figure.times));
+            rows.push(ImpactRow::of_times(value.label, &value.times));
         }
         rows
     }
 
     fn other_shards_row(&self) -> Option<ImpactRow> {
-        let Answer { trial, hit, others, .. } = self.answer;
-        let outage = trial.outage(others);
+        let Prediction { trial, affected_masters, unaffected_masters, .. } = self.prediction;
+        let outage = trial.outage(unaffected_masters);
         if outage.worst() == Span::ZERO {
             return None;
         }
-        if hit.is_empty() {
+        if affected_masters.is_empty() {
             return Some(ImpactRow::of_times("all slots unavailable", &outage));
         }
 
-        let note = format!("starts after {}", approx_duration(trial.begins_after(others).median()));
+        let note = format!(
+            "starts after {}",
+            approx_duration(trial.outage_start(unaffected_masters).median())
+        );
         Some(ImpactRow { note, ..ImpactRow::of_times("other slots (CLUSTERDOWN)", &outage) })
     }
 
     fn loss_rows(&self) -> Vec<ImpactRow> {
-        let Answer { plan, trial, .. } = self.answer;
+        let Prediction { plan, trial, .. } = self.prediction;
         let mut rows = Vec::new();
-        if self.answer.loses_keys() {
+        if self.prediction.loses_keys() {
             let shards = trial.shards_losing_keys();
             let share = trial.lost_share(&shards);
             rows.push(ImpactRow {
                 label: format!("keys of {} lost", slots_of(plan, &shards)),
-                figures: PERCENTILES.map(|rank| format!("{} %", share.percentile(rank.into()))),
+                values: PERCENTILES.map(|rank| format!("{} %", share.percentile(rank.into()))),
                 note: String::new(),
             });
         }
-        if self.answer.rollbacks() > 0 {
+        if self.prediction.rollbacks() > 0 {
             return rows;
         }
         rows.push(ImpactRow {
             label: "acknowledged writes lost".to_owned(),
-            figures: PERCENTILES.map(|rank| count(trial.lost().percentile(rank.into()))),
+            values: PERCENTILES.map(|rank| count(trial.lost_writes().percentile(rank.into()))),
             note: format!("at {} writes/s", count(self.question.rate)),
         });
         rows
@@ -387,14 +401,14 @@ const PERCENTILES: [u8; 3] = [50, 99, 100];
 struct ImpactRow {
     label: String,
     /// One figure for each of [`PERCENTILES`].
-    figures: [String; 3],
+    values: [String; 3],
     note: String,
 }
 
 impl ImpactRow {
     fn of_times(label: &str, times: &SortedSample<Span>) -> ImpactRow {
-        let figures = PERCENTILES.map(|rank| approx_duration(times.percentile(rank.into())));
-        ImpactRow { label: label.to_owned(), figures, note: String::new() }
+        let values = PERCENTILES.map(|rank| approx_duration(times.percentile(rank.into())));
+        ImpactRow { label: label.to_owned(), values, note: String::new() }
     }
 }
 
@@ -424,6 +438,6 @@ fn display_names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
 }
 
 /// Describes an outage, for example `1/6 of the slots are unavailable`.
-fn unserved(plan: &Plan, shards: &[usize]) -> String {
+fn describe_unavailable(plan: &Plan, shards: &[usize]) -> String {
     format!("{} are unavailable", share_of_slots(plan, shards))
 }

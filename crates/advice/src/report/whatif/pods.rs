@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use crate::report::whatif::words::{WrappingWriter, approx_duration, wrapped};
+use crate::report::whatif::words::{WrappingWriter, approx_duration, write_labelled};
 use crate::report::whatif::{WhatifCaseResult, WhatifReport};
 use crate::report::words::join_names;
-use crate::trial::Run;
+use crate::trial::TrialRun;
 use crate::whatif::pods::{self, PodSetting};
-use crate::whatif::{Answer, names};
+use crate::whatif::{Prediction, names};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::PodChange;
 use sim_runner::story::narration::capitalize;
@@ -25,8 +25,8 @@ impl WhatifReport<'_> {
         self.write_pod_events("Killed", |change| change == PodChange::Killed, out)?;
 
         let causes: Vec<String> =
-            pods::steps(&self.answer.plan).flat_map(|step| self.pod_causes(step)).collect();
-        if causes.is_empty() { Ok(()) } else { wrapped(out, "Pods", &causes.join(" ")) }
+            pods::steps(&self.prediction.plan).flat_map(|step| self.pod_causes(step)).collect();
+        if causes.is_empty() { Ok(()) } else { write_labelled(out, "Pods", &causes.join(" ")) }
     }
 
     /// Summarises the first matching event of each run.
@@ -36,7 +36,7 @@ impl WhatifReport<'_> {
         is_wanted: fn(PodChange) -> bool,
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
-        let trial = &self.answer.trial;
+        let trial = &self.prediction.trial;
         let events: Vec<_> = trial
             .results()
             .iter()
@@ -52,7 +52,7 @@ impl WhatifReport<'_> {
             let runs = plural(trial.runs(), "run");
             format!("In {} of {runs}, for example: {}.", events.len(), example.text)
         };
-        wrapped(out, label, &text)
+        write_labelled(out, label, &text)
     }
 
     /// Explains the consequences that follow from the way in which a step replaces its pods.
@@ -70,7 +70,7 @@ impl WhatifReport<'_> {
             causes.push("A pod without its data comes back empty, with its old ID.".to_owned());
         }
 
-        let plan = &self.answer.plan;
+        let plan = &self.prediction.plan;
         let replaces_all_pods = plan.roster.members().all(|node| nodes.contains(&node));
         if options.is_sequential {
             causes.extend(self.readiness_causes(step).into_iter().map(str::to_owned));
@@ -86,7 +86,7 @@ impl WhatifReport<'_> {
         if nodes.len() <= 1 {
             return Vec::new();
         }
-        let is_harmful = !options.keeps_volume || !self.answer.trial.always_recovered();
+        let is_harmful = !options.keeps_volume || !self.prediction.trial.always_recovered();
         let loads_data = options.keeps_volume && options.loading > Span::ZERO;
 
         let mut causes = Vec::new();
@@ -110,8 +110,8 @@ impl WhatifReport<'_> {
 
     /// Writes the recommended changes to the pod spec, and the fault options that simulate them.
     pub(super) fn pod_advice(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let Some(advice) = &self.answer.pod_advice else { return Ok(()) };
-        let Some(step) = pods::steps(&self.answer.plan).next() else { return Ok(()) };
+        let Some(advice) = &self.prediction.pod_advice else { return Ok(()) };
+        let Some(step) = pods::steps(&self.prediction.plan).next() else { return Ok(()) };
 
         let mut options = step.options;
         for setting in &advice.settings {
@@ -136,7 +136,7 @@ impl WhatifReport<'_> {
             changes.join(", and "),
             options.words(&step.options).trim_start()
         );
-        wrapped(out, "Spec", &text)
+        write_labelled(out, "Spec", &text)
     }
 }
 
@@ -184,10 +184,10 @@ fn describe(setting: PodSetting, action: PodAction) -> &'static str {
 }
 
 /// Returns the sentence that opens a report if a pod step does not complete, or else nothing.
-pub(super) fn stall_sentence(answer: &Answer) -> String {
-    let stalled = pods::stalled_runs(&answer.trial);
-    let runs = answer.trial.runs();
-    let subject = stalled_operation(answer);
+pub(super) fn stall_sentence(prediction: &Prediction) -> String {
+    let stalled = pods::stalled_runs(&prediction.trial);
+    let runs = prediction.trial.runs();
+    let subject = stalled_operation(prediction);
     match stalled {
         0 => String::new(),
         _ if stalled == runs => format!("The {subject} STALLS. "),
@@ -198,8 +198,11 @@ pub(super) fn stall_sentence(answer: &Answer) -> String {
 /// Returns sentences, each after a space, about the cases in which a pod step does not complete.
 pub(super) fn stalled_cases(tried: &[WhatifCaseResult]) -> String {
     let mut by_operation: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for case in tried.iter().filter(|case| case.answer.stalls()) {
-        by_operation.entry(stalled_operation(&case.answer)).or_default().push(case.name.clone());
+    for case in tried.iter().filter(|case| case.prediction.stalls()) {
+        by_operation
+            .entry(stalled_operation(&case.prediction))
+            .or_default()
+            .push(case.name.clone());
     }
 
     let mut text = String::new();
@@ -209,11 +212,11 @@ pub(super) fn stalled_cases(tried: &[WhatifCaseResult]) -> String {
     text
 }
 
-fn stalled_operation(answer: &Answer) -> &'static str {
+fn stalled_operation(prediction: &Prediction) -> &'static str {
     let deletions =
-        |run: &Run| run.pods.iter().filter(|event| event.change == PodChange::Deleted).count();
-    let deleted = answer.trial.results().iter().map(deletions).min().unwrap_or(0);
-    match pods::steps(&answer.plan).collect::<Vec<_>>()[..] {
+        |run: &TrialRun| run.pods.iter().filter(|event| event.change == PodChange::Deleted).count();
+    let deleted = prediction.trial.results().iter().map(deletions).min().unwrap_or(0);
+    match pods::steps(&prediction.plan).collect::<Vec<_>>()[..] {
         // kubectl ends a drain once the old pods are gone, whatever becomes of the new ones.
         [step] if step.action == PodAction::Drain && deleted < step.nodes.len() => "drain",
         [step] if step.action == PodAction::RollingRestart => "rollout",
@@ -225,7 +228,7 @@ fn stalled_operation(answer: &Answer) -> &'static str {
 pub(super) fn assumptions(plan: &Plan) -> Vec<String> {
     let mut assumed: Vec<String> = Vec::new();
     for step in pods::steps(plan) {
-        for text in [lifecycle(&step.options), sequencing(plan, step)].concat() {
+        for text in [describe_lifecycle(&step.options), ordering_assumptions(plan, step)].concat() {
             if !assumed.contains(&text) {
                 assumed.push(text);
             }
@@ -235,7 +238,7 @@ pub(super) fn assumptions(plan: &Plan) -> Vec<String> {
 }
 
 /// Describes how a single pod stops and starts.
-fn lifecycle(options: &PodOptions) -> Vec<String> {
+fn describe_lifecycle(options: &PodOptions) -> Vec<String> {
     let storage = match (options.keeps_volume, options.keeps_data) {
         (true, true) => "pods keep their volumes",
         (true, false) => "pods keep nodes.conf but lose their data",
@@ -267,7 +270,7 @@ fn lifecycle(options: &PodOptions) -> Vec<String> {
 }
 
 /// Returns the assumptions about the order and pace in which `step` replaces its pods.
-fn sequencing(plan: &Plan, step: &PodStep) -> Vec<String> {
+fn ordering_assumptions(plan: &Plan, step: &PodStep) -> Vec<String> {
     let options = &step.options;
     let mut assumed = Vec::new();
     if options.readiness != Readiness::None {

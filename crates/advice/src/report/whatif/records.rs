@@ -6,7 +6,9 @@ use serde_json::{Value, json as object};
 
 use crate::report::whatif::WhatifCaseResult;
 use crate::report::whatif::advice::checks;
-use crate::whatif::{Advice, Answer, FaultOutcome, Reason, SortedSample, names, pods};
+use crate::whatif::{
+    Advice, FaultOutcome, NoRecoveryReason, Prediction, SortedSample, names, pods,
+};
 use sim_runner::report::csv::write_row;
 use sim_runner::report::json::VERSION;
 use sim_runner::report::write_json_line;
@@ -17,12 +19,12 @@ use sim_store::time::Span;
 /// # Errors
 /// Fails if writing to `out` fails.
 pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
-    for WhatifCaseResult { name, answer } in tried {
-        let trial = &answer.trial;
+    for WhatifCaseResult { name, prediction } in tried {
+        let trial = &prediction.trial;
         let mut advice = Vec::new();
-        for item in &answer.advice {
-            let mut record = advice_json(answer, item);
-            let checks = checks(answer, item);
+        for item in &prediction.advice {
+            let mut record = advice_json(prediction, item);
+            let checks = checks(prediction, item);
             if !checks.is_empty() {
                 record["checks"] = checks.into();
             }
@@ -33,29 +35,29 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             "v": VERSION,
             "type": "whatif",
             "case": name,
-            "version": answer.plan.version().title(),
-            "verdict": verdict_id(answer),
+            "version": prediction.plan.version().title(),
+            "verdict": verdict_id(prediction),
             "runs": trial.runs(),
-            "recovered": trial.recovered(),
-            "runs_awaiting_heal": answer.runs_awaiting_healing(),
-            "slots_hit": slots(answer, &answer.hit),
-            "slots_unserved": if answer.is_survived() { 0 } else { slots(answer, &answer.most_affected()) },
-            "outage_us": spans(&trial.outage(&answer.hit)),
-            "others_outage_us": spans(&trial.outage(&answer.others)),
-            "lost_writes": numbers(&trial.lost()),
-            "runs_losing_unsaved_writes": answer.rollbacks(),
-            "slots_losing_keys": slots(answer, &trial.shards_losing_keys()),
-            "lost_keys_percent": numbers(&trial.lost_share(&trial.shards_losing_keys())),
-            "separate_outages": answer.separate_outages(&answer.most_affected()),
-            "same_as": answer.same_as,
+            "recovered": trial.recovered_runs(),
+            "runs_awaiting_heal": prediction.runs_awaiting_healing(),
+            "slots_hit": slots(prediction, &prediction.affected_masters),
+            "slots_unserved": if prediction.is_survived() { 0 } else { slots(prediction, &prediction.most_affected()) },
+            "outage_us": duration_stats_json(&trial.outage(&prediction.affected_masters)),
+            "others_outage_us": duration_stats_json(&trial.outage(&prediction.unaffected_masters)),
+            "lost_writes": count_stats_json(&trial.lost_writes()),
+            "runs_losing_unsaved_writes": prediction.rollbacks(),
+            "slots_losing_keys": slots(prediction, &trial.shards_losing_keys()),
+            "lost_keys_percent": count_stats_json(&trial.lost_share(&trial.shards_losing_keys())),
+            "separate_outages": prediction.separate_outages(&prediction.most_affected()),
+            "same_as": prediction.equivalent_case,
             "advice": advice,
             "stalled_runs": pods::stalled_runs(trial),
-            "observed": super::start::observations(answer),
-            "assumptions": super::assumptions::of(answer),
-            "not_understood": answer.settings.not_understood,
+            "observed": super::start::observations(prediction),
+            "assumptions": super::assumptions::for_case(prediction),
+            "not_understood": prediction.settings.unrecognised,
         });
-        for figure in super::sides::figures(answer) {
-            record[figure.field] = spans(&figure.times);
+        for statistic in super::sides::client_statistics(prediction) {
+            record[statistic.field] = duration_stats_json(&statistic.times);
         }
         write_json_line(out, &record)?;
     }
@@ -75,82 +77,88 @@ pub fn csv(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
     header.push("slots_losing_keys".to_owned());
     write_row(out, header)?;
 
-    for WhatifCaseResult { name, answer } in tried {
-        let trial = &answer.trial;
-        let mut numbers =
-            vec![trial.runs() as u64, trial.recovered() as u64, slots(answer, &answer.hit)];
-        for outage in [trial.outage(&answer.hit), trial.outage(&answer.others)] {
+    for WhatifCaseResult { name, prediction } in tried {
+        let trial = &prediction.trial;
+        let mut numbers = vec![
+            trial.runs() as u64,
+            trial.recovered_runs() as u64,
+            slots(prediction, &prediction.affected_masters),
+        ];
+        for outage in [
+            trial.outage(&prediction.affected_masters),
+            trial.outage(&prediction.unaffected_masters),
+        ] {
             numbers.extend([50, 99, 100].map(|percent| outage.percentile(percent).as_micros()));
         }
-        let lost = trial.lost();
+        let lost = trial.lost_writes();
         numbers.extend([50, 99, 100].map(|percent| lost.percentile(percent)));
-        numbers.push(slots(answer, &trial.shards_losing_keys()));
+        numbers.push(slots(prediction, &trial.shards_losing_keys()));
 
-        let labels = [name.clone(), verdict_id(answer).to_owned()];
+        let labels = [name.clone(), verdict_id(prediction).to_owned()];
         write_row(out, labels.into_iter().chain(numbers.iter().map(u64::to_string)))?;
     }
     Ok(())
 }
 
-fn verdict_id(answer: &Answer) -> &'static str {
-    match answer.verdict {
+fn verdict_id(prediction: &Prediction) -> &'static str {
+    match prediction.verdict {
         // The rest of the fault was never simulated, so there is no evidence for an all-clear.
-        FaultOutcome::Unnoticed | FaultOutcome::Recovers if answer.stalls() => "stalled",
-        FaultOutcome::DownAlready => "down-already",
-        FaultOutcome::Unnoticed => "unnoticed",
+        FaultOutcome::NoImpact | FaultOutcome::Recovers if prediction.stalls() => "stalled",
+        FaultOutcome::AlreadyDown => "down-already",
+        FaultOutcome::NoImpact => "unnoticed",
         FaultOutcome::Recovers => "recovers",
-        FaultOutcome::Sometimes(_) => "sometimes",
-        FaultOutcome::Stuck(Reason::NoMajority { .. }) => "no-majority",
-        FaultOutcome::Stuck(Reason::NoHeir(_)) => "no-replica",
+        FaultOutcome::RecoversInSomeRuns(_) => "sometimes",
+        FaultOutcome::Stuck(NoRecoveryReason::NoMajority { .. }) => "no-majority",
+        FaultOutcome::Stuck(NoRecoveryReason::NoEligibleReplica(_)) => "no-replica",
         FaultOutcome::Stuck(_) => "stuck",
     }
 }
 
-fn slots(answer: &Answer, shards: &[usize]) -> u64 {
-    shards.iter().map(|&shard| u64::from(answer.plan.masters[shard].slots.len())).sum()
+fn slots(prediction: &Prediction, shards: &[usize]) -> u64 {
+    shards.iter().map(|&shard| u64::from(prediction.plan.masters[shard].slots.len())).sum()
 }
 
-fn spans(spread: &SortedSample<Span>) -> Value {
+fn duration_stats_json(spread: &SortedSample<Span>) -> Value {
     let at = |per_cent| spread.percentile(per_cent).as_micros();
     object!({ "median": at(50), "p99": at(99), "max": at(100) })
 }
 
-fn numbers(spread: &SortedSample<u64>) -> Value {
+fn count_stats_json(spread: &SortedSample<u64>) -> Value {
     let at = |per_cent| spread.percentile(per_cent);
     object!({ "median": at(50), "p99": at(99), "max": at(100) })
 }
 
-fn advice_json(answer: &Answer, advice: &Advice) -> Value {
-    let plan = &answer.plan;
+fn advice_json(prediction: &Prediction, advice: &Advice) -> Value {
+    let plan = &prediction.plan;
     let address = |node| names::node(plan, node);
-    let commands = answer.commands(advice);
+    let commands = prediction.commands(advice);
     match advice {
         Advice::TakeOver { served_after, lost, .. } => object!({
             "do": "take-over", "commands": commands,
-            "served_after_us": spans(served_after), "lost_writes": numbers(lost),
+            "served_after_us": duration_stats_json(served_after), "lost_writes": count_stats_json(lost),
         }),
-        Advice::Force { served_after, lost, .. } => object!({
+        Advice::ForceFailover { served_after, lost, .. } => object!({
             "do": "force", "commands": commands,
-            "served_after_us": spans(served_after), "lost_writes": numbers(lost),
+            "served_after_us": duration_stats_json(served_after), "lost_writes": count_stats_json(lost),
         }),
-        Advice::DoNotStart { lost, is_fine_with_aof } => object!({
-            "do-not": "start-first", "lost_writes": numbers(lost), "fine_with_aof": is_fine_with_aof,
+        Advice::AvoidRestart { lost, is_safe_with_aof } => object!({
+            "do-not": "start-first", "lost_writes": count_stats_json(lost), "fine_with_aof": is_safe_with_aof,
         }),
-        Advice::Start { served_after, lost, is_fine_with_aof } => object!({
-            "do": "start", "served_after_us": spans(served_after), "lost_writes": numbers(lost),
-            "fine_with_aof": is_fine_with_aof,
+        Advice::Start { served_after, lost, is_safe_with_aof } => object!({
+            "do": "start", "served_after_us": duration_stats_json(served_after), "lost_writes": count_stats_json(lost),
+            "fine_with_aof": is_safe_with_aof,
         }),
-        Advice::ServeTheRest { served_after } => object!({
-            "do": "serve-the-rest", "served_after_us": spans(served_after),
+        Advice::DisableFullCoverage { served_after } => object!({
+            "do": "serve-the-rest", "served_after_us": duration_stats_json(served_after),
             "commands": commands,
         }),
-        Advice::StartSoon(unprotected) => {
+        Advice::RestartSoon(unprotected) => {
             let unprotected: Vec<String> = unprotected.iter().map(|&node| address(node)).collect();
             object!({ "do": "start-soon", "without_replica": unprotected })
         }
         Advice::FailOverFirst { outage, lost, .. } => object!({
             "before": "fail-over", "commands": commands,
-            "outage_us": spans(outage), "lost_writes": numbers(lost),
+            "outage_us": duration_stats_json(outage), "lost_writes": count_stats_json(lost),
         }),
         Advice::SpreadSlots(_) => {
             object!({ "later": "spread-slots", "commands": commands })
@@ -165,17 +173,17 @@ fn advice_json(answer: &Answer, advice: &Advice) -> Value {
             object!({ "later": "add-replica", "master": address(*master), "host": names::machine(plan, *host) })
         }
         Advice::AppendOnly { lost } => object!({
-            "later": "append-only", "lost_writes": numbers(lost), "config": { "appendonly": "yes" },
+            "later": "append-only", "lost_writes": count_stats_json(lost), "config": { "appendonly": "yes" },
         }),
         Advice::Repair { served_after, lost, .. } => object!({
             "do": "repair", "commands": commands,
-            "served_after_us": spans(served_after), "lost_writes": numbers(lost),
+            "served_after_us": duration_stats_json(served_after), "lost_writes": count_stats_json(lost),
         }),
         Advice::LosesKeys(shards) => {
-            object!({ "warning": "next-loses-keys", "slots": slots(answer, shards) })
+            object!({ "warning": "next-loses-keys", "slots": slots(prediction, shards) })
         }
         Advice::MinReplicas { lost } => object!({
-            "later": "min-replicas", "lost_writes": numbers(lost),
+            "later": "min-replicas", "lost_writes": count_stats_json(lost),
             "config": { "min-replicas-to-write": 1, "min-replicas-max-lag": 2 },
         }),
     }

@@ -4,25 +4,25 @@ use std::collections::BTreeMap;
 use std::io;
 
 use crate::report::whatif::WhatifReport;
-use crate::report::whatif::words::{WrappingWriter, approx_duration, slots_of, wrapped};
+use crate::report::whatif::words::{WrappingWriter, approx_duration, slots_of, write_labelled};
 use crate::report::words::join_names;
 use crate::start::{Disconnection, Link, LinkAge};
-use crate::whatif::{Answer, names};
+use crate::whatif::{Prediction, names};
 use sim_scenario::units::plural;
 use sim_store::time::Span;
 
 /// Returns the facts from the input that the simulation reproduces, one clause each.
-pub(super) fn observations(answer: &Answer) -> Vec<String> {
+pub(super) fn observations(prediction: &Prediction) -> Vec<String> {
     let mut observed = Vec::new();
-    let connected = count_links(answer, Link::Up);
+    let connected = count_links(prediction, Link::Up);
     if connected > 0 {
         observed.push(format!("{} connected", plural(connected, "replica")));
     }
 
     let mut by_state: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for node in answer.plan.roster.members() {
-        if let Some(link) = answer.disconnection(node) {
-            by_state.entry(describe(link)).or_default().push(names::node(&answer.plan, node));
+    for node in prediction.plan.roster.members() {
+        if let Some(link) = prediction.disconnection(node) {
+            by_state.entry(describe(link)).or_default().push(names::node(&prediction.plan, node));
         }
     }
     for (state, replicas) in by_state {
@@ -30,7 +30,8 @@ pub(super) fn observations(answer: &Answer) -> Vec<String> {
     }
 
     for has_aof in [true, false] {
-        let count = answer.start.nodes.iter().filter(|node| node.has_aof == Some(has_aof)).count();
+        let count =
+            prediction.start.nodes.iter().filter(|node| node.has_aof == Some(has_aof)).count();
         if count > 0 {
             observed.push(aof_clause(has_aof, count, "node"));
         }
@@ -39,27 +40,27 @@ pub(super) fn observations(answer: &Answer) -> Vec<String> {
 }
 
 /// Returns a sentence with the observations that all cases share, or an empty string.
-pub(super) fn observed_sentence(answers: &[&Answer]) -> String {
-    let Some((first, others)) = answers.split_first() else { return String::new() };
+pub(super) fn observed_sentence(predictions: &[&Prediction]) -> String {
+    let Some((first, others)) = predictions.split_first() else { return String::new() };
     let mut shared = observations(first);
-    for answer in others {
-        let own = observations(answer);
+    for prediction in others {
+        let own = observations(prediction);
         shared.retain(|clause| own.contains(clause));
     }
     if shared.is_empty() { String::new() } else { format!(" Observed: {}.", shared.join("; ")) }
 }
 
 /// Returns the assumptions that complete the evidence about the replication links.
-pub(super) fn link_assumptions(answer: &Answer) -> Vec<String> {
+pub(super) fn link_assumptions(prediction: &Prediction) -> Vec<String> {
     let mut assumed = Vec::new();
-    let links = answer.start.nodes.iter().filter(|node| node.link.is_some()).count();
-    match count_links(answer, Link::Unknown) {
+    let links = prediction.start.nodes.iter().filter(|node| node.link.is_some()).count();
+    match count_links(prediction, Link::Unknown) {
         0 => {}
         unknown if unknown == links => assumed.push("replicas in sync".to_owned()),
         unknown => assumed.push(format!("{} in sync", plural(unknown, "other replica"))),
     }
 
-    let down: Vec<Disconnection> = answer.start.disconnected().map(|(_, link)| link).collect();
+    let down: Vec<Disconnection> = prediction.start.disconnected().map(|(_, link)| link).collect();
     if !down.is_empty() {
         assumed.push("broken replication links stay down".to_owned());
     }
@@ -75,8 +76,8 @@ pub(super) fn link_assumptions(answer: &Answer) -> Vec<String> {
 
 /// Returns the AOF setting of the nodes for which it was not observed. Returns `None` if one
 /// assumed value applies to all nodes.
-pub(super) fn aof_assumptions(answer: &Answer) -> Option<Vec<String>> {
-    let Answer { plan, start, .. } = answer;
+pub(super) fn aof_assumptions(prediction: &Prediction) -> Option<Vec<String>> {
+    let Prediction { plan, start, .. } = prediction;
     let unobserved = start.nodes.iter().filter(|node| node.has_aof.is_none());
     let settings: Vec<bool> = unobserved
         .filter_map(|node| plan.roster.at(node.address))
@@ -101,8 +102,8 @@ fn aof_clause(has_aof: bool, count: usize, noun: &str) -> String {
     format!("{} on {}", if has_aof { "AOF" } else { "no AOF" }, plural(count, noun))
 }
 
-fn count_links(answer: &Answer, link: Link) -> usize {
-    answer.start.nodes.iter().filter(|node| node.link == Some(link)).count()
+fn count_links(prediction: &Prediction, link: Link) -> usize {
+    prediction.start.nodes.iter().filter(|node| node.link == Some(link)).count()
 }
 
 /// Completes "the replica is ...".
@@ -119,11 +120,11 @@ fn describe(link: Disconnection) -> String {
 impl WhatifReport<'_> {
     /// States the data that each disconnected replica of an affected shard lacks.
     pub(super) fn broken_links(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let plan = &self.answer.plan;
+        let plan = &self.prediction.plan;
         let mut text = String::new();
-        for &shard in &self.answer.hit {
+        for &shard in &self.prediction.affected_masters {
             for &replica in &plan.masters[shard].replicas {
-                let Some(link) = self.answer.disconnection(replica) else { continue };
+                let Some(link) = self.prediction.disconnection(replica) else { continue };
                 let slots = slots_of(plan, &[shard]);
                 let loss = if link.is_empty {
                     format!("ALL KEYS of {slots}")
@@ -142,9 +143,9 @@ impl WhatifReport<'_> {
         }
 
         text += "Restore replication before any maintenance.";
-        if self.answer.promotes_disconnected(&self.answer.trial) {
+        if self.prediction.promotes_disconnected(&self.prediction.trial) {
             text += " After such a failover, copy the old master's files before it rejoins.";
         }
-        wrapped(out, "Link", &text)
+        write_labelled(out, "Link", &text)
     }
 }

@@ -3,18 +3,18 @@
 use std::io;
 
 use crate::report::whatif::display_names;
-use crate::report::whatif::words::{WrappingWriter, slots_of, with_verb, wrapped};
+use crate::report::whatif::words::{WrappingWriter, slots_of, with_verb, write_labelled};
 use crate::report::words::join_names;
-use crate::whatif::{Reason, names, without_eligible_replica};
+use crate::whatif::{NoRecoveryReason, names, without_eligible_replica};
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 
 /// Writes every reason that prevents a failover while the nodes in `down` are unavailable,
-/// after the text `lead`.
+/// after the text `intro`.
 pub(super) fn explain_no_failover(
-    lead: &str,
+    intro: &str,
     plan: &Plan,
-    reason: &Reason,
+    reason: &NoRecoveryReason,
     down: &[NodeNo],
     out: &mut WrappingWriter<'_>,
 ) -> io::Result<()> {
@@ -29,20 +29,20 @@ pub(super) fn explain_no_failover(
         let total = plan.roster.members().count();
         causes.push(format!("All {total} nodes are {place}."));
     } else {
-        if let Reason::NoMajority { left, of } = reason {
-            causes.push(no_majority(plan, *left, *of, &place));
+        if let NoRecoveryReason::NoMajority { running, total: of } = reason {
+            causes.push(explain_no_majority(plan, *running, *of, &place));
         }
         for master in without_eligible_replica(plan, down) {
-            causes.extend(no_eligible_replica(plan, master, down, &place));
+            causes.extend(explain_no_eligible_replica(plan, master, down, &place));
         }
     }
-    causes.extend(other_cause(plan, reason));
+    causes.extend(explain_other_cause(plan, reason));
 
-    wrapped(out, "Why", &format!("{lead}{}", causes.join(" ")))
+    write_labelled(out, "Why", &format!("{intro}{}", causes.join(" ")))
 }
 
 /// Explains that the remaining masters have no quorum.
-fn no_majority(plan: &Plan, left: usize, of: usize, place: &str) -> String {
+fn explain_no_majority(plan: &Plan, left: usize, of: usize, place: &str) -> String {
     let dead = of - left;
     let has_empty = plan.masters.iter().any(|master| master.slots.is_empty());
     let without_vote = if has_empty { " Masters without slots do not vote." } else { "" };
@@ -63,7 +63,7 @@ fn no_majority(plan: &Plan, left: usize, of: usize, place: &str) -> String {
 /// Explains why a failed master has no replica that can be promoted.
 ///
 /// `place` is either "down" or "on HOST", and completes "the master is ...".
-fn no_eligible_replica(
+fn explain_no_eligible_replica(
     plan: &Plan,
     master: NodeNo,
     down: &[NodeNo],
@@ -90,30 +90,32 @@ fn no_eligible_replica(
 }
 
 /// Explains the reasons that do not follow from the set of stopped nodes.
-fn other_cause(plan: &Plan, reason: &Reason) -> Option<String> {
+fn explain_other_cause(plan: &Plan, reason: &NoRecoveryReason) -> Option<String> {
     Some(match reason {
-        Reason::NoMajority { .. } | Reason::NoHeir(_) => return None,
-        Reason::Strangers(masters) => format!(
+        NoRecoveryReason::NoMajority { .. } | NoRecoveryReason::NoEligibleReplica(_) => {
+            return None;
+        }
+        NoRecoveryReason::NewNodeIds(masters) => format!(
             "{} back without nodes.conf, and so with a new ID and no slots. The other nodes keep \
              the old ID as the slots' owner, and no replica replaces it.",
             nodes_with_verb(plan, masters, "comes", "come")
         ),
-        Reason::Moved(nodes) => format!(
+        NoRecoveryReason::AddressesChanged(nodes) => format!(
             "{} nodes move to new addresses before the others have learned them. Each still dials the \
              others' old addresses from its nodes.conf, so they never find each other.",
             nodes.len()
         ),
-        Reason::TooFewReplicas(masters) => format!(
+        NoRecoveryReason::TooFewReplicas(masters) => format!(
             "{} fewer replicas than min-replicas-to-write requires, so writes fail with \
              NOREPLICAS. Reads still work.",
             nodes_with_verb(plan, masters, "has", "have")
         ),
-        Reason::NotPromoted(masters) => format!(
+        NoRecoveryReason::NotPromoted(masters) => format!(
             "{} down, and no replica wins an election although a quorum is left. A replica does not \
              stand if it has not synced since it started, or if its data is too old.",
             nodes_with_verb(plan, masters, "is", "are")
         ),
-        Reason::Unclear => {
+        NoRecoveryReason::Unknown => {
             "The cause is none of those that this command recognises. To trace it, put \
             the faults in a scenario (`sim new --from`) and run `sim why`."
                 .to_owned()

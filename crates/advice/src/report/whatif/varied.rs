@@ -4,12 +4,12 @@ use std::io::{self, Write};
 
 use crate::report::whatif::WhatifCaseResult;
 use crate::report::whatif::assumptions;
-use crate::report::whatif::cases::{DOWN_ALREADY, is_down_already, servers};
+use crate::report::whatif::cases::{ALREADY_DOWN, is_already_down, servers};
 use crate::report::whatif::start::observed_sentence;
 use crate::report::whatif::words::{
-    WrappingWriter, approx_duration, paragraph, share_of_slots, slots_of,
+    WrappingWriter, approx_duration, share_of_slots, slots_of, write_paragraph,
 };
-use crate::whatif::{Answer, SortedSample};
+use crate::whatif::{Prediction, SortedSample};
 use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::width::Width;
 use sim_runner::story::narration::capitalize;
@@ -29,15 +29,15 @@ const VALUE_MAX: usize = 30;
 
 /// The results of simulating one fault with several values of a setting.
 #[derive(Debug)]
-pub struct Varied<'a> {
+pub struct VariedSettingTable<'a> {
     pub key: &'a str,
     /// One result per value.
-    pub tried: &'a [WhatifCaseResult],
+    pub results: &'a [WhatifCaseResult],
     /// For each node timeout, how often a 4 s stall caused a failover, as (failovers, runs).
-    pub hasty: &'a [Option<(usize, usize)>],
+    pub false_failovers: &'a [Option<(usize, usize)>],
 }
 
-impl Varied<'_> {
+impl VariedSettingTable<'_> {
     /// Writes the headline and the table at the default width.
     ///
     /// # Errors
@@ -52,25 +52,26 @@ impl Varied<'_> {
     /// Fails if writing to `out` fails.
     pub fn table_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let out = &mut WrappingWriter { out, width };
-        let answers: Vec<&Answer> = self.tried.iter().map(|case| &case.answer).collect();
-        let Some(first) = answers.first() else { return Ok(()) };
+        let predictions: Vec<&Prediction> =
+            self.results.iter().map(|case| &case.prediction).collect();
+        let Some(first) = predictions.first() else { return Ok(()) };
 
-        let headline = self.headline() + &super::pods::stalled_cases(self.tried);
-        paragraph(out, &assumptions::qualified(headline, &answers))?;
+        let headline = self.headline() + &super::pods::stalled_cases(self.results);
+        write_paragraph(out, &assumptions::with_caveats(headline, &predictions))?;
 
-        let value_width = self.write_header(&affected_heading(first, &answers), out)?;
+        let value_width = self.write_header(&affected_heading(first, &predictions), out)?;
         self.write_rows(value_width, out)?;
         writeln!(out)?;
 
-        assumptions::write_not_understood(&answers, out)?;
+        assumptions::write_unrecognised(&predictions, out)?;
         let servers = match self.key {
             "cluster.version" => String::new(),
-            _ => format!(", simulating {}", servers(self.tried)),
+            _ => format!(", simulating {}", servers(self.results)),
         };
-        let observed = observed_sentence(&answers);
-        let assumed = assumptions::of_all(&answers).join(", ");
+        let observed = observed_sentence(&predictions);
+        let assumed = assumptions::shared_by_all_cases(&predictions).join(", ");
         let runs = first.trial.runs();
-        paragraph(
+        write_paragraph(
             out,
             &format!("Based on {runs} runs per value{servers}.{observed} Assumptions: {assumed}."),
         )
@@ -84,14 +85,14 @@ impl Varied<'_> {
         };
         // Put a long name on the first header line, so that it does not widen the column.
         let (upper_name, lower_name) = if name.len() > NAME_MAX { (name, "") } else { ("", name) };
-        let longest_value = self.tried.iter().map(|case| self.value(&case.name).len()).max();
+        let longest_value = self.results.iter().map(|case| self.value(&case.name).len()).max();
         let value_width = longest_value.unwrap_or(0).max(lower_name.len()).min(VALUE_MAX);
 
         let columns = columns(Column::left(value_width));
         let statistics = pair_cell("median", "worst");
         let mut upper = padded_row(&columns, &[upper_name, affected, "other slots", "writes"]);
         let mut lower = padded_row(&columns, &[lower_name, &statistics, &statistics, "lost"]);
-        let has_stall_results = self.hasty.iter().any(Option::is_some);
+        let has_stall_results = self.false_failovers.iter().any(Option::is_some);
         if has_stall_results {
             upper += "   failover after";
             lower += "   a 4 s stall";
@@ -104,20 +105,20 @@ impl Varied<'_> {
     /// Writes the outages and lost writes for each value of the varied setting.
     fn write_rows(&self, value_width: usize, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let columns = columns(Column::right(value_width));
-        for (case, &stall_failovers) in self.tried.iter().zip(self.hasty) {
-            let Answer { trial, others, .. } = &case.answer;
-            let affected_outage = if case.answer.is_survived() {
-                outage_cell(&trial.outage(&case.answer.most_affected()))
+        for (case, &stall_failovers) in self.results.iter().zip(self.false_failovers) {
+            let Prediction { trial, unaffected_masters, .. } = &case.prediction;
+            let affected_outage = if case.prediction.is_survived() {
+                outage_cell(&trial.outage(&case.prediction.most_affected()))
             } else {
                 "indefinitely".to_owned()
             };
-            let other_outage = outage_cell(&trial.outage(others));
+            let other_outage = outage_cell(&trial.outage(unaffected_masters));
             let lost = if !trial.shards_losing_keys().is_empty() {
                 "all keys".to_owned()
-            } else if case.answer.rollbacks() > 0 {
+            } else if case.prediction.rollbacks() > 0 {
                 "unsaved".to_owned()
             } else {
-                count(trial.lost().median())
+                count(trial.lost_writes().median())
             };
 
             let cells = [self.value(&case.name), affected_outage, other_outage, lost];
@@ -139,18 +140,18 @@ impl Varied<'_> {
     /// Returns a clause such as `for 3 s with yes`, which names its share of the slots unless that
     /// is `usual_share`.
     fn outage_clause(&self, tried: &WhatifCaseResult, usual_share: &str) -> String {
-        let answer = &tried.answer;
+        let prediction = &tried.prediction;
         let value = match self.key {
             NODE_TIMEOUT => format!("a node timeout of {}", self.value(&tried.name)),
             _ => self.value(&tried.name),
         };
-        let mut extent = if answer.is_survived() {
-            let outage = answer.trial.outage(&answer.most_affected());
+        let mut extent = if prediction.is_survived() {
+            let outage = prediction.trial.outage(&prediction.most_affected());
             format!("for {}", approx_duration(outage.median()))
         } else {
             "indefinitely".to_owned()
         };
-        if let Some(share) = unavailable_share(answer).filter(|share| share != usual_share) {
+        if let Some(share) = unavailable_share(prediction).filter(|share| share != usual_share) {
             extent += &format!(" ({share})");
         }
         format!("{extent} with {value}")
@@ -158,15 +159,16 @@ impl Varied<'_> {
 
     /// Summarises in one sentence how the outage depends on the varied setting.
     fn headline(&self) -> String {
-        if is_down_already(self.tried) {
-            return DOWN_ALREADY.to_owned();
+        if is_already_down(self.results) {
+            return ALREADY_DOWN.to_owned();
         }
-        let Some(share) = self.tried.iter().find_map(|case| unavailable_share(&case.answer)) else {
+        let Some(share) = self.results.iter().find_map(|case| unavailable_share(&case.prediction))
+        else {
             return "The median run has no outage with any of the values.".to_owned();
         };
 
         let mut clauses: Vec<String> =
-            self.tried.iter().map(|case| self.outage_clause(case, &share)).collect();
+            self.results.iter().map(|case| self.outage_clause(case, &share)).collect();
         let slots = capitalize(&share);
         if self.key != RULES {
             return format!("{slots} are unavailable {}.", clauses.join(", "));
@@ -189,11 +191,13 @@ fn outage_extent(clause: &str) -> &str {
 }
 
 /// Names the most affected slots if they are the same in all answers.
-fn affected_heading(first: &Answer, answers: &[&Answer]) -> String {
+fn affected_heading(first: &Prediction, predictions: &[&Prediction]) -> String {
     let shards = first.most_affected();
     let slots = slots_of(&first.plan, &shards);
     let is_common = !shards.is_empty()
-        && answers.iter().all(|answer| slots_of(&answer.plan, &answer.most_affected()) == slots);
+        && predictions
+            .iter()
+            .all(|prediction| slots_of(&prediction.plan, &prediction.most_affected()) == slots);
     if is_common { slots } else { "affected slots".to_owned() }
 }
 
@@ -220,7 +224,7 @@ fn stall_cell(stall_failovers: Option<(usize, usize)>) -> String {
 }
 
 /// Describes the largest share of the most affected slots that is unavailable at one time.
-fn unavailable_share(answer: &Answer) -> Option<String> {
-    let shards = answer.simultaneously_down(&answer.most_affected());
-    if shards.is_empty() { None } else { Some(share_of_slots(&answer.plan, &shards)) }
+fn unavailable_share(prediction: &Prediction) -> Option<String> {
+    let shards = prediction.simultaneously_down(&prediction.most_affected());
+    if shards.is_empty() { None } else { Some(share_of_slots(&prediction.plan, &shards)) }
 }

@@ -18,10 +18,10 @@ const MARGIN: usize = 7;
 /// percentage.
 pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
     /// The largest denominator for which a fraction is still easier to read than a percentage.
-    const PARTS_MAX: u32 = 12;
+    const DENOMINATOR_MAX: u32 = 12;
     let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
     let all = u32::from(SLOTS);
-    let simple = (1..=PARTS_MAX).find_map(|of| {
+    let simple = (1..=DENOMINATOR_MAX).find_map(|of| {
         let parts = (slots * of + all / 2) / all;
         let is_near = (parts * all).abs_diff(slots * of) * 200 <= all * of;
         (parts > 0 && parts < of && is_near).then(|| format!("{parts}/{of}"))
@@ -29,7 +29,7 @@ pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
     simple.unwrap_or_else(|| match (slots * 100 + all / 2) / all {
         0 if slots > 0 => "<1 %".to_owned(),
         100 if slots < all => "99 %".to_owned(),
-        per_cent => format!("{per_cent} %"),
+        percent => format!("{percent} %"),
     })
 }
 
@@ -81,12 +81,16 @@ impl Write for WrappingWriter<'_> {
 }
 
 /// Writes a wrapped paragraph without a label.
-pub(super) fn paragraph(out: &mut WrappingWriter<'_>, text: &str) -> io::Result<()> {
+pub(super) fn write_paragraph(out: &mut WrappingWriter<'_>, text: &str) -> io::Result<()> {
     write!(out.out, "{}", out.width.wrap_paragraph(text))
 }
 
 /// Writes a wrapped paragraph with `label` in the left margin.
-pub(super) fn wrapped(out: &mut WrappingWriter<'_>, label: &str, text: &str) -> io::Result<()> {
+pub(super) fn write_labelled(
+    out: &mut WrappingWriter<'_>,
+    label: &str,
+    text: &str,
+) -> io::Result<()> {
     let text = out.width.wrap_hanging(&format!("{label:MARGIN$}"), text);
     match text.strip_prefix("Do ") {
         Some(rest) => write!(out.out, "{BOLD}Do{BOLD:#} {rest}"),

@@ -1,6 +1,6 @@
 //! Bitnami's charts `redis-cluster` 13.0.5 and `valkey-cluster` 3.0.25, and their images.
 
-use crate::settings::Converted;
+use crate::settings::ConvertedSettings;
 use crate::settings::helm::values::{Values, is_empty, scalar};
 use sim_scenario::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
 use sim_store::time::Span;
@@ -36,7 +36,7 @@ struct Environment {
 }
 
 /// Converts the values of the chart for `server`, which is `redis` or `valkey`.
-pub(super) fn convert(mut values: Values<'_>, server: &str) -> Converted {
+pub(super) fn convert(mut values: Values<'_>, server: &str) -> ConvertedSettings {
     let (chart, tag) = if server == "valkey" { ("3.0", "8.1.3") } else { ("13.0", "8.2.1") };
     values.assume(&format!("the defaults of Bitnami's {server}-cluster chart {chart}"));
     values.image("image.repository", "image.tag", server, tag);
@@ -45,7 +45,7 @@ pub(super) fn convert(mut values: Values<'_>, server: &str) -> Converted {
     values.ignore_under(&format!("{server}."), IRRELEVANT_FOR_PODS);
     values.require("diagnosticMode.enabled", "false");
     let size = values.parse("cluster.nodes", |text| text.parse().ok());
-    values.result.account.size = size.map(|size| (size, "cluster.nodes"));
+    values.result.settings_notes.size = size.map(|size| (size, "cluster.nodes"));
 
     let environment = environment(&mut values, server);
     values.result.pods = Some(pods(&mut values, server, &environment));
@@ -76,7 +76,7 @@ fn environment(values: &mut Values<'_>, server: &str) -> Environment {
             // These do not affect the simulation.
             (Some("IO_THREADS" | "IO_THREADS_DO_READS"), ..) => {}
             _ if matches!(name, "TZ" | "BITNAMI_DEBUG") => {}
-            _ => values.not_understood(&format!("{name} in {path}")),
+            _ => values.mark_unrecognised(&format!("{name} in {path}")),
         }
     }
     environment
@@ -165,7 +165,7 @@ fn read_probes(values: &mut Values<'_>, server: &str, is_external: bool, pods: &
 
     // A startup probe is reported once, rather than once for each of its keys.
     if values.flag(&key("startupProbe.enabled")) == Some(true) {
-        values.not_understood(&key("startupProbe"));
+        values.mark_unrecognised(&key("startupProbe"));
     }
     values.ignore(&key("startupProbe"));
 }

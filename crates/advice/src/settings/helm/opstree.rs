@@ -1,6 +1,6 @@
 //! OT-CONTAINER-KIT's `redis-cluster` chart, with its operator and its image.
 
-use crate::settings::Converted;
+use crate::settings::ConvertedSettings;
 use crate::settings::helm::values::Values;
 use sim_scenario::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
 use sim_store::time::Span;
@@ -24,17 +24,17 @@ const IRRELEVANT_FOR_ROLES: &str = "replicas serviceType affinity tolerations no
 
 /// The options that the StatefulSets of the leaders and the followers have separately.
 #[derive(PartialEq)]
-struct Role {
+struct RoleOptions {
     budget: Option<Budget>,
     probe_period: Option<Span>,
     probe_delay: Option<Span>,
 }
 
 /// Converts the values of OT-CONTAINER-KIT's Redis Cluster chart to simulation settings.
-pub(super) fn convert(mut values: Values<'_>) -> Converted {
+pub(super) fn convert(mut values: Values<'_>) -> ConvertedSettings {
     values.assume("the defaults of OT-CONTAINER-KIT's chart and image");
     values.assume("the operator neither generates redis.conf nor repairs the cluster");
-    values.result.account.has_operator = true;
+    values.result.settings_notes.has_operator = true;
     values.image("redisCluster.image", "redisCluster.tag", "redis", "7.0.15");
     values.ignore(IRRELEVANT);
     values.ignore_under("redisCluster.", IRRELEVANT_FOR_CLUSTER);
@@ -47,7 +47,7 @@ pub(super) fn convert(mut values: Values<'_>) -> Converted {
         values.flag("redisCluster.persistenceEnabled").unwrap_or(true) && has_storage;
     let keeps_nodes_conf = values.flag("storageSpec.nodeConfVolume").unwrap_or(has_storage);
     if is_persistent && !keeps_nodes_conf {
-        values.not_understood("a data volume without storageSpec.nodeConfVolume");
+        values.mark_unrecognised("a data volume without storageSpec.nodeConfVolume");
     }
 
     let pods = pods(&mut values);
@@ -77,7 +77,7 @@ fn conf(values: &mut Values<'_>, is_persistent: bool) -> Vec<String> {
     }
     for entry in dynamic {
         let Some((name, value)) = entry.as_str().and_then(dynamic_setting) else {
-            values.not_understood("an entry in redisCluster.dynamicConfig");
+            values.mark_unrecognised("an entry in redisCluster.dynamicConfig");
             continue;
         };
         // CONFIG SET replaces the save points, whereas a file adds to them.
@@ -112,8 +112,9 @@ fn pods(values: &mut Values<'_>) -> PodOptions {
     let leader = role(values, "redisCluster.leader");
     let follower = role(values, "redisCluster.follower");
     if leader != follower {
-        values
-            .not_understood("pdb or readinessProbe values that differ between leader and follower");
+        values.mark_unrecognised(
+            "pdb or readinessProbe values that differ between leader and follower",
+        );
         return pods;
     }
     pods.budget = leader.budget;
@@ -122,7 +123,7 @@ fn pods(values: &mut Values<'_>) -> PodOptions {
     pods
 }
 
-fn role(values: &mut Values<'_>, path: &str) -> Role {
+fn role(values: &mut Values<'_>, path: &str) -> RoleOptions {
     let key = |name: &str| format!("{path}.{name}");
     values.ignore_under(&key(""), IRRELEVANT_FOR_ROLES);
     values.require(&key("readinessProbe.successThreshold"), "1");
@@ -134,7 +135,7 @@ fn role(values: &mut Values<'_>, path: &str) -> Role {
     let budget = if has_max { Budget::MaxUnavailable(max) } else { Budget::MinAvailable(min) };
     let is_enabled = values.flag(&key("pdb.enabled")).unwrap_or(false);
 
-    Role {
+    RoleOptions {
         budget: is_enabled.then_some(budget),
         probe_period: values.seconds_at_least(&key("readinessProbe.periodSeconds"), 1),
         probe_delay: values.seconds_at_least(&key("readinessProbe.initialDelaySeconds"), 0),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use yaml_rust2::Yaml;
 
-use crate::settings::Converted;
+use crate::settings::ConvertedSettings;
 use sim_scenario::listing::Origin;
 use sim_scenario::step::PodCount;
 use sim_store::time::Span;
@@ -16,7 +16,7 @@ pub(super) struct Values<'y> {
     root: &'y Yaml,
     used: BTreeSet<String>,
     irrelevant: BTreeSet<String>,
-    pub(super) result: Converted,
+    pub(super) result: ConvertedSettings,
 }
 
 impl<'y> Values<'y> {
@@ -25,7 +25,7 @@ impl<'y> Values<'y> {
             root,
             used: BTreeSet::new(),
             irrelevant: BTreeSet::new(),
-            result: Converted::default(),
+            result: ConvertedSettings::default(),
         }
     }
 
@@ -122,7 +122,7 @@ impl<'y> Values<'y> {
         let mut lines = Vec::new();
         for line in text.lines().map(str::trim) {
             if !line.starts_with('#') && (line.contains("{{") || line.starts_with("include ")) {
-                self.not_understood(&format!("the templates or includes in {path}"));
+                self.mark_unrecognised(&format!("the templates or includes in {path}"));
             } else {
                 lines.push(line.to_owned());
             }
@@ -140,15 +140,15 @@ impl<'y> Values<'y> {
         self.irrelevant.extend(keys.split_whitespace().map(|key| format!("{prefix}{key}")));
     }
 
-    pub(super) fn not_understood(&mut self, what: &str) {
-        self.result.account.not_understood.insert(what.replace(char::is_control, " "));
+    pub(super) fn mark_unrecognised(&mut self, what: &str) {
+        self.result.settings_notes.unrecognised.insert(what.replace(char::is_control, " "));
     }
 
     pub(super) fn assume(&mut self, text: &str) {
-        self.result.account.assumptions.push(text.to_owned());
+        self.result.settings_notes.assumptions.push(text.to_owned());
     }
 
-    pub(super) fn finish(mut self, lines: &[String]) -> Converted {
+    pub(super) fn finish(mut self, lines: &[String]) -> ConvertedSettings {
         self.report_unused(self.root, "");
         if !self.used.is_empty() {
             let used = Vec::from_iter(self.used).join(", ");
@@ -169,7 +169,7 @@ impl<'y> Values<'y> {
             if value.is_hash() {
                 self.report_unused(value, &format!("{path}."));
             } else {
-                self.not_understood(&path);
+                self.mark_unrecognised(&path);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Mitigations to apply after the fault has happened.
 
-use crate::remedy::FailoverMode;
+use crate::remedy::FailoverOption;
 use crate::trial::Trial;
 use crate::whatif::advice::{Advice, Advisor, actions};
 use crate::whatif::question::Mitigation;
@@ -15,7 +15,7 @@ impl Advisor<'_> {
     pub(super) fn take_over(&self, running_masters: usize, all_masters: usize) -> Vec<Advice> {
         let missing_votes = majority(all_masters) - running_masters;
         let replicas: Vec<NodeNo> = self
-            .after
+            .plan_after_fault
             .masters
             .iter()
             .filter(|master| !master.slots.is_empty() && self.is_down(master.node))
@@ -26,53 +26,61 @@ impl Advisor<'_> {
             return Vec::new();
         }
 
-        let Some(trial) = self.attempt_promotion(&replicas, FailoverMode::Takeover) else {
+        let Some(trial) = self.attempt_promotion(&replicas, FailoverOption::Takeover) else {
             return Vec::new();
         };
         let served_after = trial.mitigated_after(&self.shards());
-        self.with_warning(&trial, Advice::TakeOver { replicas, served_after, lost: trial.lost() })
+        self.with_warning(
+            &trial,
+            Advice::TakeOver { replicas, served_after, lost: trial.lost_writes() },
+        )
     }
 
     /// Tries CLUSTER FAILOVER FORCE for masters whose replicas all have automatic failover
     /// disabled.
-    pub(super) fn force(&self, masters: &[NodeNo]) -> Vec<Advice> {
+    pub(super) fn force_failover(&self, masters: &[NodeNo]) -> Vec<Advice> {
         let mut replicas = Vec::new();
-        for master in self.after.masters.iter().filter(|master| masters.contains(&master.node)) {
+        for master in
+            self.plan_after_fault.masters.iter().filter(|master| masters.contains(&master.node))
+        {
             let Some(replica) = self.promotion_candidate(master) else { return Vec::new() };
             replicas.push(replica);
         }
 
-        let Some(trial) = self.attempt_promotion(&replicas, FailoverMode::Force) else {
+        let Some(trial) = self.attempt_promotion(&replicas, FailoverOption::Force) else {
             return Vec::new();
         };
         let served_after = trial.mitigated_after(&self.shards());
-        self.with_warning(&trial, Advice::Force { replicas, served_after, lost: trial.lost() })
+        self.with_warning(
+            &trial,
+            Advice::ForceFailover { replicas, served_after, lost: trial.lost_writes() },
+        )
     }
 
     /// Simulates promoting `replicas`. Returns `None` unless every run recovers.
-    fn attempt_promotion(&self, replicas: &[NodeNo], mode: FailoverMode) -> Option<Trial> {
-        let failovers = actions::promote(self.answer, replicas, mode);
-        self.attempt_after(failovers).filter(|trial| self.recovers(trial))
+    fn attempt_promotion(&self, replicas: &[NodeNo], option: FailoverOption) -> Option<Trial> {
+        let failovers = actions::promote(self.prediction, replicas, option);
+        self.simulate_after(failovers).filter(|trial| self.recovers(trial))
     }
 
     fn attempt_restart(&self) -> Option<Trial> {
-        self.attempt_after(self.start_all()?)
+        self.simulate_after(self.start_all()?)
     }
 
     /// Returns a warning if restarting the failed masters before a failover loses data.
-    pub(super) fn do_not_start(&self) -> Vec<Advice> {
-        let (_, stopped) = self.answer.paused_and_stopped();
+    pub(super) fn warn_against_restart(&self) -> Vec<Advice> {
+        let (_, stopped) = self.prediction.paused_and_stopped();
         if stopped.is_empty() {
             return Vec::new();
         }
         let Some(trial) = self.attempt_restart() else { return Vec::new() };
-        let lost = trial.lost();
+        let lost = trial.lost_writes();
         if lost.median() == 0 && self.extra_losses(&trial).is_empty() {
             return Vec::new();
         }
 
-        let is_fine_with_aof = self.is_fine_with_aof();
-        self.with_warning(&trial, Advice::DoNotStart { lost, is_fine_with_aof })
+        let is_safe_with_aof = self.is_safe_with_aof();
+        self.with_warning(&trial, Advice::AvoidRestart { lost, is_safe_with_aof })
     }
 
     /// Tries restarting the failed nodes.
@@ -82,35 +90,36 @@ impl Advisor<'_> {
         };
         let advice = Advice::Start {
             served_after: trial.mitigated_after(&self.shards()),
-            lost: trial.lost(),
-            is_fine_with_aof: self.is_fine_with_aof(),
+            lost: trial.lost_writes(),
+            is_safe_with_aof: self.is_safe_with_aof(),
         };
         self.with_warning(&trial, advice)
     }
 
-    fn is_fine_with_aof(&self) -> bool {
-        let after = self.start_all().unwrap_or_default();
-        let change = Mitigation { after, set: vec![AOF.to_owned()], ..Mitigation::default() };
-        self.attempt(&change).is_some_and(|trial| {
+    fn is_safe_with_aof(&self) -> bool {
+        let after_fault = self.start_all().unwrap_or_default();
+        let change =
+            Mitigation { after_fault, overrides: vec![AOF.to_owned()], ..Mitigation::default() };
+        self.simulate(&change).is_some_and(|trial| {
             trial.always_recovered()
-                && trial.lost().worst() == 0
+                && trial.lost_writes().worst() == 0
                 && trial.shards_losing_keys().is_empty()
         })
     }
 
     /// Tries disabling `cluster-require-full-coverage` to keep the unaffected slots available.
-    pub(super) fn serve_the_rest(&self) -> Option<Advice> {
-        let others = &self.answer.others;
-        if others.is_empty() || self.answer.trial.always_serves(others) {
+    pub(super) fn disable_full_coverage(&self) -> Option<Advice> {
+        let others = &self.prediction.unaffected_masters;
+        if others.is_empty() || self.prediction.trial.always_serves(others) {
             return None;
         }
-        let trial = self.attempt_after(vec![actions::serve_the_rest(self.answer)])?;
+        let trial = self.simulate_after(vec![actions::disable_full_coverage(self.prediction)])?;
         let served_after = trial.mitigated_after(others);
-        trial.always_serves(others).then_some(Advice::ServeTheRest { served_after })
+        trial.always_serves(others).then_some(Advice::DisableFullCoverage { served_after })
     }
 
     /// Tries restarting the failed nodes if the fault has left any master without a replica.
-    pub(super) fn start_soon(&self) -> Option<Advice> {
+    pub(super) fn advise_restart_soon(&self) -> Option<Advice> {
         let mut unprotected = Vec::new();
         for master in self.plan().masters.iter().filter(|master| !master.replicas.is_empty()) {
             let members = std::iter::once(master.node).chain(master.replicas.iter().copied());
@@ -124,10 +133,11 @@ impl Advisor<'_> {
         }
 
         let trial = self.attempt_restart()?;
-        let loses_more_writes = trial.lost().worst() > self.answer.trial.lost().worst();
+        let loses_more_writes =
+            trial.lost_writes().worst() > self.prediction.trial.lost_writes().worst();
         if loses_more_writes || !self.is_safe(&trial) {
             return None;
         }
-        Some(Advice::StartSoon(unprotected))
+        Some(Advice::RestartSoon(unprotected))
     }
 }

@@ -38,7 +38,7 @@ impl Advisor<'_> {
             master.role = ListedRole::Master(Box::new(slots.collect()));
         }
 
-        let trial = self.attempt_on(&question, &Mitigation::default())?;
+        let trial = self.simulate_on(&question, &Mitigation::default())?;
         let entry_node = self.plan().roster.at(entry_address)?;
         self.recovers(&trial).then_some(Advice::SpreadSlots(entry_node))
     }
@@ -46,8 +46,9 @@ impl Advisor<'_> {
     /// Tries failing over as few masters as possible in advance, so that the cluster keeps its
     /// quorum during the fault. Does not apply if only one master fails.
     pub(super) fn move_masters(&self, all_masters: usize) -> Option<Advice> {
-        let hit = self.answer.hit.iter().map(|&shard| &self.plan().masters[shard]);
-        let failed: Vec<_> = hit.filter(|master| self.is_down(master.node)).collect();
+        let affected =
+            self.prediction.affected_masters.iter().map(|&shard| &self.plan().masters[shard]);
+        let failed: Vec<_> = affected.filter(|master| self.is_down(master.node)).collect();
         let surviving = all_masters - failed.len();
         let quorum = majority(all_masters);
         if failed.len() <= 1 || surviving >= quorum {
@@ -63,10 +64,10 @@ impl Advisor<'_> {
             return None;
         }
 
-        let mut before: Vec<Action> =
+        let mut in_advance: Vec<Action> =
             replicas.iter().map(|&replica| actions::switch_over(self.plan(), replica)).collect();
-        before.push(SETTLE_WAIT);
-        let trial = self.attempt(&Mitigation { before, ..Mitigation::default() })?;
+        in_advance.push(SETTLE_WAIT);
+        let trial = self.simulate(&Mitigation { in_advance, ..Mitigation::default() })?;
         self.is_safe(&trial).then_some(Advice::MoveMasters(replicas))
     }
 
@@ -90,7 +91,7 @@ impl Advisor<'_> {
             moved.address = new_address;
             moved.facts.worker = host_facts.worker;
             moved.facts.zone = host_facts.zone;
-            if self.answer.disconnection(replica).is_none() {
+            if self.prediction.disconnection(replica).is_none() {
                 // The master's INFO only has the old address.
                 moved.facts.info.get_or_insert_default().is_link_up = Some(true);
             }
@@ -102,7 +103,7 @@ impl Advisor<'_> {
             Advice::AddReplica(master, host)
         };
 
-        let trial = self.attempt_on(&question, &Mitigation::default())?;
+        let trial = self.simulate_on(&question, &Mitigation::default())?;
         self.is_safe(&trial).then_some(advice)
     }
 
@@ -115,8 +116,9 @@ impl Advisor<'_> {
         let mut unaffected = Vec::new();
         for host in self.question.hosts() {
             let machine = names::machine(plan, host);
-            let is_hit = self.answer.down.iter().any(|node| node_machines[node.index()] == machine);
-            if !is_hit {
+            let is_affected =
+                self.prediction.down.iter().any(|node| node_machines[node.index()] == machine);
+            if !is_affected {
                 let load = node_machines.iter().filter(|other| **other == machine).count();
                 unaffected.push((host, load));
             }
@@ -126,16 +128,17 @@ impl Advisor<'_> {
 
     /// Tries enabling AOF. Without it, a restarted master can only load its last RDB snapshot.
     pub(super) fn append_only(&self) -> Option<Advice> {
-        let before = self.answer.trial.lost().median();
-        let loses_keys = !self.answer.trial.shards_losing_keys().is_empty();
-        let loses_writes_without_partition = before > 0 && self.answer.cut.is_none();
+        let before = self.prediction.trial.lost_writes().median();
+        let loses_keys = !self.prediction.trial.shards_losing_keys().is_empty();
+        let loses_writes_without_partition =
+            before > 0 && self.prediction.assumed_partition_time.is_none();
         if !loses_keys && !loses_writes_without_partition {
             return None;
         }
 
-        let trial =
-            self.attempt(&Mitigation { set: vec![AOF.to_owned()], ..Mitigation::default() })?;
-        let lost = trial.lost();
+        let trial = self
+            .simulate(&Mitigation { overrides: vec![AOF.to_owned()], ..Mitigation::default() })?;
+        let lost = trial.lost_writes();
         let is_better =
             trial.shards_losing_keys().is_empty() && (loses_keys || lost.median() * 2 < before);
         (trial.always_recovered() && is_better).then_some(Advice::AppendOnly { lost })
@@ -143,14 +146,14 @@ impl Advisor<'_> {
 
     /// Tries `min-replicas-to-write`, which makes an isolated master reject writes.
     pub(super) fn min_replicas(&self) -> Option<Advice> {
-        let before = self.answer.trial.lost().median();
+        let before = self.prediction.trial.lost_writes().median();
         if before == 0 {
             return None;
         }
         let set = ["config.min-replicas-to-write=1", "config.min-replicas-max-lag=2"];
-        let set = set.map(str::to_owned).into();
-        let trial = self.attempt(&Mitigation { set, ..Mitigation::default() })?;
-        let lost = trial.lost();
+        let overrides = set.map(str::to_owned).into();
+        let trial = self.simulate(&Mitigation { overrides, ..Mitigation::default() })?;
+        let lost = trial.lost_writes();
         (self.is_safe(&trial) && lost.median() * 2 < before).then_some(Advice::MinReplicas { lost })
     }
 }

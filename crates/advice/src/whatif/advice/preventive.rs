@@ -10,7 +10,7 @@ use sim_store::time::Span;
 impl Advisor<'_> {
     /// Tries failing over to unaffected replicas before the masters are stopped.
     pub(super) fn fail_over_first(&self) -> Option<Advice> {
-        if !faults::could_be_planned(self.plan()) {
+        if !faults::may_be_maintenance(self.plan()) {
             return None;
         }
         let replicas = self.replacements_for_stopped_masters();
@@ -20,15 +20,17 @@ impl Advisor<'_> {
 
         let mut mitigation = Mitigation::default();
         for &replica in &replicas {
-            mitigation.first.push(actions::switch_over(self.plan(), replica));
-            mitigation.first.push(Action::AwaitPromotion(self.plan().roster.address(replica)));
+            mitigation.before_fault.push(actions::switch_over(self.plan(), replica));
+            mitigation
+                .before_fault
+                .push(Action::AwaitPromotion(self.plan().roster.address(replica)));
         }
-        let trial = self.attempt(&mitigation)?;
+        let trial = self.simulate(&mitigation)?;
 
         // The failovers have to remove most of the outage, and lose no data.
         let outage = trial.outage(&self.shards());
-        let lost = trial.lost();
-        let baseline = self.answer.trial.outage(&self.shards()).median();
+        let lost = trial.lost_writes();
+        let baseline = self.prediction.trial.outage(&self.shards()).median();
         let is_better = outage.worst() == Span::ZERO || outage.median().times(2) < baseline;
         let is_lossless = lost.worst() == 0 && trial.shards_losing_keys().is_empty();
         if !self.recovers(&trial) || !is_better || !is_lossless {
@@ -39,7 +41,7 @@ impl Advisor<'_> {
 
     /// Returns an unaffected replica for each stopped master that has one.
     fn replacements_for_stopped_masters(&self) -> Vec<NodeNo> {
-        let stopped = &self.answer.away;
+        let stopped = &self.prediction.down_nodes;
         self.plan()
             .masters
             .iter()

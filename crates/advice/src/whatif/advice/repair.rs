@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 
-use crate::remedy::{Action, FailoverMode, Score};
-use crate::trial::Run;
-use crate::whatif::Answer;
+use crate::remedy::{Action, FailoverOption, Score};
+use crate::trial::TrialRun;
+use crate::whatif::Prediction;
 use crate::whatif::advice::{Advice, Advisor, actions};
 use sim_engine::network::NodeNo;
 use sim_store::shared_sort::SharedSort;
@@ -22,26 +22,28 @@ pub struct Repair {
     /// Whether to promote the replicas without an election.
     pub takes_over: bool,
     /// The masters on which to turn off `min-replicas-to-write`.
-    pub unguard: Vec<NodeNo>,
+    pub disable_min_replicas: Vec<NodeNo>,
 }
 
 impl Repair {
-    pub(super) fn actions(&self, answer: &Answer) -> Vec<Action> {
+    pub(super) fn actions(&self, prediction: &Prediction) -> Vec<Action> {
         let mut all = Vec::new();
         if let Some((&first, others)) = self.meet.split_first() {
-            let from = answer.address(first);
-            all.extend(others.iter().map(|&node| Action::Meet { from, to: answer.address(node) }));
+            let from = prediction.address(first);
+            all.extend(
+                others.iter().map(|&node| Action::Meet { from, to: prediction.address(node) }),
+            );
         }
         if !all.is_empty() && !self.promote.is_empty() {
             all.push(Action::Sleep(GOSSIP_TIME));
         }
 
-        let mode = if self.takes_over { FailoverMode::Takeover } else { FailoverMode::Force };
-        all.extend(actions::promote(answer, &self.promote, mode));
+        let option = if self.takes_over { FailoverOption::Takeover } else { FailoverOption::Force };
+        all.extend(actions::promote(prediction, &self.promote, option));
 
-        if !self.unguard.is_empty() {
-            let nodes = self.unguard.iter().copied();
-            all.push(actions::config_set(answer, nodes, "min-replicas-to-write", "0"));
+        if !self.disable_min_replicas.is_empty() {
+            let nodes = self.disable_min_replicas.iter().copied();
+            all.push(actions::config_set(prediction, nodes, "min-replicas-to-write", "0"));
         }
         all
     }
@@ -53,7 +55,9 @@ impl Advisor<'_> {
     pub(super) fn repair(&self) -> Vec<Advice> {
         let mut successful = Vec::new();
         for repair in self.candidates() {
-            let Some(trial) = self.attempt_after(repair.actions(self.answer)) else { continue };
+            let Some(trial) = self.simulate_after(repair.actions(self.prediction)) else {
+                continue;
+            };
             if self.recovers(&trial) {
                 successful.push((repair, trial));
             }
@@ -67,16 +71,19 @@ impl Advisor<'_> {
         let Some((repair, trial)) = best else { return self.start() };
 
         let served_after = trial.mitigated_after(&self.shards());
-        self.with_warning(&trial, Advice::Repair { repair, served_after, lost: trial.lost() })
+        self.with_warning(
+            &trial,
+            Advice::Repair { repair, served_after, lost: trial.lost_writes() },
+        )
     }
 
     /// Returns the repairs that apply to the state after the fault, mildest first.
     fn candidates(&self) -> Vec<Repair> {
-        let Some(run) = self.answer.trial.witness() else { return Vec::new() };
+        let Some(run) = self.prediction.trial.representative_run() else { return Vec::new() };
         let meet = self.nodes_to_introduce(run);
         let promote = self.replicas_to_promote(run);
         // These masters need `min-replicas-to-write` turned off.
-        let unguard = self.masters_to_unguard(run, &promote);
+        let unguard = self.masters_blocked_by_min_replicas(run, &promote);
 
         // Each repair is tried without CLUSTER MEET, and with it if there are nodes to introduce.
         let mut meet_variants = vec![Vec::new()];
@@ -86,7 +93,7 @@ impl Advisor<'_> {
 
         let mut candidates = Vec::new();
         for meet in meet_variants {
-            let base = Repair { meet, unguard: unguard.clone(), ..Repair::default() };
+            let base = Repair { meet, disable_min_replicas: unguard.clone(), ..Repair::default() };
             let has_actions = base != Repair::default();
             if has_actions {
                 candidates.push(base.clone());
@@ -103,12 +110,12 @@ impl Advisor<'_> {
     }
 
     /// Returns true if a node is running under its original ID at the end of `run`.
-    fn is_member(&self, run: &Run, node: NodeNo) -> bool {
-        !self.is_down(node) && !run.nodes[node.index()].is_stranger
+    fn is_member(&self, run: &TrialRun, node: NodeNo) -> bool {
+        !self.is_down(node) && !run.nodes[node.index()].has_new_id
     }
 
     /// Returns one member that has kept its address, followed by all that have moved.
-    fn nodes_to_introduce(&self, run: &Run) -> Vec<NodeNo> {
+    fn nodes_to_introduce(&self, run: &TrialRun) -> Vec<NodeNo> {
         let directory = &self.plan().roster;
         let (moved, stayed): (Vec<NodeNo>, Vec<NodeNo>) = directory
             .members()
@@ -118,8 +125,8 @@ impl Advisor<'_> {
     }
 
     /// Returns a surviving replica of each master that is no longer a member.
-    fn replicas_to_promote(&self, run: &Run) -> Vec<NodeNo> {
-        self.after
+    fn replicas_to_promote(&self, run: &TrialRun) -> Vec<NodeNo> {
+        self.plan_after_fault
             .masters
             .iter()
             .filter(|master| !master.slots.is_empty() && !self.is_member(run, master.node))
@@ -132,7 +139,7 @@ impl Advisor<'_> {
     }
 
     /// Returns the nodes that `min-replicas-to-write` blocks, or may block once they are promoted.
-    fn masters_to_unguard(&self, run: &Run, promoted: &[NodeNo]) -> Vec<NodeNo> {
+    fn masters_blocked_by_min_replicas(&self, run: &TrialRun, promoted: &[NodeNo]) -> Vec<NodeNo> {
         let plan = self.plan();
         let blocked = plan
             .roster
