@@ -210,15 +210,15 @@ fn main() {
         let warm = begin.elapsed();
         (cluster.packets, cluster.gossip) = (0, 0);
         cluster.run(seconds * 1_000);
-        let took = begin.elapsed() - warm;
-        let ratio = seconds as f64 / took.as_secs_f64();
+        let elapsed = begin.elapsed() - warm;
+        let ratio = seconds as f64 / elapsed.as_secs_f64();
         println!(
             "{count:5} nodes: formed in {formed:?}, first second {:?}; {ratio:.0} x real time, {} \
              packets and {} gossip entries per virtual second, {:.0} ns per packet",
             first - formed,
             cluster.packets / seconds,
             cluster.gossip / seconds,
-            took.as_nanos() as f64 / cluster.packets as f64,
+            elapsed.as_nanos() as f64 / cluster.packets as f64,
         );
     }
 }

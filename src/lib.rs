@@ -154,13 +154,13 @@ pub mod records {
 pub mod internal {
     pub use crate::api::cluster::world_of;
     #[cfg(feature = "terminal")]
-    pub use crate::catalogue::{Finding, Measurement, Outcome, Probe};
+    pub use crate::catalogue::{CatalogueFinding, FindingProbe, Measurement, ReproductionOutcome};
     pub use crate::challenge::{AttemptResult, Challenge, ChallengeLink};
     #[cfg(feature = "terminal")]
     pub use crate::cli::main;
     #[cfg(all(feature = "terminal", unix))]
     pub use crate::live::free_port;
     pub use crate::page::{PageRun, html};
-    pub use crate::playground::answer;
+    pub use crate::playground::handle_request;
     pub use crate::shipped::BuiltIn;
 }

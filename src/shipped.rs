@@ -24,7 +24,7 @@ pub(crate) struct LessonStatistics {
 
 impl LessonStatistics {
     /// Returns the statistics of the built-in lesson that has exactly this text.
-    pub(crate) fn stored_for(text: &[u8]) -> Option<LessonStatistics> {
+    pub(crate) fn for_lesson_text(text: &[u8]) -> Option<LessonStatistics> {
         let lesson = BuiltIn::lessons().find(|lesson| lesson.text() == text)?;
         let mut stored: BTreeMap<String, LessonStatistics> =
             serde_json::from_slice(STATISTICS.as_bytes()).ok()?;

@@ -60,19 +60,19 @@ impl ClusterBuilder {
 
     /// Sets the number of masters. The default is 3.
     pub fn masters(self, masters: u16) -> ClusterBuilder {
-        self.with("masters", "cluster.masters", masters)
+        self.with_override("masters", "cluster.masters", masters)
     }
 
     /// Sets the number of replicas per master. The default is 0.
     pub fn replicas(self, replicas: u16) -> ClusterBuilder {
-        self.with("replicas", "cluster.replicas-per-master", replicas)
+        self.with_override("replicas", "cluster.replicas-per-master", replicas)
     }
 
     /// Sets the server version, such as `7.0`, `redis-8.2` or `valkey-9.1`. The default is `6.2.3`,
     /// and `sim versions` lists the others. Any other release uses the nearest model, with a
     /// [warning](Cluster::warnings), but an implausible one such as `valkey-99.0` is an error.
     pub fn version(self, version: &str) -> ClusterBuilder {
-        self.with("version", "cluster.version", toml::Value::from(version))
+        self.with_override("version", "cluster.version", toml::Value::from(version))
     }
 
     /// Sets `cluster-node-timeout`. The default is 15 seconds.
@@ -82,14 +82,14 @@ impl ClusterBuilder {
 
     /// Sets the range of the network's one-way latency. The default is 200 µs to 1 ms.
     pub fn latency(self, min: Span, max: Span) -> ClusterBuilder {
-        self.with("latency", "network.latency", format!("{min}..{max}"))
+        self.with_override("latency", "network.latency", format!("{min}..{max}"))
     }
 
     /// Sets a redis.conf directive on every node. It takes precedence over any
     /// [`option`](ClusterBuilder::option). `{port}` in the value stands for the node's port.
     pub fn set(mut self, directive: &str, value: &str) -> ClusterBuilder {
         if directive.eq_ignore_ascii_case("port") {
-            return self.with("port", "cluster.first-port", value);
+            return self.with_override("port", "cluster.first-port", value);
         }
         self.directives.push((directive.to_owned(), value.to_owned()));
         self
@@ -112,7 +112,7 @@ impl ClusterBuilder {
     /// | `cluster.formed` | `false` | leaves all nodes stopped and empty; excludes workloads |
     /// | `limit` | `2h` | sets the timeout of a [step](Cluster::step) |
     pub fn option(self, key: &str, value: &str) -> ClusterBuilder {
-        self.with("option", key, value)
+        self.with_override("option", key, value)
     }
 
     /// Starts the nodes and waits until they agree and serve all slots. With the option
@@ -124,7 +124,12 @@ impl ClusterBuilder {
         Cluster::start_quiescent(self.plan()?)
     }
 
-    fn with(mut self, method: &'static str, key: &str, value: impl ToString) -> ClusterBuilder {
+    fn with_override(
+        mut self,
+        method: &'static str,
+        key: &str,
+        value: impl ToString,
+    ) -> ClusterBuilder {
         let value = value.to_string();
         self.overrides.push(BuilderOverride { method, key: key.to_owned(), value });
         self

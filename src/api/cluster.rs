@@ -7,7 +7,7 @@ use std::rc::Rc;
 use crate::api::arguments::check_fault;
 use crate::api::builder::ClusterBuilder;
 use crate::api::error::{ClusterError, Error, ErrorKind, Result};
-use crate::api::scenario::{check_warnings, explained};
+use crate::api::scenario::{check_warnings, error_with_cause};
 use crate::api::workload::WorkloadReport;
 use sim_engine::admin::tools::{CliStatus, Invocation, TextSource};
 use sim_engine::codec::split_args;
@@ -52,7 +52,7 @@ const REPLY_LIMIT: Span = Span::secs(60);
 pub struct Cluster {
     run: OpenRun,
     view: Rc<RefCell<View>>,
-    stable: Rc<RefCell<StableOutput>>,
+    stable_output: Rc<RefCell<StableOutput>>,
 }
 
 /// # Starting
@@ -70,20 +70,20 @@ impl Cluster {
     /// Returns an error if a step fails, or if the scenario has warnings and denies them.
     pub fn from_plan(plan: &Plan) -> Result<Cluster> {
         let mut cluster = Cluster::new(plan.clone())?;
-        cluster.run.run_script().map_err(|halt| explained(plan, halt))?;
+        cluster.run.run_script().map_err(|halt| error_with_cause(plan, halt))?;
         check_warnings(plan, cluster.run.warnings())?;
         Ok(cluster)
     }
 
     fn new(plan: Plan) -> Result<Cluster> {
         let view = Rc::new(RefCell::new(View::default()));
-        let stable = Rc::new(RefCell::new(StableOutput::new(&plan)));
+        let stable_output = Rc::new(RefCell::new(StableOutput::new(&plan)));
         let observers: Vec<Box<dyn Observer>> =
-            vec![Box::new(Rc::clone(&view)), Box::new(Rc::clone(&stable))];
+            vec![Box::new(Rc::clone(&view)), Box::new(Rc::clone(&stable_output))];
 
         let source = plan.source.clone();
         let run = OpenRun::new(plan, observers).map_err(|halt| Error::from_halt(halt, &source))?;
-        Ok(Cluster { run, view, stable })
+        Ok(Cluster { run, view, stable_output })
     }
 
     pub(super) fn start_quiescent(plan: Plan) -> Result<Cluster, ClusterError> {
@@ -98,7 +98,7 @@ impl Cluster {
                 return Err(ClusterError::TooLate(TIME_LIMIT));
             }
         }
-        cluster.run.run_script().map_err(|halt| cluster.interrupted(halt))?;
+        cluster.run.run_script().map_err(|halt| cluster.scheduled_step_error(halt))?;
         Ok(cluster)
     }
 }
@@ -191,7 +191,7 @@ impl Cluster {
         if end > TIME_MAX {
             return Err(ClusterError::invalid("time", time, "a run can last at most 366 days"));
         }
-        self.run.advance_to(end).map_err(|halt| self.interrupted(halt))
+        self.run.advance_to(end).map_err(|halt| self.scheduled_step_error(halt))
     }
 
     /// Runs until a function of the nodes' [views](View) returns true, and returns the elapsed
@@ -208,7 +208,7 @@ impl Cluster {
         match self.run.advance_until(start + timeout, &|_| condition(&self.view.borrow())) {
             Ok(true) => Ok(self.now().since(start)),
             Ok(false) | Err(Halt::TimeLimit) => Err(ClusterError::TooLate(self.now().since(start))),
-            Err(halt) => Err(self.interrupted(halt)),
+            Err(halt) => Err(self.scheduled_step_error(halt)),
         }
     }
 
@@ -262,7 +262,7 @@ impl Cluster {
     /// `Debug` output then lists the unhealthy nodes.
     pub fn converge(&mut self, timeout: Span) -> Result<Span, ClusterError> {
         // The check compares all pairs of nodes, which is too slow to do after every event.
-        const INTERVAL: Span = Span::millis(100);
+        const POLL_INTERVAL: Span = Span::millis(100);
 
         let start = self.now();
         let deadline = start + timeout;
@@ -274,10 +274,10 @@ impl Cluster {
                 if now.since(since) >= self.run.simulation().settling_time() {
                     return Ok(since.since(start));
                 }
-                self.run_for(INTERVAL)?;
+                self.run_for(POLL_INTERVAL)?;
             } else if now < deadline {
                 converged_at = None;
-                self.run_for(INTERVAL.min(deadline.since(now)))?;
+                self.run_for(POLL_INTERVAL.min(deadline.since(now)))?;
             } else {
                 return Err(ClusterError::TooLate(timeout));
             }
@@ -291,7 +291,7 @@ impl Cluster {
     }
 
     /// Converts the failure of a scheduled step.
-    fn interrupted(&self, halt: Halt) -> ClusterError {
+    fn scheduled_step_error(&self, halt: Halt) -> ClusterError {
         ClusterError::Tool(Error::from_halt(halt, &self.run.plan().source).to_string())
     }
 }
@@ -380,10 +380,10 @@ impl Cluster {
         });
         cli.forget(world, tool);
 
-        outcome.map_err(|halt| self.interrupted(halt))?;
+        outcome.map_err(|halt| self.scheduled_step_error(halt))?;
         match status {
             CliStatus::Exited(_) => Ok(String::from_utf8_lossy(&chunk).into_owned()),
-            CliStatus::Unsupported(why) => Err(ClusterError::Tool(why.to_string())),
+            CliStatus::Unsupported(reason) => Err(ClusterError::Tool(reason.to_string())),
             CliStatus::WaitingForInput { question } => {
                 Err(ClusterError::Tool(format!("waiting for input at the prompt `{question}`")))
             }
@@ -431,7 +431,7 @@ impl Cluster {
     fn parse(&mut self, lines: &[&str]) -> Result<Vec<PlannedStep>> {
         let steps = self.run.parse(lines);
         let source = &self.run.plan().source;
-        steps.map_err(|errors| Error::located(ErrorKind::InvalidInput, source, errors))
+        steps.map_err(|errors| Error::from_diagnostics(ErrorKind::InvalidInput, source, errors))
     }
 
     fn execute(&mut self, steps: Vec<PlannedStep>) -> Result<String> {
@@ -440,7 +440,7 @@ impl Cluster {
             let printed = self.run.execute(step);
             output += &printed.map_err(|halt| {
                 Error::from_halt(halt, &self.run.plan().source)
-                    .followed_by(&format!("in {self:#?}"))
+                    .with_appended_lines(&format!("in {self:#?}"))
             })?;
         }
         Ok(output)
@@ -469,7 +469,7 @@ impl Cluster {
     /// # Errors
     /// Returns an error if the node does not exist or is not running in cluster mode.
     pub fn cluster_info(&self, port: u16) -> Result<String, ClusterError> {
-        Ok(self.stable.borrow().rewrite(&self.bus(port)?.info_text()))
+        Ok(self.stable_output.borrow().rewrite(&self.bus(port)?.info_text()))
     }
 
     /// Returns a node's CLUSTER NODES for a snapshot, as shown in the [crate documentation](crate).
@@ -480,7 +480,7 @@ impl Cluster {
     /// # Errors
     /// Returns an error if the node does not exist or is not running in cluster mode.
     pub fn cluster_nodes(&self, port: u16) -> Result<String, ClusterError> {
-        Ok(self.stable.borrow().rewrite(&self.bus(port)?.nodes_text(self.world().ids())))
+        Ok(self.stable_output.borrow().rewrite(&self.bus(port)?.nodes_text(self.world().ids())))
     }
 
     /// Returns the port of the master that owns a key's slot, according to the node on `port`, or

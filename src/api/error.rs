@@ -55,29 +55,33 @@ impl Error {
         Error { kind, message: message.to_string() }
     }
 
-    pub(super) fn followed_by(self, lines: &str) -> Error {
+    pub(super) fn with_appended_lines(self, lines: &str) -> Error {
         Error::new(self.kind, format!("{}\n{lines}", self.message.trim_end()))
     }
 
-    pub(super) fn located(kind: ErrorKind, source: &Source, diagnostics: Vec<Diagnostic>) -> Error {
+    pub(super) fn from_diagnostics(
+        kind: ErrorKind,
+        source: &Source,
+        diagnostics: Vec<Diagnostic>,
+    ) -> Error {
         let text = Rejected { source: source.clone(), diagnostics }.to_string();
         Error::new(kind, text.strip_prefix("error: ").unwrap_or(&text))
     }
 
     pub(super) fn from_halt(halt: Halt, source: &Source) -> Error {
-        let (ending, failure) = match halt {
-            Halt::Failed(ending, failure) => (ending, failure),
+        let (outcome, failure) = match halt {
+            Halt::Failed(outcome, failure) => (outcome, failure),
             Halt::TimeLimit => {
                 return Error::new(ErrorKind::TimedOut, "the time limit was reached");
             }
             Halt::Cancelled => return Error::new(ErrorKind::Impossible, "the run was cancelled"),
         };
-        let kind = match ending {
+        let kind = match outcome {
             Ending::EXPECTATION_FAILED => ErrorKind::ExpectationFailed,
             Ending::TIMED_OUT | Ending::TIME_LIMIT => ErrorKind::TimedOut,
             _ => ErrorKind::Impossible,
         };
-        Error::located(kind, source, vec![failure])
+        Error::from_diagnostics(kind, source, vec![failure])
     }
 }
 
@@ -95,7 +99,7 @@ impl From<ClusterError> for Error {
 
 impl From<Box<Rejected>> for Error {
     fn from(error: Box<Rejected>) -> Error {
-        Error::located(ErrorKind::InvalidInput, &error.source, error.diagnostics)
+        Error::from_diagnostics(ErrorKind::InvalidInput, &error.source, error.diagnostics)
     }
 }
 

@@ -45,11 +45,11 @@ impl UnwindSafe for Fuzzer {}
 impl RefUnwindSafe for Fuzzer {}
 
 impl Fuzzer {
-    /// Returns a builder for a campaign whose test cases have consecutive seeds, from `first` on.
-    pub fn build(first: Seed) -> FuzzerBuilder {
+    /// Returns a builder for a campaign whose test cases have consecutive seeds, from `first_seed` on.
+    pub fn build(first_seed: Seed) -> FuzzerBuilder {
         let profile = "default".to_owned();
         FuzzerBuilder {
-            first,
+            first_seed,
             profile,
             version: None,
             defects: Vec::new(),
@@ -143,7 +143,7 @@ impl Fuzzer {
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct FuzzerBuilder {
-    first: Seed,
+    first_seed: Seed,
     profile: String,
     version: Option<String>,
     defects: Vec<String>,
@@ -202,7 +202,7 @@ impl FuzzerBuilder {
 
         let base = self.scenario.as_ref().map(|text| base_scenario(text, &profile)).transpose()?;
         let campaign = Campaign { profile, base };
-        let state = CampaignState::new(&campaign, SeedShard::UNSHARDED, self.first.0, None);
+        let state = CampaignState::new(&campaign, SeedShard::UNSHARDED, self.first_seed.0, None);
 
         // A time limit cancels all runs on the pool, so the campaign needs its own.
         let jobs = rayon::ThreadPoolBuilder::new()
@@ -289,7 +289,7 @@ impl FuzzFinding {
     /// finding is new.
     #[must_use]
     pub fn known_weakness(&self) -> Option<&'static str> {
-        KnownIssue::of(&self.0).map(|issue| issue.id.as_str())
+        KnownIssue::of(&self.0).map(|known_issue| known_issue.id.as_str())
     }
 
     /// Returns the seed of the test case that was shrunk, or `u64::MAX` for the scenario's own script.

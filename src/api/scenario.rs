@@ -20,7 +20,7 @@ pub fn transcript(plan: &Plan) -> Result<String> {
             runner::run(plan, &Options::default(), sink).summary
         });
         if let Some(failure) = summary.failure {
-            return Err(explained(plan, Halt::Failed(summary.ending, failure)));
+            return Err(error_with_cause(plan, Halt::Failed(summary.ending, failure)));
         }
         check_warnings(plan, found.warnings)?;
         Ok(summary)
@@ -31,19 +31,23 @@ pub fn transcript(plan: &Plan) -> Result<String> {
         return Err(Error::new(ErrorKind::ExpectationFailed, message));
     }
     if !run.unused_phrases.is_empty() {
-        return Err(Error::located(ErrorKind::InvalidInput, &plan.source, run.unused_phrases));
+        return Err(Error::from_diagnostics(
+            ErrorKind::InvalidInput,
+            &plan.source,
+            run.unused_phrases,
+        ));
     }
     Ok(run.text)
 }
 
 /// Converts the failure of a plan's script, and adds the cause that `sim run` prints.
-pub(super) fn explained(plan: &Plan, halt: Halt) -> Error {
+pub(super) fn error_with_cause(plan: &Plan, halt: Halt) -> Error {
     let seed = plan.header.seed;
     let cause = match &halt {
         Halt::Failed(_, failure) => cause_of(plan, failure),
         Halt::TimeLimit | Halt::Cancelled => String::new(),
     };
-    Error::from_halt(halt, &plan.source).followed_by(&format!("{cause}seed: {}", seed.0))
+    Error::from_halt(halt, &plan.source).with_appended_lines(&format!("{cause}seed: {}", seed.0))
 }
 
 #[cfg(not(target_family = "wasm"))]
@@ -68,7 +72,7 @@ pub(super) fn check_warnings(plan: &Plan, of_run: Vec<Diagnostic>) -> Result {
 
     let mut error = Error::new(ErrorKind::ExpectationFailed, message);
     for warning in warnings.all(plan) {
-        error = error.followed_by(&one_line(&plan.source, &warning));
+        error = error.with_appended_lines(&one_line(&plan.source, &warning));
     }
     Err(error)
 }

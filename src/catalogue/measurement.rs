@@ -5,7 +5,7 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::Outcome;
+use crate::catalogue::ReproductionOutcome;
 use sim_runner::sweep::Seeds;
 use sim_store::shared_sort::SharedSort;
 
@@ -38,7 +38,7 @@ impl Measurement {
         server: String,
         probe: String,
         seeds: Seeds,
-        outcomes: Vec<Outcome>,
+        outcomes: Vec<ReproductionOutcome>,
     ) -> Measurement {
         let mut reproduced = Vec::new();
         let mut not_reproduced = Vec::new();
@@ -47,9 +47,9 @@ impl Measurement {
 
         for (seed, outcome) in (seeds.first().0..=seeds.last().0).zip(outcomes) {
             match outcome {
-                Outcome::Reproduced => reproduced.push(seed),
-                Outcome::NotReproduced => not_reproduced.push(seed),
-                Outcome::NotRun(why) => {
+                ReproductionOutcome::Reproduced => reproduced.push(seed),
+                ReproductionOutcome::NotReproduced => not_reproduced.push(seed),
+                ReproductionOutcome::NotRun(why) => {
                     not_run.push(seed);
                     reason.get_or_insert(why);
                 }

@@ -1,6 +1,6 @@
 //! The findings: scenarios that reproduce the known weaknesses of the cluster protocol.
 //!
-//! Real servers have no invariant checker, so each finding has a [`Probe`]: its scenario, with the
+//! Real servers have no invariant checker, so each finding has a [`FindingProbe`]: its scenario, with the
 //! assertions replaced by a symptom that a client can observe. `sim versions --weaknesses` runs the
 //! probes, and docs/tables/findings.md is generated from the resulting [`Measurement`]s.
 
@@ -11,43 +11,43 @@ use std::sync::LazyLock;
 
 use crate::shipped::BuiltIn;
 pub use measurement::Measurement;
-pub use probe::{Outcome, Probe};
+pub use probe::{FindingProbe, ReproductionOutcome};
 use sim_fuzz::causes::catalogue::{CauseScenario, RootCause};
 use sim_store::shared_sort::SharedSort;
 
 /// A scenario of the catalogue, together with the upstream reports of its root cause.
 #[derive(Debug)]
-pub struct Finding {
+pub struct CatalogueFinding {
     pub name: String,
     pub harm: String,
     /// An earlier upstream report of the same problem.
-    pub report: Option<String>,
+    pub upstream_report: Option<String>,
     /// An upstream report of a similar problem.
-    pub related: Option<String>,
+    pub related_report: Option<String>,
     /// The evidence that upstream intends the behaviour.
     pub by_design: Option<String>,
     /// The releases that fix the problem.
-    pub fixed: Vec<String>,
+    pub fixed_in: Vec<String>,
     /// A fix that upstream has merged but not released.
-    pub merged: Option<String>,
+    pub merged_fix: Option<String>,
     /// The rule change that removes the symptom from the model.
     pub fix: Option<String>,
     cause: &'static RootCause,
     details: &'static CauseScenario,
 }
 
-static FINDINGS: LazyLock<Vec<Finding>> = LazyLock::new(|| {
+static FINDINGS: LazyLock<Vec<CatalogueFinding>> = LazyLock::new(|| {
     let mut findings = Vec::new();
     for cause in RootCause::all() {
         for (name, details) in &cause.scenarios {
-            findings.push(Finding {
+            findings.push(CatalogueFinding {
                 name: name.clone(),
                 harm: details.harm.clone(),
-                report: cause.reports.first().map(ToString::to_string),
-                related: cause.related_reports.first().map(ToString::to_string),
+                upstream_report: cause.reports.first().map(ToString::to_string),
+                related_report: cause.related_reports.first().map(ToString::to_string),
                 by_design: cause.by_design.clone(),
-                fixed: details.fixed_in.clone(),
-                merged: cause.merged_fix.as_ref().map(ToString::to_string),
+                fixed_in: details.fixed_in.clone(),
+                merged_fix: cause.merged_fix.as_ref().map(ToString::to_string),
                 fix: details.fix.map(|fix| fix.to_string()),
                 cause,
                 details,
@@ -58,19 +58,19 @@ static FINDINGS: LazyLock<Vec<Finding>> = LazyLock::new(|| {
     findings
 });
 
-impl Finding {
+impl CatalogueFinding {
     /// Returns all findings, sorted by name.
     #[must_use]
-    pub fn all() -> &'static [Finding] {
+    pub fn all() -> &'static [CatalogueFinding] {
         &FINDINGS
     }
 
     /// Looks up a finding by its name or by its scenario, such as `@found/hears_itself`.
     #[must_use]
-    pub fn named(name: &str) -> Option<&'static Finding> {
+    pub fn named(name: &str) -> Option<&'static CatalogueFinding> {
         let name = name.trim_start_matches('@');
         let name = name.strip_prefix("found/").or(name.strip_prefix("later/")).unwrap_or(name);
-        Finding::all().iter().find(|finding| finding.name == name)
+        CatalogueFinding::all().iter().find(|finding| finding.name == name)
     }
 
     /// Returns the entry of the catalogue that the finding belongs to.

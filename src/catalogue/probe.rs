@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use toml_edit::{Array, DocumentMut, Value};
 
-use crate::catalogue::Finding;
+use crate::catalogue::CatalogueFinding;
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_runner::runner::{self, Options};
 use sim_scenario::condition::Condition;
@@ -20,7 +20,7 @@ use sim_store::rng::Seed;
 /// The `expect` steps are the symptom. All other steps are the trigger, so a run in which one of
 /// them fails is no evidence for or against the finding.
 #[derive(Debug)]
-pub struct Probe {
+pub struct FindingProbe {
     name: String,
     /// The modelled version that the probe runs on, or that is closest to the real server.
     version: String,
@@ -29,20 +29,20 @@ pub struct Probe {
 
 /// The result of running a probe with one seed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum ReproductionOutcome {
     Reproduced,
     NotReproduced,
     /// The trigger could not be completed, for the given reason.
     NotRun(String),
 }
 
-impl Probe {
+impl FindingProbe {
     /// Builds the probe for a modelled version, or for the scenario's own version.
     ///
     /// # Panics
     /// Panics if the finding does not match its scenario, which the tests rule out.
     #[must_use]
-    pub fn new(finding: &Finding, version: Option<&str>) -> Probe {
+    pub fn new(finding: &CatalogueFinding, version: Option<&str>) -> FindingProbe {
         let text = String::from_utf8_lossy(finding.scenario().text());
         let mut document: DocumentMut = text.parse().expect("built-in scenarios are valid TOML");
         let scenario_version = document["cluster"].get("version").and_then(|item| item.as_str());
@@ -62,7 +62,7 @@ impl Probe {
         document["script"]["steps"] = toml_edit::value(array);
         document["cluster"]["version"] = toml_edit::value(&version);
         document.remove("test");
-        Probe { name: finding.name.clone(), version, document }
+        FindingProbe { name: finding.name.clone(), version, document }
     }
 
     /// Returns the probe as a scenario file.
@@ -90,23 +90,27 @@ impl Probe {
     }
 }
 
-impl Outcome {
+impl ReproductionOutcome {
     /// Runs a probe's plan on the model.
     #[must_use]
-    pub fn on_model(plan: &Plan, seed: Seed) -> Outcome {
+    pub fn run_on_model(plan: &Plan, seed: Seed) -> ReproductionOutcome {
         let mut sink = UnknownCommands::default();
         let summary = runner::run(plan, &options(seed), &mut sink).summary;
-        Outcome::of(plan, &summary, sink)
+        ReproductionOutcome::of(plan, &summary, sink)
     }
 
     /// Runs a probe's plan on real servers. The trace is not needed, so the nodes are polled rarely.
-    pub fn on_servers(plan: &Plan, servers: &Servers, seed: Seed) -> Result<Outcome, RunError> {
+    pub fn run_on_servers(
+        plan: &Plan,
+        servers: &Servers,
+        seed: Seed,
+    ) -> Result<ReproductionOutcome, RunError> {
         let mut sink = UnknownCommands::default();
         let run =
             match virtual_time::run_with_coarse_polling(plan, servers, &options(seed), &mut sink) {
                 Ok(run) => run,
                 Err(RunError::Unsupported(refusals)) if !refusals.is_empty() => {
-                    return Ok(Outcome::not_run(plan, &refusals[0]));
+                    return Ok(ReproductionOutcome::not_run(plan, &refusals[0]));
                 }
                 Err(error) => return Err(error),
             };
@@ -120,29 +124,31 @@ impl Outcome {
                 .iter()
                 .any(|step| matches!(step.step, Step::Expect(Condition::Running(_, false))));
             if expects_exit && run.script_outcome == Ending::Done {
-                return Ok(Outcome::Reproduced);
+                return Ok(ReproductionOutcome::Reproduced);
             }
-            return Ok(Outcome::not_run(plan, crash));
+            return Ok(ReproductionOutcome::not_run(plan, crash));
         }
 
-        Ok(Outcome::of(plan, &run.summary, sink))
+        Ok(ReproductionOutcome::of(plan, &run.summary, sink))
     }
 
-    fn of(plan: &Plan, summary: &Summary, sink: UnknownCommands) -> Outcome {
+    fn of(plan: &Plan, summary: &Summary, sink: UnknownCommands) -> ReproductionOutcome {
         if let Some(command) = sink.rejected {
-            return Outcome::NotRun(format!("this version lacks the command `{command}`"));
+            return ReproductionOutcome::NotRun(format!(
+                "this version lacks the command `{command}`"
+            ));
         }
-        let Some(failure) = &summary.failure else { return Outcome::Reproduced };
+        let Some(failure) = &summary.failure else { return ReproductionOutcome::Reproduced };
         let is_symptom = failed_step(plan, failure).is_some_and(|step| is_expectation(&step.text));
         match summary.ending {
-            Ending::Unexpected if is_symptom => Outcome::NotReproduced,
-            _ => Outcome::not_run(plan, failure),
+            Ending::Unexpected if is_symptom => ReproductionOutcome::NotReproduced,
+            _ => ReproductionOutcome::not_run(plan, failure),
         }
     }
 
-    fn not_run(plan: &Plan, failure: &Diagnostic) -> Outcome {
+    fn not_run(plan: &Plan, failure: &Diagnostic) -> ReproductionOutcome {
         let cause = format!("{} ({})", failure.message, failure.label.lines().next().unwrap_or(""));
-        Outcome::NotRun(match failed_step(plan, failure) {
+        ReproductionOutcome::NotRun(match failed_step(plan, failure) {
             Some(step) => format!("`{}`: {cause}", step.text),
             None => cause,
         })
@@ -150,7 +156,7 @@ impl Outcome {
 }
 
 /// Returns the steps of `script` without its assertions, and with the finding's replacements.
-fn trigger_steps<'a>(finding: &Finding, script: &'a Array, version: &str) -> Vec<&'a str> {
+fn trigger_steps<'a>(finding: &CatalogueFinding, script: &'a Array, version: &str) -> Vec<&'a str> {
     let originals: Vec<&str> = script
         .iter()
         .map(|step| step.as_str().expect("findings have no loops"))

@@ -5,8 +5,8 @@
 
 use std::ops::ControlFlow;
 
-use crate::challenge::input::{PlayerStep, PlayerStepKind, classify, scenario_with};
-use crate::challenge::{Challenge, outcome, steps};
+use crate::challenge::input::{PlayerStep, PlayerStepKind, classify, scenario_with_steps};
+use crate::challenge::{Challenge, format_step_count, outcome};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks};
 use sim_runner::story::Trace;
@@ -23,9 +23,9 @@ const ATTEMPT_STEPS_MAX: usize = 200;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptResult {
-    Done(ChallengeSolution),
+    Solved(ChallengeSolution),
     /// The goal was not reached. The string describes what happened instead.
-    NotYet(String),
+    Unsolved(String),
 }
 
 /// A successful attempt at a challenge.
@@ -34,7 +34,7 @@ pub struct ChallengeSolution {
     pub steps: usize,
     /// The key events from the player's first step until the goal was reached, with times relative
     /// to the first fault or command of the run.
-    pub moments: Vec<(Span, String)>,
+    pub key_events: Vec<(Span, String)>,
 }
 
 /// The verdict on an attempt, with the details that are needed to present it.
@@ -42,9 +42,9 @@ pub struct ChallengeSolution {
 pub(crate) struct AttemptReview {
     pub(crate) result: AttemptResult,
     /// The time from which the verdict is certain, unless the player adds a step.
-    pub(crate) decided: Time,
+    pub(crate) decided_at: Time,
     /// The time of the last change in the cluster, at most `decided`.
-    pub(crate) settled: Time,
+    pub(crate) settled_at: Time,
     /// The steps that count, in chronological order.
     pub(crate) moves: Vec<(Time, String)>,
     /// The steps that were left out, each with the reason.
@@ -59,47 +59,49 @@ pub(crate) struct AttemptReview {
 }
 
 /// The player's steps, sorted by what happens to them.
-struct Attempt<'a> {
+struct ChallengeAttempt<'a> {
     challenge: &'a Challenge,
     node_names: Vec<String>,
     /// The steps to run, in chronological order.
-    kept: Vec<(PlayerStep, PlayerStepKind)>,
+    accepted: Vec<(PlayerStep, PlayerStepKind)>,
     /// The steps that were left out, each with the reason.
     ignored: Vec<(String, String)>,
     first_invalid: Option<String>,
     errors: Vec<Diagnostic>,
 }
 
-impl<'a> Attempt<'a> {
+impl<'a> ChallengeAttempt<'a> {
     /// Sets aside the steps that are invalid or forbidden, without running any of them.
     fn new(challenge: &'a Challenge, steps: Vec<PlayerStep>) -> Result<Self, Box<Rejected>> {
-        let node_names = load(&challenge.name, challenge.ground.as_bytes(), &[])?.roster.names();
+        let node_names = load(&challenge.name, challenge.base.as_bytes(), &[])?.roster.names();
 
-        let mut kept = Vec::new();
+        let mut accepted = Vec::new();
         let mut ignored = Vec::new();
         let mut errors = Vec::new();
         for step in steps {
             match classify(challenge, &step.text, &node_names) {
                 PlayerStepKind::Invalid(problem) => ignored.push((step.text, problem)),
-                PlayerStepKind::Forbidden => errors.push(forbidden(challenge, &step, &node_names)),
-                kind => kept.push((step, kind)),
+                PlayerStepKind::Forbidden => {
+                    errors.push(forbidden_step_error(challenge, &step, &node_names))
+                }
+                kind => accepted.push((step, kind)),
             }
         }
-        kept.shared_sort_by_key(|(step, _)| step.at);
+        accepted.shared_sort_by_key(|(step, _)| step.at);
 
         let first_invalid = ignored.first().map(|(step, _)| step.clone());
-        Ok(Attempt { challenge, node_names, kept, ignored, first_invalid, errors })
+        Ok(ChallengeAttempt { challenge, node_names, accepted, ignored, first_invalid, errors })
     }
 
     /// Returns the steps with their final times, and the delay that was added. If the first move
     /// precedes the end of the setup, all steps are delayed equally, to preserve their intervals.
     fn schedule(&self) -> (Vec<PlayerStep>, Span) {
-        let begins = self.challenge.begins;
-        let first_move = self.kept.iter().find(|(_, kind)| *kind == PlayerStepKind::Move);
-        let delay = first_move.map_or(0, |(step, _)| begins.0.saturating_sub(step.at.0));
+        let starts_at = self.challenge.starts_at;
+        let first_move = self.accepted.iter().find(|(_, kind)| *kind == PlayerStepKind::Move);
+        let delay = first_move.map_or(0, |(step, _)| starts_at.0.saturating_sub(step.at.0));
 
-        let earliest = begins.max(Span::millis(1));
-        let steps = self.kept.iter().map(|(step, _)| PlayerStep {
+        let earliest = starts_at.max(Span::millis(1));
+        let steps = self.accepted.iter().map(|(step, _)| PlayerStep {
             at: Span(step.at.0.saturating_add(delay)).max(earliest),
             ..step.clone()
         });
@@ -109,13 +111,13 @@ impl<'a> Attempt<'a> {
     /// Leaves out the steps with these indices, which must be in ascending order.
     fn ignore(&mut self, failures: Vec<(usize, String)>) {
         for (removed, (index, reason)) in failures.into_iter().enumerate() {
-            let (step, _) = self.kept.remove(index - removed);
+            let (step, _) = self.accepted.remove(index - removed);
             self.ignored.push((step.text, reason));
         }
     }
 
     /// Judges the run of the `scheduled` steps, none of which has failed.
-    fn conclude(
+    fn evaluate(
         mut self,
         trace: &Trace<'_>,
         scheduled: &[PlayerStep],
@@ -124,13 +126,13 @@ impl<'a> Attempt<'a> {
     ) -> Result<AttemptReview, Box<Rejected>> {
         let challenge = self.challenge;
         let mut moves = Vec::new();
-        for (step, (_, kind)) in scheduled.iter().zip(&self.kept) {
+        for (step, (_, kind)) in scheduled.iter().zip(&self.accepted) {
             match kind {
                 PlayerStepKind::Move => moves.push((trace.started_at + step.at, step.text.clone())),
                 // The challenge does not allow this command. It would be excused as a typo if the
                 // node had rejected it.
-                PlayerStepKind::Doubtful => {
-                    self.errors.push(forbidden(challenge, step, &self.node_names))
+                PlayerStepKind::OtherCommand => {
+                    self.errors.push(forbidden_step_error(challenge, step, &self.node_names))
                 }
                 _ => {}
             }
@@ -139,16 +141,16 @@ impl<'a> Attempt<'a> {
             return reject(source, self.errors);
         }
 
-        let (result, decided, settled) = outcome::verdict(challenge, trace, &moves);
+        let (result, decided_at, settled_at) = outcome::verdict(challenge, trace, &moves);
         Ok(AttemptReview {
             result,
-            decided,
-            settled,
+            decided_at,
+            settled_at,
             moves,
             ignored: self.ignored,
             first_invalid: self.first_invalid,
             delay,
-            scenario: scenario_with(challenge, scheduled, &[])?,
+            scenario: scenario_with_steps(challenge, scheduled, &[])?,
         })
     }
 }
@@ -164,7 +166,7 @@ pub(super) fn review(
         return reject(source, vec![Diagnostic::new("too many steps", step.span.clone(), label)]);
     }
 
-    let mut attempt = Attempt::new(challenge, steps)?;
+    let mut attempt = ChallengeAttempt::new(challenge, steps)?;
     let options = Options {
         without_logs: true,
         judged: challenge.target_invariant.is_some(),
@@ -174,34 +176,37 @@ pub(super) fn review(
     // A step that fails counts as a typo, so repeat the run without it until no step fails.
     loop {
         let (scheduled, delay) = attempt.schedule();
-        attempt.errors.extend(scheduled.iter().filter_map(|step| too_late(challenge, step)));
+        attempt
+            .errors
+            .extend(scheduled.iter().filter_map(|step| time_limit_error(challenge, step)));
         if !attempt.errors.is_empty() {
             attempt.errors.shared_sort_by_key(|error| error.span.start);
             return reject(source, attempt.errors);
         }
 
-        let text = scenario_with(challenge, &scheduled, &challenge.steps)?;
+        let text = scenario_with_steps(challenge, &scheduled, &challenge.goal_steps)?;
         let plan = load(&challenge.name, text.as_bytes(), &[])?;
         let mut replies = DelayedOutput::default();
         let trace = Trace::of(&plan, &options, &mut replies);
 
         let failures = failed_steps(challenge, &trace, &replies);
         if failures.is_empty() {
-            return attempt.conclude(&trace, &scheduled, delay, source);
+            return attempt.evaluate(&trace, &scheduled, delay, source);
         }
         attempt.ignore(failures);
     }
 }
 
-fn forbidden(challenge: &Challenge, step: &PlayerStep, nodes: &[String]) -> Diagnostic {
-    let tools: Vec<String> = challenge.tools.iter().map(|tool| format!("`{tool}`")).collect();
-    let label = format!("expected {}", tools.join(" or "));
+fn forbidden_step_error(challenge: &Challenge, step: &PlayerStep, nodes: &[String]) -> Diagnostic {
+    let allowed_steps: Vec<String> =
+        challenge.allowed_steps.iter().map(|pattern| format!("`{pattern}`")).collect();
+    let label = format!("expected {}", allowed_steps.join(" or "));
     Diagnostic::new("this step is not allowed in this challenge", step.span.clone(), label)
         .hint(format!("the nodes are {}", nodes.join(", ")))
 }
 
-fn too_late(challenge: &Challenge, step: &PlayerStep) -> Option<Diagnostic> {
-    let end = challenge.lasts;
+fn time_limit_error(challenge: &Challenge, step: &PlayerStep) -> Option<Diagnostic> {
+    let end = challenge.time_limit;
     if step.at < end {
         return None;
     }
@@ -218,9 +223,9 @@ fn failed_steps(
 ) -> Vec<(usize, String)> {
     // The player's steps are those delayed until `begins` or later. Earlier ones are the setup.
     let player_steps =
-        trace.plan.steps.iter().filter(|step| step.after >= Some(challenge.begins)).enumerate();
+        trace.plan.steps.iter().filter(|step| step.after >= Some(challenge.starts_at)).enumerate();
     let outputs =
-        replies.jobs.iter().filter(|(time, _)| *time >= trace.started_at + challenge.begins);
+        replies.jobs.iter().filter(|(time, _)| *time >= trace.started_at + challenge.starts_at);
 
     // An error reply does not end the run, so look at the output of each command.
     let mut failures = Vec::new();
@@ -286,8 +291,8 @@ impl SinkHooks for DelayedOutput {
 impl ChallengeSolution {
     /// Returns a sentence that compares this solution with the best known step count.
     #[must_use]
-    pub fn sentence(&self, best: usize) -> String {
-        let needed = steps(self.steps);
+    pub fn describe(&self, best: usize) -> String {
+        let needed = format_step_count(self.steps);
         match self.steps.cmp(&best) {
             std::cmp::Ordering::Less => {
                 format!("Solved in {needed}, a new record. The previous best was {best}.")

@@ -31,7 +31,7 @@ pub(super) enum PlayerStepKind {
     /// A read-only command, which is always allowed and does not count.
     Query,
     /// Any other Redis command. It is a typo if the node rejects it, and forbidden otherwise.
-    Doubtful,
+    OtherCommand,
     /// A valid step that the challenge does not allow.
     Forbidden,
     /// The text is not a valid step. Contains the parser's message.
@@ -43,7 +43,7 @@ pub(super) fn added_steps(
     challenge: &Challenge,
     plan: &Plan,
 ) -> Result<Vec<PlayerStep>, Box<Rejected>> {
-    let base = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
+    let base = load(&challenge.name, challenge.base.as_bytes(), &[])?;
     let mut unmatched_setup: Vec<Vec<String>> =
         base.steps.iter().map(|step| step.lines()).collect();
 
@@ -131,29 +131,29 @@ pub(super) fn classify(challenge: &Challenge, text: &str, nodes: &[String]) -> P
         }
         Err(rejected) => return PlayerStepKind::Invalid(first_problem(&rejected)),
     };
-    if challenge.tools.iter().any(|tool| tool.matches(text, nodes)) {
+    if challenge.allowed_steps.iter().any(|pattern| pattern.matches(text, nodes)) {
         return PlayerStepKind::Move;
     }
 
     // Besides the challenge's tools, only a single plain redis-cli command may be acceptable.
     if let Some([added]) = plan.steps.get(challenge.script_length..)
         && let Step::Command(Command::RedisCli(cli)) = &added.step
-        && is_plain(cli)
+        && is_single_command(cli)
     {
         // Only running any other command shows whether it is a typo or forbidden.
         let is_read_only = is_query(&args(cli.command()));
-        return if is_read_only { PlayerStepKind::Query } else { PlayerStepKind::Doubtful };
+        return if is_read_only { PlayerStepKind::Query } else { PlayerStepKind::OtherCommand };
     }
     PlayerStepKind::Forbidden
 }
 
 fn load_with_step(challenge: &Challenge, step: String) -> Result<Plan, Box<Rejected>> {
-    let scenario = scenario_with(challenge, &[], &[step])?;
+    let scenario = scenario_with_steps(challenge, &[], &[step])?;
     load(&challenge.name, scenario.as_bytes(), &[])
 }
 
 /// Returns true if redis-cli sends one command, and its options only select the node.
-fn is_plain(cli: &RedisCli) -> bool {
+fn is_single_command(cli: &RedisCli) -> bool {
     let command = cli.command();
     let options = &cli.words[..cli.words.len() - command.len()];
     let is_harmless =
@@ -172,19 +172,19 @@ fn first_problem(rejected: &Rejected) -> String {
 
 /// Returns the challenge's scenario with the player's steps inserted and the `closing` lines
 /// appended. The steps must be sorted by time.
-pub(super) fn scenario_with(
+pub(super) fn scenario_with_steps(
     challenge: &Challenge,
     steps: &[PlayerStep],
     closing: &[String],
 ) -> Result<String, Box<Rejected>> {
-    let mut file = parse(&challenge.name, challenge.ground.as_bytes(), &[])?;
+    let mut file = parse(&challenge.name, challenge.base.as_bytes(), &[])?;
     let script = &mut file.script.value.steps;
     for step in steps {
         // Insert each step where the playground would, so that this run is identical to the one the
         // player watched.
         let index = script
             .iter()
-            .take_while(|other| due(&other.value).is_some_and(|due| due <= step.at))
+            .take_while(|other| step_delay(&other.value).is_some_and(|due| due <= step.at))
             .count();
         script.insert(index, line(&format!("after {} {}", human_readable(step.at), step.text)));
     }
@@ -193,7 +193,7 @@ pub(super) fn scenario_with(
 }
 
 /// Returns the delay of an `after` step.
-fn due(step: &ScriptStep) -> Option<Span> {
+fn step_delay(step: &ScriptStep) -> Option<Span> {
     let ScriptStep::Line(text) = step else { return None };
     units::positive_duration(text.strip_prefix("after ")?.split(' ').next()?).ok()
 }

@@ -23,23 +23,23 @@ pub struct ChallengeLink {
 
 /// An error from parsing a challenge link.
 #[derive(Debug, Error)]
-pub enum BadLink {
+pub enum ParseLinkError {
     #[error("this link was created by a newer version of the simulator")]
-    Later,
+    NewerVersion,
     #[error("this challenge link is incomplete or invalid")]
-    Damaged,
+    Malformed,
     #[error(transparent)]
-    Challenge(#[from] ChallengeError),
+    InvalidChallenge(#[from] ChallengeError),
 }
 
-impl BadLink {
+impl ParseLinkError {
     /// Returns a suggestion for fixing the error.
     #[must_use]
     pub fn hint(&self) -> String {
         match self {
-            BadLink::Later => "open it with a newer playground".to_owned(),
-            BadLink::Damaged => "ask for the link again and copy all of it".to_owned(),
-            BadLink::Challenge(error) => error.hint(),
+            ParseLinkError::NewerVersion => "open it with a newer playground".to_owned(),
+            ParseLinkError::Malformed => "ask for the link again and copy all of it".to_owned(),
+            ParseLinkError::InvalidChallenge(error) => error.hint(),
         }
     }
 }
@@ -52,22 +52,24 @@ impl fmt::Display for ChallengeLink {
 }
 
 impl FromStr for ChallengeLink {
-    type Err = BadLink;
+    type Err = ParseLinkError;
 
-    fn from_str(text: &str) -> Result<ChallengeLink, BadLink> {
+    fn from_str(text: &str) -> Result<ChallengeLink, ParseLinkError> {
         let (version, rest) = text.split_once('.').unwrap_or((text, ""));
         match version.parse() {
             Ok(LINK_VERSION) => {}
-            Ok(version) if version > LINK_VERSION => return Err(BadLink::Later),
-            _ => return Err(BadLink::Damaged),
+            Ok(version) if version > LINK_VERSION => return Err(ParseLinkError::NewerVersion),
+            _ => return Err(ParseLinkError::Malformed),
         }
 
         let (name, steps) = match rest.split_once('.') {
-            Some((name, steps)) => (name, Some(steps.parse().map_err(|_| BadLink::Damaged)?)),
+            Some((name, steps)) => {
+                (name, Some(steps.parse().map_err(|_| ParseLinkError::Malformed)?))
+            }
             None => (rest, None),
         };
         if name.is_empty() || steps.is_some_and(|steps| !(1..=STEPS_MAX).contains(&steps)) {
-            return Err(BadLink::Damaged);
+            return Err(ParseLinkError::Malformed);
         }
 
         Ok(ChallengeLink { challenge: Challenge::named(name)?.name, steps })

@@ -21,7 +21,7 @@ pub use link::ChallengeLink;
 pub(crate) use start::ChallengeStart;
 #[cfg(feature = "terminal")]
 pub(crate) use start::describe_nodes;
-pub(crate) use tool::PlayerTool;
+pub(crate) use tool::StepPattern;
 
 use include_dir::{Dir, include_dir};
 use serde::Deserialize;
@@ -51,21 +51,21 @@ pub struct Challenge {
     /// The description of the starting situation that is shown to the player.
     pub task: String,
     /// The kinds of steps that the player may use.
-    pub tools: Vec<PlayerTool>,
+    pub allowed_steps: Vec<StepPattern>,
     /// The explanation that is shown once the challenge is solved.
-    pub why: String,
+    pub explanation: String,
     /// The steps of the shortest known solution.
     pub solution: Vec<String>,
     /// The time limit: the total duration of the scenario's `wait` steps.
-    pub lasts: Span,
+    pub time_limit: Span,
     /// The scenario that the player starts from, without the `[challenge]` table.
-    pub ground: String,
+    pub base: String,
     /// The time at which the setup has ended and the player can act.
-    pub(crate) begins: Span,
+    pub(crate) starts_at: Span,
     /// The number of steps in `ground`.
     script_length: usize,
     /// Steps that run after the player's steps and must succeed.
-    steps: Vec<String>,
+    goal_steps: Vec<String>,
     /// The invariant that a solution must violate, if any.
     target_invariant: Option<Invariant>,
 }
@@ -89,7 +89,7 @@ pub enum ChallengeError {
     #[error("unknown challenge `{0}`")]
     Unknown(String),
     #[error("failed to parse challenge `{0}`: {1}")]
-    Damaged(String, String),
+    Malformed(String, String),
 }
 
 impl ChallengeError {
@@ -139,7 +139,7 @@ impl Challenge {
             files.find(|file| file.path().to_string_lossy().ends_with(&format!("-{name}.toml")));
         let text = file.and_then(|file| file.contents_utf8()).unwrap_or_default();
         Challenge::read(number, name, text)
-            .map_err(|problem| ChallengeError::Damaged(name.to_owned(), problem))
+            .map_err(|problem| ChallengeError::Malformed(name.to_owned(), problem))
     }
 
     /// Parses a challenge file, which is a scenario with an extra `[challenge]` table.
@@ -162,12 +162,12 @@ impl Challenge {
 
         let plan = load(name, scenario.as_bytes(), &[]).map_err(|rejected| rejected.to_string())?;
         let (time_limit, setup_end) = durations(&plan);
-        // The player may act from `begins` on, which defaults to shortly after the setup.
-        let begins = match &table.begins {
+        // The player may act from `starts_at` on, which defaults to shortly after the setup.
+        let starts_at = match &table.begins {
             Some(time) => units::positive_duration(time).map_err(|error| error.problem)?,
             None => setup_end.map_or(Span::ZERO, |end| end + Span::secs(1)),
         };
-        if setup_end.is_some_and(|end| begins <= end) || begins >= time_limit {
+        if setup_end.is_some_and(|end| starts_at <= end) || starts_at >= time_limit {
             return Err("`begins` must be after the setup and before the time limit".to_owned());
         }
 
@@ -176,28 +176,28 @@ impl Challenge {
             name: name.to_owned(),
             title,
             task: one_line(&table.task),
-            tools: table.tools.iter().map(|tool| PlayerTool::new(tool)).collect(),
-            why: one_line(&table.why),
+            allowed_steps: table.tools.iter().map(|tool| StepPattern::new(tool)).collect(),
+            explanation: one_line(&table.why),
             solution: table.solution,
-            lasts: time_limit,
-            begins,
+            time_limit,
+            starts_at,
             script_length: plan.steps.len(),
-            ground: scenario,
-            steps: table.steps,
+            base: scenario,
+            goal_steps: table.steps,
             target_invariant,
         })
     }
 
     /// Returns the number of steps in the shortest known solution.
     #[must_use]
-    pub fn best(&self) -> usize {
+    pub fn best_step_count(&self) -> usize {
         self.solution.len()
     }
 
     /// Returns the title and the best known step count as one line, for use in lists.
     #[must_use]
     pub fn line(&self) -> String {
-        format!("{}. Best so far: {}.", self.title, steps(self.best()))
+        format!("{}. Best so far: {}.", self.title, format_step_count(self.best_step_count()))
     }
 
     /// Judges a player's scenario. Only the steps that the player added are used; all other edits
@@ -206,7 +206,7 @@ impl Challenge {
     /// # Errors
     /// Returns an error if the scenario is invalid or contains a step that the challenge does not
     /// allow.
-    pub fn judge(&self, name: &str, text: &[u8]) -> Result<AttemptResult, Box<Rejected>> {
+    pub fn evaluate(&self, name: &str, text: &[u8]) -> Result<AttemptResult, Box<Rejected>> {
         self.review(name, text).map(|review| review.result)
     }
 
@@ -214,17 +214,17 @@ impl Challenge {
     ///
     /// # Errors
     /// Returns an error if the challenge does not allow one of the steps.
-    pub fn judge_steps(&self, name: &str, lines: &str) -> Result<AttemptResult, Box<Rejected>> {
+    pub fn evaluate_steps(&self, name: &str, lines: &str) -> Result<AttemptResult, Box<Rejected>> {
         self.review_steps(name, lines).map(|review| review.result)
     }
 
-    /// Like [`Challenge::judge`], but also returns the details of the attempt.
+    /// Like [`Challenge::evaluate`], but also returns the details of the attempt.
     pub(crate) fn review(&self, name: &str, text: &[u8]) -> Result<AttemptReview, Box<Rejected>> {
         let plan = load(name, text, &[])?;
         attempt::review(self, input::added_steps(self, &plan)?, plan.source)
     }
 
-    /// Like [`Challenge::judge_steps`], but also returns the details of the attempt.
+    /// Like [`Challenge::evaluate_steps`], but also returns the details of the attempt.
     pub(crate) fn review_steps(
         &self,
         name: &str,
@@ -254,6 +254,6 @@ fn durations(plan: &Plan) -> (Span, Option<Span>) {
 
 /// Formats a step count, such as `1 step` or `3 steps`.
 #[must_use]
-pub(crate) fn steps(count: usize) -> String {
+pub(crate) fn format_step_count(count: usize) -> String {
     format!("{count} {}", if count == 1 { "step" } else { "steps" })
 }

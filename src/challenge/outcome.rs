@@ -14,10 +14,10 @@ use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// The maximum number of timeline events in the summary of a solution.
-const MOMENTS_MAX: usize = 6;
+const KEY_EVENTS_MAX: usize = 6;
 /// The time from reaching the goal to declaring the win. A node reports a new role only after it has
 /// saved nodes.conf, and the picture at the win must show that role.
-const NOTICE_DELAY: Span = Span::millis(10);
+const VERDICT_DELAY: Span = Span::millis(10);
 
 /// Returns the result, the time at which it is decided, and the time of the last change before it.
 ///
@@ -28,9 +28,9 @@ pub(super) fn verdict(
     moves: &[(Time, String)],
 ) -> (AttemptResult, Time, Time) {
     let timeline = Timeline::of(trace);
-    let begins = trace.started_at + challenge.begins;
-    let first_move = moves.first().map_or(begins, |(time, _)| *time);
-    let last_move = moves.last().map_or(begins, |(time, _)| *time);
+    let starts_at = trace.started_at + challenge.starts_at;
+    let first_move = moves.first().map_or(starts_at, |(time, _)| *time);
+    let last_move = moves.last().map_or(starts_at, |(time, _)| *time);
     let settled_at = last_change(trace, &timeline).max(last_move);
 
     let violation = match check_goal(challenge, trace, &timeline) {
@@ -41,24 +41,24 @@ pub(super) fn verdict(
             } else {
                 account::opening_sentences(trace, &Outage::all(trace), &timeline.names)
             };
-            let result = AttemptResult::NotYet(format!("{opening} {shortfall}"));
+            let result = AttemptResult::Unsolved(format!("{opening} {shortfall}"));
             return (result, trace.ended_at, settled_at);
         }
     };
 
     // The goal is reached once all of its parts hold. Its steps are the last ones in the plan.
     let mut reached_at = last_move;
-    for goal in trace.plan.steps.iter().rev().take(challenge.steps.len()) {
-        reached_at = reached_at.max(met_since(trace, &goal.step, settled_at));
+    for goal in trace.plan.steps.iter().rev().take(challenge.goal_steps.len()) {
+        reached_at = reached_at.max(goal_met_at(trace, &goal.step, settled_at));
     }
     if let Some(violation) = violation {
         reached_at = reached_at.max(violation.at);
     }
 
-    let decided_at = (reached_at + NOTICE_DELAY).min(trace.ended_at);
-    let moments = summary(trace, &timeline, violation, first_move, decided_at);
-    let solution = ChallengeSolution { steps: moves.len(), moments };
-    (AttemptResult::Done(solution), decided_at, settled_at.min(decided_at))
+    let decided_at = (reached_at + VERDICT_DELAY).min(trace.ended_at);
+    let key_events = summary(trace, &timeline, violation, first_move, decided_at);
+    let solution = ChallengeSolution { steps: moves.len(), key_events };
+    (AttemptResult::Solved(solution), decided_at, settled_at.min(decided_at))
 }
 
 /// Returns the first violation of the target invariant, if the challenge has one. If the run missed
@@ -97,7 +97,7 @@ fn last_change(trace: &Trace<'_>, timeline: &Timeline) -> Time {
 
 /// Returns the time by which a passing goal step was satisfied. Falls back to the end of the run
 /// for steps that cannot be evaluated from the recorded events.
-fn met_since(trace: &Trace<'_>, step: &Step, settled: Time) -> Time {
+fn goal_met_at(trace: &Trace<'_>, step: &Step, settled: Time) -> Time {
     match step {
         Step::StopWorkload(_) => trace.started_at,
         Step::Expect(
@@ -105,14 +105,14 @@ fn met_since(trace: &Trace<'_>, step: &Step, settled: Time) -> Time {
         ) => settled,
         Step::ExpectReply(query) if query.field.as_deref() == Some("role") => settled,
         Step::ExpectWorkload(name, goal) => {
-            enough_lost_at(trace, name, goal).unwrap_or(trace.ended_at)
+            loss_goal_met_at(trace, name, goal).unwrap_or(trace.ended_at)
         }
         _ => trace.ended_at,
     }
 }
 
 /// Returns the time at which a workload met a goal such as `lost >= 10`, or `None` for other goals.
-fn enough_lost_at(trace: &Trace<'_>, name: &str, goal: &WorkloadAssertion) -> Option<Time> {
+fn loss_goal_met_at(trace: &Trace<'_>, name: &str, goal: &WorkloadAssertion) -> Option<Time> {
     let WorkloadOperand::Number(wanted) = goal.operand else { return None };
     let is_minimum = matches!(goal.comparison, Comparison::Greater | Comparison::AtLeast);
     if goal.counter != Counter::Lost || !is_minimum {
@@ -153,8 +153,8 @@ fn summary(
     }
 
     // If there are too many events, keep the first and last few.
-    if let Some(surplus) = events.len().checked_sub(MOMENTS_MAX) {
-        events.drain(MOMENTS_MAX / 2..MOMENTS_MAX / 2 + surplus);
+    if let Some(surplus) = events.len().checked_sub(KEY_EVENTS_MAX) {
+        events.drain(KEY_EVENTS_MAX / 2..KEY_EVENTS_MAX / 2 + surplus);
     }
 
     if let Some(violation) = violation {

@@ -29,10 +29,10 @@ pub(crate) struct ChallengeStart {
 impl ChallengeStart {
     /// Runs the challenge without any of the player's steps.
     pub(crate) fn of(challenge: &Challenge) -> Result<ChallengeStart, Box<Rejected>> {
-        let plan = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
+        let plan = load(&challenge.name, challenge.base.as_bytes(), &[])?;
         let options = Options { without_logs: true, ..Options::default() };
         let trace = Trace::of(&plan, &options, &mut Silence);
-        let at = trace.started_at + challenge.begins;
+        let at = trace.started_at + challenge.starts_at;
         let mut state = Playback::of(&trace);
         state.seek(at);
         let states = describe_nodes(&trace, &state);

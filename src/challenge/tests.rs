@@ -9,9 +9,9 @@ use sim_store::time::Time;
 /// Returns a built-in challenge with a shorter time limit, which keeps the tests fast.
 fn short(name: &str) -> Challenge {
     let mut challenge = Challenge::named(name).unwrap();
-    let wait = challenge.ground.rfind("wait ").unwrap();
-    challenge.ground.replace_range(wait.., "wait 15s\"]");
-    challenge.lasts = Span::secs(15);
+    let wait = challenge.base.rfind("wait ").unwrap();
+    challenge.base.replace_range(wait.., "wait 15s\"]");
+    challenge.time_limit = Span::secs(15);
     challenge
 }
 
@@ -32,16 +32,16 @@ fn review(challenge: &Challenge, steps: &[&str]) -> AttemptReview {
 
 #[track_caller]
 fn explanation(challenge: &Challenge, steps: &[&str]) -> String {
-    let AttemptResult::NotYet(why) = review(challenge, steps).result else { panic!("solved") };
-    why
+    let AttemptResult::Unsolved(reason) = review(challenge, steps).result else { panic!("solved") };
+    reason
 }
 
 #[test]
 fn no_node_changes_its_view_after_the_setup() {
     for name in names() {
         let challenge = Challenge::named(name).unwrap();
-        let plan = load(name, challenge.ground.as_bytes(), &[]).unwrap();
-        let begins = Time::ZERO + challenge.begins;
+        let plan = load(name, challenge.base.as_bytes(), &[]).unwrap();
+        let begins = Time::ZERO + challenge.starts_at;
         let options = Options { until: Some(begins + Span::secs(3)), ..Options::default() };
         let trace = Trace::of(&plan, &options, &mut Silence);
         let late = trace.events.iter().find(|event| event.is_significant() && event.at > begins);
@@ -84,7 +84,7 @@ fn typos_and_queries_neither_count_nor_change_the_run() {
     let query = "after 6s redis-cli -p 7000 cluster keyslot a";
     let clean = review(&challenge, &["after 5s kill 7001", query]);
     let noisy = review(&challenge, &[&typos[..], &["after 5s kill 7001", query]].concat());
-    assert!(matches!(&clean.result, AttemptResult::Done(solution) if solution.steps == 1));
+    assert!(matches!(&clean.result, AttemptResult::Solved(solution) if solution.steps == 1));
     assert_eq!((&noisy.result, &noisy.scenario), (&clean.result, &clean.scenario));
     assert_eq!(noisy.ignored.len(), typos.len(), "{:?}", noisy.ignored);
     assert!(noisy.ignored[0].1.ends_with("did you mean `kill`?"), "{:?}", noisy.ignored);
@@ -109,7 +109,7 @@ fn forbidden_command_is_refused_if_the_node_executes_it() {
 #[test]
 fn win_is_decided_when_the_goal_is_reached_and_a_loss_at_the_time_limit() {
     let challenge = short("one-kill");
-    let AttemptReview { decided: won, scenario: plan, .. } =
+    let AttemptReview { decided_at: won, scenario: plan, .. } =
         review(&challenge, &["after 5s kill 7001"]);
     let is_down = |at: Time| {
         let text =
@@ -118,7 +118,7 @@ fn win_is_decided_when_the_goal_is_reached_and_a_loss_at_the_time_limit() {
         Trace::of(&plan, &Options::default(), &mut Silence).summary.failure.is_none()
     };
     assert!(is_down(won) && !is_down(Time(won.0 - 100_000)), "{won:?}");
-    assert_eq!(review(&challenge, &["after 5s kill 7000"]).decided, Time(15_000_000));
+    assert_eq!(review(&challenge, &["after 5s kill 7000"]).decided_at, Time(15_000_000));
 }
 
 #[test]
@@ -128,12 +128,12 @@ fn failed_attempt_is_explained_by_its_events() {
         "7000 was killed. 7003 replaced 7000 by election. Service returned after 3.82 s. No keys \
          were lost. No acknowledged write was lost; the goal is at least 10"
     );
-    let why = explanation(&short("one-kill"), &["after 5s kill 7003"]);
+    let reason = explanation(&short("one-kill"), &["after 5s kill 7003"]);
     let ending = "All slots were served throughout. At the end, the cluster is ok according to 7000, \
                   7001, 7002 and 7005; the goal is that every node rejects requests";
-    assert!(why.contains("were marked as FAIL") && why.ends_with(ending), "{why}");
-    let why = explanation(&short("healthy-master"), &["after 5s cut 7000 -> 7004"]);
-    assert!(why.contains("flagged as PFAIL, but never by more than"), "{why}");
+    assert!(reason.contains("were marked as FAIL") && reason.ends_with(ending), "{reason}");
+    let reason = explanation(&short("healthy-master"), &["after 5s cut 7000 -> 7004"]);
+    assert!(reason.contains("flagged as PFAIL, but never by more than"), "{reason}");
 }
 
 #[test]
@@ -151,8 +151,8 @@ fn failed_attempt_reports_the_outcome_of_the_timeline() {
         let challenge = custom(&keys, "'wait 6s'").unwrap();
         let steps: Vec<String> = moves.iter().map(|step| format!("after 1s {step}")).collect();
         let attempt = review(&challenge, &[&steps.join("\n")]);
-        let AttemptResult::NotYet(why) = attempt.result else { panic!("solved") };
-        assert!(why.contains(expected), "{why}");
+        let AttemptResult::Unsolved(reason) = attempt.result else { panic!("solved") };
+        assert!(reason.contains(expected), "{reason}");
 
         let plan = load("attempt", attempt.scenario.as_bytes(), &[]).unwrap();
         let trace = Trace::of(&plan, &Options::default(), &mut Silence);
@@ -161,9 +161,9 @@ fn failed_attempt_reports_the_outcome_of_the_timeline() {
         TimelineReport { trace: &trace, timeline: &timeline, from: None, to: None }
             .write_full_wrapped(Width::default(), &mut text)
             .unwrap();
-        let (opening, _) = why.split_once(" At the end").unwrap();
+        let (opening, _) = reason.split_once(" At the end").unwrap();
         let words = Vec::from_iter(str::from_utf8(&text).unwrap().split_whitespace());
-        assert!(words.join(" ").contains(opening), "{why}\n{words:?}");
+        assert!(words.join(" ").contains(opening), "{reason}\n{words:?}");
     }
 }
 
@@ -171,10 +171,10 @@ fn failed_attempt_reports_the_outcome_of_the_timeline() {
 fn custom_challenge_is_explained_without_quoting_its_goal() {
     let keys = "tools = ['pause NODE for TIME']\nsteps = ['expect 7000 knows 5 nodes']";
     let challenge = custom(keys, "'after 1s kill 7005', 'wait 12s'").unwrap();
-    assert_eq!(challenge.begins, Span::secs(2));
-    let why = explanation(&challenge, &["after 4s pause 7000 for 5s"]);
-    assert!(why.contains("7003 replaced 7000 by election"), "{why}");
-    assert!(why.ends_with("The goal is not met at the end: 7000 knows 6 nodes"), "{why}");
+    assert_eq!(challenge.starts_at, Span::secs(2));
+    let reason = explanation(&challenge, &["after 4s pause 7000 for 5s"]);
+    assert!(reason.contains("7003 replaced 7000 by election"), "{reason}");
+    assert!(reason.ends_with("The goal is not met at the end: 7000 knows 6 nodes"), "{reason}");
 }
 
 #[test]

@@ -10,11 +10,11 @@ const ID_DIGITS: usize = 40;
 
 /// A pattern for an allowed step. Uppercase words such as `NODE` and `TIME` are placeholders.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PlayerTool(String);
+pub struct StepPattern(String);
 
-impl PlayerTool {
-    pub(super) fn new(pattern: &str) -> PlayerTool {
-        PlayerTool(pattern.to_owned())
+impl StepPattern {
+    pub(super) fn new(pattern: &str) -> StepPattern {
+        StepPattern(pattern.to_owned())
     }
 
     /// Returns true if `step` matches this pattern. `nodes` lists the valid node names.
@@ -62,7 +62,7 @@ impl PlayerTool {
     }
 }
 
-impl fmt::Display for PlayerTool {
+impl fmt::Display for StepPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     fn fits(tool: &str, step: &str) -> bool {
-        PlayerTool::new(tool).matches(step, &["7000".to_owned(), "7001".to_owned()])
+        StepPattern::new(tool).matches(step, &["7000".to_owned(), "7001".to_owned()])
     }
 
     #[test]

@@ -13,26 +13,26 @@ use sim_advice::report::diagnosis::{DiagnosisReport, excerpt};
 use sim_scenario::draft;
 use sim_scenario::listing::ListingError;
 
-enum Input {
+enum DiagnosisInput {
     Complete(Box<Diagnosis>),
     Partial(Excerpt),
 }
 
 /// Reads a whole cluster or, failing that, the symptoms in the texts.
-fn read(texts: &[(usize, &str)]) -> Result<Input, Vec<ListingError>> {
+fn read(texts: &[(usize, &str)]) -> Result<DiagnosisInput, Vec<ListingError>> {
     match Diagnosis::read(texts) {
         Ok(diagnosis) => match Excerpt::from_inconsistent_merge(texts, &diagnosis) {
-            Some(excerpt) => Ok(Input::Partial(excerpt)),
-            None => Ok(Input::Complete(Box::new(diagnosis))),
+            Some(excerpt) => Ok(DiagnosisInput::Partial(excerpt)),
+            None => Ok(DiagnosisInput::Complete(Box::new(diagnosis))),
         },
         Err(errors) => {
             let excerpt = errors.first().and_then(|error| Excerpt::read(texts, error));
-            excerpt.map(Input::Partial).ok_or(errors)
+            excerpt.map(DiagnosisInput::Partial).ok_or(errors)
         }
     }
 }
 
-/// Returns true if [`listings`] would print a report for the texts.
+/// Returns true if [`diagnose_listings`] would print a report for the texts.
 pub(super) fn can_report(texts: &[(usize, &str)]) -> bool {
     read(texts).is_ok()
 }
@@ -62,15 +62,15 @@ fn add_log_evidence(diagnosis: &mut Diagnosis, logs: &LogAnalysis) {
 }
 
 /// Diagnoses the listings in `files`, which are pairs of a name and a text.
-pub(super) fn listings(
+pub(super) fn diagnose_listings(
     files: &[(String, Vec<u8>)],
     logs: Option<&LogAnalysis>,
     args: &DiagnoseArgs,
     out: &mut dyn io::Write,
 ) -> CliResult {
-    let mut diagnosis = match draft::read_all(files, read).map_err(CliError::Rejected)? {
-        Input::Complete(diagnosis) => diagnosis,
-        Input::Partial(partial) => return report_excerpt(&partial, args, out),
+    let mut diagnosis = match draft::read_all(files, read).map_err(CliError::InvalidScenario)? {
+        DiagnosisInput::Complete(diagnosis) => diagnosis,
+        DiagnosisInput::Partial(partial) => return report_excerpt(&partial, args, out),
     };
     existing::configure(&mut diagnosis, args, files)?;
     if let Some(logs) = logs {

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::cli::args::{DiagnoseArgs, DiagnoseFormat};
-use crate::cli::diagnose::{can_report, listings};
+use crate::cli::diagnose::{can_report, diagnose_listings};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::existing::invalid_version;
 use crate::cli::input::{self, BYTES_MAX, note, warn};
@@ -43,7 +43,7 @@ pub(super) fn run(args: &DiagnoseArgs, out: &mut dyn io::Write) -> CliResult {
         let hint = "to generate a scenario from a listing, use `sim new --from`";
         return Err(CliError::usage("`--scenario` needs server logs", hint));
     }
-    listings(&listing_files, None, args, out)
+    diagnose_listings(&listing_files, None, args, out)
 }
 
 /// Reports the incidents in the logs, and the problems in any listings that accompany them.
@@ -53,12 +53,12 @@ fn diagnose_logs(
     args: &DiagnoseArgs,
     out: &mut dyn io::Write,
 ) -> CliResult {
-    let (cluster, views) = survey(listing_files).unzip();
+    let (cluster, views) = merge_listings(listing_files).unzip();
     let views = views.unwrap_or_default();
     if cluster.is_none() && !listing_files.is_empty() {
         // The listings could not be read. Diagnose them with the output discarded, so that their
         // error is returned before anything is printed.
-        listings(listing_files, None, args, &mut io::sink())?;
+        diagnose_listings(listing_files, None, args, &mut io::sink())?;
     }
 
     let analysis = LogAnalysis::of(logs, cluster.as_ref(), &views).map_err(log_error)?;
@@ -99,7 +99,7 @@ fn write_text(
         return Ok(ExitStatus::Success);
     }
     writeln!(out, "\nIn the listing:\n")?;
-    listings(listing_files, Some(analysis), args, out)
+    diagnose_listings(listing_files, Some(analysis), args, out)
 }
 
 /// Merges the reports on the logs and the listings into one object, and writes it. Returns the
@@ -114,7 +114,7 @@ fn write_json(
     let mut object = serde_json::Map::new();
     if !listing_files.is_empty() {
         let mut json = Vec::new();
-        status = listings(listing_files, Some(analysis), args, &mut json)?;
+        status = diagnose_listings(listing_files, Some(analysis), args, &mut json)?;
         object = serde_json::from_slice(&json).map_err(io::Error::from)?;
     }
 
@@ -156,7 +156,7 @@ fn read(args: &DiagnoseArgs) -> CliResult<(Option<LogReader>, Vec<NamedText>)> {
                 format!("the file is larger than {BYTES_MAX} bytes and is not recognised as a log");
             return Err(read_error(io::Error::other(message)));
         };
-        refuse_other_formats(path, &text)?;
+        reject_other_formats(path, &text)?;
         listing_files.push((name(path), text));
     }
 
@@ -167,7 +167,7 @@ fn read(args: &DiagnoseArgs) -> CliResult<(Option<LogReader>, Vec<NamedText>)> {
     if !has_logs {
         return Ok((None, listing_files));
     }
-    add_remainders(&mut reader, remainders, &mut listing_files);
+    add_non_log_text(&mut reader, remainders, &mut listing_files);
     Ok((Some(reader), listing_files))
 }
 
@@ -180,7 +180,7 @@ fn discard_empty(files: &mut Vec<NamedText>) {
 /// Adds the text that remains of each log file, without its log lines, to `files` if it is usable
 /// as a node listing. Such text is handed over, so that `reader` does not report it as unknown
 /// lines.
-fn add_remainders(
+fn add_non_log_text(
     reader: &mut LogReader,
     remainders: Vec<(usize, NamedText)>,
     files: &mut Vec<NamedText>,
@@ -242,7 +242,7 @@ fn has_node_id(bytes: &[u8]) -> bool {
     bytes.split(|byte| !byte.is_ascii_hexdigit()).any(|word| word.len() == 40)
 }
 
-fn survey(files: &[NamedText]) -> Option<(ListedCluster, Vec<NodeListing>)> {
+fn merge_listings(files: &[NamedText]) -> Option<(ListedCluster, Vec<NodeListing>)> {
     let has_text = files.iter().any(|(_, text)| !text.trim_ascii().is_empty());
     if !has_text {
         return None;
@@ -253,7 +253,7 @@ fn survey(files: &[NamedText]) -> Option<(ListedCluster, Vec<NodeListing>)> {
 
 /// Recognises compressed files and the logs of other programs, which would otherwise get a
 /// confusing error from the listing reader.
-fn refuse_other_formats(path: &Path, bytes: &[u8]) -> CliResult<()> {
+fn reject_other_formats(path: &Path, bytes: &[u8]) -> CliResult<()> {
     if bytes.starts_with(GZIP_MAGIC) {
         let hint = "decompress it first, for example with `zcat FILE | sim diagnose -`";
         return Err(CliError::usage(format!("{} is compressed", name(path)), hint));
@@ -261,7 +261,7 @@ fn refuse_other_formats(path: &Path, bytes: &[u8]) -> CliResult<()> {
 
     let is_foreign_log = is_mostly_timestamped(bytes)
         && !has_node_id(bytes)
-        && survey(&[(name(path), bytes.to_vec())]).is_none();
+        && merge_listings(&[(name(path), bytes.to_vec())]).is_none();
     if is_foreign_log {
         let message = format!(
             "{} has no line that is recognised as a server's: expected a form such as \

@@ -36,7 +36,7 @@ pub(super) enum CliError {
     /// A directory does not contain a resumable campaign.
     Campaign { name: String, reason: String },
     /// A scenario failed validation.
-    Rejected(Box<Rejected>),
+    InvalidScenario(Box<Rejected>),
     /// The command did only part of its work.
     Partial { message: String, hint: String, exit_code: u8 },
     /// A child process exited with this code, which `sim` passes on.
@@ -90,7 +90,7 @@ impl CliError {
             CliError::Campaign { name, reason } => {
                 print_error(err, &format!("{name} is not a campaign that can be resumed"), reason)
             }
-            CliError::Rejected(rejected) => write!(err, "{}", rejected.render()),
+            CliError::InvalidScenario(rejected) => write!(err, "{}", rejected.render()),
             CliError::Usage { message, hint } | CliError::Partial { message, hint, .. } => {
                 print_error(err, message, hint)
             }
@@ -103,7 +103,7 @@ impl CliError {
 }
 
 /// Returns a function for `map_err` that reports a failure to write `path`.
-pub(super) fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> CliError {
+pub(super) fn write_error(path: &Path) -> impl FnOnce(io::Error) -> CliError {
     move |error| CliError::Create { name: path.display().to_string(), error }
 }
 
@@ -156,8 +156,8 @@ impl From<invariants::InvariantKind> for ExitStatus {
 }
 
 impl From<Ending> for ExitStatus {
-    fn from(ending: Ending) -> ExitStatus {
-        match ending {
+    fn from(outcome: Ending) -> ExitStatus {
+        match outcome {
             Ending::Done | Ending::Stopped | Ending::Unheard => ExitStatus::Success,
             Ending::Unexpected => ExitStatus::Failure,
             Ending::Impossible => ExitStatus::Invalid,
@@ -167,7 +167,11 @@ impl From<Ending> for ExitStatus {
 }
 
 /// Parses the value of a time option such as `--at`.
-pub(super) fn time(option: &str, text: Option<&String>, plan: &Plan) -> CliResult<Option<Time>> {
+pub(super) fn parse_time(
+    option: &str,
+    text: Option<&String>,
+    plan: &Plan,
+) -> CliResult<Option<Time>> {
     let Some(text) = text else { return Ok(None) };
     units::instant(text, plan.header.start).map(Some).map_err(|error| {
         let message = format!("`{option} {text}`: {}", error.problem);

@@ -22,15 +22,15 @@ use sim_store::rules::Version;
 type InputFile = (String, Vec<u8>);
 
 /// Reads a listing and the files given with `--with`.
-pub(super) fn read_files(nodes: &Path, with: &[PathBuf]) -> CliResult<Vec<InputFile>> {
-    let paths = std::iter::once(nodes).chain(with.iter().map(PathBuf::as_path));
+pub(super) fn read_files(nodes: &Path, extra_paths: &[PathBuf]) -> CliResult<Vec<InputFile>> {
+    let paths = std::iter::once(nodes).chain(extra_paths.iter().map(PathBuf::as_path));
     paths.map(|path| Ok((name(path), listing(path)?))).collect()
 }
 
 /// Parses the cluster in `files`, and prints notes on what a scenario of it assumes.
 pub(super) fn read_cluster(files: &[InputFile]) -> CliResult<ListedCluster> {
-    let cluster =
-        draft::read_all(files, sim_scenario::listing::read_files).map_err(CliError::Rejected)?;
+    let cluster = draft::read_all(files, sim_scenario::listing::read_files)
+        .map_err(CliError::InvalidScenario)?;
     print_assumptions(&cluster);
     Ok(cluster)
 }
@@ -75,7 +75,7 @@ pub(super) struct ConfigFile {
     default_origin: Option<Origin>,
     /// The options of a Helm chart's pods.
     pub(super) pods: Option<PodOptions>,
-    pub(super) account: SettingsNotes,
+    pub(super) notes: SettingsNotes,
 }
 
 impl ConfigFile {
@@ -88,7 +88,7 @@ impl ConfigFile {
             origin: None,
             default_origin: None,
             pods: None,
-            account: SettingsNotes::default(),
+            notes: SettingsNotes::default(),
         };
 
         // A read error is reported when the settings are loaded.
@@ -123,7 +123,7 @@ impl ConfigFile {
         self.origin = converted.origin.map(|origin| (path, origin));
         self.default_origin = converted.default_origin;
         self.pods = converted.pods;
-        self.account = converted.settings_notes;
+        self.notes = converted.settings_notes;
         Ok(())
     }
 
@@ -179,7 +179,7 @@ impl FileSource for ConfigFile {
 }
 
 /// Parses `--zone` values such as `a=10.0.0.1,10.0.0.2`. A zone may be given several times.
-pub(super) fn zones(options: &[String]) -> CliResult<Vec<(String, Vec<String>)>> {
+pub(super) fn parse_zones(options: &[String]) -> CliResult<Vec<(String, Vec<String>)>> {
     let mut zones: Vec<(String, Vec<String>)> = Vec::new();
     for text in options {
         let (zone, hosts) = text.split_once('=').unwrap_or_default();
@@ -202,7 +202,7 @@ pub(super) fn configure(
     args: &DiagnoseArgs,
     files: &[InputFile],
 ) -> CliResult<()> {
-    diagnosis.set_zones(&zones(&args.zone)?).map_err(|error| {
+    diagnosis.set_zones(&parse_zones(&args.zone)?).map_err(|error| {
         let hint = "assign each address, worker or range such as `10.0.1.0/24` to one zone";
         CliError::usage(format!("invalid `--zone`: {error}"), hint)
     })?;
@@ -232,10 +232,10 @@ fn apply_settings(diagnosis: &mut Diagnosis, config: &ConfigFile, version: &str)
     );
     let overrides = [version_key(version)];
     let plan = sim_scenario::load_from("--config", scenario.as_bytes(), &overrides, config)
-        .map_err(CliError::Rejected)?;
+        .map_err(CliError::InvalidScenario)?;
     config.print_diagnostics(&plan);
 
-    let notes = config.account.with_ignored_directives(&plan, diagnosis.cluster());
+    let notes = config.notes.with_ignored_directives(&plan, diagnosis.cluster());
     diagnosis.set_unknown_settings(Vec::from_iter(notes.unrecognised));
     diagnosis.set_credentials(&Credentials::read(config.name.as_deref(), config, &[]));
     diagnosis.set_directives(settings::non_default(&plan.nodes[0].config));

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::args::GraphArgs;
-use crate::cli::error::{CliResult, print_failure, time};
+use crate::cli::error::{CliResult, parse_time, print_failure};
 use crate::cli::load::load_to_run;
 use sim_engine::network::Site;
 use sim_engine::world::{ProcessStatus, World};
@@ -13,7 +13,7 @@ use sim_scenario::plan::Plan;
 
 pub(super) fn run(args: &GraphArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
-    let until = time("--at", args.at.as_ref(), &plan)?;
+    let until = parse_time("--at", args.at.as_ref(), &plan)?;
     let options = Options { until, ..Options::default() };
     let finished = runner::run(&plan, &options, &mut Silence);
     let dot = finished.world.graph().to_dot(|site| name(&plan, &finished.world, site));

@@ -12,10 +12,13 @@ pub(super) fn count(args: &JobsArgs) -> NonZeroUsize {
 }
 
 pub(super) fn pool(args: &JobsArgs) -> CliResult<rayon::ThreadPool> {
-    rayon::ThreadPoolBuilder::new().num_threads(count(args).get()).build().map_err(no_threads)
+    rayon::ThreadPoolBuilder::new()
+        .num_threads(count(args).get())
+        .build()
+        .map_err(thread_spawn_error)
 }
 
 /// Builds the error for a failure to spawn threads.
-pub(super) fn no_threads(error: impl ToString) -> CliError {
+pub(super) fn thread_spawn_error(error: impl ToString) -> CliError {
     CliError::usage(error.to_string(), "try `--jobs 1`")
 }

@@ -17,12 +17,12 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::ScenarioFiles;
 use crate::cli::lesson::demonstration::demonstrate;
 use crate::cli::lesson::exercise::{LessonExercise, print_verdict};
-use crate::cli::lesson::instructions::{for_script, wrap};
+use crate::cli::lesson::instructions::{to_script_steps, wrap};
 use crate::cli::lesson::pager::LessonPager;
 use crate::cli::lesson::statistics::print_statistics;
 use crate::cli::load::{load_text, name, text};
 use crate::cli::new::write_new;
-use crate::cli::prompt::{Prompt, PromptExit, read_line};
+use crate::cli::prompt::{ExercisePrompt, PromptExit, read_line};
 use crate::cli::terminal::width;
 use crate::cli::watch::interactive_height;
 use crate::shipped::{BuiltIn, GLOSSARY};
@@ -36,7 +36,7 @@ use sim_scenario::plan::lesson::{Check, Lesson, QuizQuestion};
 use sim_scenario::visible::Escaped;
 use sim_scenario::{load_from, parse};
 
-struct OpenLesson {
+struct LoadedLesson {
     /// The lesson number or path as given on the command line.
     argument: String,
     path: PathBuf,
@@ -46,18 +46,18 @@ struct OpenLesson {
 }
 
 pub(super) fn run(args: &LessonArgs, color: Color, out: &mut dyn io::Write) -> CliResult {
-    let mut sheet = LessonWriter { out, width: width() };
-    let Some(requested) = &args.lesson else { return list(sheet.out) };
+    let mut writer = LessonWriter { out, width: width() };
+    let Some(requested) = &args.lesson else { return list(writer.out) };
     if requested == "words" {
-        return glossary(&mut sheet);
+        return glossary(&mut writer);
     }
     let open = find(requested, args.version.as_deref())?;
     match (&args.export, &args.solution) {
-        (Some(file), _) => export(&open, file, sheet.out),
-        (None, Some(file)) => check(&open, file, &mut sheet),
+        (Some(file), _) => export(&open, file, writer.out),
+        (None, Some(file)) => check(&open, file, &mut writer),
         (None, None) => {
-            let mut pager = LessonPager::new(sheet.out, interactive_height());
-            let result = teach(&open, args.runs, color, &mut pager);
+            let mut pager = LessonPager::new(writer.out, interactive_height());
+            let result = present_lesson(&open, args.runs, color, &mut pager);
             pager.flush()?;
             result
         }
@@ -72,24 +72,24 @@ fn list(out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Success)
 }
 
-fn glossary(sheet: &mut LessonWriter<'_>) -> CliResult {
+fn glossary(writer: &mut LessonWriter<'_>) -> CliResult {
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
     for (word, meaning) in &words {
-        sheet.list_item(&format!("{word}: {}", meaning.as_str().unwrap_or_default()))?;
+        writer.list_item(&format!("{word}: {}", meaning.as_str().unwrap_or_default()))?;
     }
     Ok(ExitStatus::Success)
 }
 
 /// Loads a built-in lesson by number, or a lesson file by path. `version` overrides the server
 /// version of its nodes.
-fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
+fn find(requested: &str, version: Option<&str>) -> CliResult<LoadedLesson> {
     let path = lesson_path(requested)?;
 
     // Read the text only once, because standard input cannot be read a second time.
     let mut bytes = text(&path)?;
     if let Some(version) = version {
-        let file =
-            parse(&name(&path), &bytes, &[version_key(version)]).map_err(CliError::Rejected)?;
+        let file = parse(&name(&path), &bytes, &[version_key(version)])
+            .map_err(CliError::InvalidScenario)?;
         let toml = file.to_toml().map_err(|error| CliError::usage(error.to_string(), ""))?;
         bytes = toml.into_bytes();
     }
@@ -100,7 +100,7 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
         let hint = "a lesson is a scenario with a `[lesson]` table (see `sim help lessons`)";
         return Err(CliError::usage(message, hint));
     };
-    Ok(OpenLesson { argument: shell::quote(requested), path, bytes, plan, lesson })
+    Ok(LoadedLesson { argument: shell::quote(requested), path, bytes, plan, lesson })
 }
 
 /// Resolves a lesson number to `@NAME`. Any other argument is a path.
@@ -130,65 +130,65 @@ fn loader(path: &Path) -> impl Fn(&[u8]) -> Result<Plan, Box<Rejected>> {
 }
 
 /// Presents a lesson from the prediction to the exercises. The status is that of its demonstration.
-fn teach(
-    open_lesson: &OpenLesson,
+fn present_lesson(
+    open_lesson: &LoadedLesson,
     runs: Option<u32>,
     color: Color,
     pager: &mut LessonPager<'_>,
 ) -> CliResult {
-    let sheet = &mut LessonWriter { out: pager, width: width() };
-    let OpenLesson { lesson, plan, .. } = open_lesson;
-    sheet.heading(&plan.header.title)?;
-    sheet.paragraph(&lesson.introduction)?;
+    let writer = &mut LessonWriter { out: pager, width: width() };
+    let LoadedLesson { lesson, plan, .. } = open_lesson;
+    writer.heading(&plan.header.title)?;
+    writer.paragraph(&lesson.introduction)?;
 
-    sheet.heading("Make a prediction")?;
-    let prediction = ask(&lesson.prediction_question, sheet)?;
-    let summary = demonstrate(plan, color, sheet)?;
+    writer.heading("Make a prediction")?;
+    let prediction = prompt_for_answer(&lesson.prediction_question, writer)?;
+    let summary = demonstrate(plan, color, writer)?;
 
-    sheet.heading("The answer")?;
-    reveal(&lesson.prediction_question, &prediction, sheet)?;
-    sheet.paragraph(&lesson.answer)?;
-    print_statistics(open_lesson, runs, sheet)?;
+    writer.heading("The answer")?;
+    reveal_answer(&lesson.prediction_question, &prediction, writer)?;
+    writer.paragraph(&lesson.answer)?;
+    print_statistics(open_lesson, runs, writer)?;
 
     match &lesson.check {
         Some(Check::Question(question)) => {
-            sheet.heading("Check your understanding")?;
-            let answer = ask(question, sheet)?;
-            reveal(question, &answer, sheet)?;
+            writer.heading("Check your understanding")?;
+            let answer = prompt_for_answer(question, writer)?;
+            reveal_answer(question, &answer, writer)?;
         }
         Some(Check::Goal(goal)) => {
-            practise("Your turn", &LessonExercise::goal(open_lesson, goal), pager)?
+            run_exercise("Your turn", &LessonExercise::goal(open_lesson, goal), pager)?
         }
         None => {}
     }
     if !lesson.further_experiments.is_empty() {
-        practise("Try it", &LessonExercise::try_it(open_lesson), pager)?;
+        run_exercise("Try it", &LessonExercise::for_experiments(open_lesson), pager)?;
     }
     Ok(summary.ending.into())
 }
 
 /// Prints an exercise and opens the prompt for it.
-fn practise(
+fn run_exercise(
     heading: &str,
     exercise: &LessonExercise<'_>,
     pager: &mut LessonPager<'_>,
 ) -> CliResult<()> {
     let width = width();
-    let mut sheet = LessonWriter { out: pager, width };
-    sheet.heading(heading)?;
-    let prompt = match Prompt::open(exercise) {
+    let mut writer = LessonWriter { out: pager, width };
+    writer.heading(heading)?;
+    let prompt = match ExercisePrompt::open(exercise) {
         Ok(prompt) => prompt,
-        Err(refusal) => return Ok(sheet.paragraph(&format!("The setup failed: {refusal}"))?),
+        Err(rejection) => return Ok(writer.paragraph(&format!("The setup failed: {rejection}"))?),
     };
 
-    writeln!(pager, "{}\n", wrap(&exercise.situation(), width).join("\n"))?;
+    writeln!(pager, "{}\n", wrap(&exercise.describe_start(), width).join("\n"))?;
     for paragraph in exercise.task() {
         writeln!(pager, "{}", wrap(&paragraph, width).join("\n"))?;
     }
     let exit = prompt.run(&mut LessonWriter { out: pager.unpaged()?, width })?;
 
     if exercise.goal.is_some() && exit != PromptExit::Solved {
-        let lesson = Escaped(&exercise.open.argument);
+        let lesson = Escaped(&exercise.lesson.argument);
         writeln!(pager, "\nTo work on this goal in a file:")?;
         writeln!(pager, "  sim lesson {lesson} --export mine.toml")?;
         writeln!(pager, "  sim lesson {lesson} --solution mine.toml")?;
@@ -197,16 +197,16 @@ fn practise(
 }
 
 /// Prompts until the user gives a valid answer or the input ends, and returns the answer.
-fn ask(question: &QuizQuestion, sheet: &mut LessonWriter<'_>) -> CliResult<String> {
+fn prompt_for_answer(question: &QuizQuestion, writer: &mut LessonWriter<'_>) -> CliResult<String> {
     /// Ends the question if the input is endless, as that of `yes` is.
     const PROMPTS_MAX: usize = 100;
     let prompt = match question.choices.len() {
         0 => "your answer".to_owned(),
         count => format!("1 to {count}"),
     };
-    sheet.question(question)?;
+    writer.question(question)?;
     for _ in 0..PROMPTS_MAX {
-        let Some(typed) = read_line(&format!("{prompt}: "), sheet.out)? else { break };
+        let Some(typed) = read_line(&format!("{prompt}: "), writer.out)? else { break };
         if question.is_answered_by(&typed) {
             return Ok(typed);
         }
@@ -215,7 +215,11 @@ fn ask(question: &QuizQuestion, sheet: &mut LessonWriter<'_>) -> CliResult<Strin
 }
 
 /// Prints the correct answer, and whether the user gave it.
-fn reveal(question: &QuizQuestion, answer: &str, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+fn reveal_answer(
+    question: &QuizQuestion,
+    answer: &str,
+    writer: &mut LessonWriter<'_>,
+) -> io::Result<()> {
     let verdict = if question.is_correct(answer) {
         "Correct"
     } else if answer.is_empty() {
@@ -223,15 +227,15 @@ fn reveal(question: &QuizQuestion, answer: &str, sheet: &mut LessonWriter<'_>) -
     } else {
         "Not quite. The answer is"
     };
-    sheet.paragraph(&format!("{verdict}: {}", question.answer))
+    writer.paragraph(&format!("{verdict}: {}", question.answer))
 }
 
-fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult {
+fn export(found: &LoadedLesson, file: &Path, out: &mut dyn io::Write) -> CliResult {
     let exercise = match &found.lesson.check {
         Some(Check::Goal(goal)) => LessonExercise::goal(found, goal),
-        _ => LessonExercise::try_it(found),
+        _ => LessonExercise::for_experiments(found),
     };
-    let scenario = exercise.scenario(&[], FINAL_WAIT_STEP).map_err(CliError::Rejected)?;
+    let scenario = exercise.scenario(&[], FINAL_WAIT_STEP).map_err(CliError::InvalidScenario)?;
     let scenario = format!("{}\n{scenario}", task(found, &exercise, file));
     if let Some(name) = write_new(file, &scenario, out)? {
         writeln!(out, "Created {}. Add your steps before its last `wait`.", Escaped(&name))?;
@@ -240,11 +244,12 @@ fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult
 }
 
 /// Formats the lesson's task as a header comment for the exported scenario.
-fn task(open_lesson: &OpenLesson, exercise: &LessonExercise<'_>, file: &Path) -> String {
+fn task(open_lesson: &LoadedLesson, exercise: &LessonExercise<'_>, file: &Path) -> String {
     let path = file.display().to_string();
     let file = shell::quote(if path == "-" { "FILE" } else { &path });
 
-    let mut paragraphs: Vec<String> = exercise.task().iter().map(|text| for_script(text)).collect();
+    let mut paragraphs: Vec<String> =
+        exercise.task().iter().map(|text| to_script_steps(text)).collect();
     let instructions = "Add steps before the last `wait` (`sim help steps` lists them), then run:";
     paragraphs.push(instructions.to_owned());
     paragraphs.push(format!("  sim run {}", Escaped(&file)));
@@ -263,13 +268,13 @@ fn task(open_lesson: &OpenLesson, exercise: &LessonExercise<'_>, file: &Path) ->
     comment
 }
 
-fn check(found: &OpenLesson, file: &Path, sheet: &mut LessonWriter<'_>) -> CliResult {
+fn check(found: &LoadedLesson, file: &Path, writer: &mut LessonWriter<'_>) -> CliResult {
     let Some(Check::Goal(goal)) = &found.lesson.check else {
         let message = format!("lesson {} has no goal to reach", Escaped(&found.argument));
         return Err(CliError::usage(message, "this lesson ends with a question instead"));
     };
     let result = check_goal_with(goal, &name(file), &text(file)?, &loader(file))
-        .map_err(CliError::Rejected)?;
-    print_verdict(&result, sheet)?;
+        .map_err(CliError::InvalidScenario)?;
+    print_verdict(&result, writer)?;
     Ok(if result == GoalResult::Reached { ExitStatus::Success } else { ExitStatus::Failure })
 }

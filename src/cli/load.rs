@@ -52,14 +52,14 @@ fn explain_rejection(path: &Path, text: &[u8], mut rejected: Box<Rejected>) -> C
     } else if !has_huge_line && is_listing(text) {
         ("cluster listing", listing_hint(path))
     } else {
-        return CliError::Rejected(rejected);
+        return CliError::InvalidScenario(rejected);
     };
 
     // A document can quote logs and listings, and its author may want either them or its commands.
     let both_uses = format!("{KEEP_COMMANDS_HINT}; or, for its {kind}: {use_of_kind}");
     if steps_only::is_document(&rejected) {
         rejected.diagnostics[0].hint = Some(both_uses);
-        return CliError::Rejected(rejected);
+        return CliError::InvalidScenario(rejected);
     }
     if is_log && runs_redis(text) {
         let message = format!("{} mixes commands with their output", name(path));
@@ -166,7 +166,7 @@ pub(super) fn name(path: &Path) -> String {
 }
 
 /// Loads a scenario twice: unchanged, and with one extra override.
-pub(super) fn load_changed(
+pub(super) fn load_with_and_without(
     args: &ScenarioArgs,
     change: &str,
     load_text: impl Fn(&Path, &[u8], &[String]) -> CliResult<Plan>,

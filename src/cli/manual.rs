@@ -232,7 +232,7 @@ pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
 }
 
 /// Rewrites `sim help TOPIC` to `sim man TOPIC`, unless the words name a command.
-pub(super) fn with_pages(mut args: Vec<OsString>) -> Vec<OsString> {
+pub(super) fn rewrite_help_topic(mut args: Vec<OsString>) -> Vec<OsString> {
     let [_, subcommand, words @ ..] = args.as_slice() else { return args };
     if subcommand != "help" || words.first().is_some_and(|word| word == "help") {
         return args;
@@ -317,7 +317,7 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
 /// no such definition or section, returns the passages that match it best.
 fn search(query: &str) -> Result<Vec<PageBlock>, CliError> {
     // CLUSTER NODES shows PFAIL as `fail?`.
-    let is_flag = passages::subject(query).eq_ignore_ascii_case("fail?");
+    let is_flag = passages::keywords(query).eq_ignore_ascii_case("fail?");
     let query = if is_flag { "pfail" } else { query };
 
     let named = look_up(query);

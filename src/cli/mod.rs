@@ -106,8 +106,8 @@ fn parse(args: Vec<OsString>) -> Result<CliArgs, clap::Error> {
         let message = format!("the value of `--survive` needs `=`: write `--survive={kinds}`");
         return Err(command.error(ErrorKind::NoEquals, message));
     }
-    let matches =
-        command.try_get_matches_from(manual::with_pages(whatif::with_kubectl_flags(args)))?;
+    let matches = command
+        .try_get_matches_from(manual::rewrite_help_topic(whatif::with_kubectl_flags(args)))?;
     if let Some(note) = args::single_seed_note(&matches) {
         input::note(&note);
     }

@@ -39,8 +39,8 @@ fn with_toml_extension(file: &Path) -> PathBuf {
     name.into()
 }
 
-fn scenario_from_listing(nodes: &Path, with: &[PathBuf]) -> CliResult<String> {
-    let files = existing::read_files(nodes, with)?;
+fn scenario_from_listing(nodes: &Path, extra_paths: &[PathBuf]) -> CliResult<String> {
+    let files = existing::read_files(nodes, extra_paths)?;
     let cluster = existing::read_cluster(&files)?;
     let version = ConfigFile::read(None, nodes)?.version(&files);
     Ok(draft::generate_with_version(&cluster, Some(version)))

@@ -69,7 +69,9 @@ impl OutputFile {
     /// Fails unless the existing file may be replaced. Returns true if it is not empty.
     fn check_replaceable(&self, kind: OutputKind, length: u64) -> CliResult<bool> {
         if input::was_read(&self.path) {
-            return Err(self.refusal("is an input of this command and would be overwritten"));
+            return Err(
+                self.overwrite_error("is an input of this command and would be overwritten")
+            );
         }
 
         // Open the file for writing to check its permissions. A rename would succeed even if the
@@ -80,7 +82,7 @@ impl OutputFile {
 
         let has_content = !excerpt.is_empty();
         if has_content && !(kind.matches)(&excerpt) {
-            return Err(self.refusal(&format!("exists and is not {}", kind.name)));
+            return Err(self.overwrite_error(&format!("exists and is not {}", kind.name)));
         }
         Ok(has_content)
     }
@@ -89,7 +91,7 @@ impl OutputFile {
         CliError::Create { name: self.name.clone(), error }
     }
 
-    fn refusal(&self, reason: &str) -> CliError {
+    fn overwrite_error(&self, reason: &str) -> CliError {
         CliError::usage(
             format!("{} {reason}", self.name),
             "choose another path, or remove the file",

@@ -5,19 +5,19 @@ use std::path::Path;
 
 use crate::cli::args::PageArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
-use crate::cli::load::{load_changed, load_text, name, text};
+use crate::cli::load::{load_text, load_with_and_without, name, text};
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, ProgressSink};
-use crate::cli::servers::{RealServers, refuse_as};
+use crate::cli::servers::{RealServers, reject_as_option};
 use crate::cli::timeline::record_real;
-use crate::page::{Data, NODES_MAX, RecordedRun, write_page};
+use crate::page::{NODES_MAX, PageData, RecordedRun, write_page};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::Silence;
 use sim_scenario::plan::Plan;
 
 /// Pages are recognised by their title.
-const PAGES: OutputKind =
+const PAGE_FILES: OutputKind =
     OutputKind { name: "a page written by sim", matches: |text| text.contains("<title>sim") };
 
 /// A run to show on the page.
@@ -25,29 +25,29 @@ struct LoadedRun {
     name: String,
     plan: Plan,
     /// The nodes whose shards are shown.
-    only: Vec<NodeNo>,
+    node_filter: Vec<NodeNo>,
 }
 
 /// Runs `sim page`. The page is written even if a run fails, and the worst status is returned.
 pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
     let real = args.servers.probe()?;
     let runs = load_runs(args, real.as_ref())?;
-    let output = OutputFile::at(&args.output, PAGES)?;
+    let output = OutputFile::at(&args.output, PAGE_FILES)?;
 
     let mut recordings = Vec::new();
     for run in &runs {
-        recordings.push(play(run, real.as_ref())?);
+        recordings.push(record_run(run, real.as_ref())?);
     }
-    let data: Vec<Data<'_>> = runs
+    let data: Vec<PageData<'_>> = runs
         .iter()
         .zip(&recordings)
-        .map(|(run, recording)| recording.data(&run.name, &run.only).packed())
+        .map(|(run, recording)| recording.data(&run.name, &run.node_filter).packed())
         .collect();
     output.write(|file| write_page(&data, file))?;
 
     let mut status = ExitStatus::Success;
     for (run, recording) in runs.iter().zip(&recordings) {
-        let summary = &recording.story.summary;
+        let summary = &recording.trace.summary;
         if let Some(failure) = &summary.failure {
             print_failure(err, &run.plan, failure);
         }
@@ -59,13 +59,13 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
 /// Loads the scenario and, with `--beside`, the one to compare it with.
 fn load_runs(args: &PageArgs, real: Option<&RealServers>) -> CliResult<Vec<LoadedRun>> {
     if real.is_some() {
-        refuse_model_versions(args)?;
+        reject_model_versions(args)?;
     }
 
     let mut runs = Vec::new();
     for (name, plan) in load_plans(args, real)? {
-        let only = selected_nodes(&args.nodes, &plan)?;
-        runs.push(LoadedRun { name, plan, only });
+        let node_filter = selected_nodes(&args.nodes, &plan)?;
+        runs.push(LoadedRun { name, plan, node_filter });
     }
     Ok(runs)
 }
@@ -87,7 +87,7 @@ fn load_plans(args: &PageArgs, real: Option<&RealServers>) -> CliResult<Vec<(Str
     // `--beside` is either an override or the path of another scenario.
     let other_path = Path::new(beside);
     if beside.contains('=') && !other_path.exists() {
-        let [plan, changed_plan] = load_changed(&args.scenario, beside, load)?;
+        let [plan, changed_plan] = load_with_and_without(&args.scenario, beside, load)?;
         let changed_name = format!("{} with {beside}", file_name(path));
         return Ok(vec![(file_name(path), plan), (changed_name, changed_plan)]);
     }
@@ -103,8 +103,8 @@ fn file_name(path: &Path) -> String {
 }
 
 /// Refuses the options that select a version of the model, which `--server` would ignore.
-fn refuse_model_versions(args: &PageArgs) -> CliResult<()> {
-    refuse_as(&args.scenario)?;
+fn reject_model_versions(args: &PageArgs) -> CliResult<()> {
+    reject_as_option(&args.scenario)?;
     let key = args.beside.as_deref().and_then(|change| change.split_once('='));
     if key.is_some_and(|(key, _)| key.trim() == "cluster.version") {
         let message = "`--beside cluster.version=…` cannot be used with `--server`";
@@ -125,8 +125,8 @@ fn selected_nodes(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     Err(CliError::Usage { message, hint })
 }
 
-fn play<'a>(run: &'a LoadedRun, real: Option<&RealServers>) -> CliResult<RecordedRun<'a>> {
-    let progress = &Progress::of_run(&run.plan, None);
+fn record_run<'a>(run: &'a LoadedRun, real: Option<&RealServers>) -> CliResult<RecordedRun<'a>> {
+    let progress = &Progress::for_run(&run.plan, None);
     let sink = &mut ProgressSink { sink: Silence, progress };
     match real {
         Some(real) => {

@@ -14,7 +14,10 @@ impl<W: Write> ClosablePipe<W> {
         ClosablePipe { inner, is_closed: false }
     }
 
-    fn attempt(&mut self, action: impl FnOnce(&mut W) -> io::Result<()>) -> io::Result<()> {
+    fn write_unless_closed(
+        &mut self,
+        action: impl FnOnce(&mut W) -> io::Result<()>,
+    ) -> io::Result<()> {
         if self.is_closed {
             return Ok(());
         }
@@ -30,11 +33,11 @@ impl<W: Write> ClosablePipe<W> {
 
 impl<W: Write> Write for ClosablePipe<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.attempt(|inner| inner.write_all(bytes))?;
+        self.write_unless_closed(|inner| inner.write_all(bytes))?;
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.attempt(W::flush)
+        self.write_unless_closed(W::flush)
     }
 }

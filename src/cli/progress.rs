@@ -19,25 +19,25 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::time::Time;
 
 /// The time without output after which the progress line appears.
-const QUIET: Duration = Duration::from_secs(1);
+const SHOW_DELAY: Duration = Duration::from_secs(1);
 /// The delay before the first progress message when stderr is not a terminal. The interval doubles
 /// after each message.
-const FIRST_LINE: Duration = Duration::from_secs(10);
+const FIRST_LOG_DELAY: Duration = Duration::from_secs(10);
 /// The maximum interval between progress messages in a log.
-const PAUSE_MAX: Duration = Duration::from_secs(600);
+const LOG_INTERVAL_MAX: Duration = Duration::from_secs(600);
 /// The interval at which the progress line is redrawn.
-const REFRESH: Duration = Duration::from_millis(250);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Whether this is a build such as that of `cargo run`. No optimised profile has debug assertions.
 const IS_UNOPTIMISED: bool = cfg!(debug_assertions);
 /// The number of runs from which an unoptimised build usually needs several seconds.
-const MANY_RUNS: usize = 50;
+const SLOW_BUILD_RUNS_MIN: usize = 50;
 /// The number of nodes from which a single fault can take minutes to simulate.
-const MANY_NODES: usize = 500;
+const SLOW_BUILD_NODES_MIN: usize = 500;
 
 /// Calls [`note_slow_build`] if there are many runs to do.
 pub(super) fn note_slow_build_for(runs: usize) {
-    if runs >= MANY_RUNS {
+    if runs >= SLOW_BUILD_RUNS_MIN {
         note_slow_build();
     }
 }
@@ -75,34 +75,34 @@ struct ProgressLine {
 struct ProgressState {
     terminal: Box<dyn Write + Send>,
     /// The time since the last output.
-    quiet: Stopwatch,
+    since_output: Stopwatch,
     /// The number of characters currently on screen.
-    shown: usize,
+    shown_width: usize,
     /// Whether the last output ended in the middle of a line. Drawing the progress line would
     /// overwrite that text.
     mid_line: bool,
-    is_over: bool,
+    is_finished: bool,
 }
 
 impl Progress {
     /// Starts the indicator. `describe` formats the current position. Nothing is shown unless stderr
     /// is a terminal.
     pub(super) fn start(describe: impl Fn(u64) -> String + Send + 'static) -> Progress {
-        let mut progress = Progress::on(Box::new(io::stderr()));
+        let mut progress = Progress::with_terminal(Box::new(io::stderr()));
         progress.shares_terminal = io::stdout().is_terminal();
         if io::stderr().is_terminal() {
-            progress.draw(QUIET, describe);
+            progress.draw(SHOW_DELAY, describe);
         }
         progress
     }
 
     /// Starts an indicator for a run. The run ends no later than `until` or the plan's time limit.
-    pub(super) fn of_run(plan: &Plan, until: Option<Time>) -> Progress {
+    pub(super) fn for_run(plan: &Plan, until: Option<Time>) -> Progress {
         let end = until.map_or(plan.header.limit.0, |until| until.0.min(plan.header.limit.0));
         // The cost of a single run is not known in advance.
         let build = if IS_UNOPTIMISED { " (unoptimised)" } else { "" };
         let describe = move |now| virtual_time(now, end) + build;
-        if plan.nodes.len() >= MANY_NODES {
+        if plan.nodes.len() >= SLOW_BUILD_NODES_MIN {
             Progress::start_logged(describe)
         } else {
             Progress::start(describe)
@@ -119,20 +119,26 @@ impl Progress {
         clock: Stopwatch,
         describe: impl Fn(u64) -> String + Send + 'static,
     ) -> Progress {
-        let mut progress = Progress::on(Box::new(io::stderr()));
+        let mut progress = Progress::with_terminal(Box::new(io::stderr()));
         progress.clock = clock;
         if io::stderr().is_terminal() {
             progress.shares_terminal = io::stdout().is_terminal();
-            progress.draw(QUIET, describe);
+            progress.draw(SHOW_DELAY, describe);
         } else {
-            progress.log(FIRST_LINE, describe);
+            progress.log(FIRST_LOG_DELAY, describe);
         }
         progress
     }
 
-    fn on(terminal: Box<dyn Write + Send>) -> Progress {
-        let quiet = Stopwatch::start();
-        let state = ProgressState { terminal, quiet, shown: 0, mid_line: false, is_over: false };
+    fn with_terminal(terminal: Box<dyn Write + Send>) -> Progress {
+        let since_output = Stopwatch::start();
+        let state = ProgressState {
+            terminal,
+            since_output,
+            shown_width: 0,
+            mid_line: false,
+            is_finished: false,
+        };
         let line = Arc::new(ProgressLine { state: Mutex::new(state), end: Condvar::new() });
         let clock = Stopwatch::start();
         Progress { position: Arc::default(), line, shares_terminal: true, clock, thread: None }
@@ -143,7 +149,7 @@ impl Progress {
         let line = Arc::clone(&self.line);
         let message = self.message(describe);
         self.thread =
-            thread::Builder::new().spawn(move || line.draw_until_over(delay, message)).ok();
+            thread::Builder::new().spawn(move || line.draw_until_finished(delay, message)).ok();
     }
 
     /// Spawns a thread that logs progress at exponentially increasing intervals.
@@ -151,8 +157,9 @@ impl Progress {
         let line = Arc::clone(&self.line);
         let message = self.message(describe);
         let watch = Stopwatch::start();
-        self.thread =
-            thread::Builder::new().spawn(move || line.log_until_over(watch, first, message)).ok();
+        self.thread = thread::Builder::new()
+            .spawn(move || line.log_until_finished(watch, first, message))
+            .ok();
     }
 
     /// Returns a function that formats the elapsed time and the current position.
@@ -181,7 +188,7 @@ impl Progress {
     }
 
     /// Returns a writer that erases the progress line before writing to `out`.
-    pub(super) fn above<'a>(&'a self, out: &'a mut dyn Write) -> ProgressWriter<'a> {
+    pub(super) fn writer<'a>(&'a self, out: &'a mut dyn Write) -> ProgressWriter<'a> {
         let is_seen = self.thread.is_some() && self.shares_terminal;
         ProgressWriter { out, line: is_seen.then_some(&self.line) }
     }
@@ -195,7 +202,7 @@ fn virtual_time(now: u64, end: u64) -> String {
 impl Drop for Progress {
     fn drop(&mut self) {
         let mut state = self.line.lock();
-        state.is_over = true;
+        state.is_finished = true;
         state.show("");
         drop(state);
         self.line.end.notify_all();
@@ -208,10 +215,10 @@ impl Drop for Progress {
 
 impl ProgressLine {
     /// Redraws the line whenever there has been no output for `delay`.
-    fn draw_until_over(&self, delay: Duration, message: impl Fn() -> String) {
+    fn draw_until_finished(&self, delay: Duration, message: impl Fn() -> String) {
         let mut state = self.lock();
-        while !state.is_over {
-            let until_due = delay.saturating_sub(state.quiet.elapsed());
+        while !state.is_finished {
+            let until_due = delay.saturating_sub(state.since_output.elapsed());
             if !until_due.is_zero() {
                 state = self.sleep(state, until_due);
                 continue;
@@ -220,16 +227,16 @@ impl ProgressLine {
             if !state.mid_line {
                 state.show(&message());
             }
-            state = self.sleep(state, REFRESH);
+            state = self.sleep(state, REFRESH_INTERVAL);
         }
     }
 
     /// Logs a line when `watch` reaches `first`, and then at doubling intervals.
-    fn log_until_over(&self, watch: Stopwatch, first: Duration, message: impl Fn() -> String) {
+    fn log_until_finished(&self, watch: Stopwatch, first: Duration, message: impl Fn() -> String) {
         let mut state = self.lock();
         let mut interval = first;
         let mut due = first;
-        while !state.is_over {
+        while !state.is_finished {
             let until_due = due.saturating_sub(watch.elapsed());
             if !until_due.is_zero() {
                 state = self.sleep(state, until_due);
@@ -239,7 +246,7 @@ impl ProgressLine {
             // Failing to show progress is not an error.
             let _ = writeln!(state.terminal, "{}", message());
             due = watch.elapsed() + interval;
-            interval = (interval * 2).min(PAUSE_MAX);
+            interval = (interval * 2).min(LOG_INTERVAL_MAX);
         }
     }
 
@@ -263,15 +270,15 @@ impl ProgressState {
     /// Overwrites the progress line. Old text is erased with spaces, because not every terminal
     /// supports escape codes.
     fn show(&mut self, text: &str) {
-        if self.shown == 0 && text.is_empty() {
+        if self.shown_width == 0 && text.is_empty() {
             return;
         }
-        let blanks = " ".repeat(self.shown.saturating_sub(text.len()));
+        let blanks = " ".repeat(self.shown_width.saturating_sub(text.len()));
         let home = if text.is_empty() { "\r" } else { "" };
         // Failing to show progress is not an error.
         let whole = format!("\r{text}{blanks}{home}");
         let _ = self.terminal.write_all(whole.as_bytes()).and_then(|()| self.terminal.flush());
-        self.shown = text.len();
+        self.shown_width = text.len();
     }
 }
 
@@ -290,7 +297,7 @@ impl Write for ProgressWriter<'_> {
         let written = self.out.write(bytes)?;
         if let Some(last) = bytes[..written].last() {
             state.mid_line = *last != b'\n';
-            state.quiet = Stopwatch::start();
+            state.since_output = Stopwatch::start();
         }
         Ok(written)
     }
@@ -368,7 +375,7 @@ mod tests {
     }
 
     fn progress(screen: &Screen, delay: Duration) -> Progress {
-        let mut progress = Progress::on(Box::new(screen.clone()));
+        let mut progress = Progress::with_terminal(Box::new(screen.clone()));
         progress.draw(delay, |count| format!("{count} done"));
         progress
     }
@@ -380,7 +387,7 @@ mod tests {
         progress.increment();
         screen.wait_for("\rrunning for SECONDS s: 1 done");
         let mut out = screen.clone();
-        writeln!(progress.above(&mut out), "hello").unwrap();
+        writeln!(progress.writer(&mut out), "hello").unwrap();
         screen.wait_for(" \rhello\n");
         drop(progress);
         let text = screen.text();
@@ -395,7 +402,7 @@ mod tests {
     #[test]
     fn progress_is_logged_without_a_terminal() {
         let screen = Screen::default();
-        let mut progress = Progress::on(Box::new(screen.clone()));
+        let mut progress = Progress::with_terminal(Box::new(screen.clone()));
         progress.log(Duration::from_millis(1), |count| format!("{count} done"));
         progress.increment();
         screen.wait_for("running for SECONDS s: 1 done\n");
@@ -409,12 +416,12 @@ mod tests {
         let mut out = screen.clone();
         let early = progress(&screen, Duration::from_secs(3_600));
         drop(early);
-        let mut progress = Progress::on(Box::new(screen.clone()));
+        let mut progress = Progress::with_terminal(Box::new(screen.clone()));
         // Set the flag before the thread starts, or the thread could draw before the write below.
         progress.line.lock().mid_line = true;
         progress.draw(Duration::ZERO, |_| "no room".to_owned());
-        write!(progress.above(&mut out), "Can I?").unwrap();
-        thread::sleep(REFRESH * 2);
+        write!(progress.writer(&mut out), "Can I?").unwrap();
+        thread::sleep(REFRESH_INTERVAL * 2);
         drop(progress);
         assert_eq!(screen.text(), "Can I?");
     }

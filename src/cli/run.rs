@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 
 use crate::cli::args::{RunArgs, RunFormat};
-use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure, time};
+use crate::cli::error::{CliError, CliResult, ExitStatus, parse_time, print_failure};
 use crate::cli::input::note;
 use crate::cli::load::load_to_run;
 use crate::cli::nodes::named;
@@ -70,11 +70,11 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
 fn report_violations(
     args: &RunArgs,
     plan: &Plan,
-    ending: Ending,
+    outcome: Ending,
     report: Option<Report>,
     err: &mut dyn io::Write,
 ) -> ExitStatus {
-    let status = ExitStatus::from(ending);
+    let status = ExitStatus::from(outcome);
     if !args.check {
         return status;
     }
@@ -132,31 +132,31 @@ fn run_real(
 
     // Repeat the run to check that the server is deterministic.
     if needs_second_run(args, summary.ending) {
-        let check = recording
+        let determinism = recording
             .repeat(&plan, real.servers(), &options)
             .map_err(|error| run_error(&plan, error))?;
-        report_repetition(args, &plan, real, check)?;
+        report_determinism(args, &plan, real, determinism)?;
     }
     Ok(status.max(warning_status))
 }
 
-fn needs_second_run(args: &RunArgs, ending: Ending) -> bool {
+fn needs_second_run(args: &RunArgs, outcome: Ending) -> bool {
     if args.twice {
-        return ending != Ending::Unheard;
+        return outcome != Ending::Unheard;
     }
     // A failure is only useful if its seed replays it. A debugger may have changed the run.
-    let has_failed = matches!(ending, Ending::Unexpected | Ending::InVain);
+    let has_failed = matches!(outcome, Ending::Unexpected | Ending::InVain);
     has_failed && args.gdb.is_none()
 }
 
 /// Reports whether a second run differed from the first. That is only an error with `--twice`.
-fn report_repetition(
+fn report_determinism(
     args: &RunArgs,
     plan: &Plan,
     real: &RealServers,
-    check: DeterminismCheck,
+    determinism: DeterminismCheck,
 ) -> CliResult<()> {
-    let DeterminismCheck::Differs(node, time) = check else {
+    let DeterminismCheck::Differs(node, time) = determinism else {
         if args.twice {
             note("a second run was identical");
         }
@@ -199,13 +199,13 @@ fn debugger_stop(value: &str, plan: &Plan) -> CliResult<DebuggerStop> {
         let _ = writeln!(io::stderr(), "Waiting for a debugger. In another terminal: gdb -p {pid}");
     };
     let node = named("--gdb", &[node.to_owned()], plan)?[0];
-    let at = time("--gdb", Some(&at.to_owned()), plan)?.unwrap_or_default();
+    let at = parse_time("--gdb", Some(&at.to_owned()), plan)?.unwrap_or_default();
     Ok(DebuggerStop { node, at, on_stop })
 }
 
 fn options(args: &RunArgs, plan: &Plan) -> CliResult<Options> {
     Ok(Options {
-        until: time("--until", args.until.as_ref(), plan)?,
+        until: parse_time("--until", args.until.as_ref(), plan)?,
         live_logs: live_logs(&args.log, plan)?,
         judged: args.check,
         ..Options::default()
@@ -221,8 +221,8 @@ fn execute<T>(
     notes: &mut Vec<String>,
     run: impl FnOnce(&mut dyn Sink) -> T,
 ) -> io::Result<(T, Vec<Diagnostic>)> {
-    let progress = &Progress::of_run(plan, options.until);
-    let out = progress.above(out);
+    let progress = &Progress::for_run(plan, options.until);
+    let out = progress.writer(out);
     if args.quiet {
         // The other notes need replays, and are about the transcript.
         let wanted = CollectOptions { failed_steps: true, notes: false };

@@ -23,7 +23,7 @@ use crate::cli::serve::faults::FaultRun;
 use crate::cli::serve::imported::ImportedFiles;
 use crate::cli::serve::origin::ScenarioOrigin;
 use crate::cli::serve::supervisor::Supervisor;
-use crate::cli::serve::tls::AuthorityFile;
+use crate::cli::serve::tls::CaCertFile;
 use crate::live::{LiveCluster, ServerError, Speed, free_port};
 use sim_runner::runner::session::LiveSession;
 use sim_scenario::diagnostic::Rejected;
@@ -35,7 +35,7 @@ use sim_servers::process::RealServerError;
 
 /// The number of attempts to find free ports. Retries are needed because another process may take a
 /// port before it is bound.
-const TRIES: usize = 10;
+const BIND_ATTEMPTS: usize = 10;
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// An error while starting or serving the cluster.
@@ -62,8 +62,8 @@ pub(super) fn run(args: &ServeArgs, out: &mut dyn io::Write, err: &mut dyn io::W
         match serve(args, &origin, err) {
             Ok(status) => return Ok(status),
             Err(ServeError::Other(error)) => return Err(error),
-            Err(ServeError::Bind(ServerError::Port { .. }))
-                if args.port == Some(0) && tries < TRIES => {}
+            Err(ServeError::Bind(ServerError::Bind { .. }))
+                if args.port == Some(0) && tries < BIND_ATTEMPTS => {}
             Err(ServeError::Bind(error)) => return Err(server_error(error)),
         }
     }
@@ -82,14 +82,14 @@ fn serve(
     let file = scenario(args, origin, &load_plan)?;
 
     // The server begins another session for each reset. Only the first may read from the disk.
-    let begin_session = || LiveSession::begin(&origin.dated(&file), &load_plan);
+    let begin_session = || LiveSession::begin(&origin.with_start_date(&file), &load_plan);
     let session = begin_session().map_err(|rejected| origin.error(&rejected))?;
     imported.close();
 
     let speed = speed(args, session.plan())?;
     let endpoints = ServedEndpoints::of(args, &session)?;
     let recording =
-        args.save.as_deref().map(|path| OutputFile::at(path, RECORDINGS)).transpose()?;
+        args.save.as_deref().map(|path| OutputFile::at(path, RECORDING_FILES)).transpose()?;
 
     raise_file_limit();
     let mut server =
@@ -113,7 +113,7 @@ fn serve_clients(
     let mut fault = FaultRun::start(&args.verdict);
     let command = client_command(args, endpoints, authority.as_ref(), fault.as_ref());
     let supervisor = Supervisor::start(command, || endpoints.announce(authority.as_ref(), err))
-        .map_err(cannot_start)?;
+        .map_err(start_error)?;
 
     let serve_result = server.serve(
         || supervisor.control(),
@@ -165,7 +165,7 @@ impl ServedEndpoints {
         })
     }
 
-    fn announce(&self, authority: Option<&AuthorityFile>, err: &mut dyn io::Write) {
+    fn announce(&self, authority: Option<&CaCertFile>, err: &mut dyn io::Write) {
         let ServedEndpoints { first_node, last_port, control } = self;
         // Keep serving even if stderr is closed.
         let _ = writeln!(err, "ready: {first_node} to {last_port}, control at {}", control.port());
@@ -179,7 +179,7 @@ impl ServedEndpoints {
 fn client_command(
     args: &ServeArgs,
     endpoints: &ServedEndpoints,
-    authority: Option<&AuthorityFile>,
+    authority: Option<&CaCertFile>,
     fault: Option<&FaultRun<'_>>,
 ) -> Option<Command> {
     let (program, arguments) = args.command.split_first()?;
@@ -210,7 +210,7 @@ fn speed(args: &ServeArgs, plan: &Plan) -> CliResult<Speed> {
         return Err(CliError::usage(message, "remove `--speed`"));
     }
     Ok(match args.speed {
-        ServeSpeed::Real => Speed::Real,
+        ServeSpeed::Real => Speed::RealTime,
         ServeSpeed::Max => Speed::Max,
         ServeSpeed::Step => Speed::Step,
     })
@@ -237,16 +237,16 @@ fn scenario(
             let plan = match LiveSession::check(&origin.file, load_plan) {
                 Ok(plan) => plan,
                 Err(rejected) => {
-                    let moved = origin.at_port(PROBE_PORT).ok();
+                    let moved = origin.with_first_port(PROBE_PORT).ok();
                     let plan = moved.and_then(|file| LiveSession::check(&file, load_plan).ok());
                     plan.ok_or_else(|| origin.error(&rejected))?
                 }
             };
             let node_count = u16::try_from(plan.nodes.len()).unwrap_or(u16::MAX);
             let first_port = free_port(node_count).map_err(|error| server_error(error.into()))?;
-            origin.at_port(first_port)?
+            origin.with_first_port(first_port)?
         }
-        Some(port) => origin.at_port(port)?,
+        Some(port) => origin.with_first_port(port)?,
     };
 
     let plan = LiveSession::check(&file, load_plan).map_err(|rejected| {
@@ -286,11 +286,11 @@ fn has_fixed_ports(args: &ServeArgs, origin: &ScenarioOrigin) -> CliResult<bool>
     }
 
     // Steps may also name ports. Detect that by moving the cluster, which makes them invalid.
-    let Ok(moved) = origin.at_port(PROBE_PORT) else { return Ok(true) };
+    let Ok(moved) = origin.with_first_port(PROBE_PORT) else { return Ok(true) };
     Ok(LiveSession::check(&moved, &load_plan).is_err())
 }
 
-fn cannot_start(error: RealServerError) -> CliError {
+fn start_error(error: RealServerError) -> CliError {
     CliError::usage(
         error.to_string(),
         "the arguments after `--` must be a command and its arguments",
@@ -315,21 +315,21 @@ fn raise_file_limit() {
 
 fn server_error(error: ServerError) -> CliError {
     let hint = match &error {
-        ServerError::Port { .. } => {
+        ServerError::Bind { .. } => {
             "choose other ports with `--port N`, or free ones with `--port 0`"
         }
-        ServerError::Elsewhere(_) => {
+        ServerError::NonLocalAddress(_) => {
             "clients would be redirected to another machine; give the nodes local addresses"
         }
         ServerError::Exposed(_) => "pass `--bind 0.0.0.0` to allow this",
-        ServerError::Shared(_) => "with `--bind`, each node needs its own port",
+        ServerError::DuplicateAddress(_) => "with `--bind`, each node needs its own port",
         ServerError::NotAllowed(_) | ServerError::System(_) => "",
     };
     CliError::usage(error.to_string(), hint)
 }
 
 /// Recorded sessions are recognised by their last step, which is always this comment.
-const RECORDINGS: OutputKind =
+const RECORDING_FILES: OutputKind =
     OutputKind { name: "a recorded session", matches: |text| text.contains(SESSION_END) };
 
 fn save(file: &OutputFile, session: &LiveSession<'_>) -> CliResult<()> {

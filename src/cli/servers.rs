@@ -99,7 +99,7 @@ impl RealServers {
 
     /// Loads a scenario with the overrides given on the command line.
     pub(super) fn load(&self, args: &ScenarioArgs) -> CliResult<Plan> {
-        refuse_as(args)?;
+        reject_as_option(args)?;
         self.load_text(&args.file, &text(&args.file)?, &args.overrides())
     }
 
@@ -203,7 +203,7 @@ pub(super) fn replay_command(path: &Path, servers: &str, seed: Seed, set: &[Stri
 }
 
 /// Fails if `--as` is given together with `--server`.
-pub(super) fn refuse_as(args: &ScenarioArgs) -> CliResult<()> {
+pub(super) fn reject_as_option(args: &ScenarioArgs) -> CliResult<()> {
     if args.version.is_some() {
         let hint = "`--as` selects a version of the model; a real server has its own version";
         return Err(CliError::usage("`--as` cannot be used with `--server`", hint));
@@ -214,9 +214,10 @@ pub(super) fn refuse_as(args: &ScenarioArgs) -> CliResult<()> {
 /// Converts an error of a run of `plan`. All of these errors exit with code 2.
 pub(super) fn run_error(plan: &Plan, error: RunError) -> CliError {
     match error {
-        RunError::Unsupported(diagnostics) => {
-            CliError::Rejected(Box::new(Rejected { source: plan.source.clone(), diagnostics }))
-        }
+        RunError::Unsupported(diagnostics) => CliError::InvalidScenario(Box::new(Rejected {
+            source: plan.source.clone(),
+            diagnostics,
+        })),
         other => CliError::usage(other.to_string(), ""),
     }
 }

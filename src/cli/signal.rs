@@ -21,7 +21,7 @@ const SIGNAL_EXIT_BASE: u8 = 128;
 /// How long a command is given to finish after a signal. When this time is up, the process exits
 /// anyway.
 pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(10);
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Records whether a termination signal has been received.
 #[derive(Debug, Clone, Default)]
@@ -60,14 +60,14 @@ impl Signals {
         let watched = signals.clone();
         thread::spawn(move || {
             loop {
-                thread::sleep(POLL);
+                thread::sleep(POLL_INTERVAL);
                 if let Some(signal) = watched.caught() {
                     // The lock is held until the exit, so that the command cannot go on.
                     if let Some(unfinished) = *watched.abortable_work() {
                         signal.exit_with(signal.stop_message(unfinished));
                     }
                     thread::sleep(GRACE_PERIOD);
-                    signal.give_up();
+                    signal.exit_after_grace_period();
                 }
             }
         });
@@ -129,7 +129,7 @@ impl Signal {
     }
 
     /// Exits with an error message after the grace period has expired.
-    pub(super) fn give_up(self) -> ! {
+    pub(super) fn exit_after_grace_period(self) -> ! {
         let seconds = GRACE_PERIOD.as_secs();
         self.exit_with(format!("still busy {seconds} s after {}; exiting", self.name()))
     }
@@ -146,7 +146,7 @@ impl Signal {
     fn exit_with(self, message: String) -> ! {
         // Print from a separate thread, so that we still exit if stderr is blocked.
         thread::spawn(move || writeln!(io::stderr(), "error: {message}"));
-        thread::sleep(POLL);
+        thread::sleep(POLL_INTERVAL);
         self.exit()
     }
 

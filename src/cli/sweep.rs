@@ -12,7 +12,7 @@ use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::servers::{RealServers, replay_command, run_error};
 use crate::cli::signal::Signals;
-use crate::cli::vary::{varied, without_each};
+use crate::cli::vary::{parse_vary, without_each_rule};
 use crate::cli::versions::keep_only_invariant_checks;
 use crate::cli::warnings::print_run_notes;
 use sim_runner::report::sweep::{SettingSweep, SweepComparisonReport, SweepReport};
@@ -27,7 +27,7 @@ use sim_store::rng::Seed;
 use sim_store::rules::Rule;
 
 /// `--output` may overwrite the result of an earlier sweep, in any format.
-const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };
+const SWEEP_FILES: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };
 
 /// Runs `sim sweep`. After a signal, it still reports the runs that have finished.
 pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
@@ -40,11 +40,13 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     let comparison = comparison(args, &scenario)?;
     let real = args.servers.probe()?;
     let mut sweeps = Vec::new();
-    for (_, set) in &comparison.cases {
-        sweeps
-            .push(LoadedSweep::load(&scenario, ReplayOptions { args, real: real.as_ref(), set })?);
+    for (_, overrides) in &comparison.cases {
+        sweeps.push(LoadedSweep::load(
+            &scenario,
+            ReplayOptions { args, real_servers: real.as_ref(), overrides },
+        )?);
     }
-    let output = args.output.as_ref().map(|path| OutputFile::at(path, SWEEPS)).transpose()?;
+    let output = args.output.as_ref().map(|path| OutputFile::at(path, SWEEP_FILES)).transpose()?;
 
     let signals = Signals::watch();
     let mut results = Vec::new();
@@ -64,7 +66,7 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     let finished_runs: usize = results.iter().map(|sweep| sweep.runs.len()).sum();
     let total_runs = args.seeds.count() * sweeps.len();
     let is_partial = finished_runs < total_runs;
-    let reported_seeds = keep_complete(&mut results, args.seeds);
+    let reported_seeds = truncate_to_common_seeds(&mut results, args.seeds);
 
     // Never overwrite an earlier result with a partial one.
     let keeps_old_file = is_partial && output.as_ref().is_some_and(OutputFile::has_previous);
@@ -115,7 +117,7 @@ fn print_failed_steps(notes: &[(String, String)], cases: usize) {
     print_run_notes(&Vec::from_iter(labelled));
 }
 
-/// One case of a [`Comparison`], ready to run.
+/// One case of a [`SweepComparison`], ready to run.
 struct LoadedSweep<'a> {
     plan: Plan,
     measures: Vec<Measure>,
@@ -124,10 +126,10 @@ struct LoadedSweep<'a> {
 
 impl<'a> LoadedSweep<'a> {
     fn load(scenario: &[u8], replay: ReplayOptions<'a>) -> CliResult<LoadedSweep<'a>> {
-        let ReplayOptions { args, real, set } = replay;
-        let mut plan = match real {
-            Some(real) => real.load_text(&args.file, scenario, set)?,
-            None => load_text(&args.file, scenario, set)?,
+        let ReplayOptions { args, real_servers, overrides } = replay;
+        let mut plan = match real_servers {
+            Some(real) => real.load_text(&args.file, scenario, overrides)?,
+            None => load_text(&args.file, scenario, overrides)?,
         };
 
         let measures = measures(args, &plan)?;
@@ -152,20 +154,20 @@ fn is_result(head: &str) -> bool {
 ///
 /// After an interruption, incomplete sweeps are dropped. If even the first sweep is incomplete, its
 /// finished runs are kept.
-fn keep_complete(results: &mut Vec<Results>, seeds: Seeds) -> Option<Seeds> {
+fn truncate_to_common_seeds(results: &mut Vec<Results>, seeds: Seeds) -> Option<Seeds> {
     let complete = results.iter().take_while(|sweep| sweep.runs.len() == seeds.count()).count();
     results.truncate(complete.max(1));
     seeds.first_few(results.first()?.runs.len())
 }
 
 /// The key being varied, with a value and a list of overrides for each sweep.
-struct Comparison {
+struct SweepComparison {
     key: String,
     cases: Vec<(String, Vec<String>)>,
 }
 
 /// Returns one case for each value of `--vary`, or for each rule disabled by `--without-each`.
-fn comparison(args: &SweepArgs, scenario: &[u8]) -> CliResult<Comparison> {
+fn comparison(args: &SweepArgs, scenario: &[u8]) -> CliResult<SweepComparison> {
     let mut common = args.set.clone();
     common.extend(args.version.as_deref().map(version_key));
 
@@ -176,23 +178,23 @@ fn comparison(args: &SweepArgs, scenario: &[u8]) -> CliResult<Comparison> {
             SweepFormat::Csv | SweepFormat::Json => Rule::name,
         };
         let mut cases = vec![("all rules".to_owned(), common.clone())];
-        for (label, rules) in without_each(version, rule_name)? {
+        for (label, rules) in without_each_rule(version, rule_name)? {
             cases.push((label, with_override(&common, rules)));
         }
-        return Ok(Comparison { key: "rule".to_owned(), cases });
+        return Ok(SweepComparison { key: "rule".to_owned(), cases });
     }
 
     if let Some(vary) = &args.vary {
-        let (key, values) = varied(vary)?;
+        let (key, values) = parse_vary(vary)?;
         let mut cases = Vec::new();
         for value in values {
             cases.push((value.to_owned(), with_override(&common, format!("{key}={value}"))));
         }
-        return Ok(Comparison { key: key.to_owned(), cases });
+        return Ok(SweepComparison { key: key.to_owned(), cases });
     }
 
     // A plain sweep is a single case without a name.
-    Ok(Comparison { key: String::new(), cases: vec![(String::new(), common)] })
+    Ok(SweepComparison { key: String::new(), cases: vec![(String::new(), common)] })
 }
 
 fn with_override(common: &[String], extra: String) -> Vec<String> {
@@ -225,7 +227,7 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
         if args.servers.is_given()
             && let Some(reason) = unobservable_reason(&measure, plan)
         {
-            note(&format!("{}: {reason}", cannot_measure(&measure)));
+            note(&format!("{}: {reason}", unmeasurable_message(&measure)));
         } else {
             measures.push(measure);
         }
@@ -240,11 +242,11 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
 
 /// Returns a measure that applies to a scenario without faults, quoted for a shell.
 fn example_measure(plan: &Plan) -> String {
-    const HANDOVER: &str = "command -> promotion";
+    const HANDOVER_MEASURE: &str = "command -> promotion";
 
     let has_failover = plan.steps.iter().any(|planned| planned.step.performs(Operation::Failover));
-    if has_failover && Measure::parse(HANDOVER, plan).is_ok() {
-        return format!("\"{HANDOVER}\"");
+    if has_failover && Measure::parse(HANDOVER_MEASURE, plan).is_ok() {
+        return format!("\"{HANDOVER_MEASURE}\"");
     }
     "slot-seconds".to_owned()
 }
@@ -269,14 +271,14 @@ fn requested_measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> 
     if args.servers.is_given() {
         for measure in &measures {
             if let Some(reason) = unobservable_reason(measure, plan) {
-                return Err(CliError::usage(cannot_measure(measure), reason));
+                return Err(CliError::usage(unmeasurable_message(measure), reason));
             }
         }
     }
     Ok(measures)
 }
 
-fn cannot_measure(measure: &Measure) -> String {
+fn unmeasurable_message(measure: &Measure) -> String {
     format!("`{}` cannot be measured on real servers", measure.name)
 }
 
@@ -294,11 +296,11 @@ fn run_sweep(
     let token = signals.token();
     let after_run = || progress.increment();
 
-    let Some(real) = replay.real else {
+    let Some(real) = replay.real_servers else {
         let should_continue = || !token.is_cancelled();
         return sweep
             .run_counting_failures(threads, &should_continue, &after_run, Some(stats))
-            .map_err(jobs::no_threads);
+            .map_err(jobs::thread_spawn_error);
     };
 
     let results = virtual_time::sweep_counting_failures(
@@ -310,7 +312,7 @@ fn run_sweep(
         stats,
     );
     results.map_err(|error| match error {
-        SweepError::ThreadPool(error) => jobs::no_threads(error),
+        SweepError::ThreadPool(error) => jobs::thread_spawn_error(error),
         SweepError::Run { error: error @ RunError::Unsupported(_), .. } => {
             run_error(sweep.plan, error)
         }
@@ -324,14 +326,14 @@ fn run_sweep(
 /// The options that repeat a run of a sweep with `sim run`.
 struct ReplayOptions<'a> {
     args: &'a SweepArgs,
-    real: Option<&'a RealServers>,
-    set: &'a [String],
+    real_servers: Option<&'a RealServers>,
+    overrides: &'a [String],
 }
 
 impl ReplayOptions<'_> {
     fn hint(&self, seed: Seed) -> String {
-        let servers = self.real.map_or("", RealServers::options);
-        let command = replay_command(&self.args.file, servers, seed, self.set);
+        let servers = self.real_servers.map_or("", RealServers::options);
+        let command = replay_command(&self.args.file, servers, seed, self.overrides);
         format!("run `{command}` to reproduce it")
     }
 }
@@ -339,13 +341,13 @@ impl ReplayOptions<'_> {
 /// Prints a comparison if a key was varied, and the report of the single sweep otherwise.
 fn print(
     args: &SweepArgs,
-    comparison: &Comparison,
+    comparison: &SweepComparison,
     title: &str,
     seeds: Seeds,
     results: &[Results],
     out: &mut dyn io::Write,
 ) -> io::Result<()> {
-    let Comparison { key, cases } = comparison;
+    let SweepComparison { key, cases } = comparison;
     let is_varied = !key.is_empty();
     if is_varied {
         let values = cases.iter().map(|(value, _)| value.clone());

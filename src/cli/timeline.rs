@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::args::{TimelineArgs, TimelineFormat};
-use crate::cli::error::{CliError, CliResult, print_failure, time};
+use crate::cli::error::{CliError, CliResult, parse_time, print_failure};
 use crate::cli::load::load_to_run;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, ProgressSink};
@@ -21,7 +21,7 @@ use sim_servers::virtual_time::ServerRun;
 use sim_store::time::{Span, Time};
 
 /// `--output` may overwrite an earlier timeline, in any format.
-const TIMELINES: OutputKind = OutputKind {
+const TIMELINE_FILES: OutputKind = OutputKind {
     name: "a timeline",
     matches: |text| {
         text.starts_with(r#"{"type":"timeline""#)
@@ -42,17 +42,18 @@ pub(super) fn run(
     };
 
     // Validate the options before running the scenario.
-    time("--since", args.since.as_ref(), &plan)?;
-    time("--until", args.until.as_ref(), &plan)?;
+    parse_time("--since", args.since.as_ref(), &plan)?;
+    parse_time("--until", args.until.as_ref(), &plan)?;
     if args.format() == TimelineFormat::Svg && plan.nodes.len() > SVG_NODES_MAX {
         let message = format!("`--format svg` draws at most {SVG_NODES_MAX} nodes");
         return Err(CliError::usage(message, "`sim page` shows larger clusters"));
     }
-    let output = args.output.as_ref().map(|path| OutputFile::at(path, TIMELINES)).transpose()?;
+    let output =
+        args.output.as_ref().map(|path| OutputFile::at(path, TIMELINE_FILES)).transpose()?;
 
     let options = Options { without_logs: true, ..Options::default() };
     let trace = if let Some(real) = &real {
-        let progress = &Progress::of_run(&plan, None);
+        let progress = &Progress::for_run(&plan, None);
         record_real(real, &plan, &options, &mut ProgressSink { sink: Silence, progress })?
     } else if args.format() == TimelineFormat::Svg {
         with_deliveries(&plan)
@@ -113,7 +114,7 @@ pub(super) fn record<'a>(
     options: &Options,
     recording: &RecordingOptions,
 ) -> Trace<'a> {
-    let progress = &Progress::of_run(plan, options.until);
+    let progress = &Progress::for_run(plan, options.until);
     audited_trace(plan, options, recording, &mut ProgressSink { sink: Silence, progress })
 }
 
@@ -138,7 +139,7 @@ pub(super) fn record_real<'a>(
 
 /// Runs a plan and also records whether each message was delivered, which diagrams need.
 pub(super) fn with_deliveries(plan: &Plan) -> Trace<'_> {
-    let progress = &Progress::of_run(plan, None);
+    let progress = &Progress::for_run(plan, None);
     let options = Options { without_logs: true, ..Options::default() };
     Trace::with_deliveries(plan, &options, &mut ProgressSink { sink: Silence, progress })
 }
@@ -150,7 +151,7 @@ pub(super) fn timeline_time(
     trace: &Trace<'_>,
     zero: Time,
 ) -> CliResult<Option<Time>> {
-    let Some(at) = time(option, text, trace.plan)? else { return Ok(None) };
+    let Some(at) = parse_time(option, text, trace.plan)? else { return Ok(None) };
     let is_offset = text.is_some_and(|text| text.trim_start().starts_with('+'));
     let at = if is_offset { zero + Span(at.0) } else { at };
     if at <= trace.ended_at {

@@ -4,7 +4,7 @@ use crate::cli::error::{CliError, CliResult};
 use sim_store::rules::{Rule, Version};
 
 /// Splits `KEY=A,B,C` into the key and its values.
-pub(super) fn varied(vary: &str) -> CliResult<(&str, Vec<&str>)> {
+pub(super) fn parse_vary(vary: &str) -> CliResult<(&str, Vec<&str>)> {
     let (key, values) = vary.split_once('=').unwrap_or((vary, ""));
     let values: Vec<&str> = values.split(',').map(str::trim).collect();
     if key.trim().is_empty() || values.contains(&"") {
@@ -17,7 +17,7 @@ pub(super) fn varied(vary: &str) -> CliResult<(&str, Vec<&str>)> {
 
 /// Returns one override per rule of `version`, labelled `-RULE`. Each disables that rule and
 /// preserves the scenario's other rule changes.
-pub(super) fn without_each(
+pub(super) fn without_each_rule(
     version: Version,
     name: fn(Rule) -> &'static str,
 ) -> CliResult<Vec<(String, String)>> {

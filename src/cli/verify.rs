@@ -52,7 +52,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     skip_model_only_parts(&mut plan);
     let errors = all_disallowed_input(&plan);
     if !errors.is_empty() {
-        return Err(rejected(&plan, errors));
+        return Err(invalid_scenario_error(&plan, errors));
     }
     if let Some(keep) = &args.keep {
         // Otherwise the servers would load the nodes.conf and data files of an earlier run.
@@ -91,7 +91,7 @@ fn compare(
         Progress::start(move |done| format!("{done} of {runs_on_servers} runs on real servers"));
     let comparison = setup.compare(&|| progress.increment());
     drop(progress);
-    let comparison = comparison.map_err(|error| failure(plan, error))?;
+    let comparison = comparison.map_err(|error| to_cli_error(plan, error))?;
 
     let title = plan.header.title.as_str();
     let server = server.program.to_string();
@@ -184,7 +184,7 @@ fn select_backend<'a>(
 
 fn refusal_error(plan: &Plan, reason: UnsupportedReason<'_>) -> CliError {
     let hint = match reason {
-        UnsupportedReason::Scenario(errors) => return rejected(plan, errors),
+        UnsupportedReason::Scenario(errors) => return invalid_scenario_error(plan, errors),
         UnsupportedReason::Program(_) => "only `--backend wall-clock` can run this server",
         UnsupportedReason::NoClient(_) => "pass its path with `--cli`",
     };
@@ -218,10 +218,10 @@ fn print_backend_notes(ComparisonSetup { plan, real, reference }: &ComparisonSet
     }
 }
 
-fn failure(plan: &Plan, error: VerifyError) -> CliError {
+fn to_cli_error(plan: &Plan, error: VerifyError) -> CliError {
     match error {
         VerifyError::WallClock(RealServerError::StepNotAllowed { span, reason, .. }) => {
-            rejected(plan, vec![not_allowed_error(reason, span)])
+            invalid_scenario_error(plan, vec![not_allowed_error(reason, span)])
         }
         VerifyError::WallClock(error) => error.into(),
         VerifyError::VirtualTime { error: error @ RunError::Unsupported(_), .. } => {
@@ -231,12 +231,12 @@ fn failure(plan: &Plan, error: VerifyError) -> CliError {
             error.to_string(),
             "use `--backend wall-clock` if this server cannot run on virtual time",
         ),
-        VerifyError::ThreadPool(error) => jobs::no_threads(error),
+        VerifyError::ThreadPool(error) => jobs::thread_spawn_error(error),
     }
 }
 
-fn rejected(plan: &Plan, diagnostics: Vec<Diagnostic>) -> CliError {
-    CliError::Rejected(Box::new(Rejected { source: plan.source.clone(), diagnostics }))
+fn invalid_scenario_error(plan: &Plan, diagnostics: Vec<Diagnostic>) -> CliError {
+    CliError::InvalidScenario(Box::new(Rejected { source: plan.source.clone(), diagnostics }))
 }
 
 fn replay(args: &VerifyArgs, seed: Seed) -> String {

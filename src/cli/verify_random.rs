@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::{fs, io};
 
 use crate::cli::args::{JobsArgs, VerifyArgs, VerifyFormat};
-use crate::cli::error::{CliError, CliResult, ExitStatus, cannot_write};
+use crate::cli::error::{CliError, CliResult, ExitStatus, write_error};
 use crate::cli::progress::{Progress, note_slow_build};
 use crate::cli::servers::program_error;
 use crate::cli::{jobs, output};
@@ -18,7 +18,7 @@ use sim_servers::virtual_time::Servers;
 impl From<DifferentialError> for CliError {
     fn from(error: DifferentialError) -> CliError {
         match error {
-            DifferentialError::Scenario(rejected) => CliError::Rejected(rejected),
+            DifferentialError::Scenario(rejected) => CliError::InvalidScenario(rejected),
             DifferentialError::Server(error) => CliError::usage(error.to_string(), ""),
         }
     }
@@ -47,9 +47,9 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
         overrides: &overrides,
         should_shrink: !args.random.no_shrink,
     };
-    let (server, model) = campaign.version_labels().map_err(CliError::Rejected)?;
+    let (server, model) = campaign.version_labels().map_err(CliError::InvalidScenario)?;
     if let Some(directory) = directory {
-        fs::create_dir_all(directory).map_err(cannot_write(directory))?;
+        fs::create_dir_all(directory).map_err(write_error(directory))?;
     }
 
     note_slow_build();

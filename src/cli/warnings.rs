@@ -18,7 +18,7 @@ pub(super) struct WarningArgs {
 
 impl WarningArgs {
     /// Returns the message with which a scenario fails, if it has warnings and they are denied.
-    pub(super) fn denial(self, plan: &Plan, warnings: &ScenarioWarnings) -> Option<String> {
+    pub(super) fn denial_message(self, plan: &Plan, warnings: &ScenarioWarnings) -> Option<String> {
         warnings.failure_message(plan, self.deny_warnings.then_some("--deny-warnings"))
     }
 
@@ -30,7 +30,7 @@ impl WarningArgs {
         err: &mut dyn io::Write,
     ) -> ExitStatus {
         print_warnings(plan, warnings);
-        let Some(message) = self.denial(plan, warnings) else { return ExitStatus::Success };
+        let Some(message) = self.denial_message(plan, warnings) else { return ExitStatus::Success };
         // If stderr is closed, the exit code still reports the failure.
         let _ = print_error(err, &message, "");
         ExitStatus::Failure

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rayon::prelude::*;
 
-use crate::catalogue::{Finding, Measurement, Outcome, Probe};
+use crate::catalogue::{CatalogueFinding, FindingProbe, Measurement, ReproductionOutcome};
 use crate::cli::args::WeaknessArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::output::{OutputFile, OutputKind};
@@ -29,7 +29,7 @@ const MEASUREMENTS: OutputKind = OutputKind {
 };
 
 /// A column of the table: a modelled version, or a real server.
-struct Target {
+struct ProbeTarget {
     title: String,
     version: &'static str,
     servers: Option<Servers>,
@@ -38,15 +38,15 @@ struct Target {
 /// Measures how often each selected finding reproduces, on the given servers or on the models.
 pub(super) fn run(args: &WeaknessArgs, out: &mut dyn io::Write) -> CliResult {
     let findings = selected(&args.finding)?;
-    let real: Vec<Target> =
-        args.server.iter().map(|path| Target::real(path)).collect::<CliResult<_>>()?;
+    let real: Vec<ProbeTarget> =
+        args.server.iter().map(|path| ProbeTarget::real(path)).collect::<CliResult<_>>()?;
     if let Some(name) = &args.probe {
         let version = real.first().map(|target| target.version);
-        write!(out, "{}", Probe::new(finding(name)?, version).text())?;
+        write!(out, "{}", FindingProbe::new(finding(name)?, version).text())?;
         return Ok(ExitStatus::Success);
     }
 
-    let targets = if real.is_empty() { Target::models() } else { real };
+    let targets = if real.is_empty() { ProbeTarget::models() } else { real };
     // Saved measurements are identified by the server's title, so equal titles would collide.
     let distinct_titles: BTreeSet<&String> = targets.iter().map(|target| &target.title).collect();
     if args.save.is_some() && distinct_titles.len() < targets.len() {
@@ -62,8 +62,8 @@ pub(super) fn run(args: &WeaknessArgs, out: &mut dyn io::Write) -> CliResult {
 /// Prints a row of measurements for each finding. Returns those that have incomplete runs.
 fn measure_all(
     args: &WeaknessArgs,
-    findings: &[&Finding],
-    targets: &[Target],
+    findings: &[&CatalogueFinding],
+    targets: &[ProbeTarget],
     out: &mut dyn io::Write,
 ) -> CliResult<Vec<Measurement>> {
     let mut save_file = args.save.as_deref().map(open).transpose()?;
@@ -107,26 +107,26 @@ fn write_incomplete(
     Ok(())
 }
 
-impl Target {
-    fn models() -> Vec<Target> {
+impl ProbeTarget {
+    fn models() -> Vec<ProbeTarget> {
         Version::ALL
             .into_iter()
-            .map(|(version, _)| Target { title: version.to_owned(), version, servers: None })
+            .map(|(version, _)| ProbeTarget { title: version.to_owned(), version, servers: None })
             .collect()
     }
 
-    fn real(path: &Path) -> CliResult<Target> {
+    fn real(path: &Path) -> CliResult<ProbeTarget> {
         let servers = Servers::single(path).map_err(program_error)?;
-        Ok(Target {
+        Ok(ProbeTarget {
             title: servers.default_title(),
             version: servers.series(),
             servers: Some(servers),
         })
     }
 
-    fn measure(&self, finding: &Finding, seeds: Seeds) -> CliResult<Measurement> {
-        let probe = Probe::new(finding, Some(self.version));
-        let plan = probe.plan(&[]).map_err(CliError::Rejected)?;
+    fn measure(&self, finding: &CatalogueFinding, seeds: Seeds) -> CliResult<Measurement> {
+        let probe = FindingProbe::new(finding, Some(self.version));
+        let plan = probe.plan(&[]).map_err(CliError::InvalidScenario)?;
 
         let outcomes = (seeds.first().0..=seeds.last().0)
             .into_par_iter()
@@ -136,22 +136,29 @@ impl Target {
         Ok(Measurement::new(name, self.title.clone(), probe.digest(), seeds, outcomes))
     }
 
-    fn run(&self, finding: &Finding, plan: &Plan, seed: Seed) -> CliResult<Outcome> {
+    fn run(
+        &self,
+        finding: &CatalogueFinding,
+        plan: &Plan,
+        seed: Seed,
+    ) -> CliResult<ReproductionOutcome> {
         if let Some(servers) = &self.servers {
-            return Outcome::on_servers(plan, servers, seed)
+            return ReproductionOutcome::run_on_servers(plan, servers, seed)
                 .map_err(|error| run_error(plan, error));
         }
         if !finding.is_modelled() {
-            return Ok(Outcome::NotRun("only real servers can show this symptom".to_owned()));
+            return Ok(ReproductionOutcome::NotRun(
+                "only real servers can show this symptom".to_owned(),
+            ));
         }
-        Ok(Outcome::on_model(plan, seed))
+        Ok(ReproductionOutcome::run_on_model(plan, seed))
     }
 }
 
 /// Returns the findings that `--finding` selects. A cause stands for all of its scenarios.
-fn selected(names: &[String]) -> CliResult<Vec<&'static Finding>> {
+fn selected(names: &[String]) -> CliResult<Vec<&'static CatalogueFinding>> {
     if names.is_empty() {
-        return Ok(Finding::all().iter().collect());
+        return Ok(CatalogueFinding::all().iter().collect());
     }
 
     let mut findings = Vec::new();
@@ -164,13 +171,15 @@ fn selected(names: &[String]) -> CliResult<Vec<&'static Finding>> {
             let hint = "`sim man findings` lists the causes that have one";
             return Err(CliError::usage(format!("the cause `{name}` has no probe"), hint));
         }
-        findings.extend(Finding::all().iter().filter(|finding| finding.cause().id == cause.id));
+        findings.extend(
+            CatalogueFinding::all().iter().filter(|finding| finding.cause().id == cause.id),
+        );
     }
     Ok(findings)
 }
 
-fn finding(name: &str) -> CliResult<&'static Finding> {
-    Finding::named(name).ok_or_else(|| {
+fn finding(name: &str) -> CliResult<&'static CatalogueFinding> {
+    CatalogueFinding::named(name).ok_or_else(|| {
         CliError::usage(
             format!("unknown finding `{name}`"),
             "`sim man findings` lists the findings",

@@ -11,7 +11,7 @@ use crate::cli::jobs;
 use crate::cli::load::{name, print_notes};
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::terminal::width;
-use crate::cli::vary::{varied, without_each};
+use crate::cli::vary::{parse_vary, without_each_rule};
 use sim_advice::diagnosis::Diagnosis;
 use sim_advice::report::diagnosis::{PossibleOutage, concerns, placement};
 use sim_advice::report::whatif::{
@@ -66,7 +66,7 @@ pub(super) fn run(
         cluster,
         faults: group_arguments(&args.faults),
         redis_conf: config.name.clone(),
-        zones: existing::zones(&args.zone)?,
+        zones: existing::parse_zones(&args.zone)?,
         overrides: args.set.iter().cloned().chain(version.map(version_key)).collect(),
         rate: args.rate,
         runs: args.runs.unwrap_or(RUNS),
@@ -88,7 +88,7 @@ pub(super) fn run(
         }
     }
 
-    WhatifRun { args, question: &question, pool: &pool, settings: &config.account }.answer(out, err)
+    WhatifRun { args, question: &question, pool: &pool, settings: &config.notes }.predict(out, err)
 }
 
 /// Reports that the cluster is already down if it is. Otherwise returns the listing's errors.
@@ -106,7 +106,7 @@ fn report_unusable_listing(
             return Ok(ExitStatus::Success);
         }
     }
-    Err(CliError::Rejected(rejected))
+    Err(CliError::InvalidScenario(rejected))
 }
 
 /// Reports that the cluster may be down. JSON and CSV get an error, since a record needs figures.
@@ -128,7 +128,7 @@ fn check_settings(question: &WhatifQuestion<'_>, config: &ConfigFile) -> CliResu
         // Report this error now, because later error messages could quote the contents of a file
         // outside the scenario's directory.
         Err(rejected) if config.directory.has_read_outside() => {
-            return Err(CliError::Rejected(rejected));
+            return Err(CliError::InvalidScenario(rejected));
         }
         // Ignore the error for now. The settings may become valid once the `--vary` values are
         // applied.
@@ -206,13 +206,13 @@ impl WhatifRun<'_> {
         answer(&TrialRunner { pool: self.pool, on_run_done: &|| progress.increment() })
     }
 
-    fn account_for_settings(&self, prediction: &mut Prediction) {
+    fn add_settings_notes(&self, prediction: &mut Prediction) {
         prediction.settings =
             self.settings.with_ignored_directives(&prediction.plan, &self.question.cluster);
     }
 
     /// Simulates the single case or the comparison that the arguments describe.
-    fn answer(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+    fn predict(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
         match (self.question.target_kind(), &self.args.vary) {
             (Some(_), Some(vary)) => {
                 let message = format!("`--vary {vary}` cannot be combined with `each`");
@@ -226,17 +226,17 @@ impl WhatifRun<'_> {
             }
             (None, Some(vary)) => self.compare_values(vary, out, err),
             (None, None) if self.args.without_each => self.compare_rules(out, err),
-            (None, None) => self.answer_single(out, err),
+            (None, None) => self.predict_single(out, err),
         }
     }
 
     /// Simulates the fault, tests mitigations, and prints the report.
-    fn answer_single(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+    fn predict_single(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
         let runs = self.question.runs as usize;
         let mut prediction = self
             .with_progress(Some(runs), |runner| self.question.predict_without_advice(runner))
-            .map_err(CliError::Rejected)?;
-        self.account_for_settings(&mut prediction);
+            .map_err(CliError::InvalidScenario)?;
+        self.add_settings_notes(&mut prediction);
         let status = print_run_failure(&prediction, err);
         if status != ExitStatus::Success {
             return Ok(status);
@@ -275,7 +275,7 @@ impl WhatifRun<'_> {
         questions: &[(String, WhatifQuestion<'_>)],
     ) -> CliResult<Vec<WhatifCaseResult>> {
         for (_, question) in questions {
-            question.plan().map_err(CliError::Rejected)?;
+            question.plan().map_err(CliError::InvalidScenario)?;
         }
 
         let runs = questions.len() * self.question.runs as usize;
@@ -283,7 +283,7 @@ impl WhatifRun<'_> {
             let mut results = Vec::new();
             for (name, question) in questions {
                 let prediction =
-                    question.predict_without_advice(runner).map_err(CliError::Rejected)?;
+                    question.predict_without_advice(runner).map_err(CliError::InvalidScenario)?;
                 results.push(WhatifCaseResult { name: name.clone(), prediction });
             }
             Ok(results)
@@ -300,7 +300,7 @@ impl WhatifRun<'_> {
     ) -> CliResult {
         let mut worst_status = ExitStatus::Success;
         for case in results.iter_mut() {
-            self.account_for_settings(&mut case.prediction);
+            self.add_settings_notes(&mut case.prediction);
             let status = print_run_failure(&case.prediction, err);
             worst_status = worst_status.max(status);
         }
@@ -332,7 +332,7 @@ impl WhatifRun<'_> {
         let unknown_total = None;
         let predictions = self
             .with_progress(unknown_total, |runner| self.question.predict_cases(&cases, runner))
-            .map_err(CliError::Rejected)?;
+            .map_err(CliError::InvalidScenario)?;
         let mut results = Vec::new();
         for (case, prediction) in cases.iter().zip(predictions) {
             results.push(WhatifCaseResult { name: case.name.clone(), prediction });
@@ -368,28 +368,29 @@ impl WhatifRun<'_> {
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
     ) -> CliResult {
-        let (key, values) = varied(vary)?;
+        let (key, values) = parse_vary(vary)?;
         let mut questions = Vec::new();
         for value in values {
-            questions.push((value.to_owned(), self.question_with(format!("{key}={value}"))));
+            questions
+                .push((value.to_owned(), self.question_with_setting(format!("{key}={value}"))));
         }
         self.compare(key, &questions, out, err)
     }
 
     /// Runs `--without-each`.
     fn compare_rules(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-        let version = self.question.plan().map_err(CliError::Rejected)?.version();
+        let version = self.question.plan().map_err(CliError::InvalidScenario)?.version();
         let is_text = self.args.format == WhatifFormat::Text;
         let rule_name = if is_text { Rule::display_name } else { Rule::name };
 
         let mut questions = vec![("all rules".to_owned(), self.question.clone())];
-        for (label, setting) in without_each(version, rule_name)? {
-            questions.push((label, self.question_with(setting)));
+        for (label, setting) in without_each_rule(version, rule_name)? {
+            questions.push((label, self.question_with_setting(setting)));
         }
         self.compare(RULES, &questions, out, err)
     }
 
-    fn question_with(&self, setting: String) -> WhatifQuestion<'_> {
+    fn question_with_setting(&self, setting: String) -> WhatifQuestion<'_> {
         let mut question = self.question.clone();
         question.overrides.push(setting);
         question

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::args::{WhyArgs, WhyFormat};
-use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure, time};
+use crate::cli::error::{CliError, CliResult, ExitStatus, parse_time, print_failure};
 use crate::cli::load::load_to_run;
 use crate::cli::terminal::width;
 use crate::cli::timeline::{record, timeline_time};
@@ -19,8 +19,8 @@ use sim_runner::story::{RecordingOptions, Trace, account};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
-struct Explained<'p> {
-    story: Trace<'p>,
+struct WhyResult<'p> {
+    trace: Trace<'p>,
     question: Question,
     answer: Result<Answer, UnanswerableQuestion>,
 }
@@ -30,16 +30,16 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     let Some(text) = &args.question else { return suggest_questions(args, &plan, out, err) };
     let question = Question::parse(text, &plan).map_err(|error| with_suggestions(error, &plan))?;
     // Validate the time before running the scenario.
-    time("--at", args.at.as_ref(), &plan)?;
+    parse_time("--at", args.at.as_ref(), &plan)?;
 
     // If the run has no answer, another reading of the question may have one.
-    let mut explained = find(args, &plan, &question)?;
-    if explained.answer.is_err()
+    let mut result = find(args, &plan, &question)?;
+    if result.answer.is_err()
         && let Some(fallback) = question.fallback()
     {
-        explained = find(args, &plan, &fallback)?;
+        result = find(args, &plan, &fallback)?;
     }
-    let Explained { story: trace, question, answer } = explained;
+    let WhyResult { trace, question, answer } = result;
     let status = report_failure(&trace, &plan, err);
     if args.format == WhyFormat::Text {
         write_failed_steps(&trace, out)?;
@@ -85,20 +85,20 @@ fn report_failure(trace: &Trace<'_>, plan: &Plan, err: &mut dyn io::Write) -> Ex
 }
 
 /// Runs the scenario and answers the question from its recorded events.
-fn find<'p>(args: &WhyArgs, plan: &'p Plan, question: &Question) -> CliResult<Explained<'p>> {
+fn find<'p>(args: &WhyArgs, plan: &'p Plan, question: &Question) -> CliResult<WhyResult<'p>> {
     let options =
         Options { without_logs: true, judged: question.needs_checker(), ..Options::default() };
     let trace = record(plan, &options, &question.recording_options());
     let at = timeline_time("--at", args.at.as_ref(), &trace, time_origin(&trace))?;
     let answer = why::answer(&trace, question, at);
-    Ok(Explained { story: trace, question: question.clone(), answer })
+    Ok(WhyResult { trace, question: question.clone(), answer })
 }
 
 /// Adds this run's questions to the error for a question that cannot be parsed.
 fn with_suggestions(mut error: Box<Rejected>, plan: &Plan) -> CliError {
     const SUGGESTIONS_MAX: usize = 8;
 
-    let prompts = suggested_questions(&record_for_prompts(plan));
+    let prompts = suggested_questions(&record_for_suggestions(plan));
     if !prompts.is_empty()
         && let Some(last) = error.diagnostics.last_mut()
     {
@@ -109,10 +109,10 @@ fn with_suggestions(mut error: Box<Rejected>, plan: &Plan) -> CliError {
         );
         last.hint = Some(lines.join("\n"));
     }
-    CliError::Rejected(error)
+    CliError::InvalidScenario(error)
 }
 
-fn record_for_prompts(plan: &Plan) -> Trace<'_> {
+fn record_for_suggestions(plan: &Plan) -> Trace<'_> {
     let options = Options { without_logs: true, judged: true, ..Options::default() };
     let recording = RecordingOptions { records_rejections: true, ..RecordingOptions::default() };
     record(plan, &options, &recording)
@@ -133,7 +133,7 @@ fn suggest_questions(
         return Err(CliError::usage("`--format dot` needs a question", HINT));
     }
 
-    let trace = record_for_prompts(plan);
+    let trace = record_for_suggestions(plan);
     let scenario = args.scenario.file.display().to_string();
     let prompts = suggested_questions(&trace);
     let report = SuggestionsReport {

@@ -18,7 +18,7 @@ use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
 /// Formats the first diagnostic as a one-line error.
-fn reason(rejected: &Rejected) -> String {
+fn error_line(rejected: &Rejected) -> String {
     let first = rejected.diagnostics.first();
     first.map_or_else(String::new, |error| format!("{}: {}", error.message, error.label))
 }
@@ -34,9 +34,9 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
         return suggest_questions(plan);
     }
 
-    let question = Question::parse(query, plan).map_err(|rejected| reason(&rejected))?;
-    let judged = question.needs_checker();
-    let options = Options { without_logs: true, judged, ..Options::default() };
+    let question = Question::parse(query, plan).map_err(|rejected| error_line(&rejected))?;
+    let checks_invariants = question.needs_checker();
+    let options = Options { without_logs: true, judged: checks_invariants, ..Options::default() };
     let trace = audited_trace(plan, &options, &question.recording_options(), &mut Silence);
     let answer = why::answer(&trace, &question, None)
         .map_err(|error| format!("{}; {}", error.message, error.hint))?;
@@ -78,16 +78,16 @@ pub(super) fn timeline(plan: &Plan) -> Result<String, String> {
 
 /// Answers `SIM LOG`. The last step of `plan` must be the one that prints the log.
 pub(super) fn log(plan: &Plan) -> String {
-    let mut last = LastOutput::default();
+    let mut last = LastCommandSink::default();
     runner::run(plan, &Options::default(), &mut last);
     last.0
 }
 
 /// A sink that keeps only the output of the last command.
 #[derive(Debug, Default)]
-struct LastOutput(String);
+struct LastCommandSink(String);
 
-impl Sink for LastOutput {
+impl Sink for LastCommandSink {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
             RecordEvent::Command(_) => self.0.clear(),

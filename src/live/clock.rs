@@ -9,7 +9,7 @@ use sim_store::time::{Span, Time};
 pub(crate) enum Speed {
     /// Real time.
     #[default]
-    Real,
+    RealTime,
     /// As fast as possible.
     Max,
     /// Time advances only while a client waits for a reply, or during `SIM wait`.
@@ -17,7 +17,7 @@ pub(crate) enum Speed {
 }
 
 /// The virtual time simulated between two socket polls at [`Speed::Max`].
-const LEAP: Span = Span::millis(100);
+const MAX_SPEED_SLICE: Span = Span::millis(100);
 
 /// The clock of a served cluster. Callers pass in the elapsed wall-clock time, so it can be tested
 /// without sleeping.
@@ -39,10 +39,10 @@ impl VirtualClock {
     }
 
     /// Returns the virtual time that the simulation should advance to.
-    pub(super) fn due(&self, now: Time, elapsed: Duration) -> Time {
+    pub(super) fn target_time(&self, now: Time, elapsed: Duration) -> Time {
         match self.speed {
-            Speed::Real => self.wall_time(elapsed),
-            Speed::Max => now + LEAP,
+            Speed::RealTime => self.wall_time(elapsed),
+            Speed::Max => now + MAX_SPEED_SLICE,
             Speed::Step => now,
         }
     }
@@ -55,9 +55,11 @@ impl VirtualClock {
     }
 
     /// Returns how long the server can sleep before `event` is due.
-    pub(super) fn until(&self, event: Time, elapsed: Duration) -> Duration {
+    pub(super) fn wall_time_until(&self, event: Time, elapsed: Duration) -> Duration {
         match self.speed {
-            Speed::Real => Duration::from_micros(event.0.saturating_sub(self.wall_time(elapsed).0)),
+            Speed::RealTime => {
+                Duration::from_micros(event.0.saturating_sub(self.wall_time(elapsed).0))
+            }
             Speed::Max | Speed::Step => Duration::ZERO,
         }
     }
@@ -70,16 +72,16 @@ mod tests {
     #[test]
     fn real_speed_follows_the_wall_clock_from_the_anchor() {
         let ran = Duration::from_secs;
-        let mut clock = VirtualClock::new(Speed::Real, Time(5_000_000), ran(1));
-        assert_eq!(clock.due(Time(5_000_000), ran(3)), Time(7_000_000));
-        assert_eq!(clock.until(Time(8_000_000), ran(3)), ran(1));
+        let mut clock = VirtualClock::new(Speed::RealTime, Time(5_000_000), ran(1));
+        assert_eq!(clock.target_time(Time(5_000_000), ran(3)), Time(7_000_000));
+        assert_eq!(clock.wall_time_until(Time(8_000_000), ran(3)), ran(1));
         clock.set(Time(60_000_000), ran(3));
-        assert_eq!(clock.due(Time(60_000_000), ran(4)), Time(61_000_000));
+        assert_eq!(clock.target_time(Time(60_000_000), ran(4)), Time(61_000_000));
     }
 
     #[test]
     fn step_speed_does_not_advance_by_itself() {
         let clock = VirtualClock::new(Speed::Step, Time(5), Duration::ZERO);
-        assert_eq!(clock.due(Time(9), Duration::from_secs(100)), Time(9));
+        assert_eq!(clock.target_time(Time(9), Duration::from_secs(100)), Time(9));
     }
 }

@@ -15,11 +15,11 @@ use sim_store::resp3::Frame;
 /// The server stops reading from a client that has more than this many bytes of unsent replies.
 const OUTPUT_MAX: usize = 1 << 20;
 /// The maximum number of bytes read from one client per turn of the event loop.
-const INPUT_TURN: usize = 64 << 10;
+const BYTES_PER_READ_MAX: usize = 64 << 10;
 /// The maximum size of a command. A client that exceeds it is disconnected.
 const COMMAND_MAX: usize = 64 << 20;
 /// The maximum number of commands parsed per turn, since each may produce a large reply.
-const COMMANDS_TURN: usize = 256;
+const COMMANDS_PER_READ_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct RealConnection {
@@ -42,7 +42,7 @@ pub(super) struct RealConnection {
     /// Whether the poller reported a hang-up or an error.
     pub(super) has_hung_up: bool,
     /// Whether the connection is already queued for flushing.
-    pub(super) is_touched: bool,
+    pub(super) is_flush_queued: bool,
     /// Whether the socket drops incoming segments.
     is_silent: bool,
     /// Whether to close the connection at once, with RST.
@@ -63,7 +63,7 @@ impl RealConnection {
             has_unread: false,
             has_backlog: false,
             has_hung_up: false,
-            is_touched: false,
+            is_flush_queued: false,
             is_silent: false,
             is_aborted: false,
         }
@@ -95,7 +95,7 @@ impl RealConnection {
         self.has_unread = !is_drained;
         self.has_backlog = false;
 
-        while commands.len() < COMMANDS_TURN && self.has_room() {
+        while commands.len() < COMMANDS_PER_READ_MAX && self.has_output_capacity() {
             match self.requests.take() {
                 Ok(Some(command)) => commands.push(command),
                 // The next command is incomplete. Wait for the rest, unless it is already too long.
@@ -116,12 +116,12 @@ impl RealConnection {
     /// Moves bytes from the socket to the request buffer. Returns true if the socket is drained.
     fn receive(&mut self, buffer: &mut [u8]) -> bool {
         // Leave the input in the socket while it cannot be processed.
-        if self.has_backlog || self.close_after_flush || !self.has_room() {
+        if self.has_backlog || self.close_after_flush || !self.has_output_capacity() {
             return false;
         }
 
         let mut received = 0;
-        while received < INPUT_TURN {
+        while received < BYTES_PER_READ_MAX {
             match self.stream.read(buffer) {
                 Ok(0) => {
                     self.has_ended = true;
@@ -161,7 +161,7 @@ impl RealConnection {
     }
 
     /// Returns true if the output buffer is small enough to accept more commands.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_output_capacity(&self) -> bool {
         self.out.len() - self.written <= OUTPUT_MAX
     }
 

@@ -13,7 +13,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 
 /// The address that a node announces, and how it responds to connection attempts.
-type NodeState = (SocketAddr, PortState);
+type NodePortState = (SocketAddr, PortState);
 
 #[derive(Debug)]
 pub(super) struct NodeListeners {
@@ -22,7 +22,7 @@ pub(super) struct NodeListeners {
     /// The ports by listening address, each with the address that its node announces.
     ports: BTreeMap<SocketAddr, (SocketAddr, RealPort)>,
     /// The state of the virtual nodes at the last update.
-    nodes: Vec<NodeState>,
+    nodes: Vec<NodePortState>,
     /// All addresses that virtual nodes have had.
     used: BTreeSet<SocketAddr>,
 }
@@ -43,7 +43,7 @@ impl NodeListeners {
         for address in session.plan().roster.all().map(|node| session.address(node)) {
             listeners.check_address(address)?;
             if bind.is_some() && !taken.insert(address.port()) {
-                return Err(ServerError::Shared(address.port()));
+                return Err(ServerError::DuplicateAddress(address.port()));
             }
         }
         Ok(listeners)
@@ -61,7 +61,7 @@ impl NodeListeners {
             // Clients follow redirections to the announced address, so it must belong to this
             // machine.
             Some(_) if bound_socket((address.ip(), 0).into()).is_ok() => Ok(()),
-            Some(_) => Err(ServerError::Elsewhere(address)),
+            Some(_) => Err(ServerError::NonLocalAddress(address)),
         }
     }
 
@@ -126,13 +126,13 @@ impl NodeListeners {
                 (announced, RealPort::closed(address, token))
             });
             *node_address = announced;
-            port.set(state, registry).map_err(|source| ServerError::Port { address, source })?;
+            port.set(state, registry).map_err(|source| ServerError::Bind { address, source })?;
         }
         Ok(true)
     }
 
     /// Returns the state that each listening address should have.
-    fn wanted_ports(&self, session: &LiveSession<'_>) -> BTreeMap<SocketAddr, NodeState> {
+    fn wanted_ports(&self, session: &LiveSession<'_>) -> BTreeMap<SocketAddr, NodePortState> {
         let mut wanted = BTreeMap::new();
         for &address in self.used.iter().filter(|address| session.is_vacated(**address)) {
             wanted.insert(self.listening_address(address), (address, PortState::Silent));
@@ -165,7 +165,7 @@ impl NodeListeners {
     }
 }
 
-fn node_states(session: &LiveSession<'_>) -> impl Iterator<Item = NodeState> {
+fn node_states(session: &LiveSession<'_>) -> impl Iterator<Item = NodePortState> {
     let nodes = (0..).map(NodeNo).zip(&session.plan().nodes).filter(|(_, planned)| !planned.real);
     nodes.map(|(node, _)| {
         let state = match session.status(node) {

@@ -26,6 +26,6 @@ pub(crate) use clock::Speed;
 pub use ports::free_port;
 pub(crate) use server::{LiveCluster, ServeControl, ServerError};
 #[cfg(feature = "tls")]
-pub(crate) use tls::TlsAuthority;
+pub(crate) use tls::CertificateAuthority;
 
 use sim_runner::runner::session::LiveSession;

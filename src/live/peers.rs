@@ -22,9 +22,9 @@ use sim_store::id::{Endpoint, NodeId};
 use sim_store::resp::Args;
 
 /// The maximum size of an input or output buffer. A server that exceeds it is disconnected.
-const UNREAD_MAX: usize = 64 << 20;
+const BUFFER_MAX: usize = 64 << 20;
 /// The maximum number of bytes read from one server per turn of the event loop.
-const INPUT_TURN: usize = 1 << 20;
+const BYTES_PER_READ_MAX: usize = 1 << 20;
 
 /// The port of a node that a connection leads to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,36 +50,36 @@ pub(super) struct RealPeers {
 struct PeerConnection {
     stream: TcpStream,
     state: PeerState,
-    stream_in: StreamIn,
+    decoder: InputDecoder,
     out: Vec<u8>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PeerState {
     /// Accepted on this node's bus port. The sender is unknown until its first packet arrives.
-    Unknown(NodeNo),
+    Unidentified(NodeNo),
     /// Connecting to a real server.
-    Dialling(RemoteLink),
+    Connecting(RemoteLink),
     Open(RemoteLink),
 }
 
 /// The buffer for a partially received message.
 #[derive(Debug)]
-enum StreamIn {
+enum InputDecoder {
     Packets(Vec<u8>),
     Replies(Box<ReplyDecoder>),
 }
 
-impl StreamIn {
+impl InputDecoder {
     /// Buffers `bytes` and moves complete messages to `messages`. Returns false if the stream is
     /// malformed.
     fn push(&mut self, bytes: &[u8], messages: &mut Vec<Vec<u8>>) -> bool {
         match self {
-            StreamIn::Packets(buffer) => {
+            InputDecoder::Packets(buffer) => {
                 buffer.extend_from_slice(bytes);
                 Self::take_packets(buffer, messages)
             }
-            StreamIn::Replies(decoder) => {
+            InputDecoder::Replies(decoder) => {
                 decoder.push(bytes);
                 Self::take_replies(decoder, messages)
             }
@@ -101,7 +101,7 @@ impl StreamIn {
             }
         }
         buffer.drain(..consumed);
-        buffer.len() <= UNREAD_MAX
+        buffer.len() <= BUFFER_MAX
     }
 
     fn take_replies(decoder: &mut ReplyDecoder, messages: &mut Vec<Vec<u8>>) -> bool {
@@ -120,21 +120,21 @@ impl StreamIn {
 
 impl PeerConnection {
     fn new(stream: TcpStream, state: PeerState, port: PeerPort) -> PeerConnection {
-        let stream_in = match port {
-            PeerPort::Bus => StreamIn::Packets(Vec::new()),
-            PeerPort::Client => StreamIn::Replies(Box::default()),
+        let decoder = match port {
+            PeerPort::Bus => InputDecoder::Packets(Vec::new()),
+            PeerPort::Client => InputDecoder::Replies(Box::default()),
         };
-        PeerConnection { stream, state, stream_in, out: Vec::new() }
+        PeerConnection { stream, state, decoder, out: Vec::new() }
     }
 
     fn is_bus(&self) -> bool {
-        matches!(self.stream_in, StreamIn::Packets(_))
+        matches!(self.decoder, InputDecoder::Packets(_))
     }
 
     fn link(&self) -> Option<RemoteLink> {
         match self.state {
-            PeerState::Unknown(_) => None,
-            PeerState::Dialling(link) | PeerState::Open(link) => Some(link),
+            PeerState::Unidentified(_) => None,
+            PeerState::Connecting(link) | PeerState::Open(link) => Some(link),
         }
     }
 
@@ -145,11 +145,11 @@ impl PeerConnection {
     fn read(&mut self, messages: &mut Vec<Vec<u8>>) -> io::Result<bool> {
         let mut buffer = [0; 16 << 10];
         let mut taken = 0;
-        while taken < INPUT_TURN {
+        while taken < BYTES_PER_READ_MAX {
             match self.stream.read(&mut buffer) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
                 Ok(count) => {
-                    let is_valid = self.stream_in.push(&buffer[..count], messages);
+                    let is_valid = self.decoder.push(&buffer[..count], messages);
                     if !is_valid {
                         return Err(ErrorKind::InvalidData.into());
                     }
@@ -175,7 +175,7 @@ impl PeerConnection {
                 Err(_) => return false,
             }
         }
-        self.out.len() <= UNREAD_MAX
+        self.out.len() <= BUFFER_MAX
     }
 }
 
@@ -209,13 +209,17 @@ impl RealPeers {
     }
 
     /// Returns true if `node` is a real server.
-    pub(super) fn has(&self, node: NodeNo) -> bool {
+    pub(super) fn contains(&self, node: NodeNo) -> bool {
         self.servers.iter().any(|(server, _)| *server == node)
     }
 
     /// Returns an error message if `command` would make a virtual node replicate a real server,
     /// which is not modelled.
-    pub(super) fn refusal(&self, session: &LiveSession<'_>, command: &Args) -> Option<String> {
+    pub(super) fn rejection_message(
+        &self,
+        session: &LiveSession<'_>,
+        command: &Args,
+    ) -> Option<String> {
         let [cluster, replicate, master] = command.as_slice() else { return None };
         let is_replicate = cluster.eq_ignore_ascii_case(b"cluster")
             && replicate.eq_ignore_ascii_case(b"replicate");
@@ -242,7 +246,7 @@ impl RealPeers {
                 _ => PortState::Open,
             };
             port.set(state, registry)
-                .map_err(|source| ServerError::Port { address: port.address, source })?;
+                .map_err(|source| ServerError::Bind { address: port.address, source })?;
         }
         Ok(())
     }
@@ -265,7 +269,7 @@ impl RealPeers {
         } else if let Some((node, port)) = self.ports.get(&token) {
             while let Some(Ok((stream, _))) = port.listener().map(TcpListener::accept) {
                 let connection =
-                    PeerConnection::new(stream, PeerState::Unknown(*node), PeerPort::Bus);
+                    PeerConnection::new(stream, PeerState::Unidentified(*node), PeerPort::Bus);
                 register(connection, next_token, registry, &mut self.connections)?;
             }
         } else {
@@ -283,7 +287,7 @@ impl RealPeers {
     ) {
         let Some(connection) = self.connections.get_mut(&token) else { return };
 
-        if let PeerState::Dialling(link) = connection.state {
+        if let PeerState::Connecting(link) = connection.state {
             let is_refused = !matches!(connection.stream.take_error(), Ok(None));
             if is_refused {
                 self.end(token, session, registry);
@@ -348,7 +352,7 @@ impl RealPeers {
         session: &mut LiveSession<'_>,
     ) -> Option<RemoteLink> {
         let connection = self.connections.get_mut(&token)?;
-        let PeerState::Unknown(node) = connection.state else { return connection.link() };
+        let PeerState::Unidentified(node) = connection.state else { return connection.link() };
         let port = bus::sender_port(message)?;
         let (_, from) = self.servers.iter().find(|(_, server)| server.port() == port)?;
         let mut to = session.plan().nodes[node.index()].address;
@@ -374,7 +378,7 @@ impl RealPeers {
                         let is_client_port = self.servers.iter().any(|(_, server)| *server == to);
                         let port = if is_client_port { PeerPort::Client } else { PeerPort::Bus };
                         let connection =
-                            PeerConnection::new(stream, PeerState::Dialling(link), port);
+                            PeerConnection::new(stream, PeerState::Connecting(link), port);
                         let token =
                             register(connection, next_token, registry, &mut self.connections)?;
                         self.tokens.insert(link, token);

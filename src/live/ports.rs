@@ -39,7 +39,7 @@ enum PortSocket {
     Silenced(TcpListener),
     /// A listener with a full accept queue, which makes the kernel drop further SYNs. It is used on
     /// systems that cannot silence a socket.
-    Full(#[expect(dead_code, reason = "the sockets only need to stay open")] [Socket; 2]),
+    BacklogFull(#[expect(dead_code, reason = "the sockets only need to stay open")] [Socket; 2]),
 }
 
 impl RealPort {
@@ -55,7 +55,7 @@ impl RealPort {
         let is_unchanged = match &self.socket {
             PortSocket::Open(_) => state == PortState::Open,
             PortSocket::Closed => state == PortState::Refusing,
-            PortSocket::Silenced(_) | PortSocket::Full(_) => state == PortState::Silent,
+            PortSocket::Silenced(_) | PortSocket::BacklogFull(_) => state == PortState::Silent,
         };
         if is_unchanged {
             return Ok(());
@@ -64,7 +64,7 @@ impl RealPort {
         // Reuse the listener where possible. Closing it also deregisters it.
         let listener = match std::mem::replace(&mut self.socket, PortSocket::Closed) {
             PortSocket::Open(listener) | PortSocket::Silenced(listener) => Some(listener),
-            PortSocket::Closed | PortSocket::Full(_) => None,
+            PortSocket::Closed | PortSocket::BacklogFull(_) => None,
         };
         let is_silent = state == PortState::Silent;
         self.socket = match state {
@@ -73,7 +73,7 @@ impl RealPort {
                 // Fall back to a listener with a full accept queue, for which the kernel drops
                 // SYNs. The old listener must release the address first.
                 drop(listener);
-                PortSocket::Full(saturated_listener(self.address)?)
+                PortSocket::BacklogFull(saturated_listener(self.address)?)
             }
             PortState::Silent => {
                 let listener = match listener {
@@ -110,7 +110,7 @@ impl RealPort {
     pub(super) fn listener(&self) -> Option<&TcpListener> {
         match &self.socket {
             PortSocket::Open(listener) | PortSocket::Silenced(listener) => Some(listener),
-            PortSocket::Closed | PortSocket::Full(_) => None,
+            PortSocket::Closed | PortSocket::BacklogFull(_) => None,
         }
     }
 }
@@ -138,9 +138,9 @@ fn saturated_listener(address: SocketAddr) -> io::Result<[Socket; 2]> {
 /// # Errors
 /// Returns an error if no such range is found.
 pub fn free_port(count: u16) -> io::Result<u16> {
-    const TRIES: usize = 100;
+    const BIND_ATTEMPTS: usize = 100;
     let is_free = |port: u16| StdListener::bind(("127.0.0.1", port)).is_ok();
-    for _ in 0..TRIES {
+    for _ in 0..BIND_ATTEMPTS {
         // Pick from below the ephemeral range, where ports are rarely in use, and below the bus
         // ports of other clusters.
         let seed = StdListener::bind(("127.0.0.1", 0))?.local_addr()?.port();

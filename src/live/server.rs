@@ -26,7 +26,7 @@ use crate::live::peers::RealPeers;
 use crate::live::server::requests::ControlQueue;
 use crate::live::server::watches::PendingWatch;
 #[cfg(feature = "tls")]
-use crate::live::tls::TlsAuthority;
+use crate::live::tls::CertificateAuthority;
 use sim_node::effect::UnmodelledRequests;
 use sim_scenario::diagnostic::Rejected;
 use sim_servers::process::allowlist::NotAllowed;
@@ -34,7 +34,7 @@ use sim_store::connection_map::ConnectionMap;
 use sim_store::resp::Args;
 use sim_store::time::Time;
 
-const CONTROL: Token = Token(0);
+const CONTROL_TOKEN: Token = Token(0);
 
 /// An instruction from the program that runs the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,16 +52,16 @@ pub(crate) enum ServeControl {
 pub(crate) enum ServerError {
     /// A port could not be bound.
     #[error("cannot listen on port {} of {}: {source}", .address.port(), .address.ip())]
-    Port { address: SocketAddr, source: io::Error },
+    Bind { address: SocketAddr, source: io::Error },
     /// A node's address does not belong to this machine.
     #[error("node {0} does not have a local address")]
-    Elsewhere(SocketAddr),
+    NonLocalAddress(SocketAddr),
     /// A node would be reachable from other machines, and `--bind` was not given.
     #[error("node {0} would be reachable from other machines")]
     Exposed(SocketAddr),
     /// Two nodes would listen on the same address.
     #[error("two nodes use port {0}")]
-    Shared(u16),
+    DuplicateAddress(u16),
     /// A virtual node tried to send a disallowed message to a real server.
     #[error("{0}: {reason}", reason = .0.reason)]
     NotAllowed(#[from] NotAllowed),
@@ -81,27 +81,27 @@ enum ConnectionKind {
 /// A virtual cluster that is served on real TCP ports.
 pub(crate) struct LiveCluster<'a> {
     session: LiveSession<'a>,
-    begin: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
-    began: Time,
+    new_session: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
+    started_at: Time,
     poll: Poll,
-    launched: Instant,
+    launched_at: Instant,
     clock: VirtualClock,
     listeners: NodeListeners,
     control: TcpListener,
     peers: RealPeers,
     #[cfg(feature = "tls")]
-    tls: Option<TlsAuthority>,
+    tls: Option<CertificateAuthority>,
     connections: ConnectionMap<Token, (ConnectionKind, RealConnection)>,
     clients: ConnectionMap<u32, Token>,
     next_token: usize,
     /// Connections that need to be flushed or closed.
-    touched: Vec<Token>,
+    needs_flush: Vec<Token>,
     /// Listeners whose last `accept` failed and must be retried.
-    unaccepted: BTreeSet<Token>,
+    accept_retries: BTreeSet<Token>,
     /// Connections that may still have data to read.
     unread: BTreeSet<Token>,
     /// The total number of replies that clients are waiting for.
-    awaited: usize,
+    pending_replies: usize,
     hung_up: hangups::HungUpClients,
     watches: Vec<PendingWatch>,
     queue: ControlQueue,
@@ -113,12 +113,12 @@ pub(crate) struct LiveCluster<'a> {
     /// The elapsed wall-clock time at which all connections are next compared with the simulation.
     next_sweep: Duration,
     on_note: Option<fn(&str)>,
-    has_checked_silence: bool,
-    is_over: bool,
+    has_checked_drop_support: bool,
+    is_finished: bool,
 }
 
 impl<'a> LiveCluster<'a> {
-    /// Opens the ports of a cluster. `begin` creates a fresh session for each `SIM RESET`.
+    /// Opens the ports of a cluster. `new_session` creates a fresh session for each `SIM RESET`.
     ///
     /// With `bind`, every node listens on that address, each on its own port. If
     /// `bind` is `None`, nodes listen on their cluster addresses, which must be loopback addresses.
@@ -128,30 +128,30 @@ impl<'a> LiveCluster<'a> {
     pub(crate) fn open(
         bind: Option<IpAddr>,
         session: LiveSession<'a>,
-        begin: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
+        new_session: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
         control: SocketAddr,
         speed: Speed,
     ) -> Result<LiveCluster<'a>, ServerError> {
         let poll = Poll::new()?;
         let mut listener = TcpListener::bind(control)
-            .map_err(|source| ServerError::Port { address: control, source })?;
-        poll.registry().register(&mut listener, CONTROL, Interest::READABLE)?;
+            .map_err(|source| ServerError::Bind { address: control, source })?;
+        poll.registry().register(&mut listener, CONTROL_TOKEN, Interest::READABLE)?;
         let listeners = NodeListeners::new(bind, &session)?;
 
         // One token per node is reserved for its bus port.
-        let first_bus_token = CONTROL.0 + 1;
+        let first_bus_token = CONTROL_TOKEN.0 + 1;
         let peers = RealPeers::of(&session, first_bus_token);
         let next_token = first_bus_token + session.plan().nodes.len();
 
         #[expect(clippy::disallowed_methods, reason = "real clients run on the wall clock")]
-        let launched = Instant::now();
+        let launched_at = Instant::now();
         let mut server = LiveCluster {
-            began: session.now(),
+            started_at: session.now(),
             clock: VirtualClock::new(speed, session.now(), Duration::ZERO),
             session,
-            begin,
+            new_session,
             poll,
-            launched,
+            launched_at,
             next_token,
             listeners,
             peers,
@@ -160,10 +160,10 @@ impl<'a> LiveCluster<'a> {
             control: listener,
             connections: ConnectionMap::default(),
             clients: ConnectionMap::default(),
-            touched: Vec::new(),
-            unaccepted: BTreeSet::new(),
+            needs_flush: Vec::new(),
+            accept_retries: BTreeSet::new(),
             unread: BTreeSet::new(),
-            awaited: 0,
+            pending_replies: 0,
             hung_up: hangups::HungUpClients::default(),
             watches: Vec::new(),
             queue: ControlQueue::default(),
@@ -172,8 +172,8 @@ impl<'a> LiveCluster<'a> {
             earlier_unmodelled: UnmodelledRequests::default(),
             next_sweep: Duration::ZERO,
             on_note: None,
-            has_checked_silence: false,
-            is_over: false,
+            has_checked_drop_support: false,
+            is_finished: false,
         };
         server.session.queue_client_events();
         server.set_ports()?;
@@ -189,7 +189,7 @@ impl<'a> LiveCluster<'a> {
     /// Requires TLS on the nodes' ports, with a certificate from `authority`. The control port is
     /// not affected.
     #[cfg(feature = "tls")]
-    pub(crate) fn require_tls(&mut self, authority: TlsAuthority) {
+    pub(crate) fn require_tls(&mut self, authority: CertificateAuthority) {
         self.tls = Some(authority);
     }
 
@@ -224,7 +224,7 @@ impl<'a> LiveCluster<'a> {
         mut drive: impl FnMut(&mut LiveSession<'a>) -> ControlFlow<()>,
     ) -> Result<(), ServerError> {
         let mut events = Events::with_capacity(1024);
-        while !self.is_over && control() != ServeControl::Stop {
+        while !self.is_finished && control() != ServeControl::Stop {
             self.note_failed_steps();
             let before = self.session.fingerprint();
             if drive(&mut self.session).is_break() {
@@ -235,7 +235,7 @@ impl<'a> LiveCluster<'a> {
                 self.set_ports()?;
             }
 
-            self.turn(&mut events, self.poll_timeout())?;
+            self.poll_once(&mut events, self.poll_timeout())?;
             self.run_steps(&mut events, &mut control)?;
             self.write_all()?;
         }
@@ -245,7 +245,7 @@ impl<'a> LiveCluster<'a> {
 
     /// Polls the sockets and handles their input. If a step is running, this does not advance
     /// virtual time.
-    fn turn(&mut self, events: &mut Events, timeout: Duration) -> Result<(), ServerError> {
+    fn poll_once(&mut self, events: &mut Events, timeout: Duration) -> Result<(), ServerError> {
         match self.poll.poll(events, Some(timeout)) {
             Err(error) if error.kind() == ErrorKind::Interrupted => return Ok(()),
             outcome => outcome?,
@@ -259,7 +259,7 @@ impl<'a> LiveCluster<'a> {
         for event in &*events {
             self.handle(event)?;
         }
-        for token in std::mem::take(&mut self.unaccepted) {
+        for token in std::mem::take(&mut self.accept_retries) {
             self.accept(token)?;
         }
         self.resume_reads();

@@ -22,7 +22,7 @@ use crate::live::LiveSession;
 const ANNOUNCED_NAMES: [&str; 2] = ["cluster-announce-ip", "cluster-announce-hostname"];
 
 /// A certificate authority that issues the nodes' certificate. Its private key never leaves memory.
-pub(crate) struct TlsAuthority {
+pub(crate) struct CertificateAuthority {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
     /// The host names and addresses that the current server certificate is valid for.
@@ -30,20 +30,20 @@ pub(crate) struct TlsAuthority {
     config: Option<Arc<ServerConfig>>,
 }
 
-impl TlsAuthority {
+impl CertificateAuthority {
     /// Generates a new authority.
     ///
     /// # Errors
     /// Returns an error if the system has no source of randomness.
-    pub(crate) fn generate() -> io::Result<TlsAuthority> {
-        let generate = || -> Result<TlsAuthority, rcgen::Error> {
+    pub(crate) fn generate() -> io::Result<CertificateAuthority> {
+        let generate = || -> Result<CertificateAuthority, rcgen::Error> {
             let mut params = parameters("sim serve CA", Vec::new())?;
             params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
             params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
             let key = KeyPair::generate()?;
             let pem = params.self_signed(&key)?.pem();
             let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).into();
-            Ok(TlsAuthority { issuer: Issuer::new(params, key), pem, names, config: None })
+            Ok(CertificateAuthority { issuer: Issuer::new(params, key), pem, names, config: None })
         };
         generate().map_err(io::Error::other)
     }

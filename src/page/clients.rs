@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::page::script::ScriptTimes;
-use crate::page::terminals::{Terminals, ToolRun};
+use crate::page::terminals::{CliRun, PageTerminals};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{CliStart, Record, RecordEvent, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -32,7 +32,7 @@ pub(super) struct PageWriter<'a> {
 
 /// A Redis command that redis-cli sent, or tried to send.
 #[derive(Serialize)]
-pub(super) struct PageRequest {
+pub(super) struct PageCommand {
     at: u64,
     /// The node that redis-cli addressed, before any redirection.
     node: u32,
@@ -61,17 +61,19 @@ struct PageWrite {
 
 #[derive(Debug, Default)]
 pub(super) struct ClientActivity {
-    pub(super) terminals: Terminals,
+    pub(super) terminals: PageTerminals,
     pub(super) script: ScriptTimes,
-    switches: BTreeMap<String, Vec<(u64, bool)>>,
+    state_changes: BTreeMap<String, Vec<(u64, bool)>>,
 }
 
 impl ClientActivity {
     pub(super) fn record(&mut self, record: &Record) {
         match &record.what {
             RecordEvent::Command(_) => self.script.add_command(self.terminals.commands.len()),
-            RecordEvent::Step(text, took) => self.script.add_remark(text, took),
-            RecordEvent::Workload(outcome) => self.switch(&outcome.summary.name, record.at, false),
+            RecordEvent::Step(text, elapsed) => self.script.add_remark(text, elapsed),
+            RecordEvent::Workload(outcome) => {
+                self.record_running(&outcome.summary.name, record.at, false)
+            }
             _ => {}
         }
         self.terminals.record(record);
@@ -94,12 +96,12 @@ impl ClientActivity {
                 StepProgress::Finished
             };
         if has_run && let Step::StartWorkload(name) = &step.step {
-            self.switch(name, at, true);
+            self.record_running(name, at, true);
         }
     }
 
-    fn switch(&mut self, workload: &str, at: Time, is_running: bool) {
-        self.switches.entry(workload.to_owned()).or_default().push((at.0, is_running));
+    fn record_running(&mut self, workload: &str, at: Time, is_running: bool) {
+        self.state_changes.entry(workload.to_owned()).or_default().push((at.0, is_running));
     }
 
     /// Returns the location of each workload, and the times at which it starts and stops.
@@ -107,7 +109,9 @@ impl ClientActivity {
         let mut writers = Vec::new();
         for workload in &plan.workloads {
             let settings = &workload.settings;
-            let Some(mut switches) = self.switches.get(&settings.name).cloned() else { continue };
+            let Some(mut switches) = self.state_changes.get(&settings.name).cloned() else {
+                continue;
+            };
             if workload.started {
                 // Entries are (time, is running). This workload runs from the very beginning.
                 switches.insert(0, (0, true));
@@ -127,26 +131,26 @@ impl ClientActivity {
     }
 
     /// Returns the requests in time order. Omits those whose node or reply cannot be determined.
-    pub(super) fn requests(&self, plan: &Plan) -> Vec<PageRequest> {
+    pub(super) fn requests(&self, plan: &Plan) -> Vec<PageCommand> {
         let runs = self.terminals.commands.iter();
-        let mut requests: Vec<_> =
+        let mut commands: Vec<_> =
             runs.filter_map(|run| requests_of(plan, run)).flatten().collect();
-        requests.shared_sort_by_key(|request| request.at);
-        requests
+        commands.shared_sort_by_key(|command| command.at);
+        commands
     }
 }
 
 /// Reads the requests of one redis-cli invocation from its transcript. Returns `None` if the
 /// transcript does not consist of plain replies, as with `--cluster` or filtered output.
-fn requests_of(plan: &Plan, run: &ToolRun) -> Option<Vec<PageRequest>> {
+fn requests_of(plan: &Plan, run: &CliRun) -> Option<Vec<PageCommand>> {
     let CliStart { cli, target, .. } = run.start.as_ref()?;
     if cli.is_cluster_manager() || !cli.filters.is_empty() {
         return None;
     }
 
-    let mut requests = Vec::new();
+    let mut commands = Vec::new();
     if !cli.is_session() {
-        requests.push(PageRequest::new(cli, run.at, (*target)?, cli.command()));
+        commands.push(PageCommand::new(cli, run.at, (*target)?, cli.command()));
     }
 
     // In a session, each prompt starts a request. Other lines are part of the latest reply.
@@ -155,27 +159,27 @@ fn requests_of(plan: &Plan, run: &ToolRun) -> Option<Vec<PageRequest>> {
         if cli.is_session()
             && let Some((node, words)) = parse_prompt(plan, line)
         {
-            requests.push(PageRequest::new(cli, time, node, &words));
-        } else if !is_cli_message && let Some(request) = requests.last_mut() {
-            request.add_reply_line(time, line);
+            commands.push(PageCommand::new(cli, time, node, &words));
+        } else if !is_cli_message && let Some(command) = commands.last_mut() {
+            command.add_reply_line(time, line);
         }
     }
 
-    requests.retain(|request| !["", "quit", "exit"].contains(&request.command.as_str()));
-    Some(requests)
+    commands.retain(|command| !["", "quit", "exit"].contains(&command.command.as_str()));
+    Some(commands)
 }
 
-impl PageRequest {
-    fn new(cli: &RedisCli, at: u64, node: NodeNo, words: &[String]) -> PageRequest {
+impl PageCommand {
+    fn new(cli: &RedisCli, at: u64, node: NodeNo, words: &[String]) -> PageCommand {
         let beside = cli.same_side_node().map(|node| node.0);
-        PageRequest {
+        PageCommand {
             at,
             node: node.0,
             beside,
             follows: options(cli).iter().any(|option| option == "-c"),
             command: truncated(&words.join(" ")),
             reply: None,
-            write: write_of(words),
+            write: parse_write(words),
         }
     }
 
@@ -199,7 +203,7 @@ fn options(cli: &RedisCli) -> &[String] {
     &cli.words[..cli.words.len() - cli.command().len()]
 }
 
-fn write_of(words: &[String]) -> Option<PageWrite> {
+fn parse_write(words: &[String]) -> Option<PageWrite> {
     let [name, key, value] = words else { return None };
     if !name.eq_ignore_ascii_case("set") {
         return None;

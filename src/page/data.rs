@@ -2,15 +2,15 @@
 
 use serde::Serialize;
 
-use crate::page::clients::{ClientActivity, PageRequest, PageWriter};
-use crate::page::initial_state::{InitialPageState, opening};
-use crate::page::narration::{PageNarration, Source};
+use crate::page::clients::{ClientActivity, PageCommand, PageWriter};
+use crate::page::initial_state::{InitialPageState, initial_state};
+use crate::page::narration::{NarrationInput, PageNarration};
 use crate::page::packing::PageHistory;
 use crate::page::reader::events;
 use crate::page::selection::ShownNodes;
 use crate::page::service::{self, PageOutcome, PageService};
 use crate::page::write_outages;
-use crate::page::{Logged, PageRun, stalls};
+use crate::page::{PageLogEntry, PageRun, stalls};
 use sim_engine::network::NodeNo;
 use sim_engine::workload;
 use sim_runner::report::json::format_timestamp;
@@ -23,7 +23,7 @@ use sim_store::time::Span;
 /// The top-level object. Nodes are identified by index, and times are in microseconds since the
 /// start of the run.
 #[derive(Serialize)]
-pub(crate) struct Data<'a> {
+pub(crate) struct PageData<'a> {
     title: &'a str,
     scenario: &'a str,
     /// Serialised as a string because JavaScript numbers lose precision above 2^53.
@@ -48,7 +48,7 @@ pub(crate) struct Data<'a> {
     narration: PageNarration,
     workloads: Vec<PageWorkload<'a>>,
     writers: Vec<PageWriter<'a>>,
-    requests: Vec<PageRequest>,
+    requests: Vec<PageCommand>,
 }
 
 #[derive(Serialize)]
@@ -70,16 +70,16 @@ struct PageNode<'a> {
 
 impl<'a> PageNode<'a> {
     fn new(run: &PageRun<'a>, node: NodeNo, selected: &ShownNodes) -> PageNode<'a> {
-        let directory = &run.story.plan.roster;
+        let directory = &run.trace.plan.roster;
         let mut zones = directory.group_names(GroupKind::Zone);
         PageNode {
             name: run.timeline.names.name(node),
             address: directory.address(node).to_string(),
-            id: run.story.id(node).map(|id| id.to_string()).unwrap_or_default(),
+            id: run.trace.id(node).map(|id| id.to_string()).unwrap_or_default(),
             zone: zones.find(|zone| directory.group(GroupKind::Zone, zone).contains(&node)),
-            timeout: run.story.plan.nodes[node.index()].config.node_timeout.0,
+            timeout: run.trace.plan.nodes[node.index()].config.node_timeout.0,
             plain: !directory.is_member(node),
-            left_out: directory.is_member(node) && !selected.has(node),
+            left_out: directory.is_member(node) && !selected.contains(node),
         }
     }
 }
@@ -100,13 +100,13 @@ impl<'a> PageWorkload<'a> {
             .iter()
             .map(|outage| (outage.from, outage.to, outage.is_over))
             .collect();
-        PageWorkload { name: &summary.name, outages, lost: lost(summary) }
+        PageWorkload { name: &summary.name, outages, lost: lost_write_range(summary) }
     }
 }
 
 /// Returns the time range in which the lost writes were acknowledged, for each loss event. Skips
 /// events that have no acknowledgement times.
-fn lost(summary: &workload::WorkloadSummary) -> Vec<(u64, u64, u64)> {
+fn lost_write_range(summary: &workload::WorkloadSummary) -> Vec<(u64, u64, u64)> {
     let span = |(number, event): (usize, &workload::WriteLossEvent)| {
         let losses = summary.losses.iter().filter(|loss| loss.event == number);
         let times = losses.filter_map(|loss| loss.acknowledged).map(|(at, _)| at.0);
@@ -115,14 +115,14 @@ fn lost(summary: &workload::WorkloadSummary) -> Vec<(u64, u64, u64)> {
     summary.events.iter().enumerate().filter_map(span).collect()
 }
 
-impl<'a> Data<'a> {
+impl<'a> PageData<'a> {
     /// Collects everything that the HTML page shows about one run.
-    pub(super) fn of(run: &PageRun<'a>, clients: &ClientActivity) -> Data<'a> {
-        let PageRun { name, story: trace, timeline, logs, only } = *run;
+    pub(super) fn of(run: &PageRun<'a>, clients: &ClientActivity) -> PageData<'a> {
+        let PageRun { name, trace, timeline, logs, node_filter } = *run;
         let plan = trace.plan;
-        let selected = ShownNodes::of(trace, timeline, only);
+        let selected = ShownNodes::of(trace, timeline, node_filter);
 
-        let opening = opening(trace, timeline.time_origin, &selected);
+        let opening = initial_state(trace, timeline.time_origin, &selected);
         let mut events = events(trace, timeline, &selected);
         stalls::add(run, &mut events);
         let service = service::add(trace, timeline, &opening.columns(&selected), &mut events);
@@ -130,11 +130,11 @@ impl<'a> Data<'a> {
         events.shared_sort_by_key(|event| (event.at, event.what.rank()));
 
         let outages = Outage::all(trace);
-        let narration = PageNarration::of(&Source {
-            story: trace,
+        let narration = PageNarration::of(&NarrationInput {
+            trace,
             timeline,
             selected: &selected,
-            opening: &opening,
+            initial_state: &opening,
             service: &service,
             events: &events,
             outages: &outages,
@@ -142,11 +142,13 @@ impl<'a> Data<'a> {
         });
         let log = logs
             .iter()
-            .filter(|logged| logged.at >= timeline.time_origin && selected.has(logged.line.node))
-            .map(|Logged { at, line }| (at.0, line.node.0, line.level.symbol(), line.text.as_str()))
+            .filter(|entry| entry.at >= timeline.time_origin && selected.contains(entry.line.node))
+            .map(|PageLogEntry { at, line }| {
+                (at.0, line.node.0, line.level.symbol(), line.text.as_str())
+            })
             .collect();
 
-        Data {
+        PageData {
             title: &plan.header.title,
             scenario: name,
             seed: plan.header.seed.0.to_string(),
@@ -169,7 +171,7 @@ impl<'a> Data<'a> {
     }
 
     /// Switches to a compact encoding if the run has many events.
-    pub(crate) fn packed(mut self) -> Data<'a> {
+    pub(crate) fn packed(mut self) -> PageData<'a> {
         self.history.pack_if_large();
         self
     }

@@ -37,7 +37,7 @@ impl From<PageQuorum> for Quorum {
 }
 
 #[derive(Default)]
-pub(super) struct Decisions {
+pub(super) struct DecisionTracker {
     /// The replicas with a manual failover in progress.
     manual_failovers: BTreeSet<NodeNo>,
     /// The reason for each change of master whose new role has not been published yet.
@@ -49,7 +49,7 @@ pub(super) struct Decisions {
     stale_quorums: BTreeSet<NodeNo>,
 }
 
-impl Decisions {
+impl DecisionTracker {
     /// Tracks the state that explains a node's later events: manual failovers in progress, the
     /// reasons for changes of master, and quorums that must be recomputed.
     pub(super) fn apply(&mut self, trace: &Trace<'_>, event: &TraceEvent) {

@@ -15,7 +15,7 @@ use sim_store::time::Time;
 
 /// Replays the nodes' views to decide which undelivered messages matter.
 pub(super) struct DeliveryTracker<'a> {
-    story: &'a Trace<'a>,
+    trace: &'a Trace<'a>,
     view: View,
     reports: Peekable<Iter<'a, MissedReport>>,
     /// The undelivered failure reports that have already been emitted, as (receiver, reporter,
@@ -27,7 +27,7 @@ impl<'a> DeliveryTracker<'a> {
     pub(super) fn of(trace: &'a Trace<'a>) -> DeliveryTracker<'a> {
         let reports = trace.deliveries.missed_reports().iter().peekable();
         DeliveryTracker {
-            story: trace,
+            trace,
             view: trace.initial_view().clone(),
             reports,
             emitted: BTreeSet::new(),
@@ -46,21 +46,21 @@ impl<'a> DeliveryTracker<'a> {
     /// Returns the undelivered failure reports sent before `until` that would have counted towards
     /// a quorum.
     pub(super) fn undelivered_reports(&mut self, until: Time) -> Vec<PageEvent> {
-        let mut unheard = Vec::new();
+        let mut undelivered = Vec::new();
         while let Some(&report) = self.reports.next_if(|report| report.sent_at < until) {
             let MissedReport { sent_at, reporter, to, suspect: about } = report;
-            let Some(suspect) = self.story.node(about) else { continue };
-            if self.counts(&report) && self.emitted.insert((to, reporter, about)) {
+            let Some(suspect) = self.trace.node(about) else { continue };
+            if self.would_count(&report) && self.emitted.insert((to, reporter, about)) {
                 let what = PageEventKind::Unheard { node: to.0, about: suspect.0, by: reporter.0 };
-                unheard.push(PageEvent::new(sent_at.0, what));
+                undelivered.push(PageEvent::new(sent_at.0, what));
             }
         }
-        unheard
+        undelivered
     }
 
     /// Returns true if the report would have counted: the receiver has flagged the same node as
     /// PFAIL and has no report from this master yet.
-    fn counts(&self, &MissedReport { reporter: by, to, suspect, .. }: &MissedReport) -> bool {
+    fn would_count(&self, &MissedReport { reporter: by, to, suspect, .. }: &MissedReport) -> bool {
         let receiver = self.view.node(to);
         let is_new = |by: NodeIx| {
             receiver.owns_slots(by) && !receiver.reporters(suspect).any(|reporter| reporter == by)
@@ -72,9 +72,9 @@ impl<'a> DeliveryTracker<'a> {
 
     /// Returns the responsive nodes that miss the message sent by this event, or receive it too
     /// late.
-    pub(super) fn missed(&self, event: &TraceEvent, kind: MessageType) -> Vec<u32> {
+    pub(super) fn missed_by(&self, event: &TraceEvent, kind: MessageType) -> Vec<u32> {
         let Some(node) = event.kind.node() else { return Vec::new() };
-        let Some(reached) = self.story.deliveries.timely_receivers(node, kind, event.at) else {
+        let Some(reached) = self.trace.deliveries.timely_receivers(node, kind, event.at) else {
             return Vec::new();
         };
         let sender = self.view.node(node);
@@ -97,11 +97,11 @@ impl<'a> DeliveryTracker<'a> {
     /// Returns whether the ping or the pong was blocked, or `None` if the suspected node really is
     /// unresponsive.
     pub(super) fn blocked_direction(&self, event: &TraceEvent, about: NodeIx) -> Option<Heartbeat> {
-        let suspect = self.story.node(about)?;
+        let suspect = self.trace.node(about)?;
         if !self.view.node(suspect).is_responsive() {
             return None;
         }
-        match self.story.deliveries.lost_heartbeat(event.event, event.kind.node()?, about)? {
+        match self.trace.deliveries.lost_heartbeat(event.event, event.kind.node()?, about)? {
             PingOrPong::Ping => Some(Heartbeat::Ping),
             PingOrPong::Pong => Some(Heartbeat::Pong),
         }
@@ -119,6 +119,6 @@ impl<'a> DeliveryTracker<'a> {
         if !is_message {
             return None;
         }
-        self.story.deliveries.late_send_time(event.event).map(|sent| sent.0)
+        self.trace.deliveries.late_send_time(event.event).map(|sent| sent.0)
     }
 }

@@ -399,7 +399,7 @@ impl PageEventKind {
     }
 
     /// Returns the peer whose entry in the node's table the event concerns.
-    pub(super) fn about(&self) -> Option<NodeNo> {
+    pub(super) fn subject(&self) -> Option<NodeNo> {
         match *self {
             Self::Suspect { about, .. }
             | Self::Silent { about, .. }
@@ -427,7 +427,7 @@ impl PageEventKind {
         }
     }
 
-    pub(super) fn is_like(&self, other: &PageEventKind) -> bool {
+    pub(super) fn is_same_kind(&self, other: &PageEventKind) -> bool {
         std::mem::discriminant(self) == std::mem::discriminant(other)
     }
 
@@ -446,7 +446,7 @@ impl PageEventKind {
     /// Returns true if the event is relevant to the selected nodes. This includes failure detection
     /// by a hidden node about a visible one, which keeps the failure report counts correct.
     pub(super) fn is_visible(&self, selected: &ShownNodes) -> bool {
-        let has = |node: u32| selected.has(NodeNo(node));
+        let has = |node: u32| selected.contains(NodeNo(node));
         match *self {
             PageEventKind::Typed { .. }
             | PageEventKind::Fault { .. }

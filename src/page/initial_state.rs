@@ -48,39 +48,43 @@ pub(super) struct InitialNodeState {
 impl InitialPageState {
     /// Returns the master in whose column each displayed node is drawn.
     pub(super) fn columns(&self, selected: &ShownNodes) -> BTreeMap<NodeNo, u32> {
-        let shown = (0..).map(NodeNo).zip(&self.nodes).filter(|&(node, _)| selected.has(node));
+        let shown = (0..).map(NodeNo).zip(&self.nodes).filter(|&(node, _)| selected.contains(node));
         shown.map(|(node, state)| (node, state.master.unwrap_or(node.0))).collect()
     }
 }
 
 /// Returns the index of the first event to display. Events at exactly `zero` are skipped if they
 /// precede the fault or command.
-pub(super) fn begin(trace: &Trace<'_>, zero: Time) -> usize {
+pub(super) fn first_shown_index(trace: &Trace<'_>, zero: Time) -> usize {
     let is_action = |event: &TraceEvent| event.is_external() || event.kind.is_start_or_exit();
     let is_first = |event: &TraceEvent| event.at > zero || event.at == zero && is_action(event);
     trace.events.iter().position(is_first).unwrap_or(trace.events.len())
 }
 
 /// Returns the state of the cluster at time `zero`.
-pub(super) fn opening(trace: &Trace<'_>, zero: Time, selected: &ShownNodes) -> InitialPageState {
+pub(super) fn initial_state(
+    trace: &Trace<'_>,
+    zero: Time,
+    selected: &ShownNodes,
+) -> InitialPageState {
     let mut view = trace.initial_view().clone();
-    let first_shown = begin(trace, zero);
+    let first_shown = first_shown_index(trace, zero);
     for event in &trace.events[..first_shown] {
         event.kind.apply_to(&mut view);
     }
     let nodes: Vec<NodeNo> = trace.plan.roster.all().collect();
-    let claimed_slots = agreed(&view, &nodes);
+    let claimed_slots = claimed_slot_map(&view, &nodes);
 
     // Record where a node's view differs from its peers' views of themselves.
     let mut differences = Vec::new();
-    let shown = nodes.iter().copied().filter(|&node| selected.has(node));
+    let shown = nodes.iter().copied().filter(|&node| selected.contains(node));
     for node in shown.clone().filter(|&node| view.node(node).is_running()) {
         for peer in shown.clone().filter(|&peer| peer != node) {
             differences.extend(view_differences(trace, &view, node, peer));
         }
         differences.extend(other_owners(trace, &claimed_slots, &view, node));
     }
-    differences.extend(keys::opening(trace, zero, selected));
+    differences.extend(keys::initial_keys(trace, zero, selected));
 
     // A delay or loss may have been set while the cluster was forming.
     let impairments = trace.events[..first_shown].iter().filter_map(impairments::convert);
@@ -94,7 +98,7 @@ pub(super) fn opening(trace: &Trace<'_>, zero: Time, selected: &ShownNodes) -> I
 }
 
 /// Builds a slot map from the slots that each node claims for itself.
-fn agreed(view: &View, nodes: &[NodeNo]) -> Owners<NodeIx> {
+fn claimed_slot_map(view: &View, nodes: &[NodeNo]) -> Owners<NodeIx> {
     let mut agreed = Owners::new();
     for run in nodes.iter().flat_map(|&node| own_slots(view.node(node))) {
         agreed.assign(run.first, run.last, Some(run.owner));

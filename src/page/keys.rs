@@ -15,10 +15,14 @@ fn kind(content: &KeySample) -> PageEventKind {
 }
 
 /// Returns the keys that exist at time zero.
-pub(super) fn opening(trace: &Trace<'_>, zero: Time, selected: &ShownNodes) -> Vec<PageEventKind> {
+pub(super) fn initial_keys(
+    trace: &Trace<'_>,
+    zero: Time,
+    selected: &ShownNodes,
+) -> Vec<PageEventKind> {
     let mut last = BTreeMap::new();
     for content in
-        trace.key_samples.iter().filter(|entry| entry.at <= zero && selected.has(entry.node))
+        trace.key_samples.iter().filter(|entry| entry.at <= zero && selected.contains(entry.node))
     {
         last.insert((content.node, &content.key), content);
     }
@@ -33,7 +37,7 @@ pub(super) fn add(
     events: &mut Vec<PageEvent>,
 ) {
     let later =
-        trace.key_samples.iter().filter(|entry| entry.at > zero && selected.has(entry.node));
+        trace.key_samples.iter().filter(|entry| entry.at > zero && selected.contains(entry.node));
     events.extend(later.map(|entry| PageEvent::new(entry.at.0, kind(entry))));
     events.shared_sort_by_key(|event| event.at);
 }

@@ -12,7 +12,7 @@ use sim_store::time::Time;
 
 /// How long a promotion or startup may take, in microseconds. Lost writes are shown after the
 /// node's last change in this window.
-const SETTLED: u64 = 50_000;
+const SETTLE_MICROS: u64 = 50_000;
 
 /// Adds the events for each cause of lost writes, summed over all workloads.
 ///
@@ -21,7 +21,7 @@ const SETTLED: u64 = 50_000;
 pub(super) fn add(trace: &Trace<'_>, zero: Time, events: &mut Vec<PageEvent>) {
     for LossGroup { at, cause, writes } in group_losses(trace) {
         let loss = page_loss(cause, writes);
-        let shown_at = settled(events, at.max(zero).0, loss.node);
+        let shown_at = settled_at(events, at.max(zero).0, loss.node);
         let Some(master) = replaced_master(cause).filter(|&node| is_alive(trace, node, at)) else {
             events.push(PageEvent::new(shown_at, PageEventKind::Lost { loss, dropped_by: None }));
             continue;
@@ -108,7 +108,7 @@ fn page_loss(cause: WriteLossCause, workloads: BTreeMap<String, u64>) -> PageLos
         | WriteLossCause::Flush(node)
         | WriteLossCause::Unknown(node) => (node, None),
     };
-    let how = match cause {
+    let loss_kind = match cause {
         WriteLossCause::StaleMaster { is_resolved: false, .. } => "deserted",
         _ => cause.label(),
     };
@@ -116,19 +116,19 @@ fn page_loss(cause: WriteLossCause, workloads: BTreeMap<String, u64>) -> PageLos
         node: node.0,
         writes: workloads.values().sum(),
         workloads,
-        how,
+        how: loss_kind,
         other: other.map(|NodeNo(other)| other),
         cause,
     }
 }
 
-/// Returns the time of the node's last role, slot or state change within `SETTLED` of `at`.
-fn settled(events: &[PageEvent], at: u64, loser: u32) -> u64 {
+/// Returns the time of the node's last role, slot or state change within `SETTLE_MICROS` of `at`.
+fn settled_at(events: &[PageEvent], at: u64, loser: u32) -> u64 {
     let is_part = |event: &&PageEvent| match event.what {
         PageEventKind::Role { node, .. }
         | PageEventKind::Slots { node, .. }
         | PageEventKind::State { node, .. } => {
-            node == loser && (at..at + SETTLED).contains(&event.at)
+            node == loser && (at..at + SETTLE_MICROS).contains(&event.at)
         }
         _ => false,
     };

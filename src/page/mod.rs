@@ -30,10 +30,10 @@ mod write_outages;
 
 use std::io::{self, Write};
 
-pub(crate) use crate::page::data::Data;
+pub(crate) use crate::page::data::PageData;
 pub(crate) use crate::page::recorded_run::RecordedRun;
 pub(crate) use crate::page::script::ScriptRow;
-pub(crate) use crate::page::terminals::ToolRun;
+pub(crate) use crate::page::terminals::CliRun;
 
 use crate::page::clients::ClientActivity;
 use sim_engine::network::NodeNo;
@@ -51,7 +51,7 @@ const VIEWER: &str = include_str!(concat!(env!("OUT_DIR"), "/page.html"));
 
 /// A timestamped line from a node's log.
 #[derive(Debug, Clone)]
-pub struct Logged {
+pub struct PageLogEntry {
     /// Virtual time, unaffected by the node's clock skew.
     pub at: Time,
     pub line: LogLine,
@@ -62,13 +62,13 @@ pub struct Logged {
 pub struct PageRun<'a> {
     /// The display name, usually the scenario's file name.
     pub name: &'a str,
-    pub story: &'a Trace<'a>,
+    pub trace: &'a Trace<'a>,
     /// The timeline of the run, which defines time zero for the page.
     pub timeline: &'a Timeline,
-    pub logs: &'a [Logged],
+    pub logs: &'a [PageLogEntry],
     /// Restricts the page to the shards of these nodes. If empty, the page shows as many shards as
     /// fit, preferring those with activity.
-    pub only: &'a [NodeNo],
+    pub node_filter: &'a [NodeNo],
 }
 
 /// Writes the page for one run, or for two runs side by side. If `runs` is empty, the page stays
@@ -79,16 +79,17 @@ pub struct PageRun<'a> {
 /// Returns an error if writing to `out` fails.
 pub fn html(runs: &[PageRun<'_>], out: &mut dyn Write) -> io::Result<()> {
     let clients = ClientActivity::default();
-    let runs: Vec<Data<'_>> = runs.iter().map(|run| Data::of(run, &clients).packed()).collect();
+    let runs: Vec<PageData<'_>> =
+        runs.iter().map(|run| PageData::of(run, &clients).packed()).collect();
     write_page(&runs, out)
 }
 
-pub(crate) fn write_page(runs: &[Data<'_>], out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn write_page(runs: &[PageData<'_>], out: &mut dyn Write) -> io::Result<()> {
     out.write_all(VIEWER.as_bytes())?;
     runs.iter().try_for_each(|run| write_data(run, out))
 }
 
-fn write_data(run: &Data<'_>, out: &mut dyn Write) -> io::Result<()> {
+fn write_data(run: &PageData<'_>, out: &mut dyn Write) -> io::Result<()> {
     let mut json = Vec::new();
     write_json(&mut json, run)?;
     out.write_all(b"<script type=\"application/json\">")?;

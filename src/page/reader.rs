@@ -1,10 +1,10 @@
 //! Converts the events of a run into the page's event format.
 
-use crate::page::decisions::Decisions;
+use crate::page::decisions::DecisionTracker;
 use crate::page::delivery::DeliveryTracker;
 use crate::page::event::{FailBasis, PageEvent, PageEventKind, PagePaths};
 use crate::page::impairments;
-use crate::page::initial_state::{begin, master};
+use crate::page::initial_state::{first_shown_index, master};
 use crate::page::keys;
 use crate::page::losses;
 use crate::page::redundant_reports::RedundantReports;
@@ -28,33 +28,33 @@ pub(super) fn events(
     timeline: &Timeline,
     selected: &ShownNodes,
 ) -> Vec<PageEvent> {
-    let reader = StoryReader {
-        story: trace,
+    let converter = PageEventConverter {
+        trace,
         timeline,
         deliveries: DeliveryTracker::of(trace),
-        decisions: Decisions::default(),
+        decisions: DecisionTracker::default(),
     };
-    let mut events = reader.convert_all(selected);
+    let mut events = converter.convert_all(selected);
     losses::add(trace, timeline.time_origin, &mut events);
     unanswered_pings::add(trace, timeline.time_origin, selected, &mut events);
     keys::add(trace, timeline.time_origin, selected, &mut events);
     events
 }
 
-struct StoryReader<'a> {
-    story: &'a Trace<'a>,
+struct PageEventConverter<'a> {
+    trace: &'a Trace<'a>,
     timeline: &'a Timeline,
     deliveries: DeliveryTracker<'a>,
-    decisions: Decisions,
+    decisions: DecisionTracker,
 }
 
-impl StoryReader<'_> {
+impl PageEventConverter<'_> {
     /// Replays the run, and converts the events from time zero onwards that concern `selected`.
     fn convert_all(mut self, selected: &ShownNodes) -> Vec<PageEvent> {
-        let trace = self.story;
+        let trace = self.trace;
 
         // Earlier events only update the tracked state.
-        let first_shown = begin(trace, self.timeline.time_origin);
+        let first_shown = first_shown_index(trace, self.timeline.time_origin);
         for event in &trace.events[..first_shown] {
             // Discard the reports from before time zero.
             self.deliveries.undelivered_reports(event.at);
@@ -95,7 +95,7 @@ impl StoryReader<'_> {
 
     fn apply(&mut self, event: &TraceEvent) {
         self.deliveries.apply(event);
-        self.decisions.apply(self.story, event);
+        self.decisions.apply(self.trace, event);
     }
 
     fn event(&self, number: usize, event: &TraceEvent) -> Option<PageEvent> {
@@ -169,13 +169,13 @@ impl StoryReader<'_> {
     }
 
     fn fail_basis(&self, event: &TraceEvent, about: NodeIx, evidence: FailEvidence) -> FailBasis {
-        let is_real = self.story.is_real();
+        let is_real = self.trace.is_real();
         match evidence {
             FailEvidence::Message(_) => FailBasis::Message,
             _ if self.decisions.has_lost_address(event, about) => FailBasis::OtherId,
             // A real server logs that it has a quorum, but not the reporters.
             FailEvidence::Majority { reporters, needed }
-                if is_real || self.story.node_list(reporters).len() >= needed as usize =>
+                if is_real || self.trace.node_list(reporters).len() >= needed as usize =>
             {
                 FailBasis::Quorum
             }
@@ -191,11 +191,11 @@ impl StoryReader<'_> {
     }
 
     fn index_of(&self, id: NodeIx) -> Option<u32> {
-        self.story.node(id).map(|node| node.0)
+        self.trace.node(id).map(|node| node.0)
     }
 
     fn indices_of(&self, group: GroupIx) -> Vec<u32> {
-        self.story.node_list(group).iter().filter_map(|&id| self.index_of(id)).collect()
+        self.trace.node_list(group).iter().filter_map(|&id| self.index_of(id)).collect()
     }
 
     /// Converts a notice about failure detection or the cluster state.
@@ -236,7 +236,7 @@ impl StoryReader<'_> {
                 };
                 // A node that reached the quorum itself broadcasts FAIL, which some peers may miss.
                 let missed = match sender {
-                    None if needed > 0 => self.deliveries.missed(event, MessageType::Fail),
+                    None if needed > 0 => self.deliveries.missed_by(event, MessageType::Fail),
                     _ => Vec::new(),
                 };
                 PageEventKind::Fail {
@@ -288,7 +288,7 @@ impl StoryReader<'_> {
     ) -> Option<PageEventKind> {
         Some(match notice {
             Notice::ElectionScheduled { delay, rank, .. } => {
-                let manual = self.decisions.is_manual(self.story, NodeNo(node));
+                let manual = self.decisions.is_manual(self.trace, NodeNo(node));
                 PageEventKind::Candidate { node, delay: delay.0, rank, manual }
             }
             Notice::DataTooOld { age, max_age } => {
@@ -299,7 +299,7 @@ impl StoryReader<'_> {
                 PageEventKind::TooOld { node, age, allowed: (max_age + node_timeout).0 }
             }
             Notice::Election { epoch, .. } => {
-                let missed = self.deliveries.missed(event, MessageType::AuthRequest);
+                let missed = self.deliveries.missed_by(event, MessageType::AuthRequest);
                 let view = self.deliveries.view().node(NodeNo(node));
                 let voters = view.voters().into_iter().filter_map(|id| self.index_of(id)).collect();
                 let timeout = view.timing().election_timeout().0;
@@ -310,7 +310,7 @@ impl StoryReader<'_> {
             }
             Notice::Vote { to, epoch } => {
                 let to = self.index_of(to)?;
-                let mut missed = self.deliveries.missed(event, MessageType::AuthAck);
+                let mut missed = self.deliveries.missed_by(event, MessageType::AuthAck);
                 // A vote is only sent to the candidate.
                 missed.retain(|&peer| peer == to);
                 PageEventKind::Vote { node, to, epoch: epoch.0, missed }
@@ -319,7 +319,7 @@ impl StoryReader<'_> {
                 node,
                 to: self.index_of(to)?,
                 epoch: epoch.0,
-                why: EventFormatter::new(&self.timeline.names, self.story)
+                why: EventFormatter::new(&self.timeline.names, self.trace)
                     .describe_vote_denial(reason, None, 1),
             },
             Notice::VoteReceived { from, votes, needed, .. } => {
@@ -332,7 +332,7 @@ impl StoryReader<'_> {
                 };
                 // The log of a real server may show neither votes nor a takeover.
                 let unexplained =
-                    self.story.is_real() && voters.is_empty() && basis != PromotionBasis::Takeover;
+                    self.trace.is_real() && voters.is_empty() && basis != PromotionBasis::Takeover;
                 let over = self.index_of(old_master)?;
                 PageEventKind::Promoted { node, over, epoch: epoch.0, voters, unexplained }
             }
@@ -363,7 +363,7 @@ impl StoryReader<'_> {
                 // The cause is only known for a change of the node's own role.
                 let cause =
                     if about == node { self.decisions.switch_cause(NodeNo(node)) } else { None };
-                PageEventKind::Role { node, about, master: master(self.story, role), cause }
+                PageEventKind::Role { node, about, master: master(self.trace, role), cause }
             }
             Notice::ConfigEpoch { node: of, epoch } => {
                 PageEventKind::Epoch { node, about: self.index_of(of)?, epoch: epoch.0 }

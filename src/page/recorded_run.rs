@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use crate::page::clients::ClientActivity;
-use crate::page::{Data, Logged, PageRun, ScriptRow, ToolRun};
+use crate::page::{CliRun, PageData, PageLogEntry, PageRun, ScriptRow};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress};
 use sim_runner::runner::{LiveLogs, Options};
@@ -15,23 +15,23 @@ use sim_store::time::Time;
 /// A completed run, ready to be rendered.
 #[derive(Debug)]
 pub(crate) struct RecordedRun<'a> {
-    pub story: Trace<'a>,
+    pub trace: Trace<'a>,
     timeline: Timeline,
-    logs: Vec<Logged>,
+    logs: Vec<PageLogEntry>,
     clients: ClientActivity,
 }
 
 /// A sink that collects log lines and client activity. It forwards all records but the log lines.
-struct Logs<'s> {
-    kept: Vec<Logged>,
+struct LogCollector<'s> {
+    entries: Vec<PageLogEntry>,
     clients: ClientActivity,
     sink: &'s mut dyn Sink,
 }
 
-impl Sink for Logs<'_> {
+impl Sink for LogCollector<'_> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let RecordEvent::Log { line, .. } = &record.what {
-            self.kept.push(Logged { at: record.at, line: line.clone() });
+            self.entries.push(PageLogEntry { at: record.at, line: line.clone() });
             return ControlFlow::Continue(());
         }
         self.clients.record(record);
@@ -47,7 +47,7 @@ impl Sink for Logs<'_> {
     }
 }
 
-impl SinkHooks for Logs<'_> {
+impl SinkHooks for LogCollector<'_> {
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         self.clients.step_progress(at, step, progress);
         self.sink.hooks().step_progress(at, step, progress);
@@ -75,29 +75,36 @@ impl<'a> RecordedRun<'a> {
         run: impl FnOnce(&Options, &mut dyn Sink) -> Result<Trace<'a>, E>,
     ) -> Result<RecordedRun<'a>, E> {
         let options = Options { live_logs: LiveLogs::All, ..Options::default() };
-        let mut logs = Logs { kept: Vec::new(), clients: ClientActivity::default(), sink };
+        let mut logs =
+            LogCollector { entries: Vec::new(), clients: ClientActivity::default(), sink };
         let trace = run(&options, &mut logs)?;
         let timeline = Timeline::of(&trace);
-        Ok(RecordedRun { story: trace, timeline, logs: logs.kept, clients: logs.clients })
+        Ok(RecordedRun { trace, timeline, logs: logs.entries, clients: logs.clients })
     }
 
-    /// Returns the inputs for rendering this run under `name`. If `only` is not empty, the page is
+    /// Returns the inputs for rendering this run under `name`. If `node_filter` is not empty, the page is
     /// limited to the shards of those nodes.
     #[must_use]
-    pub(crate) fn shown(&'a self, name: &'a str, only: &'a [NodeNo]) -> PageRun<'a> {
-        PageRun { name, story: &self.story, timeline: &self.timeline, logs: &self.logs, only }
+    pub(crate) fn page_run(&'a self, name: &'a str, node_filter: &'a [NodeNo]) -> PageRun<'a> {
+        PageRun {
+            name,
+            trace: &self.trace,
+            timeline: &self.timeline,
+            logs: &self.logs,
+            node_filter,
+        }
     }
 
-    /// Returns the page's data for [`RecordedRun::shown`], including the activity of the clients.
-    pub(crate) fn data(&'a self, name: &'a str, only: &'a [NodeNo]) -> Data<'a> {
-        Data::of(&self.shown(name, only), &self.clients)
+    /// Returns the page's data for [`RecordedRun::page_run`], including the activity of the clients.
+    pub(crate) fn data(&'a self, name: &'a str, only: &'a [NodeNo]) -> PageData<'a> {
+        PageData::of(&self.page_run(name, only), &self.clients)
     }
 
     pub(crate) fn script(&self) -> Vec<ScriptRow> {
-        self.clients.script.rows(self.story.plan, self.commands())
+        self.clients.script.rows(self.trace.plan, self.commands())
     }
 
-    pub(crate) fn commands(&self) -> &[ToolRun] {
+    pub(crate) fn commands(&self) -> &[CliRun] {
         &self.clients.terminals.commands
     }
 }

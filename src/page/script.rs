@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::page::terminals::ToolRun;
+use crate::page::terminals::CliRun;
 use sim_runner::runner::record::{StepDuration, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, Step};
@@ -112,16 +112,16 @@ impl ScriptTimes {
     }
 
     /// Keeps the remark of a step's report. The end of an earlier fault is reported like a step too.
-    pub(super) fn add_remark(&mut self, text: &str, took: &StepDuration) {
+    pub(super) fn add_remark(&mut self, text: &str, elapsed: &StepDuration) {
         if let Some(step) = self.active.last()
             && step.text.as_deref().is_none_or(|own| own == text)
         {
-            self.rows[step.row].remark.clone_from(&took.already);
+            self.rows[step.row].remark.clone_from(&elapsed.already);
         }
     }
 
     /// Returns a row for each step of the script.
-    pub(super) fn rows(&self, plan: &Plan, commands: &[ToolRun]) -> Vec<ScriptRow> {
+    pub(super) fn rows(&self, plan: &Plan, commands: &[CliRun]) -> Vec<ScriptRow> {
         let mut rows = self.rows.clone();
         for (row, step) in rows.iter_mut().zip(&plan.steps) {
             // A delayed or background redis-cli outlasts its step.

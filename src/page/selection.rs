@@ -56,7 +56,7 @@ impl ShownNodes {
         }
     }
 
-    pub(super) fn has(&self, node: NodeNo) -> bool {
+    pub(super) fn contains(&self, node: NodeNo) -> bool {
         self.0.contains(&node)
     }
 }

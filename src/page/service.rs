@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::page::event::{PageEvent, PageEventKind};
-use crate::page::initial_state::begin;
+use crate::page::initial_state::first_shown_index;
 use crate::page::service_lanes::ServiceLanes;
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
@@ -78,7 +78,7 @@ impl PageService {
     }
 
     /// Returns true if the two differ at most in which shard serves which slots.
-    fn is_alike(&self, other: &PageService) -> bool {
+    fn is_similar(&self, other: &PageService) -> bool {
         let is_served = |shard: &Option<PageShard>| {
             shard.as_ref().is_some_and(|shard| shard.is == Access::Served.name())
         };
@@ -123,7 +123,7 @@ pub(super) fn add(
     };
     // The opening state must not include the effects of an event at time zero.
     let has_event_at_zero =
-        trace.events.get(begin(trace, zero)).is_some_and(|event| event.at == zero);
+        trace.events.get(first_shown_index(trace, zero)).is_some_and(|event| event.at == zero);
     let opening = if !has_event_at_zero {
         service_at(zero)
     } else if zero > trace.service.clients.start() {
@@ -136,7 +136,7 @@ pub(super) fn add(
     let mut last_shown = opening.clone();
     for &at in times.range(zero..) {
         let service = service_at(at);
-        let is_within_merged_move = service.is_alike(&last_shown) && !move_times.contains(&at);
+        let is_within_merged_move = service.is_similar(&last_shown) && !move_times.contains(&at);
         if service == last_shown || is_within_merged_move {
             continue;
         }

@@ -13,7 +13,7 @@ const DISCONNECTED: [&str; 2] = ["Connection with master lost", "Connection with
 
 /// Adds an event for the start of each stall, and one for its end.
 pub(super) fn add(run: &PageRun<'_>, events: &mut Vec<PageEvent>) {
-    for (index, hold) in run.story.events.iter().enumerate() {
+    for (index, hold) in run.trace.events.iter().enumerate() {
         let EventKind::Fault(Fault::Trap(
             (from, to, MessageMatch::Replication),
             Interception::Hold,
@@ -23,7 +23,7 @@ pub(super) fn add(run: &PageRun<'_>, events: &mut Vec<PageEvent>) {
         };
 
         let ending =
-            run.story.events[index..].iter().find(|later| ends_stall(&later.kind, from, to));
+            run.trace.events[index..].iter().find(|later| ends_stall(&later.kind, from, to));
         let disconnection = run.logs.iter().find(|logged| {
             logged.at > hold.at
                 && logged.line.node == to

@@ -7,7 +7,7 @@ use sim_scenario::step::CliRunMode;
 
 /// One invocation of redis-cli.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct ToolRun {
+pub(crate) struct CliRun {
     pub(super) at: u64,
     /// The exit time, or `None` if the command was still running when the run ended.
     pub(super) until: Option<u64>,
@@ -22,27 +22,27 @@ pub(crate) struct ToolRun {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Terminals {
-    pub(super) commands: Vec<ToolRun>,
+pub(super) struct PageTerminals {
+    pub(super) commands: Vec<CliRun>,
     /// The index in `commands` of the most recent foreground job.
     foreground: Option<usize>,
     background: Option<usize>,
-    beside: Vec<usize>,
+    delayed: Vec<usize>,
     /// The job that printed most recently. Typed input is appended to its output.
     last: Option<Job>,
 }
 
-impl Terminals {
+impl PageTerminals {
     fn begin(&mut self, at: u64, line: &str) -> usize {
-        self.commands.push(ToolRun { at, line: line.to_owned(), ..ToolRun::default() });
+        self.commands.push(CliRun { at, line: line.to_owned(), ..CliRun::default() });
         self.commands.len() - 1
     }
 
-    fn command_of(&mut self, job: Job) -> Option<&mut ToolRun> {
+    fn command_of(&mut self, job: Job) -> Option<&mut CliRun> {
         let index = match job {
             Job::Foreground => self.foreground,
             Job::Background => self.background,
-            Job::Beside(number) => self.beside.get(number as usize).copied(),
+            Job::Beside(number) => self.delayed.get(number as usize).copied(),
         };
         self.commands.get_mut(index?)
     }
@@ -57,7 +57,7 @@ impl Terminals {
     pub(super) fn cli_started(&mut self, start: &CliStart) {
         if let Some(line) = &start.delayed_step {
             let index = self.begin(start.at.0, line);
-            self.beside.push(index);
+            self.delayed.push(index);
         } else if start.cli.mode == CliRunMode::Background {
             self.background = self.foreground;
         }

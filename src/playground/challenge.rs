@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::challenge::{
-    AttemptResult, Challenge, ChallengeError, ChallengeLink, ChallengeStart, names, steps,
+    AttemptResult, Challenge, ChallengeError, ChallengeLink, ChallengeStart, format_step_count,
+    names,
 };
 use crate::playground::PageErrors;
 use crate::playground::error::{self, PageError};
@@ -30,9 +31,12 @@ pub(super) fn open(link: &str) -> Result<Value, PageErrors> {
         .parse::<ChallengeLink>()
         .map_err(|error| vec![PageError::plain(error.to_string()).hint(error.hint())])?;
     let challenge = Challenge::named(&link.challenge).map_err(|error| vec![error.into()])?;
-    let tools: Vec<String> = challenge.tools.iter().map(ToString::to_string).collect();
-    let start = ChallengeStart::of(&challenge).map_err(|rejected| error::of(&rejected))?;
-    let words: Vec<_> = challenge.tools.iter().map(|tool| tool.words(&start)).collect();
+    let allowed_steps: Vec<String> =
+        challenge.allowed_steps.iter().map(ToString::to_string).collect();
+    let start =
+        ChallengeStart::of(&challenge).map_err(|rejected| error::from_diagnostics(&rejected))?;
+    let words: Vec<_> =
+        challenge.allowed_steps.iter().map(|pattern| pattern.words(&start)).collect();
     Ok(json!({
         "name": challenge.name,
         "number": challenge.number,
@@ -44,42 +48,42 @@ pub(super) fn open(link: &str) -> Result<Value, PageErrors> {
         "words": words,
         "title": challenge.title,
         "task": challenge.task,
-        "tools": tools,
-        "time": duration(challenge.lasts),
-        "best": steps(challenge.best()),
-        "beat": link.steps.map(steps),
-        "text": challenge.ground,
+        "tools": allowed_steps,
+        "time": duration(challenge.time_limit),
+        "best": format_step_count(challenge.best_step_count()),
+        "beat": link.steps.map(format_step_count),
+        "text": challenge.base,
     }))
 }
 
 /// Judges a player's scenario. If it solves the challenge, the reply includes a link for sharing
 /// the result.
-pub(super) fn judge(name: &str, text: &str) -> Result<Value, PageErrors> {
+pub(super) fn evaluate(name: &str, text: &str) -> Result<Value, PageErrors> {
     let challenge = Challenge::named(name).map_err(|error| vec![error.into()])?;
     let review = challenge.review("scenario", text.as_bytes());
-    let review = review.map_err(|rejected| error::of(&rejected))?;
+    let review = review.map_err(|rejected| error::from_diagnostics(&rejected))?;
     let mut reply = match review.result {
-        AttemptResult::NotYet(why) => json!({ "done": false, "why": why }),
-        AttemptResult::Done(solution) => {
+        AttemptResult::Unsolved(reason) => json!({ "done": false, "why": reason }),
+        AttemptResult::Solved(solution) => {
             let link =
                 ChallengeLink { challenge: challenge.name.clone(), steps: Some(solution.steps) };
             let moments: Vec<_> = solution
-                .moments
+                .key_events
                 .iter()
                 .map(|(time, text)| json!([time.as_micros(), text]))
                 .collect();
             json!({
                 "done": true,
-                "result": solution.sentence(challenge.best()),
+                "result": solution.describe(challenge.best_step_count()),
                 "moments": moments,
-                "why": challenge.why,
+                "why": challenge.explanation,
                 "link": link.to_string(),
             })
         }
     };
 
-    reply["decided"] = json!(review.decided.0);
-    reply["settled"] = json!(review.settled.0);
+    reply["decided"] = json!(review.decided_at.0);
+    reply["settled"] = json!(review.settled_at.0);
     reply["moves"] = review.moves.iter().map(|(at, step)| json!([at.0, step])).collect();
     reply["ignored"] = json!(review.ignored);
     reply["delay"] = json!(review.delay.0);

@@ -14,11 +14,11 @@ use sim_scenario::{load, parse, steps_only};
 use sim_store::time::Span;
 
 /// How long the script keeps running after the last action, so that its effects can be observed.
-const AFTERMATH: Span = Span::secs(60);
+const TRAILING_WAIT: Span = Span::secs(60);
 
 /// Inserts a step `at_micros` into a script that lasts `script_micros`, extending it if necessary.
 /// If `step` has several lines, the extra lines are passed to redis-cli as input.
-pub(super) fn act(
+pub(super) fn insert_step(
     text: &str,
     at_micros: u64,
     step: &str,
@@ -40,7 +40,7 @@ pub(super) fn act(
         document["script"]["inserted"] = toml_edit::value(max_preceding as i64 + 1);
     }
 
-    let mut steps = StepList::of(&mut document).ok_or_else(no_steps)?;
+    let mut steps = StepList::of(&mut document).ok_or_else(missing_steps_error)?;
     let index = insertion_index(&steps.texts(), delay, max_preceding);
     let mut lines = step.lines();
     let command = lines.next().unwrap_or_default();
@@ -49,10 +49,10 @@ pub(super) fn act(
         steps.insert(position, input);
     }
 
-    let missing_micros = (delay + AFTERMATH).as_micros().saturating_sub(script_micros);
+    let missing_micros = (delay + TRAILING_WAIT).as_micros().saturating_sub(script_micros);
     if missing_micros > 0 {
         // Round up to whole seconds for readability.
-        wait_longer(&mut steps, Span::secs(missing_micros.div_ceil(1_000_000)));
+        extend_final_wait(&mut steps, Span::secs(missing_micros.div_ceil(1_000_000)));
     }
 
     // Reject the edit if it would make a valid scenario invalid.
@@ -81,7 +81,7 @@ fn insertion_index(steps: &[String], time: Span, max_preceding: usize) -> usize 
         if is_input {
             continue;
         }
-        if preceding == max_preceding || due(entry).is_none_or(|due| due > time) {
+        if preceding == max_preceding || step_delay(entry).is_none_or(|due| due > time) {
             return index;
         }
         preceding += 1;
@@ -92,23 +92,26 @@ fn insertion_index(steps: &[String], time: Span, max_preceding: usize) -> usize 
 /// Extends the script by one minute.
 pub(super) fn extend_script(text: &str) -> Result<String, PageErrors> {
     let mut document = read(text)?;
-    wait_longer(&mut StepList::of(&mut document).ok_or_else(no_steps)?, AFTERMATH);
+    extend_final_wait(
+        &mut StepList::of(&mut document).ok_or_else(missing_steps_error)?,
+        TRAILING_WAIT,
+    );
     Ok(document.to_string())
 }
 
 /// Returns the delay of an `after` step.
-fn due(step: &str) -> Option<Span> {
+fn step_delay(step: &str) -> Option<Span> {
     let mut words = step.split_whitespace();
     words.next().filter(|&word| word == "after")?;
     units::positive_duration(words.next()?).ok()
 }
 
 /// Extends the script's final `wait`, or appends one if there is none.
-fn wait_longer(steps: &mut StepList<'_>, more: Span) {
+fn extend_final_wait(steps: &mut StepList<'_>, more: Span) {
     let texts = steps.texts();
     match texts.last().and_then(|last| wait_duration(last)) {
-        Some(already) => {
-            steps.replace(texts.len() - 1, &format!("wait {}", human_readable(already + more)))
+        Some(current_wait) => {
+            steps.replace(texts.len() - 1, &format!("wait {}", human_readable(current_wait + more)))
         }
         None => steps.insert(texts.len(), &format!("wait {}", human_readable(more))),
     }
@@ -150,7 +153,8 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, PageErro
 
 /// Parses the scenario into an editable document, failing if it has syntax errors.
 fn read(text: &str) -> Result<DocumentMut, PageErrors> {
-    parse("scenario", text.as_bytes(), &[]).map_err(|rejected| error::of(&rejected))?;
+    parse("scenario", text.as_bytes(), &[])
+        .map_err(|rejected| error::from_diagnostics(&rejected))?;
     let source = Source::new("scenario", as_toml(text));
     source
         .file()
@@ -167,6 +171,6 @@ fn as_toml(text: &str) -> String {
     format!("{}steps = {}\n", steps_only::SETTINGS, multiline_string(text))
 }
 
-fn no_steps() -> PageErrors {
+fn missing_steps_error() -> PageErrors {
     vec![PageError::plain("the script has no `steps`")]
 }

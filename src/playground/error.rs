@@ -48,7 +48,7 @@ impl PageError {
 }
 
 /// Converts all diagnostics of a rejected scenario.
-pub(super) fn of(rejected: &Rejected) -> Vec<PageError> {
+pub(super) fn from_diagnostics(rejected: &Rejected) -> Vec<PageError> {
     rejected
         .diagnostics
         .iter()
@@ -58,8 +58,8 @@ pub(super) fn of(rejected: &Rejected) -> Vec<PageError> {
 
 /// Converts diagnostics without their locations, for errors in text that the editor does not show.
 pub(super) fn without_locations(rejected: &Rejected) -> Vec<PageError> {
-    of(rejected)
+    from_diagnostics(rejected)
         .into_iter()
-        .map(|mistake| PageError { line: None, from: 0, to: 0, ..mistake })
+        .map(|error| PageError { line: None, from: 0, to: 0, ..error })
         .collect()
 }

@@ -101,14 +101,14 @@ enum LessonQuestion {
 /// The errors returned for a failed request.
 type PageErrors = Vec<PageError>;
 
-/// Handles a JSON request and returns a JSON reply. On failure, the reply contains a `mistakes`
+/// Handles a JSON request and returns a JSON reply. On failure, the reply contains a `errors`
 /// array.
 #[must_use]
-pub fn answer(request: &[u8]) -> Vec<u8> {
+pub fn handle_request(request: &[u8]) -> Vec<u8> {
     let reply = serde_json::from_slice(request)
         .map_err(|error| vec![PageError::plain(format!("invalid request: {error}"))])
         .and_then(reply);
-    reply.unwrap_or_else(|mistakes| to_json(&json!({ "mistakes": mistakes })))
+    reply.unwrap_or_else(|errors| to_json(&json!({ "mistakes": errors })))
 }
 
 /// Returns the reply to a request that could not be completed.
@@ -123,7 +123,8 @@ fn load_to_run(name: &str, text: &str) -> Result<Plan, PageErrors> {
         vec![PageError::plain(limit.to_string()).hint("save the scenario and use `sim run`")]
     };
     limits::check_text(text).map_err(too_large)?;
-    let plan = load(name, text.as_bytes(), &[]).map_err(|rejected| error::of(&rejected))?;
+    let plan =
+        load(name, text.as_bytes(), &[]).map_err(|rejected| error::from_diagnostics(&rejected))?;
     limits::check_plan(&plan).map_err(too_large)?;
     Ok(plan)
 }
@@ -144,8 +145,8 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         }
         PageRequest::Sandbox => to_json(&json!({ "text": SANDBOX })),
         PageRequest::Tour { scenario, timeout } => to_json(&tour::run(scenario, timeout)?),
-        PageRequest::Act { text, at, step, lasts } => {
-            to_json(&json!({ "text": edit::act(&text, at.0, &step, lasts.0)? }))
+        PageRequest::Act { text, at, step, lasts: duration } => {
+            to_json(&json!({ "text": edit::insert_step(&text, at.0, &step, duration.0)? }))
         }
         PageRequest::Interpret { text, line } => to_json(&input::interpret(&text, &line)?),
         PageRequest::GoOn { text } => to_json(&json!({ "text": edit::extend_script(&text)? })),
@@ -163,16 +164,18 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
             };
             to_json(&json!({ "right": asked.is_correct(&answer), "answer": asked.answer }))
         }
-        PageRequest::Judge { lesson, text } => to_json(&judge(&lesson, &text)?),
+        PageRequest::Judge { lesson, text } => to_json(&check_goal(&lesson, &text)?),
         PageRequest::Tradeoff { under } => to_json(&tradeoff::outline(under)),
         PageRequest::TradeoffPoint { under, timeout_us, runs, samples } => {
             to_json(&tradeoff::point(under, Span(timeout_us.0), runs.0, samples)?)
         }
         PageRequest::Challenges => to_json(&challenge::list()?),
         PageRequest::Challenge { link } => to_json(&challenge::open(&link)?),
-        PageRequest::Attempt { challenge, text } => to_json(&challenge::judge(&challenge, &text)?),
+        PageRequest::Attempt { challenge, text } => {
+            to_json(&challenge::evaluate(&challenge, &text)?)
+        }
         PageRequest::Figure { lesson, number, runs, values } => {
-            to_json(&figure(&lesson, number.0, runs.0, values)?)
+            to_json(&extend_statistic(&lesson, number.0, runs.0, values)?)
         }
     })
 }
@@ -199,13 +202,14 @@ fn library() -> serde_json::Value {
     })
 }
 
-fn shipped(name: &str) -> Result<BuiltIn, PageErrors> {
+fn find_built_in(name: &str) -> Result<BuiltIn, PageErrors> {
     BuiltIn::named(name).ok_or_else(|| vec![PageError::plain(format!("unknown scenario `{name}`"))])
 }
 
 fn lesson_named(name: &str) -> Result<(&'static [u8], Lesson), PageErrors> {
-    let text = shipped(name)?.text();
-    let lesson = load(name, text, &[]).map_err(|rejected| error::of(&rejected))?.lesson;
+    let text = find_built_in(name)?.text();
+    let lesson =
+        load(name, text, &[]).map_err(|rejected| error::from_diagnostics(&rejected))?.lesson;
     let lesson =
         lesson.ok_or_else(|| vec![PageError::plain(format!("`{name}` is not a lesson"))])?;
     Ok((text, lesson))
@@ -213,13 +217,15 @@ fn lesson_named(name: &str) -> Result<(&'static [u8], Lesson), PageErrors> {
 
 /// Returns the text of a built-in scenario, and for a lesson also its explanations and questions.
 fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
-    let text = shipped(name)?.text();
+    let text = find_built_in(name)?.text();
     let Ok((_, lesson)) = lesson_named(name) else {
         return Ok(json!({ "text": String::from_utf8_lossy(text) }));
     };
 
-    let initial = lesson::starting_scenario(name, text).map_err(|rejected| error::of(&rejected))?;
-    let shown = lesson::demo_scenario(name, text).map_err(|rejected| error::of(&rejected))?;
+    let initial = lesson::starting_scenario(name, text)
+        .map_err(|rejected| error::from_diagnostics(&rejected))?;
+    let shown =
+        lesson::demo_scenario(name, text).map_err(|rejected| error::from_diagnostics(&rejected))?;
     let check = lesson.check.as_ref().map(|check| match check {
         Check::Question(question) => {
             json!({ "text": question.text, "choices": question.choices, "typed": true })
@@ -240,21 +246,21 @@ fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
             "try": lesson.further_experiments,
             "check": check,
             "figures": lesson.statistics.len(),
-            "statistics": LessonStatistics::stored_for(text),
+            "statistics": LessonStatistics::for_lesson_text(text),
         },
     }))
 }
 
-fn judge(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
+fn check_goal(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
     load_to_run("scenario", text)?;
     let (_, lesson) = lesson_named(name)?;
     let Some(Check::Goal(goal)) = &lesson.check else {
         return Err(vec![PageError::plain("this lesson has no goal")]);
     };
     let verdict = lesson::check_goal(goal, "scenario", text.as_bytes());
-    Ok(match verdict.map_err(|rejected| error::of(&rejected))? {
+    Ok(match verdict.map_err(|rejected| error::from_diagnostics(&rejected))? {
         GoalResult::Reached => json!({ "reached": true }),
-        GoalResult::NotReached(why) => json!({ "reached": false, "why": why }),
+        GoalResult::NotReached(reason) => json!({ "reached": false, "why": reason }),
         GoalResult::ForbiddenStep(step) => {
             json!({ "reached": false, "why": format!("`{step}` is not allowed in this lesson") })
         }
@@ -262,7 +268,7 @@ fn judge(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
 }
 
 /// Extends the `values` of a lesson's statistic by `runs` more seeds, and summarises them.
-fn figure(
+fn extend_statistic(
     name: &str,
     number: u64,
     runs: u64,

@@ -3,7 +3,7 @@
 
 use serde::Serialize;
 
-use crate::page::{Data, RecordedRun, ScriptRow, ToolRun};
+use crate::page::{CliRun, PageData, RecordedRun, ScriptRow};
 use crate::playground::error::PageError;
 use crate::playground::{PageErrors, load_to_run, to_json};
 use sim_runner::runner::record::Silence;
@@ -12,14 +12,14 @@ use sim_scenario::plan::Plan;
 /// The result of running a scenario. Times are in microseconds since the start of the run.
 #[derive(Serialize)]
 struct RunReply<'a> {
-    page: Data<'a>,
+    page: PageData<'a>,
     /// The time at which the script started.
     began: u64,
     ended: u64,
     ending: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<PageError>,
-    commands: &'a [ToolRun],
+    commands: &'a [CliRun],
     script: Vec<ScriptRow>,
     settings: SliderValues,
 }
@@ -55,7 +55,7 @@ impl SliderValues {
 pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
     let plan = load_to_run(name, text)?;
     let played = RecordedRun::of(&plan, &mut Silence);
-    let trace = &played.story;
+    let trace = &played.trace;
     Ok(to_json(&RunReply {
         page: played.data(name, &[]),
         began: trace.started_at.0,

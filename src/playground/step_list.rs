@@ -79,7 +79,7 @@ fn with_line(text: String, index: usize, step: &str) -> String {
     let steps = step_lines::split(&text);
     let neighbour = steps.get(index).or(steps.last()).map_or(0, |step| step.span.start);
     let line_start = text[..neighbour].rfind('\n').map_or(0, |newline| newline + 1);
-    let new_line = terminated(&format!("{}{step}", &text[line_start..neighbour]));
+    let new_line = with_line_ending(&format!("{}{step}", &text[line_start..neighbour]));
 
     if index < steps.len() {
         return [&text[..line_start], &new_line, &text[line_start..]].concat();
@@ -87,11 +87,11 @@ fn with_line(text: String, index: usize, step: &str) -> String {
     if steps.is_empty() {
         return new_line;
     }
-    terminated(text.trim_end()) + &new_line
+    with_line_ending(text.trim_end()) + &new_line
 }
 
 /// Ends a line. After a backslash, a blank line keeps the next step from continuing it.
-fn terminated(line: &str) -> String {
+fn with_line_ending(line: &str) -> String {
     let end = if step_lines::is_continued(line) { "\n\n" } else { "\n" };
     format!("{line}{end}")
 }

@@ -8,15 +8,15 @@ const TEXT: &str = "# Mine\n[config]\ncluster-node-timeout = 2000 # as at home\n
     formed = true\n\n[script]\nsteps = [\n  \"wait 1m\", # look on\n]\n";
 
 fn ask(request: &Value) -> Value {
-    serde_json::from_slice(&answer(request.to_string().as_bytes())).unwrap()
+    serde_json::from_slice(&handle_request(request.to_string().as_bytes())).unwrap()
 }
 
 fn text(reply: &Value) -> String {
     reply["text"].as_str().unwrap_or_else(|| panic!("{reply}")).to_owned()
 }
 
-fn act(text: &str, at: u64, step: &str, lasts: u64) -> Value {
-    ask(&json!({ "ask": "act", "text": text, "at": at, "step": step, "lasts": lasts }))
+fn act(text: &str, at: u64, step: &str, duration: u64) -> Value {
+    ask(&json!({ "ask": "act", "text": text, "at": at, "step": step, "lasts": duration }))
 }
 
 #[test]
@@ -241,7 +241,7 @@ fn malformed_requests_return_errors() {
     for question in
         ["", "{", "{}", "[1]", r#"{"ask":"everything"}"#, r#"{"ask":"open","name":"none"}"#]
     {
-        let reply: Value = serde_json::from_slice(&answer(question.as_bytes())).unwrap();
+        let reply: Value = serde_json::from_slice(&handle_request(question.as_bytes())).unwrap();
         assert!(reply["mistakes"][0]["message"].is_string(), "{question}: {reply}");
     }
 }

@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use crate::tradeoff::point::TradeoffPoint;
-pub(crate) use crate::tradeoff::scenario::{PAUSE_RUN, TradeoffRun};
+pub(crate) use crate::tradeoff::scenario::{PAUSE_RUN_DURATION, TradeoffRun};
 
 use sim_runner::runner::record::Ending;
 use sim_runner::sweep::{Measure, Seeds, Sweep};

@@ -2,12 +2,12 @@
 
 use serde::Serialize;
 
-use crate::tradeoff::{PAUSE_RUN, TradeoffCase, TradeoffSample};
+use crate::tradeoff::{PAUSE_RUN_DURATION, TradeoffCase, TradeoffSample};
 use sim_runner::sweep::Distribution;
 use sim_store::time::Span;
 
 /// The standard normal quantile for a two-sided 95% interval.
-const Z: f64 = 1.96;
+const Z_95: f64 = 1.96;
 
 /// One point of the curve.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
@@ -45,7 +45,7 @@ impl TradeoffPoint {
         const MS_PER_HOUR: f64 = 3_600_000.0;
         let counts: Vec<f64> =
             samples.iter().map(|sample| f64::from(sample.false_failovers)).collect();
-        let hours = samples.len() as f64 * PAUSE_RUN.as_millis() as f64 / MS_PER_HOUR;
+        let hours = samples.len() as f64 * PAUSE_RUN_DURATION.as_millis() as f64 / MS_PER_HOUR;
         let [per_hour_low, per_hour, per_hour_high] =
             total_with_interval(&counts).map(|count| (count / hours * 10.0).round() / 10.0);
 
@@ -78,7 +78,7 @@ fn total_with_interval(counts: &[f64]) -> [f64; 3] {
     let squares: f64 = counts.iter().map(|count| (count - mean) * (count - mean)).sum();
     let has_variance = total > 0.0 && counts.len() > 1;
     let dispersion = if has_variance { (squares / (runs - 1.0) / mean).max(1.0) } else { 1.0 };
-    let shift = dispersion * Z * Z / 2.0;
+    let shift = dispersion * Z_95 * Z_95 / 2.0;
     let margin = (shift * (2.0 * total + shift)).sqrt();
     [(total + shift - margin).max(0.0), total, total + shift + margin]
 }

@@ -7,7 +7,7 @@ use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::Span;
 
 /// The length of the pause run. Each master pauses once in this time.
-pub(crate) const PAUSE_RUN: Span = Span::secs(60);
+pub(crate) const PAUSE_RUN_DURATION: Span = Span::secs(60);
 /// The time that the cluster has to detect a crash and replace the master.
 const FAILOVER_LIMIT: Span = Span::secs(60);
 const MASTERS: [u16; 3] = [7000, 7001, 7002];
@@ -42,7 +42,7 @@ impl TradeoffCase {
             return Vec::new();
         }
         let mut random = seed.small_stream(RngPurpose::TestCase, 0, 0);
-        let interval_ms = PAUSE_RUN.as_millis() / MASTERS.len() as u64;
+        let interval_ms = PAUSE_RUN_DURATION.as_millis() / MASTERS.len() as u64;
 
         let mut pauses = Vec::new();
         for (port, turn) in MASTERS.into_iter().zip(0_u64..) {
@@ -106,7 +106,7 @@ impl TradeoffCase {
                 human_readable(length)
             ));
         }
-        steps.push(format!("wait {}", human_readable(PAUSE_RUN)));
+        steps.push(format!("wait {}", human_readable(PAUSE_RUN_DURATION)));
         steps
     }
 }

@@ -257,7 +257,7 @@ pub(in crate::cli) enum SurvivalKind {
 }
 
 impl SurvivalKind {
-    pub(in crate::cli) fn word(self) -> &'static str {
+    pub(in crate::cli) fn as_str(self) -> &'static str {
         match self {
             SurvivalKind::Domain(unit) => unit.singular_name(),
             SurvivalKind::Script => "script",
@@ -269,7 +269,7 @@ impl std::str::FromStr for SurvivalKind {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<SurvivalKind, &'static str> {
-        if text == SurvivalKind::Script.word() {
+        if text == SurvivalKind::Script.as_str() {
             return Ok(SurvivalKind::Script);
         }
         let unit = text.parse().map_err(|_| "expected `nodes`, `hosts`, `zones` or `script`")?;

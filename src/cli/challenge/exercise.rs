@@ -3,7 +3,7 @@
 use crate::challenge::{AttemptResult, AttemptReview, Challenge};
 use crate::cli::challenge::print_verdict;
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::prompt::{Exercise, PRESENT_MARKER, StepRefusal, current_attempt};
+use crate::cli::prompt::{Exercise, STOP_MARKER, StepRejection, current_attempt};
 use sim_runner::lesson::{line, to_toml};
 use sim_runner::report::lesson::LessonWriter;
 use sim_scenario::diagnostic::Rejected;
@@ -18,7 +18,7 @@ const STEP_DURATION: Span = Span::millis(10);
 
 /// Judges the typed lines, and returns the time that they reach.
 fn review(challenge: &Challenge, lines: &[String]) -> Result<(AttemptReview, Span), Box<Rejected>> {
-    let mut clock = challenge.begins.max(Span::millis(1));
+    let mut clock = challenge.starts_at.max(Span::millis(1));
     let mut script = vec![format!("wait {}us", clock.as_micros())];
     for typed in current_attempt(lines) {
         script.push(typed.clone());
@@ -33,17 +33,17 @@ fn review(challenge: &Challenge, lines: &[String]) -> Result<(AttemptReview, Spa
 }
 
 impl Exercise for Challenge {
-    fn plan(&self, lines: &[String]) -> Result<Plan, StepRefusal> {
+    fn plan(&self, lines: &[String]) -> Result<Plan, StepRejection> {
         let (review, clock) = review(self, lines)?;
         if let Some((_, reason)) = review.ignored.into_iter().next() {
-            return Err(StepRefusal::Failed(reason));
+            return Err(StepRejection::Failed(reason));
         }
-        if clock >= self.lasts {
-            return Err(StepRefusal::TimeLimit);
+        if clock >= self.time_limit {
+            return Err(StepRejection::TimeLimit);
         }
 
         let mut file = parse(&self.name, review.scenario.as_bytes(), &[])?;
-        let marker = format!("after {}us note {PRESENT_MARKER}", clock.as_micros());
+        let marker = format!("after {}us note {STOP_MARKER}", clock.as_micros());
         file.script.value.steps.insert(0, line(&marker));
         Ok(load(&self.name, to_toml(&file)?.as_bytes(), &[])?)
     }
@@ -52,9 +52,9 @@ impl Exercise for Challenge {
         true
     }
 
-    fn check(&self, lines: &[String], sheet: &mut LessonWriter<'_>) -> CliResult<bool> {
-        let (review, _) = review(self, lines).map_err(CliError::Rejected)?;
-        print_verdict(self, &review.result, sheet)?;
-        Ok(matches!(review.result, AttemptResult::Done(_)))
+    fn check(&self, lines: &[String], writer: &mut LessonWriter<'_>) -> CliResult<bool> {
+        let (review, _) = review(self, lines).map_err(CliError::InvalidScenario)?;
+        print_verdict(self, &review.result, writer)?;
+        Ok(matches!(review.result, AttemptResult::Solved(_)))
     }
 }

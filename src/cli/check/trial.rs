@@ -49,8 +49,8 @@ pub(super) fn run(plan: &Plan, work_max: u64) -> (Option<EarlyStop>, Vec<Diagnos
     let budget = WorkBudget {
         max: work_max,
         record_cost: EVENTS_PER_RECORD_AND_NODE * plan.nodes.len() as u64,
-        of_script: Cell::new(0),
-        of_cluster: Cell::new(0),
+        script_work: Cell::new(0),
+        cluster_work: Cell::new(0),
     };
     let (Finished { summary, world, .. }, RunDiagnostics { warnings, .. }) =
         warnings::collect(&mut &budget, CollectOptions::default(), |sink| {
@@ -58,7 +58,7 @@ pub(super) fn run(plan: &Plan, work_max: u64) -> (Option<EarlyStop>, Vec<Diagnos
                 &limited,
                 &Options::default(),
                 sink,
-                Box::new(NoObserver),
+                Box::new(NoopObserver),
                 &mut &budget,
             )
         });
@@ -78,13 +78,13 @@ pub(super) fn run(plan: &Plan, work_max: u64) -> (Option<EarlyStop>, Vec<Diagnos
 struct WorkBudget {
     max: u64,
     record_cost: u64,
-    of_script: Cell<u64>,
-    of_cluster: Cell<u64>,
+    script_work: Cell<u64>,
+    cluster_work: Cell<u64>,
 }
 
 impl WorkBudget {
     fn check(&self) -> ControlFlow<()> {
-        if self.of_script.get() + self.of_cluster.get() > self.max {
+        if self.script_work.get() + self.cluster_work.get() > self.max {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
@@ -93,7 +93,7 @@ impl WorkBudget {
 
 impl Sink for &WorkBudget {
     fn record(&mut self, _: &Record) -> ControlFlow<()> {
-        self.of_script.set(self.of_script.get() + self.record_cost);
+        self.script_work.set(self.script_work.get() + self.record_cost);
         self.check()
     }
 
@@ -110,14 +110,14 @@ impl Sampler for &WorkBudget {
     fn sample(&mut self, simulation: &mut Simulation, _is_idle: bool) -> ControlFlow<()> {
         let stats = simulation.world.stats();
         let gossip = stats.gossip_entries / GOSSIP_ENTRIES_PER_EVENT;
-        self.of_cluster.set(stats.events + gossip + stats.commands * EVENTS_PER_COMMAND);
+        self.cluster_work.set(stats.events + gossip + stats.commands * EVENTS_PER_COMMAND);
         self.check()
     }
 }
 
-struct NoObserver;
+struct NoopObserver;
 
-impl Observer for NoObserver {
+impl Observer for NoopObserver {
     fn subscription(&self) -> Subscription {
         Subscription::default()
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::cli::args::{SearchArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::fuzz::listing::Listing;
+use crate::cli::fuzz::listing::BaseListing;
 use crate::cli::input::{self, ScenarioFiles};
 use crate::cli::load;
 use sim_fuzz::profile::Profile;
@@ -19,13 +19,13 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
     let mut text = load::text(path)?;
     let mut listing = None;
     if load::is_listing(&text) || load::is_failed_listing(&text) {
-        let read = Listing::read(path, text, profile)?;
+        let read = BaseListing::read(path, text, profile)?;
         text = read.scenario().into_bytes();
         listing = Some(read);
     }
     let files = ScenarioFiles::of(path);
     let set = &with_assumptions(&name, &text, &args.set, &files, profile);
-    let file = sim_scenario::parse(&name, &text, set).map_err(CliError::Rejected)?;
+    let file = sim_scenario::parse(&name, &text, set).map_err(CliError::InvalidScenario)?;
 
     // Also load the scenario as `sim run` would, for diagnostics that point into the user's file.
     let mut overrides = set.to_vec();
@@ -39,14 +39,14 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
             if matches!(error, InvalidBaseScenario::Invalid)
                 && let Err(rejected) = loaded
             {
-                return Err(CliError::Rejected(rejected));
+                return Err(CliError::InvalidScenario(rejected));
             }
-            return Err(unusable(path, error));
+            return Err(invalid_base_error(path, error));
         }
     };
     if let Some(listing) = listing {
         let file = listing.with_starting_state(base.file(), set)?;
-        base = BaseScenario::of(file).map_err(|error| unusable(path, error))?;
+        base = BaseScenario::of(file).map_err(|error| invalid_base_error(path, error))?;
     }
 
     let source = match loaded {
@@ -60,15 +60,15 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
     let base = base.with_source(source);
     // The steps of a procedure only get their roles once the search is set up.
     if args.schedules.survive.is_empty() || !base.is_procedure() {
-        review(&base, args, profile)?;
+        validate(&base, args, profile)?;
     }
     Ok(base)
 }
 
 /// Checks that the `expect` steps hold without faults, and prints how the steps are used.
-pub(super) fn review(base: &BaseScenario, args: &SearchArgs, profile: &Profile) -> CliResult<()> {
+pub(super) fn validate(base: &BaseScenario, args: &SearchArgs, profile: &Profile) -> CliResult<()> {
     let Some(source) = base.source() else { return Ok(()) };
-    base.check(profile, source).map_err(CliError::Rejected)?;
+    base.check(profile, source).map_err(CliError::InvalidScenario)?;
     if args.schedules.survive.is_empty() {
         load::print_notes(&base.notes(profile, source));
     } else {
@@ -77,7 +77,7 @@ pub(super) fn review(base: &BaseScenario, args: &SearchArgs, profile: &Profile) 
     Ok(())
 }
 
-fn unusable(path: &Path, error: InvalidBaseScenario) -> CliError {
+fn invalid_base_error(path: &Path, error: InvalidBaseScenario) -> CliError {
     let message = format!("cannot use {} as the base scenario for fuzzing", load::name(path));
     CliError::Usage { message, hint: error.to_string() }
 }

@@ -10,7 +10,7 @@ impl From<CampaignError> for CliError {
     fn from(error: CampaignError) -> CliError {
         let message = error.to_string();
         let hint = match error {
-            CampaignError::Rejected(rejected) => return CliError::Rejected(rejected),
+            CampaignError::Rejected(rejected) => return CliError::InvalidScenario(rejected),
             CampaignError::Output(error) => return CliError::Write(error),
             CampaignError::Write { path, error } => {
                 return CliError::Create { name: path.display().to_string(), error };
@@ -52,7 +52,7 @@ fn merge_hint(conflict: MergeConflict) -> &'static str {
 impl From<ComparisonError> for CliError {
     fn from(error: ComparisonError) -> CliError {
         match error {
-            ComparisonError::Rejected(rejected) => CliError::Rejected(rejected),
+            ComparisonError::Rejected(rejected) => CliError::InvalidScenario(rejected),
             ComparisonError::Host(problem) => CliError::usage(problem, ""),
         }
     }

@@ -22,7 +22,7 @@ use sim_store::time::Span;
 pub(super) fn apply(search: &SearchArgs, campaign: Campaign) -> CliResult<Campaign> {
     let args = &search.schedules;
     if !args.survive.is_empty() {
-        return jobs::pool(&search.jobs)?.install(|| surviving(args, campaign));
+        return jobs::pool(&search.jobs)?.install(|| with_survival_search(args, campaign));
     }
     let Some(partitions) = args.exhaustive else { return Ok(campaign) };
 
@@ -38,7 +38,7 @@ pub(super) fn apply(search: &SearchArgs, campaign: Campaign) -> CliResult<Campai
     campaign.with_exhaustive_search(bounds).map_err(search_error)
 }
 
-fn surviving(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
+fn with_survival_search(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
     let mut options = SurvivalOptions::default();
     for &kind in &args.survive {
         match kind {
@@ -75,7 +75,7 @@ fn override_if_given<T: Copy + Ord>(default: &mut BTreeSet<T>, given: &[T]) {
 
 fn search_error(error: InvalidSearch) -> CliError {
     let hint = match error {
-        InvalidSearch::Rejected(rejected) => return CliError::Rejected(rejected),
+        InvalidSearch::Rejected(rejected) => return CliError::InvalidScenario(rejected),
         InvalidSearch::InvalidLength | InvalidSearch::TooManyPartitions { .. } => {
             "lower `--exhaustive`, pass `--shapes two-way`, or keep nodes together with \
              `--between hosts` or `--between zones`"
@@ -127,20 +127,20 @@ pub(super) fn announce(run: &CampaignRun, err: &mut dyn io::Write) -> CliResult<
 
 /// Returns the options in `args` that were given, each with its value.
 pub(super) fn options(args: &ExhaustiveArgs) -> [(&'static str, Option<String>); 6] {
-    fn list(all: &[impl ToString]) -> Option<String> {
+    fn comma_separated(all: &[impl ToString]) -> Option<String> {
         all.iter().map(ToString::to_string).reduce(|list, next| format!("{list},{next}"))
     }
     [
-        ("--exhaustive", list(args.exhaustive.as_slice())),
-        ("--durations", list(&args.durations)),
-        ("--gaps", list(&args.gaps)),
-        ("--shapes", list(&args.shapes)),
-        ("--between", list(args.between.as_slice())),
-        ("--runs", list(args.runs.as_slice())),
+        ("--exhaustive", comma_separated(args.exhaustive.as_slice())),
+        ("--durations", comma_separated(&args.durations)),
+        ("--gaps", comma_separated(&args.gaps)),
+        ("--shapes", comma_separated(&args.shapes)),
+        ("--between", comma_separated(args.between.as_slice())),
+        ("--runs", comma_separated(args.runs.as_slice())),
     ]
 }
 
 /// Returns the numbers of the test cases, or `None` if the campaign is not exhaustive.
-pub(super) fn numbers(campaign: &Campaign) -> Option<RangeInclusive<u64>> {
+pub(super) fn case_numbers(campaign: &Campaign) -> Option<RangeInclusive<u64>> {
     campaign.profile.exhaustive.as_ref().map(|space| space.case_numbers())
 }

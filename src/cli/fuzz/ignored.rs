@@ -10,7 +10,7 @@ use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::profile::Profile;
 
 /// Prints a warning for each option that the other options make pointless.
-pub(super) fn warn_of_options(args: &SearchArgs) {
+pub(super) fn warn_about_options(args: &SearchArgs) {
     let schedules = &args.schedules;
     let comparison = &args.comparison;
 
@@ -53,17 +53,17 @@ pub(super) fn warn_of_options(args: &SearchArgs) {
     if args.show.is_some() {
         warn(&[("--with-each", args.with_each)], "with `--show`");
     }
-    warn_of_full_json(args.full, args.format);
+    warn_about_full_json(args.full, args.format);
 }
 
-pub(super) fn warn_of_full_json(is_full: bool, format: FuzzFormat) {
+pub(super) fn warn_about_full_json(is_full: bool, format: FuzzFormat) {
     if format == FuzzFormat::Json {
         warn(&[("--full", is_full)], "with `--format json`, which always has the full results");
     }
 }
 
 /// Prints a warning for each option that has no effect on the test cases of `campaign`.
-pub(super) fn warn_of_settings(args: &SearchArgs, campaign: &Campaign) {
+pub(super) fn warn_about_settings(args: &SearchArgs, campaign: &Campaign) {
     let profile = &campaign.profile;
     if profile.is_survival() {
         for &shape in &args.schedules.shapes {

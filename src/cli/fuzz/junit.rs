@@ -14,17 +14,17 @@ use sim_runner::runner::stopwatch::Stopwatch;
 
 pub(super) struct JunitReport {
     file: OutputFile,
-    watch: Stopwatch,
+    stopwatch: Stopwatch,
 }
 
 impl JunitReport {
     /// Checks that the file can be written, so that a long search is not wasted.
     pub(super) fn at(path: &Path) -> CliResult<JunitReport> {
-        Ok(JunitReport { file: junit_file(path)?, watch: Stopwatch::start() })
+        Ok(JunitReport { file: junit_file(path)?, stopwatch: Stopwatch::start() })
     }
 
     pub(super) fn write(self, report: &CampaignReport<'_>) -> CliResult<()> {
-        let elapsed = self.watch.elapsed();
+        let elapsed = self.stopwatch.elapsed();
         let mut cases = vec![JunitCase { elapsed, ..case("campaign", campaign_outcome(report)?) }];
         for result in &report.verdict.promises {
             cases.push(case(result.step(), promise_outcome(report, result)));

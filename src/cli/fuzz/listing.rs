@@ -15,15 +15,19 @@ use sim_scenario::draft;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::listing::{self, ListedCluster};
 
-pub(super) struct Listing<'a> {
+pub(super) struct BaseListing<'a> {
     path: &'a Path,
     cluster: ListedCluster,
     version: &'static str,
 }
 
-impl<'a> Listing<'a> {
+impl<'a> BaseListing<'a> {
     /// Parses the listing, and prints notes on its assumptions. Fails if the cluster may be down.
-    pub(super) fn read(path: &'a Path, text: Vec<u8>, profile: &Profile) -> CliResult<Listing<'a>> {
+    pub(super) fn read(
+        path: &'a Path,
+        text: Vec<u8>,
+        profile: &Profile,
+    ) -> CliResult<BaseListing<'a>> {
         let files = [(load::name(path), text)];
         let cluster = match draft::read_all(&files, listing::read_files_for_analysis) {
             Ok(cluster) => cluster,
@@ -32,7 +36,7 @@ impl<'a> Listing<'a> {
                 if let Ok(diagnosis) = draft::read_all(&files, Diagnosis::read) {
                     reject_outage(path, &diagnosis, ", unless the listing is incomplete")?;
                 }
-                return Err(CliError::Rejected(rejected));
+                return Err(CliError::InvalidScenario(rejected));
             }
         };
         if let Some(outage) = existing::possible_outage(&files, &cluster) {
@@ -45,7 +49,7 @@ impl<'a> Listing<'a> {
             Some(version) => version,
             None => ConfigFile::read(None, path)?.version(&files),
         };
-        Ok(Listing { path, cluster, version })
+        Ok(BaseListing { path, cluster, version })
     }
 
     /// Returns a scenario that has nothing but the listed cluster.
@@ -53,7 +57,7 @@ impl<'a> Listing<'a> {
         format!("[cluster]\nversion = \"{}\"\nnodes = '''\n{}'''\n", self.version, self.cluster)
     }
 
-    /// Adds the evidence from INFO to `file`, which is [`Listing::scenario`] with the overrides in
+    /// Adds the evidence from INFO to `file`, which is [`BaseListing::scenario`] with the overrides in
     /// `set`. Fails if the cluster does not serve all slots with those settings.
     pub(super) fn with_starting_state(
         &self,
@@ -63,14 +67,14 @@ impl<'a> Listing<'a> {
         let credential_error = None;
         let state = StartingState::with_overrides(&self.cluster, credential_error, set);
         let settings = ScenarioFile { workload: Vec::new(), ..file.clone() };
-        let plan = sim_scenario::load_settings(settings).map_err(CliError::Rejected)?;
+        let plan = sim_scenario::load_settings(settings).map_err(CliError::InvalidScenario)?;
 
         let mut started = file.clone();
         state.write_directives(&mut started, &plan);
         let has_evidence = started != *file;
         let version = plan.version().name();
 
-        if state.is_unavailable(plan).map_err(CliError::Rejected)? {
+        if state.is_unavailable(plan).map_err(CliError::InvalidScenario)? {
             let hint = "some slots are not served with these settings, as when a master has fewer \
                         replicas than `min-replicas-to-write`";
             return Err(CliError::usage(down_message(self.path), hint));

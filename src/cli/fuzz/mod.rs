@@ -52,11 +52,11 @@ use sim_store::rules::Version;
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 10_000;
 /// The default number of test cases for `--with-each`, which reruns every test case once per rule.
-const WITH_EACH: u64 = 200;
+const RULE_EFFECT_CASES: u64 = 200;
 /// The shortest `--for` at which an optimised build is recommended.
-const LONG_SEARCH: Duration = Duration::from_secs(1);
+const LONG_SEARCH_MIN: Duration = Duration::from_secs(1);
 /// The exit code for a campaign that has untried test cases or an untested promise.
-const INCOMPLETE: u8 = 4;
+const INCOMPLETE_EXIT_CODE: u8 = 4;
 /// The state of a search that a signal ends during its setup.
 const NOT_STARTED: &str = "the search has not started";
 
@@ -71,7 +71,7 @@ pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
 
 /// Runs `sim fuzz` without a subcommand.
 fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-    ignored::warn_of_options(args);
+    ignored::warn_about_options(args);
     if let Some(id) = &args.show {
         return show::run(id, args, out, err);
     }
@@ -89,13 +89,13 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     })?;
     if args.with_each {
         note_slow_build();
-        return with_each(&campaign, args, &signals, out);
+        return measure_rule_effects(&campaign, args, &signals, out);
     }
 
     // Validate the remaining options before the campaign's directory is touched.
     #[cfg(unix)]
     let replay_servers = signals.abort_during(NOT_STARTED, || real::servers(args))?;
-    let shard = part::parse(args.shard.as_deref(), variable)?;
+    let shard = part::parse(args.shard.as_deref(), env_var)?;
     let limits = limits(args, &campaign)?;
     check_has_promises(&campaign, fail_on(args.fail_on, &campaign))?;
     let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
@@ -109,7 +109,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         // The message is only informational, so ignore write errors.
         let _ = writeln!(err, "{}", status::announcement(&run, &limits));
     }
-    if limits.time.is_none_or(|time| time >= LONG_SEARCH) {
+    if limits.time.is_none_or(|time| time >= LONG_SEARCH_MIN) {
         note_slow_build();
     }
 
@@ -144,7 +144,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         // Keep the text out of the JSON on standard output.
         let log: &mut dyn io::Write = if args.format == FuzzFormat::Json { err } else { out };
         signals.abort_during("the replays on real servers are unfinished", || {
-            real::try_all(&replay_servers, &findings, dir, log)
+            real::replay_all(&replay_servers, &findings, dir, log)
         })?;
         results::warn_of_kept_files(dir);
     }
@@ -152,14 +152,14 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     let storage =
         if run.dir.is_some() { CampaignStorage::Directory } else { CampaignStorage::Memory };
     if let Some(signal) = signals.release() {
-        return Err(status::interruption(signal, &unfinished, storage));
+        return Err(status::interrupted_error(signal, &unfinished, storage));
     }
     let status = results::exit_status(status, &run)?;
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.stats)?;
         let remaining = run.state.remaining(limits.last_seed);
         if run.campaign.profile.exhaustive.is_some() && remaining > 0 {
-            return Err(status::out_of_time(remaining, storage));
+            return Err(status::time_limit_error(remaining, storage));
         }
     }
     Ok(status)
@@ -203,7 +203,7 @@ fn check_has_promises(campaign: &Campaign, fail_on: FailOn) -> CliResult<()> {
 /// Determines where the search ends from `--for`, `--exhaustive` and `--seeds`.
 fn limits(args: &SearchArgs, campaign: &Campaign) -> CliResult<Limits> {
     let time = args.time.as_deref().map(parse_time_limit).transpose()?;
-    let last_seed = if let Some(numbers) = exhaustive::numbers(campaign) {
+    let last_seed = if let Some(numbers) = exhaustive::case_numbers(campaign) {
         *numbers.end()
     } else if let Some(seeds) = args.seeds {
         seeds.last().0
@@ -233,7 +233,7 @@ fn open_campaign(
     err: &mut dyn io::Write,
 ) -> CliResult<CampaignRun> {
     let is_bounded = campaign.profile.exhaustive.is_some() || limits.time.is_none();
-    let first_seed = match exhaustive::numbers(&campaign) {
+    let first_seed = match exhaustive::case_numbers(&campaign) {
         Some(numbers) => *numbers.start(),
         None => args.seeds.map_or(0, |seeds| seeds.first().0),
     };
@@ -274,7 +274,7 @@ fn open_campaign(
 }
 
 /// Runs `--with-each`, which measures the effect of toggling each version rule.
-fn with_each(
+fn measure_rule_effects(
     campaign: &Campaign,
     args: &SearchArgs,
     signals: &Signals,
@@ -282,12 +282,12 @@ fn with_each(
 ) -> CliResult {
     let seeds: Vec<Seed> = match args.seeds {
         Some(seeds) => (seeds.first().0..=seeds.last().0).map(Seed).collect(),
-        None => (0..WITH_EACH).map(Seed).collect(),
+        None => (0..RULE_EFFECT_CASES).map(Seed).collect(),
     };
     let effects = run_to_end(signals, "the rules have not all been compared", || {
         jobs::pool(&args.jobs)?
             .install(|| campaign.rule_effects(&seeds))
-            .map_err(CliError::Rejected)
+            .map_err(CliError::InvalidScenario)
     })?;
     effects::write(&effects, out)?;
     Ok(ExitStatus::Success)
@@ -308,7 +308,7 @@ fn run_to_end<T>(
 
 /// Reads an environment variable. The value only selects seeds and never affects a simulation.
 #[allow(clippy::disallowed_methods, reason = "not visible to the simulation")]
-fn variable(name: &str) -> Option<String> {
+fn env_var(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
@@ -357,9 +357,9 @@ fn declared_campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliRes
         && campaign.profile.is_survival()
         && base.is_procedure()
     {
-        base::review(base, args, &campaign.profile)?;
+        base::validate(base, args, &campaign.profile)?;
     }
-    ignored::warn_of_settings(args, &campaign);
+    ignored::warn_about_settings(args, &campaign);
     Ok(campaign)
 }
 
@@ -377,7 +377,7 @@ fn load_profile(args: &SearchArgs) -> CliResult<Profile> {
         let hint = format!("use {}, or the path of a profile file", names.join(", "));
         return Err(CliError::Usage { message, hint });
     };
-    Profile::read(&args.profile, &bytes).map_err(CliError::Rejected)
+    Profile::read(&args.profile, &bytes).map_err(CliError::InvalidScenario)
 }
 
 /// Turns on AOF and the fixes for all known weaknesses. Explicit rule overrides take precedence.
@@ -387,7 +387,7 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
 
     // The effective rules depend on the version, the profile and the scenario, so read them from a
     // generated test case.
-    let plan = trial::load(&campaign.generate_case(Seed(0))).map_err(CliError::Rejected)?;
+    let plan = trial::load(&campaign.generate_case(Seed(0))).map_err(CliError::InvalidScenario)?;
     let version = plan.nodes.first().map_or_else(Version::default, |node| node.config.version);
     for fix in RuleChange::fixes(version) {
         let is_overridden = version.overrides().any(|(rule, _)| rule == fix.rule);
@@ -407,7 +407,7 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
 
 /// Runs `sim fuzz merge`.
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
-    ignored::warn_of_full_json(args.full, args.format);
+    ignored::warn_about_full_json(args.full, args.format);
     let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
     let signals = Signals::watch();
     let mut run = signals.abort_during("the merge has not started", || open_merged(args))?;
@@ -448,10 +448,10 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     out.flush()?;
 
     if let Some(signal) = signals.release() {
-        return Err(status::interruption(signal, &unfinished, CampaignStorage::Shards));
+        return Err(status::interrupted_error(signal, &unfinished, CampaignStorage::Shards));
     }
     if lacks_shards {
-        return Err(incomplete(&gaps));
+        return Err(missing_shards_error(&gaps));
     }
     let status = results::exit_status(status, &run)?;
     if status == ExitStatus::Success {
@@ -476,14 +476,14 @@ fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
 }
 
 /// Returns the error for a merge in which some shards are missing or unfinished.
-fn incomplete(gaps: &[SeedGap]) -> CliError {
+fn missing_shards_error(gaps: &[SeedGap]) -> CliError {
     let mut named: Vec<String> = gaps.iter().map(SeedGap::to_string).collect();
     if gaps.len() == GAPS_MAX {
         named.push("more".to_owned());
     }
     let message = format!("the campaign is incomplete: missing {}", named.join(", "));
     let hint = "rerun the command of each unfinished shard to resume it, then merge again";
-    CliError::Partial { message, hint: hint.to_owned(), exit_code: INCOMPLETE }
+    CliError::Partial { message, hint: hint.to_owned(), exit_code: INCOMPLETE_EXIT_CODE }
 }
 
 /// Runs `sim fuzz shrink`.
@@ -500,11 +500,11 @@ fn shrunk_text(args: &ShrinkArgs) -> CliResult<String> {
     // Validate the original text first, so that errors point into the user's file.
     load::load_text(&args.file, &text, &[])?;
 
-    let file = sim_scenario::parse(&name, &text, &[]).map_err(CliError::Rejected)?;
+    let file = sim_scenario::parse(&name, &text, &[]).map_err(CliError::InvalidScenario)?;
     let file = embed_files(file.clone(), &input::ScenarioFiles::of(&args.file)).unwrap_or(file);
-    let as_written = trial::load(&file).map_err(CliError::Rejected)?;
+    let as_written = trial::load(&file).map_err(CliError::InvalidScenario)?;
     let file = sim_scenario::with_explicit_waits(&file, &as_written);
-    let plan = trial::load(&file).map_err(CliError::Rejected)?;
+    let plan = trial::load(&file).map_err(CliError::InvalidScenario)?;
     let Some(failure) = trial::first_failure(&plan) else {
         let message = format!("{name} does not violate any invariant or expectation");
         let hint = "to be shrunk, a scenario must fail an `expect` step, or violate an invariant \

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::fuzz::INCOMPLETE;
+use crate::cli::fuzz::INCOMPLETE_EXIT_CODE;
 use crate::cli::servers::{program_error, run_error};
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::campaign::tally::CampaignStats;
@@ -44,7 +44,7 @@ pub(super) fn restrict(server: &FuzzedServer, profile: &mut Profile) -> CliResul
 
 /// Fails if the campaign has settings or steps that the server cannot run.
 pub(super) fn check(server: &FuzzedServer, campaign: &Campaign) -> CliResult<()> {
-    let plan = trial::load(&campaign.generate_case(Seed(0))).map_err(CliError::Rejected)?;
+    let plan = trial::load(&campaign.generate_case(Seed(0))).map_err(CliError::InvalidScenario)?;
     preflight(&plan, server.servers()).map_err(|all| run_error(&plan, RunError::Unsupported(all)))
 }
 
@@ -61,6 +61,6 @@ pub(super) fn check_completed(stats: &CampaignStats) -> CliResult<()> {
     Err(CliError::Partial {
         message: format!("{count} could not be completed"),
         hint,
-        exit_code: INCOMPLETE,
+        exit_code: INCOMPLETE_EXIT_CODE,
     })
 }

@@ -34,7 +34,7 @@ pub(super) fn servers(args: &SearchArgs) -> CliResult<Vec<RealServer>> {
 }
 
 /// Replays each finding on each server and records the outcome in the finding's scenario file.
-pub(super) fn try_all(
+pub(super) fn replay_all(
     servers: &[RealServer],
     findings: &[Finding],
     dir: &CampaignDir,
@@ -93,7 +93,7 @@ fn replay_on_each(finding: &Finding, servers: &[RealServer]) -> CliResult<String
 
 /// Replays a finding on `server` and describes whether the violation occurred.
 fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
-    let mut plan = trial::load(&finding.shrunk.file).map_err(CliError::Rejected)?;
+    let mut plan = trial::load(&finding.shrunk.file).map_err(CliError::InvalidScenario)?;
     skip_model_only_parts(&mut plan);
 
     let backend = match server.best_backend(&plan) {
@@ -133,8 +133,10 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
 fn describe_symptoms(reproduction: RealReproduction, server: &str) -> String {
     match reproduction {
         RealReproduction::Observed(seen, runs) => describe_count(seen, runs, server),
-        RealReproduction::NoBaseline(alike, runs) => {
-            format!("same final state as the simulator on {server} in {alike} of {runs} runs")
+        RealReproduction::NoBaseline(matching_runs, runs) => {
+            format!(
+                "same final state as the simulator on {server} in {matching_runs} of {runs} runs"
+            )
         }
         RealReproduction::TooRare(seeds) => {
             format!("skipped on {server}: only {seeds} of {SEEDS} seeds trigger the violation")

@@ -8,7 +8,7 @@ use crate::cli::args::ReportArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::junit::JunitReport;
 use crate::cli::fuzz::printer::ResultPrinter;
-use crate::cli::fuzz::{INCOMPLETE, show};
+use crate::cli::fuzz::{INCOMPLETE_EXIT_CODE, show};
 use crate::cli::input;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::signal::Signals;
@@ -21,7 +21,7 @@ use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, p
 use sim_scenario::units::human_readable;
 use sim_store::time::Span;
 
-const REPORTS: OutputKind = OutputKind {
+const REPORT_FILES: OutputKind = OutputKind {
     name: "a `sim fuzz` report",
     matches: |text| {
         // Older builds used the second title.
@@ -58,7 +58,7 @@ pub(super) fn publish(
         verdict,
         context: &context,
         replays,
-        campaign: replayable(campaign, state),
+        campaign: replayable_campaign(campaign, state),
         counterexample: promise_report
             .counterexample
             .as_ref()
@@ -114,7 +114,7 @@ pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResul
         return Err(CliError::Partial {
             message: format!("the campaign {origin}, and has no stored result for a promise"),
             hint: "rerun the campaign's command to test its promises".to_owned(),
-            exit_code: INCOMPLETE,
+            exit_code: INCOMPLETE_EXIT_CODE,
         });
     }
 
@@ -123,26 +123,26 @@ pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResul
         CampaignStatus::UntestedScript => Err(CliError::Partial {
             message: "not all faults during the script were judged".to_owned(),
             hint: "the script must run to its end, and `--for` must leave enough time".to_owned(),
-            exit_code: INCOMPLETE,
+            exit_code: INCOMPLETE_EXIT_CODE,
         }),
         CampaignStatus::NewFinding(kind) | CampaignStatus::Violation(kind) => Ok(kind.into()),
         CampaignStatus::UntestedPromise => Err(CliError::Partial {
             message: "no test case could check one of the promises".to_owned(),
             hint: "a test case must reach the step, and its writes must be acknowledged and readable at \
                    the end; replay one with `--show SEED | sim run -`".to_owned(),
-            exit_code: INCOMPLETE,
+            exit_code: INCOMPLETE_EXIT_CODE,
         }),
         CampaignStatus::UntestedFault(kind) => Err(CliError::Partial {
             message: format!("the profile lists `{kind}`, but no test case injected it"),
             hint: "run more seeds, or check that this fault applies to the cluster and its version".to_owned(),
-            exit_code: INCOMPLETE,
+            exit_code: INCOMPLETE_EXIT_CODE,
         }),
         CampaignStatus::Incomplete | CampaignStatus::UnshrunkViolation | CampaignStatus::Passed => Ok(ExitStatus::Success),
     }
 }
 
 /// Returns the campaign if its results come from the current model.
-fn replayable<'a>(campaign: &'a Campaign, state: &CampaignState) -> Option<&'a Campaign> {
+fn replayable_campaign<'a>(campaign: &'a Campaign, state: &CampaignState) -> Option<&'a Campaign> {
     if state.server.is_some() || state.has_outdated_results() {
         return None;
     }
@@ -175,7 +175,7 @@ pub(super) fn write_page(args: &ReportArgs, out: &mut dyn io::Write) -> CliResul
     let unfinished = "the page has not been written";
     let (output, html, gap) = super::run_to_end(&Signals::watch(), unfinished, || {
         let (campaign, state) = directory::merge_shards(std::slice::from_ref(&args.from))?;
-        let output = OutputFile::at(&path, REPORTS)?;
+        let output = OutputFile::at(&path, REPORT_FILES)?;
         let (html, gap) = stored_page(&campaign, state, &args.from);
         Ok((output, html, gap))
     })?;
@@ -213,7 +213,7 @@ fn stored_page(
         verdict: state.verdict(campaign, super::fail_on(None::<FailOn>, campaign)),
         context: &ReportContext { replay, ..context(campaign, &state) },
         replays: &replays,
-        campaign: replayable(campaign, &state),
+        campaign: replayable_campaign(campaign, &state),
         counterexample: None,
         remedy: None,
         base_args: &[],

@@ -61,7 +61,7 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
         if case.seed.is_none() && args.out.is_none() {
             return Err(retired_id(id, "only retired generators have IDs of this form"));
         }
-        let file = campaign.exposure_case(case).ok_or_else(|| unknown_id(id, args))?;
+        let file = campaign.exposure_case(case).ok_or_else(|| unknown_id_error(id, args))?;
         return Ok(replay::text(&file));
     }
 
@@ -80,16 +80,16 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
     }
 
     let pool = jobs::pool(&args.jobs)?;
-    let mut text = pool.install(|| saved(&cache, id));
+    let mut text = pool.install(|| saved_scenario(&cache, id));
     if text.is_none() && can_rebuild && range_error.is_none() {
-        text = pool.install(|| rebuilt(&campaign, server.as_ref(), seed, id))?;
+        text = pool.install(|| rebuild_scenario(&campaign, server.as_ref(), seed, id))?;
     }
     super::on_server::check_host(server.as_ref().and_then(FuzzedServer::host_problem))?;
-    text.ok_or_else(|| retired_error.or(range_error).unwrap_or_else(|| unknown_id(id, args)))
+    text.ok_or_else(|| retired_error.or(range_error).unwrap_or_else(|| unknown_id_error(id, args)))
 }
 
 fn check_range(campaign: &Campaign, seed: Seed, id: &str, args: &SearchArgs) -> CliResult<()> {
-    let Some(numbers) = exhaustive::numbers(campaign) else { return Ok(()) };
+    let Some(numbers) = exhaustive::case_numbers(campaign) else { return Ok(()) };
     if numbers.contains(&seed.0) || seed == SCRIPT_SEED {
         return Ok(());
     }
@@ -123,7 +123,7 @@ fn retired_id(id: &str, cause: &str) -> CliError {
     CliError::usage(format!("cannot reproduce test case `{id}`: {cause}"), &hint)
 }
 
-fn unknown_id(id: &str, args: &SearchArgs) -> CliError {
+fn unknown_id_error(id: &str, args: &SearchArgs) -> CliError {
     let mut hint =
         "pass the scenario and the options of the search that reported it, or its `--out`"
             .to_owned();
@@ -175,7 +175,7 @@ impl ShownCampaign {
     }
 }
 
-fn saved(cache: &ShrinkCache, id: &str) -> Option<String> {
+fn saved_scenario(cache: &ShrinkCache, id: &str) -> Option<String> {
     let mut all = cache.shrunk.iter();
     let ((signature, _), shrunk) =
         all.find(|((signature, seed), _)| finding_id(Seed(*seed), signature) == id)?;
@@ -184,7 +184,7 @@ fn saved(cache: &ShrinkCache, id: &str) -> Option<String> {
 
 /// Recreates the scenario of an unsaved finding by running and shrinking `seed` again, which is
 /// deterministic. Returns `None` if that does not yield the finding `id`.
-fn rebuilt(
+fn rebuild_scenario(
     campaign: &Campaign,
     server: Option<&FuzzedServer>,
     seed: Seed,
@@ -203,12 +203,12 @@ fn rebuilt(
         );
     }
 
-    let tally = match server {
+    let stats = match server {
         Some(server) => server.run_cases(campaign, vec![seed]),
         None => campaign.run_one(seed),
     };
-    let tally = tally.map_err(CliError::Rejected)?;
-    let signature = tally.violations.keys().find(|signature| finding_id(seed, signature) == id);
+    let stats = stats.map_err(CliError::InvalidScenario)?;
+    let signature = stats.violations.keys().find(|signature| finding_id(seed, signature) == id);
     let Some(signature) = signature else { return Ok(None) };
 
     let shrunk = match server {
@@ -256,14 +256,14 @@ fn is_stream(path: &Path) -> bool {
 /// Returns the arguments that determine which test case a seed stands for.
 pub(super) fn campaign_args(args: &SearchArgs) -> Vec<String> {
     let mut words = Vec::from_iter(args.scenario.as_deref().map(text));
-    let units = Vec::from_iter(args.schedules.survive.iter().map(|kind| kind.word()));
+    let units = Vec::from_iter(args.schedules.survive.iter().map(|kind| kind.as_str()));
     match units[..] {
         [] => {}
         ["node", "host", "zone"] => words.push("--survive".to_owned()),
         _ => words.push(format!("--survive={}", units.join(","))),
     }
     words.extend(setting_args(args));
-    words.extend(given(exhaustive::options(&args.schedules)));
+    words.extend(given_options(exhaustive::options(&args.schedules)));
     words
 }
 
@@ -278,7 +278,7 @@ pub(super) fn base_args(args: &SearchArgs, campaign: &Campaign) -> Vec<String> {
 /// Like [`base_args`], but for a campaign that is saved in `dir`.
 pub(super) fn base_args_for_dir(dir: &Path, campaign: &Campaign) -> Vec<String> {
     let mut words = vec![text(&dir.join(directory::BASE_SCENARIO_FILE))];
-    words.extend(given([("--as", campaign.profile.version.map(str::to_owned))]));
+    words.extend(given_options([("--as", campaign.profile.version.map(str::to_owned))]));
     words
 }
 
@@ -290,11 +290,11 @@ fn setting_args(args: &SearchArgs) -> Vec<String> {
         ("--without", args.without.clone()),
     ];
     options.extend(args.set.iter().map(|setting| ("--set", Some(setting.clone()))));
-    given(options)
+    given_options(options)
 }
 
 /// Returns each option that has a value, followed by that value.
-fn given(options: impl IntoIterator<Item = (&'static str, Option<String>)>) -> Vec<String> {
+fn given_options(options: impl IntoIterator<Item = (&'static str, Option<String>)>) -> Vec<String> {
     let mut words = Vec::new();
     for (option, value) in options {
         if let Some(value) = value {

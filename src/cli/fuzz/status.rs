@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::cli::error::CliError;
-use crate::cli::fuzz::INCOMPLETE;
+use crate::cli::fuzz::INCOMPLETE_EXIT_CODE;
 use crate::cli::signal::Signal;
 use sim_fuzz::BaseScenario;
 use sim_fuzz::campaign::ShrinkProgress;
@@ -134,7 +134,7 @@ fn speed(cases: u64, seconds: f64, is_on_server: bool) -> String {
 }
 
 /// Returns the error for a campaign that has received a signal.
-pub(super) fn interruption(
+pub(super) fn interrupted_error(
     signal: Signal,
     unfinished: &[UnfinishedWork],
     storage: CampaignStorage,
@@ -154,10 +154,10 @@ pub(super) fn late_signal(signal: Signal) -> CliError {
 }
 
 /// Returns the error for an exhaustive search that `--for` has cut short.
-pub(super) fn out_of_time(remaining: u64, storage: CampaignStorage) -> CliError {
+pub(super) fn time_limit_error(remaining: u64, storage: CampaignStorage) -> CliError {
     let left = plural(remaining as usize, "test case");
     let message = format!("the search is incomplete: `--for` ended it with {left} remaining");
-    CliError::Partial { message, hint: resume_hint(storage), exit_code: INCOMPLETE }
+    CliError::Partial { message, hint: resume_hint(storage), exit_code: INCOMPLETE_EXIT_CODE }
 }
 
 fn resume_hint(storage: CampaignStorage) -> String {

@@ -6,7 +6,7 @@ use std::io;
 use crate::cli::args::Color;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::lesson::transcript::LessonLog;
-use crate::cli::watch::{PlayerExit, StillPrinter, WatchedRun, interactive_height, play_in_lesson};
+use crate::cli::watch::{FramePrinter, PlayerExit, WatchedRun, interactive_height, play_in_lesson};
 use sim_runner::report::lesson::LessonWriter;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Summary;
@@ -14,56 +14,56 @@ use sim_runner::story::Trace;
 use sim_scenario::plan::Plan;
 
 /// The exit code of a process that is ended by Ctrl-C.
-const INTERRUPTED: u8 = 130;
+const SIGINT_EXIT_CODE: u8 = 130;
 
 /// Runs the lesson's scenario, and shows it as an animation on a terminal or else as still frames.
 pub(super) fn demonstrate(
     plan: &Plan,
     color: Color,
-    sheet: &mut LessonWriter<'_>,
+    writer: &mut LessonWriter<'_>,
 ) -> CliResult<Summary> {
     let mut log = LessonLog::new(plan);
     let trace = Trace::with_deliveries(plan, &Options::default(), &mut log);
     let run = WatchedRun::of(&trace);
     if interactive_height().is_none() {
-        print_stills(&run, &log, sheet)?;
+        print_key_frames(&run, &log, writer)?;
         return Ok(trace.summary.clone());
     }
 
-    sheet.out.flush()?;
+    writer.out.flush()?;
     let animation = WatchedRun::with_moments(&trace, log.replies());
-    let exit = play_in_lesson(&animation, log.asked_at(), color)?;
+    let exit = play_in_lesson(&animation, log.question_time(), color)?;
     if exit == PlayerExit::Cancelled {
-        return Err(CliError::ChildExited(INTERRUPTED));
+        return Err(CliError::ChildExited(SIGINT_EXIT_CODE));
     }
 
-    sheet.heading("What happens")?;
-    let transcript = log.passages(&run, &[trace.ended_at], sheet.width)?.concat();
-    write!(sheet.out, "{transcript}")?;
+    writer.heading("What happens")?;
+    let transcript = log.passages(&run, &[trace.ended_at], writer.width)?.concat();
+    write!(writer.out, "{transcript}")?;
     Ok(trace.summary.clone())
 }
 
 /// Prints the key frames of a run, each after the part of the transcript that leads to it.
-fn print_stills(
+fn print_key_frames(
     run: &WatchedRun<'_>,
     log: &LessonLog<'_>,
-    sheet: &mut LessonWriter<'_>,
+    writer: &mut LessonWriter<'_>,
 ) -> io::Result<()> {
-    sheet.heading("What happens")?;
-    let times = run.key_times(log.asked_at());
-    let passages = log.passages(run, &times, sheet.width)?;
+    writer.heading("What happens")?;
+    let times = run.key_times(log.question_time());
+    let passages = log.passages(run, &times, writer.width)?;
 
-    let mut printer = StillPrinter::of(run);
+    let mut printer = FramePrinter::of(run);
     for (index, (&time, passage)) in times.iter().zip(&passages).enumerate() {
         if index > 0 {
-            writeln!(sheet.out)?;
+            writeln!(writer.out)?;
         }
         if !passage.is_empty() {
-            writeln!(sheet.out, "{passage}")?;
+            writeln!(writer.out, "{passage}")?;
         }
-        printer.excerpt(time, sheet.out)?;
+        printer.excerpt(time, writer.out)?;
         if index == 0 {
-            printer.legend(sheet.out)?;
+            printer.legend(writer.out)?;
         }
     }
     Ok(())

@@ -3,10 +3,12 @@
 use std::io;
 
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::lesson::instructions::{experiment_lines, for_terminal, script_steps, starts_over};
-use crate::cli::lesson::{OpenLesson, loader};
+use crate::cli::lesson::instructions::{
+    experiment_lines, requests_restart, script_steps, to_prompt_lines,
+};
+use crate::cli::lesson::{LoadedLesson, loader};
 use crate::cli::load::name;
-use crate::cli::prompt::{Exercise, PRESENT_MARKER, StepRefusal, current_attempt};
+use crate::cli::prompt::{Exercise, STOP_MARKER, StepRejection, current_attempt};
 use sim_runner::lesson::{
     FINAL_WAIT_STEP, GoalResult, check_goal_with, demo_scenario, forbidden_step, line,
     starting_scenario, to_toml,
@@ -26,20 +28,20 @@ enum ExerciseStart {
 }
 
 pub(super) struct LessonExercise<'l> {
-    pub(super) open: &'l OpenLesson,
+    pub(super) lesson: &'l LoadedLesson,
     start: ExerciseStart,
     pub(super) goal: Option<&'l Goal>,
 }
 
 impl<'l> LessonExercise<'l> {
-    pub(super) fn goal(open: &'l OpenLesson, goal: &'l Goal) -> LessonExercise<'l> {
-        LessonExercise { open, start: ExerciseStart::Question, goal: Some(goal) }
+    pub(super) fn goal(lesson: &'l LoadedLesson, goal: &'l Goal) -> LessonExercise<'l> {
+        LessonExercise { lesson, start: ExerciseStart::Question, goal: Some(goal) }
     }
 
-    pub(super) fn try_it(open: &'l OpenLesson) -> LessonExercise<'l> {
-        let actions = experiment_lines(&open.lesson.task);
-        let start = if open.lesson.further_experiments.is_empty()
-            || starts_over(&open.lesson.further_experiments)
+    pub(super) fn for_experiments(lesson: &'l LoadedLesson) -> LessonExercise<'l> {
+        let actions = experiment_lines(&lesson.lesson.task);
+        let start = if lesson.lesson.further_experiments.is_empty()
+            || requests_restart(&lesson.lesson.further_experiments)
         {
             ExerciseStart::Question
         } else if actions.is_empty() {
@@ -47,11 +49,11 @@ impl<'l> LessonExercise<'l> {
         } else {
             ExerciseStart::Experiment(actions)
         };
-        LessonExercise { open, start, goal: None }
+        LessonExercise { lesson, start, goal: None }
     }
 
     /// Describes the state in which the exercise begins.
-    pub(super) fn situation(&self) -> String {
+    pub(super) fn describe_start(&self) -> String {
         match &self.start {
             ExerciseStart::Question => {
                 "The cluster has been rewound to your prediction.".to_owned()
@@ -68,9 +70,9 @@ impl<'l> LessonExercise<'l> {
     /// Returns the paragraphs that state the task.
     pub(super) fn task(&self) -> Vec<String> {
         let Some(goal) = self.goal else {
-            return vec![for_terminal(&self.open.lesson.further_experiments)];
+            return vec![to_prompt_lines(&self.lesson.lesson.further_experiments)];
         };
-        let mut paragraphs = vec![for_terminal(&goal.text)];
+        let mut paragraphs = vec![to_prompt_lines(&goal.text)];
         if !goal.forbidden_keywords.is_empty() {
             paragraphs
                 .push(format!("Do not use these steps: {}.", goal.forbidden_keywords.join(", ")));
@@ -84,7 +86,7 @@ impl<'l> LessonExercise<'l> {
         lines: &[String],
         last_step: &str,
     ) -> Result<String, Box<Rejected>> {
-        let name = name(&self.open.path);
+        let name = name(&self.lesson.path);
         // Starting over discards the earlier lines and returns to the lesson's starting scenario.
         let attempt = current_attempt(lines);
         let has_started_over = attempt.len() < lines.len();
@@ -92,9 +94,9 @@ impl<'l> LessonExercise<'l> {
 
         let mut file;
         if let ExerciseStart::EndOfScript = start {
-            file = parse(&name, demo_scenario(&name, &self.open.bytes)?.as_bytes(), &[])?;
+            file = parse(&name, demo_scenario(&name, &self.lesson.bytes)?.as_bytes(), &[])?;
         } else {
-            file = parse(&name, starting_scenario(&name, &self.open.bytes)?.as_bytes(), &[])?;
+            file = parse(&name, starting_scenario(&name, &self.lesson.bytes)?.as_bytes(), &[])?;
             // `last_step` replaces the final wait.
             file.script.value.steps.pop();
         }
@@ -110,11 +112,11 @@ impl<'l> LessonExercise<'l> {
 }
 
 impl Exercise for LessonExercise<'_> {
-    fn plan(&self, lines: &[String]) -> Result<Plan, StepRefusal> {
-        let scenario = self.scenario(lines, &format!("# {PRESENT_MARKER}"))?;
-        let plan = loader(&self.open.path)(scenario.as_bytes())?;
+    fn plan(&self, lines: &[String]) -> Result<Plan, StepRejection> {
+        let scenario = self.scenario(lines, &format!("# {STOP_MARKER}"))?;
+        let plan = loader(&self.lesson.path)(scenario.as_bytes())?;
         match self.goal.and_then(|goal| forbidden_step(goal, &plan)) {
-            Some(step) => Err(StepRefusal::Forbidden(step)),
+            Some(step) => Err(StepRejection::Forbidden(step)),
             None => Ok(plan),
         }
     }
@@ -123,21 +125,21 @@ impl Exercise for LessonExercise<'_> {
         self.goal.is_some()
     }
 
-    fn check(&self, lines: &[String], sheet: &mut LessonWriter<'_>) -> CliResult<bool> {
+    fn check(&self, lines: &[String], writer: &mut LessonWriter<'_>) -> CliResult<bool> {
         let Some(goal) = self.goal else { return Ok(false) };
-        let scenario = self.scenario(lines, FINAL_WAIT_STEP).map_err(CliError::Rejected)?;
-        let path = &self.open.path;
+        let scenario = self.scenario(lines, FINAL_WAIT_STEP).map_err(CliError::InvalidScenario)?;
+        let path = &self.lesson.path;
         let result = check_goal_with(goal, &name(path), scenario.as_bytes(), &loader(path))
-            .map_err(CliError::Rejected)?;
-        print_verdict(&result, sheet)?;
+            .map_err(CliError::InvalidScenario)?;
+        print_verdict(&result, writer)?;
         Ok(result == GoalResult::Reached)
     }
 }
 
-pub(super) fn print_verdict(result: &GoalResult, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
-    sheet.paragraph(&match result {
+pub(super) fn print_verdict(result: &GoalResult, writer: &mut LessonWriter<'_>) -> io::Result<()> {
+    writer.paragraph(&match result {
         GoalResult::Reached => "Goal reached.".to_owned(),
-        GoalResult::NotReached(why) => format!("Not yet: {why}"),
+        GoalResult::NotReached(reason) => format!("Not yet: {reason}"),
         GoalResult::ForbiddenStep(step) => format!("This step is not allowed here: {step}"),
     })
 }

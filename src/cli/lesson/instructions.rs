@@ -2,23 +2,23 @@
 //!
 //! `web/playground/lesson-actions.js` turns the same notation into buttons.
 
-use crate::cli::prompt::START_OVER;
+use crate::cli::prompt::RESTART_COMMAND;
 use sim_runner::report::width::Width;
 use sim_scenario::visible::Escaped;
 
-const START_OVER_WORDS: &str = "Start over";
+const RESTART_PHRASES: &str = "Start over";
 const NO_BREAK_SPACE: &str = "\u{a0}";
 
 /// Returns true if the text is about the cluster as it was at the `ask` step.
-pub(super) fn starts_over(text: &str) -> bool {
-    text.starts_with(START_OVER_WORDS)
+pub(super) fn requests_restart(text: &str) -> bool {
+    text.starts_with(RESTART_PHRASES)
 }
 
 /// Rewrites the actions in a text as lines for the prompt.
-pub(super) fn for_terminal(text: &str) -> String {
+pub(super) fn to_prompt_lines(text: &str) -> String {
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     // The prompt opens in that state, so there is nothing to type.
-    let mut remaining = text.strip_prefix(&format!("{START_OVER_WORDS}. ")).unwrap_or(&text);
+    let mut remaining = text.strip_prefix(&format!("{RESTART_PHRASES}. ")).unwrap_or(&text);
 
     let mut translated = String::new();
     while let Some((prose, quoted)) = remaining.split_once('`')
@@ -28,7 +28,7 @@ pub(super) fn for_terminal(text: &str) -> String {
         translated += &format!("{prose}`{line}`");
         remaining = after;
     }
-    (translated + remaining).replace(START_OVER_WORDS, &format!("Type `{START_OVER}`"))
+    (translated + remaining).replace(RESTART_PHRASES, &format!("Type `{RESTART_COMMAND}`"))
 }
 
 /// Translates a code span in a lesson's text into the line to type at the prompt.
@@ -105,7 +105,7 @@ fn split_commands(line: &str) -> Vec<&str> {
 }
 
 /// Rewrites the code spans of a translated text as script steps.
-pub(super) fn for_script(text: &str) -> String {
+pub(super) fn to_script_steps(text: &str) -> String {
     map_code(text, |code| script_steps(code).join("`, `"))
 }
 

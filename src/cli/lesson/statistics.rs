@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 use std::thread::available_parallelism;
 
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::lesson::{OpenLesson, loader};
+use crate::cli::lesson::{LoadedLesson, loader};
 use crate::cli::load::name;
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::shipped::LessonStatistics;
@@ -17,36 +17,36 @@ const DEFAULT_RUNS: u32 = 1_000;
 
 /// Prints the lesson's statistics. Stored results are used if they cover the same number of runs.
 pub(super) fn print_statistics(
-    open: &OpenLesson,
+    open: &LoadedLesson,
     runs: Option<u32>,
-    sheet: &mut LessonWriter<'_>,
+    writer: &mut LessonWriter<'_>,
 ) -> CliResult<()> {
-    let stored = LessonStatistics::stored_for(&open.bytes);
+    let stored = LessonStatistics::for_lesson_text(&open.bytes);
     let runs = runs.or(stored.as_ref().map(|stored| stored.runs)).unwrap_or(DEFAULT_RUNS);
     if runs == 0 || open.lesson.statistics.is_empty() {
         return Ok(());
     }
 
-    sheet.heading(&format!("Over {runs} runs with different seeds"))?;
+    writer.heading(&format!("Over {runs} runs with different seeds"))?;
     let Some(stored) = stored.filter(|stored| stored.runs == runs) else {
-        return measure(open, runs, sheet);
+        return measure(open, runs, writer);
     };
     for sentence in &stored.sentences {
-        sheet.list_item(sentence)?;
+        writer.list_item(sentence)?;
     }
     Ok(())
 }
 
 /// Runs the lesson's sweeps and prints each statistic as soon as it is available.
-fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliResult<()> {
-    let OpenLesson { lesson, bytes, path, .. } = open;
-    sheet.out.flush()?;
+fn measure(open: &LoadedLesson, runs: u32, writer: &mut LessonWriter<'_>) -> CliResult<()> {
+    let LoadedLesson { lesson, bytes, path, .. } = open;
+    writer.out.flush()?;
     let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
 
-    for figure in &lesson.statistics {
-        let prepared = prepare_statistic_with(figure, &name(path), bytes, &loader(path));
+    for statistic in &lesson.statistics {
+        let prepared = prepare_statistic_with(statistic, &name(path), bytes, &loader(path));
         let prepared = prepared.map_err(|error| match error {
-            StatisticError::InvalidScenario(rejected) => CliError::Rejected(rejected),
+            StatisticError::InvalidScenario(rejected) => CliError::InvalidScenario(rejected),
             StatisticError::InvalidMeasure(error) => {
                 CliError::Usage { message: error.message, hint: error.hint }
             }
@@ -62,8 +62,8 @@ fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliRes
         drop(progress);
 
         let values: Vec<_> = results.runs.iter().map(|run| prepared.value(run)).collect();
-        sheet.list_item(&prepared.sentence(&values))?;
-        sheet.out.flush()?;
+        writer.list_item(&prepared.sentence(&values))?;
+        writer.out.flush()?;
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ const SHORT_ID_DIGITS: usize = 6;
 /// A sink that keeps the records of a lesson's run.
 pub(super) struct LessonLog<'p> {
     view: LearnerFilter<'p, RecordList>,
-    asked_at: Option<Time>,
+    question_time: Option<Time>,
     /// The commands of steps such as `after 1s redis-cli ping`, in the order of their start.
     timed_commands: Vec<String>,
 }
@@ -42,7 +42,7 @@ impl Sink for LessonLog<'_> {
             && let Some(lesson) = &self.view.plan.lesson
             && lesson.prediction_question.lines().next().as_ref() == Some(text)
         {
-            self.asked_at.get_or_insert(record.at);
+            self.question_time.get_or_insert(record.at);
         }
         self.view.record(record)
     }
@@ -62,14 +62,14 @@ impl<'p> LessonLog<'p> {
     pub(super) fn new(plan: &'p Plan) -> LessonLog<'p> {
         LessonLog {
             view: LearnerFilter { sink: RecordList(Vec::new()), plan },
-            asked_at: None,
+            question_time: None,
             timed_commands: Vec::new(),
         }
     }
 
     /// Returns the time of the `ask` step.
-    pub(super) fn asked_at(&self) -> Time {
-        self.asked_at.unwrap_or(Time::ZERO)
+    pub(super) fn question_time(&self) -> Time {
+        self.question_time.unwrap_or(Time::ZERO)
     }
 
     fn records(&self) -> &[Record] {
@@ -141,7 +141,7 @@ impl<'p> LessonLog<'p> {
         let mut bytes = Vec::new();
         let mut transcript = Transcript::new(&mut bytes).with_width(width);
         for record in records {
-            for event in self.reword(record, run) {
+            for event in self.display_events(record, run) {
                 // A write error is reported by `finish`.
                 let _ =
                     transcript.record(&Record { at: record.at, wall: record.wall, what: event });
@@ -153,14 +153,14 @@ impl<'p> LessonLog<'p> {
     }
 
     /// Returns the events that the transcript shows for a record.
-    fn reword(&self, record: &Record, run: &WatchedRun<'_>) -> Vec<RecordEvent> {
+    fn display_events(&self, record: &Record, run: &WatchedRun<'_>) -> Vec<RecordEvent> {
         match &record.what {
             RecordEvent::Step(text, _) if is_omitted(text) => Vec::new(),
-            RecordEvent::Step(text, took) => {
-                let began = Time(record.at.0.saturating_sub(took.time.0));
+            RecordEvent::Step(text, elapsed) => {
+                let began = Time(record.at.0.saturating_sub(elapsed.time.0));
                 vec![timed_note(run, began, text)]
             }
-            RecordEvent::Command(text) if record.at >= run.zero() => {
+            RecordEvent::Command(text) if record.at >= run.time_origin() => {
                 vec![RecordEvent::Command(format!("{text}  # {}", run.clock(record.at)))]
             }
             RecordEvent::Output(Job::Beside(number), channel, text) => {
@@ -173,7 +173,7 @@ impl<'p> LessonLog<'p> {
             RecordEvent::Workload(outcome) => {
                 let heading =
                     timed_note(run, record.at, &format!("clients {}", outcome.summary.name));
-                vec![heading, RecordEvent::Workload(relative_to(outcome, run.zero()))]
+                vec![heading, RecordEvent::Workload(relative_to(outcome, run.time_origin()))]
             }
             other => vec![other.clone()],
         }

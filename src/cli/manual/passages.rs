@@ -7,10 +7,10 @@ use crate::cli::markdown::{PageBlock, blocks};
 
 const SHOWN_MAX: usize = 3;
 /// A passage is only shown if it has this share of the best score.
-const SCORE_SHARE_MIN: f64 = 0.5;
+const RELATIVE_SCORE_MIN: f64 = 0.5;
 /// The usual parameters of BM25: the saturation of repeated terms, and the effect of the length.
-const SATURATION: f64 = 1.2;
-const LENGTH_EFFECT: f64 = 0.6;
+const BM25_K1: f64 = 1.2;
+const BM25_B: f64 = 0.6;
 /// The factors for a passage that has all words in their order, and for one that starts with them.
 const PHRASE_FACTOR: f64 = 1.5;
 const DEFINITION_FACTOR: f64 = 2.0;
@@ -84,7 +84,7 @@ fn terms(text: &str) -> Vec<String> {
 }
 
 /// Returns the words of a query other than the stop words, unless it has no others.
-pub(super) fn subject(query: &str) -> String {
+pub(super) fn keywords(query: &str) -> String {
     let is_stop_word = |word: &&str| {
         let word = word.trim_matches(|c: char| !c.is_alphanumeric());
         STOP_WORDS.split_whitespace().any(|stop| stop.eq_ignore_ascii_case(word))
@@ -95,22 +95,24 @@ pub(super) fn subject(query: &str) -> String {
 
 /// Returns the best passages that are not in `shown`, each under a heading that names its page.
 pub(super) fn search(query: &str, shown: &[PageBlock]) -> Vec<PageBlock> {
-    let wanted = terms(&subject(query));
+    let wanted = terms(&keywords(query));
     let passages = all_passages();
-    let index = Index::of(&passages, &wanted);
+    let stats = QueryStats::of(&passages, &wanted);
 
     // A single word with hyphens or dots is a name, whose parts mean nothing apart.
     let is_name = !query.trim().contains(' ');
     let mut scored = Vec::new();
     for passage in passages.iter().filter(|passage| !is_name || passage.find(&wanted).is_some()) {
-        scored.extend(index.score(passage).map(|score| (score, passage)));
+        scored.extend(stats.score(passage).map(|score| (score, passage)));
     }
     scored.retain(|(_, passage)| !shown.contains(&passage.block));
     scored.sort_by(|(one, _), (other, _)| other.total_cmp(one));
 
     let best = scored.first().map_or(0.0, |&(score, _)| score);
     let mut text = Vec::new();
-    for &(_, passage) in scored.iter().take(SHOWN_MAX).filter(|it| it.0 >= SCORE_SHARE_MIN * best) {
+    for &(_, passage) in
+        scored.iter().take(SHOWN_MAX).filter(|it| it.0 >= RELATIVE_SCORE_MIN * best)
+    {
         let source = format!("{} (`sim man {}`)", passage.heading, passage.page.name());
         text.extend([PageBlock::Heading(2, source), passage.block.clone()]);
     }
@@ -174,24 +176,24 @@ impl Passage {
 }
 
 /// The statistics of the manual for the terms of one query.
-struct Index<'a> {
-    wanted: &'a [String],
+struct QueryStats<'a> {
+    terms: &'a [String],
     /// The inverse document frequency of each wanted term.
-    rarities: Vec<f64>,
+    idf: Vec<f64>,
     mean_length: f64,
 }
 
-impl<'a> Index<'a> {
-    fn of(passages: &[Passage], wanted: &'a [String]) -> Index<'a> {
+impl<'a> QueryStats<'a> {
+    fn of(passages: &[Passage], terms: &'a [String]) -> QueryStats<'a> {
         let total = passages.len() as f64;
-        let rarity = |term: &String| {
+        let idf = |term: &String| {
             let count = passages.iter().filter(|it| it.terms.contains(term)).count() as f64;
             (1.0 + (total - count + 0.5) / (count + 0.5)).ln()
         };
         let length: usize = passages.iter().map(|passage| passage.terms.len()).sum();
-        Index {
-            wanted,
-            rarities: wanted.iter().map(rarity).collect(),
+        QueryStats {
+            terms,
+            idf: terms.iter().map(idf).collect(),
             mean_length: length as f64 / total,
         }
     }
@@ -199,29 +201,28 @@ impl<'a> Index<'a> {
     /// Returns `None` if the passage lacks most of what the query is about.
     fn score(&self, passage: &Passage) -> Option<f64> {
         let relative_length = passage.terms.len() as f64 / self.mean_length;
-        let damping = SATURATION * (1.0 - LENGTH_EFFECT + LENGTH_EFFECT * relative_length);
+        let damping = BM25_K1 * (1.0 - BM25_B + BM25_B * relative_length);
 
         let mut score = 0.0;
         let mut covered = 0.0;
-        for (term, rarity) in self.wanted.iter().zip(&self.rarities) {
+        for (term, idf) in self.terms.iter().zip(&self.idf) {
             let mut count = passage.terms.iter().filter(|other| *other == term).count() as f64;
             if passage.heading_terms.contains(term) {
                 count += HEADING_WEIGHT;
             }
             if count > 0.0 {
-                score += rarity * count * (SATURATION + 1.0) / (count + damping);
-                covered += rarity;
+                score += idf * count * (BM25_K1 + 1.0) / (count + damping);
+                covered += idf;
             }
         }
-        let coverage = covered / self.rarities.iter().sum::<f64>();
+        let coverage = covered / self.idf.iter().sum::<f64>();
         if score == 0.0 || coverage < 0.5 {
             return None;
         }
 
         // A passage need not repeat the words of its heading, as in the row `2` of "Exit codes".
-        let own =
-            self.wanted.strip_prefix(&passage.heading_terms[..]).filter(|own| !own.is_empty());
-        score *= match passage.find(self.wanted).or_else(|| passage.find(own?)) {
+        let own = self.terms.strip_prefix(&passage.heading_terms[..]).filter(|own| !own.is_empty());
+        score *= match passage.find(self.terms).or_else(|| passage.find(own?)) {
             Some(position) if passage.starts.contains(&position) => DEFINITION_FACTOR,
             Some(_) => PHRASE_FACTOR,
             None => coverage,

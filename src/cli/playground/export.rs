@@ -16,7 +16,7 @@ const PAGE: Option<&[u8]> = Some(include_bytes!(env!(
 #[cfg(not(feature = "playground"))]
 const PAGE: Option<&[u8]> = None;
 
-const HOW_TO_BUILD: &str = "\
+const BUILD_HINT: &str = "\
 `sim playground` without `-o` works in every build. For a file to hand out, run
 this in a clone of the sources:
     rustup target add wasm32-unknown-unknown
@@ -27,7 +27,7 @@ embed that file in `sim`, also run
         cargo install --locked --path . --features playground";
 
 /// Playgrounds are recognised by their title.
-const PAGES: OutputKind = OutputKind {
+const PLAYGROUND_FILES: OutputKind = OutputKind {
     name: "a playground written by sim",
     matches: |head| head.contains("<title>A Redis Cluster to play with"),
 };
@@ -40,10 +40,10 @@ fn write(page: Option<&[u8]>, path: &Path) -> CliResult {
     let Some(page) = page else {
         return Err(CliError::usage(
             "this program was built without the WebAssembly playground",
-            HOW_TO_BUILD,
+            BUILD_HINT,
         ));
     };
-    let output = OutputFile::at(path, PAGES)?;
+    let output = OutputFile::at(path, PLAYGROUND_FILES)?;
     output.write(|file: &mut dyn io::Write| file.write_all(page))?;
     Ok(ExitStatus::Success)
 }

@@ -12,18 +12,18 @@ use crate::cli::load;
 use crate::playground::limits;
 use sim_fuzz::embed_files;
 
-pub(super) struct GivenScenario {
+pub(super) struct ScenarioInput {
     args: ScenarioArgs,
     /// False for a built-in scenario, and for a pipe, which can only be read once.
     is_file: bool,
     last_valid: Mutex<String>,
 }
 
-impl GivenScenario {
-    pub(super) fn load(args: ScenarioArgs) -> CliResult<GivenScenario> {
-        let last_valid = Mutex::new(self_contained(&args)?);
+impl ScenarioInput {
+    pub(super) fn load(args: ScenarioArgs) -> CliResult<ScenarioInput> {
+        let last_valid = Mutex::new(self_contained_text(&args)?);
         let is_file = !is_stdin(&args.file) && args.file.is_file();
-        Ok(GivenScenario { args, is_file, last_valid })
+        Ok(ScenarioInput { args, is_file, last_valid })
     }
 
     /// Returns the scenario as a string. If the file has become invalid, returns an object with the
@@ -31,7 +31,7 @@ impl GivenScenario {
     pub(super) fn reload(&self) -> Value {
         let mut text = self.last_valid.lock().unwrap_or_else(PoisonError::into_inner);
         if self.is_file {
-            match self_contained(&self.args) {
+            match self_contained_text(&self.args) {
                 Ok(current) => *text = current,
                 Err(error) => {
                     error.report(&mut anstream::stderr());
@@ -45,7 +45,7 @@ impl GivenScenario {
 
 /// Describes an error without an excerpt, which could show a password from a redis.conf.
 fn summary(error: &CliError) -> String {
-    if let CliError::Rejected(rejected) = error
+    if let CliError::InvalidScenario(rejected) = error
         && let Some(first) = rejected.diagnostics.first()
     {
         let place = rejected.source.location(first.span.start);
@@ -60,7 +60,7 @@ fn summary(error: &CliError) -> String {
 
 /// Returns the text of a scenario with its overrides and the files that it refers to, because
 /// simulations read no files.
-fn self_contained(scenario: &ScenarioArgs) -> CliResult<String> {
+fn self_contained_text(scenario: &ScenarioArgs) -> CliResult<String> {
     let path = &scenario.file;
     let overrides = scenario.overrides();
     let name = load::name(path);

@@ -14,7 +14,7 @@ use oxhttp::model::{Body, Request, Response, StatusCode};
 use oxhttp::{ListeningServer, Server};
 
 use crate::cli::error::{CliError, CliResult, os_message};
-use crate::cli::playground::given::GivenScenario;
+use crate::cli::playground::given::ScenarioInput;
 use crate::cli::playground::workers::RequestWorkers;
 
 const PAGE: &str = include_str!(concat!(env!("OUT_DIR"), "/playground.html"));
@@ -34,7 +34,7 @@ const TEXT: &str = "text/plain; charset=utf-8";
 /// Starts the server on `port`, or on the first free default port.
 pub(super) fn listen(
     port: Option<u16>,
-    scenario: Option<GivenScenario>,
+    scenario: Option<ScenarioInput>,
     idle_timeout: Duration,
 ) -> CliResult<(ListeningServer, SocketAddr)> {
     let ports = port.map_or(PORTS, |port| port..=port);
@@ -60,7 +60,7 @@ pub(super) fn listen(
 }
 
 struct PlaygroundSite {
-    scenario: Option<GivenScenario>,
+    scenario: Option<ScenarioInput>,
     workers: RequestWorkers,
 }
 
@@ -81,7 +81,7 @@ impl PlaygroundSite {
                 response(StatusCode::OK, "text/html; charset=utf-8", page)
             }
             ("GET", "/scenario") => {
-                let scenario = self.scenario.as_ref().map(GivenScenario::reload);
+                let scenario = self.scenario.as_ref().map(ScenarioInput::reload);
                 response(StatusCode::OK, JSON, scenario.unwrap_or_default().to_string())
             }
             ("POST", "/engine") => self.simulate(client_id, request.body_mut()),
@@ -103,7 +103,7 @@ impl PlaygroundSite {
             return response(StatusCode::PAYLOAD_TOO_LARGE, TEXT, message);
         }
 
-        let reply = self.workers.answer(client, request);
+        let reply = self.workers.handle(client, request);
         response(StatusCode::OK, JSON, reply.unwrap_or_else(|error| error.to_reply()))
     }
 }

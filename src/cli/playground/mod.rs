@@ -10,14 +10,14 @@ use std::io::{self, IsTerminal};
 use crate::cli::args::PlaygroundArgs;
 use crate::cli::error::{CliResult, ExitStatus};
 use crate::cli::input::note;
-use crate::cli::playground::given::GivenScenario;
+use crate::cli::playground::given::ScenarioInput;
 
 pub(super) fn run(args: &PlaygroundArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(path) = &args.output {
         return export::run(path);
     }
 
-    let scenario = args.scenario().map(GivenScenario::load).transpose()?;
+    let scenario = args.scenario().map(ScenarioInput::load).transpose()?;
     let fragment = if scenario.is_some() { "#given=scenario" } else { "" };
     let (server, address) = http::listen(args.port, scenario, http::IDLE_TIMEOUT)?;
 

@@ -42,12 +42,12 @@ struct RequestWorker {
 pub(super) struct RequestWorkers(Mutex<Vec<RequestWorker>>);
 
 impl RequestWorkers {
-    pub(super) fn answer(&self, client: String, request: Vec<u8>) -> Result<Vec<u8>, WorkerError> {
-        self.answer_within(TIME_LIMIT, client, request)
+    pub(super) fn handle(&self, client: String, request: Vec<u8>) -> Result<Vec<u8>, WorkerError> {
+        self.handle_with_timeout(TIME_LIMIT, client, request)
     }
 
     /// Answers `request` on a worker thread, and cancels the work if it takes longer than `limit`.
-    fn answer_within(
+    fn handle_with_timeout(
         &self,
         limit: Duration,
         client: String,
@@ -56,7 +56,7 @@ impl RequestWorkers {
         let (sender, receiver) = mpsc::channel();
         let token = self.spawn(client, move |token| {
             // After a timeout, nobody waits for the reply.
-            let _ = sender.send(token.scope(|| playground::answer(&request)));
+            let _ = sender.send(token.scope(|| playground::handle_request(&request)));
         })?;
 
         match receiver.recv_timeout(limit) {
@@ -119,7 +119,8 @@ mod tests {
         ] {
             let workers = RequestWorkers::default();
             let limit = Duration::from_millis(20);
-            let reply = workers.answer_within(limit, String::new(), request.to_string().into());
+            let reply =
+                workers.handle_with_timeout(limit, String::new(), request.to_string().into());
             assert_eq!(reply, Err(WorkerError::TimedOut(limit)), "{request}");
             workers.lock().pop().unwrap().thread.join().unwrap();
         }
@@ -139,7 +140,7 @@ mod tests {
                     .unwrap(),
             );
         }
-        assert_eq!(workers.answer(String::new(), Vec::new()), Err(WorkerError::Busy));
+        assert_eq!(workers.handle(String::new(), Vec::new()), Err(WorkerError::Busy));
 
         workers.cancel("1");
         assert_eq!([tokens[0].scope(|| ()), tokens[1].scope(|| ())], [Some(()), None]);

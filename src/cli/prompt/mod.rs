@@ -8,15 +8,15 @@ mod replay;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::prompt::replay::Replay;
-pub(super) use crate::cli::prompt::replay::{PRESENT_MARKER, StepRefusal};
+use crate::cli::prompt::replay::ExerciseReplay;
+pub(super) use crate::cli::prompt::replay::{STOP_MARKER, StepRejection};
 use sim_runner::report::lesson::LessonWriter;
 use sim_scenario::plan::Plan;
 use sim_scenario::text;
 use sim_scenario::visible::Escaped;
 use sim_store::time::{Span, Time};
 
-pub(super) const START_OVER: &str = "start over";
+pub(super) const RESTART_COMMAND: &str = "start over";
 /// Ends the prompt if redirected input is endless, as that of `yes` is.
 const PIPED_LINES_MAX: usize = 500;
 const LINE_BYTES_MAX: u64 = 1 << 20;
@@ -35,13 +35,13 @@ const GOAL_HELP: &str = "  check            run to the end and check the goal";
 /// A cluster that the user can act on, with an optional goal.
 pub(super) trait Exercise {
     /// Returns the run in which the user has typed `lines`. Its script must reach the comment
-    /// [`PRESENT_MARKER`] after them.
-    fn plan(&self, lines: &[String]) -> Result<Plan, StepRefusal>;
+    /// [`STOP_MARKER`] after them.
+    fn plan(&self, lines: &[String]) -> Result<Plan, StepRejection>;
 
     fn has_goal(&self) -> bool;
 
     /// Prints the verdict on `lines`, and returns true if they reach the goal.
-    fn check(&self, lines: &[String], sheet: &mut LessonWriter<'_>) -> CliResult<bool>;
+    fn check(&self, lines: &[String], writer: &mut LessonWriter<'_>) -> CliResult<bool>;
 }
 
 /// The state of the goal when the user left the prompt.
@@ -52,65 +52,65 @@ pub(super) enum PromptExit {
     Unsolved,
 }
 
-pub(super) struct Prompt<'e> {
+pub(super) struct ExercisePrompt<'e> {
     exercise: &'e dyn Exercise,
     lines: Vec<String>,
-    present: Replay,
+    current: ExerciseReplay,
     /// True if the current lines have been checked without success.
     is_checked: bool,
 }
 
-impl<'e> Prompt<'e> {
+impl<'e> ExercisePrompt<'e> {
     /// Runs the exercise's setup.
-    pub(super) fn open(exercise: &'e dyn Exercise) -> Result<Prompt<'e>, StepRefusal> {
-        let present = Replay::of(&exercise.plan(&[])?, None)?;
-        Ok(Prompt { exercise, lines: Vec::new(), present, is_checked: false })
+    pub(super) fn open(exercise: &'e dyn Exercise) -> Result<ExercisePrompt<'e>, StepRejection> {
+        let current = ExerciseReplay::of(&exercise.plan(&[])?, None)?;
+        Ok(ExercisePrompt { exercise, lines: Vec::new(), current, is_checked: false })
     }
 
     /// Executes lines from standard input until the user leaves or reaches the goal.
-    pub(super) fn run(mut self, sheet: &mut LessonWriter<'_>) -> CliResult<PromptExit> {
+    pub(super) fn run(mut self, writer: &mut LessonWriter<'_>) -> CliResult<PromptExit> {
         let has_goal = self.exercise.has_goal();
         let usage = if has_goal {
             "Type one step per line, then `check`. You can also type `help` or `done`."
         } else {
             "Type one step per line. You can also type `help` or `done`."
         };
-        writeln!(sheet.out)?;
-        sheet.paragraph(usage)?;
+        writeln!(writer.out)?;
+        writer.paragraph(usage)?;
 
         let lines_max = if io::stdin().is_terminal() { usize::MAX } else { PIPED_LINES_MAX };
         for count in 0.. {
             if count == lines_max {
-                sheet.paragraph(&format!("Stopped reading after {lines_max} lines."))?;
+                writer.paragraph(&format!("Stopped reading after {lines_max} lines."))?;
                 break;
             }
-            let prompt = format!("{}> ", self.present.clock());
-            let Some(line) = read_line(&prompt, sheet.out)? else { break };
+            let prompt = format!("{}> ", self.current.clock());
+            let Some(line) = read_line(&prompt, writer.out)? else { break };
             match line.to_lowercase().as_str() {
                 "" => {}
                 "done" | "exit" | "quit" | "q" => break,
-                "help" | "?" if has_goal => writeln!(sheet.out, "{HELP}\n{GOAL_HELP}")?,
-                "help" | "?" => writeln!(sheet.out, "{HELP}")?,
-                "status" => self.present.print_status(sheet)?,
-                "undo" => self.undo(sheet)?,
-                "check" if !has_goal => sheet.paragraph("This exercise has no goal to check.")?,
+                "help" | "?" if has_goal => writeln!(writer.out, "{HELP}\n{GOAL_HELP}")?,
+                "help" | "?" => writeln!(writer.out, "{HELP}")?,
+                "status" => self.current.print_status(writer)?,
+                "undo" => self.undo(writer)?,
+                "check" if !has_goal => writer.paragraph("This exercise has no goal to check.")?,
                 "check" => {
-                    if self.exercise.check(&self.lines, sheet)? {
+                    if self.exercise.check(&self.lines, writer)? {
                         return Ok(PromptExit::Solved);
                     }
                     self.is_checked = true;
-                    sheet.paragraph("Add more steps, or type `undo` or `start over`.")?;
+                    writer.paragraph("Add more steps, or type `undo` or `start over`.")?;
                 }
-                START_OVER => self.start_over(sheet)?,
-                _ => self.execute(line, sheet)?,
+                RESTART_COMMAND => self.restart(writer)?,
+                _ => self.execute(line, writer)?,
             }
         }
 
-        self.leave(sheet)
+        self.leave(writer)
     }
 
     /// Checks the last attempt, unless the user has already done so.
-    fn leave(&self, sheet: &mut LessonWriter<'_>) -> CliResult<PromptExit> {
+    fn leave(&self, writer: &mut LessonWriter<'_>) -> CliResult<PromptExit> {
         if self.is_checked {
             return Ok(PromptExit::Unsolved);
         }
@@ -118,48 +118,52 @@ impl<'e> Prompt<'e> {
             return Ok(PromptExit::NotAttempted);
         }
 
-        let is_solved = self.exercise.check(&self.lines, sheet)?;
+        let is_solved = self.exercise.check(&self.lines, writer)?;
         Ok(if is_solved { PromptExit::Solved } else { PromptExit::Unsolved })
     }
 
-    fn execute(&mut self, line: String, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+    fn execute(&mut self, line: String, writer: &mut LessonWriter<'_>) -> io::Result<()> {
         let lines = [&self.lines[..], &[line]].concat();
-        match self.go_to(lines, Some(self.present.now + LINE_DURATION_MAX)) {
-            Ok(previous) => self.present.print_since(&previous, sheet),
-            Err(refusal) => sheet.paragraph(&format!("Ignored: {refusal}")),
+        match self.replay_lines(lines, Some(self.current.now + LINE_DURATION_MAX)) {
+            Ok(previous) => self.current.print_since(&previous, writer),
+            Err(rejection) => writer.paragraph(&format!("Ignored: {rejection}")),
         }
     }
 
-    fn undo(&mut self, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+    fn undo(&mut self, writer: &mut LessonWriter<'_>) -> io::Result<()> {
         let mut lines = self.lines.clone();
-        let Some(last) = lines.pop() else { return sheet.paragraph("There is nothing to undo.") };
-        match self.go_to(lines, None) {
-            Ok(_) => sheet.paragraph(&format!("Took back `{last}`.")),
-            Err(refusal) => sheet.paragraph(&format!("Ignored: {refusal}")),
+        let Some(last) = lines.pop() else { return writer.paragraph("There is nothing to undo.") };
+        match self.replay_lines(lines, None) {
+            Ok(_) => writer.paragraph(&format!("Took back `{last}`.")),
+            Err(rejection) => writer.paragraph(&format!("Ignored: {rejection}")),
         }
     }
 
     /// Starting over is recorded as a line, so that it can be undone too.
-    fn start_over(&mut self, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
-        let lines = [&self.lines[..], &[START_OVER.to_owned()]].concat();
-        match self.go_to(lines, None) {
-            Ok(_) => self.present.print_status(sheet),
-            Err(refusal) => sheet.paragraph(&format!("Ignored: {refusal}")),
+    fn restart(&mut self, writer: &mut LessonWriter<'_>) -> io::Result<()> {
+        let lines = [&self.lines[..], &[RESTART_COMMAND.to_owned()]].concat();
+        match self.replay_lines(lines, None) {
+            Ok(_) => self.current.print_status(writer),
+            Err(rejection) => writer.paragraph(&format!("Ignored: {rejection}")),
         }
     }
 
     /// Accepts `lines` if they run without an error, and returns the previous state.
-    fn go_to(&mut self, lines: Vec<String>, deadline: Option<Time>) -> Result<Replay, StepRefusal> {
-        let replay = Replay::of(&self.exercise.plan(&lines)?, deadline)?;
+    fn replay_lines(
+        &mut self,
+        lines: Vec<String>,
+        deadline: Option<Time>,
+    ) -> Result<ExerciseReplay, StepRejection> {
+        let replay = ExerciseReplay::of(&self.exercise.plan(&lines)?, deadline)?;
         self.lines = lines;
         self.is_checked = false;
-        Ok(std::mem::replace(&mut self.present, replay))
+        Ok(std::mem::replace(&mut self.current, replay))
     }
 }
 
-/// Returns the lines after the last [`START_OVER`].
+/// Returns the lines after the last [`RESTART_COMMAND`].
 pub(super) fn current_attempt(lines: &[String]) -> &[String] {
-    lines.rsplit(|line| line == START_OVER).next().unwrap_or_default()
+    lines.rsplit(|line| line == RESTART_COMMAND).next().unwrap_or_default()
 }
 
 /// Prints a prompt and reads a line. Returns `None` at the end of the input.

@@ -24,17 +24,17 @@ use sim_store::time::Time;
 
 /// The text of the comment at which a replay stops. The end of the script would not do, because it
 /// stops the workloads and rejects the faults that have had no effect yet.
-pub(in crate::cli) const PRESENT_MARKER: &str = "the prompt waits here";
+pub(in crate::cli) const STOP_MARKER: &str = "the prompt waits here";
 /// The maximum number of events that are printed for one line.
 const EVENTS_MAX: usize = 20;
 
 /// The reason why a line is left out of the run.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::cli) enum StepRefusal {
+pub(in crate::cli) enum StepRejection {
     #[error("{0}")]
     Failed(String),
     #[error("the step `{0}` would fail: {1}")]
-    EarlierStep(String, Box<StepRefusal>),
+    EarlierStepFailed(String, Box<StepRejection>),
     #[error("`{0}` is not allowed in this exercise")]
     Forbidden(String),
     #[error(
@@ -46,20 +46,22 @@ pub(in crate::cli) enum StepRefusal {
     TimeLimit,
 }
 
-impl StepRefusal {
+impl StepRejection {
     /// Describes the failure of a run. A timed step can fail long after it was typed.
-    fn of_run(plan: &Plan, failure: &Diagnostic) -> StepRefusal {
+    fn from_failure(plan: &Plan, failure: &Diagnostic) -> StepRejection {
         // The last two steps are the new one and the marker.
         let mut earlier = plan.steps.iter().rev().skip(2);
         match earlier.find(|step| step.span.contains(&failure.span.start)) {
-            Some(step) => StepRefusal::EarlierStep(step.text.clone(), Box::new(failure.into())),
+            Some(step) => {
+                StepRejection::EarlierStepFailed(step.text.clone(), Box::new(failure.into()))
+            }
             None => failure.into(),
         }
     }
 }
 
-impl From<&Diagnostic> for StepRefusal {
-    fn from(error: &Diagnostic) -> StepRefusal {
+impl From<&Diagnostic> for StepRejection {
+    fn from(error: &Diagnostic) -> StepRejection {
         let mut text = error.message.clone();
         if !error.label.is_empty() {
             text += &format!(" ({})", error.label);
@@ -68,36 +70,36 @@ impl From<&Diagnostic> for StepRefusal {
         if let Some(hint) = error.hint.as_ref().filter(|hint| hint.starts_with("did you mean")) {
             text += &format!("; {hint}");
         }
-        StepRefusal::Failed(text)
+        StepRejection::Failed(text)
     }
 }
 
-impl From<Box<Rejected>> for StepRefusal {
-    fn from(rejected: Box<Rejected>) -> StepRefusal {
+impl From<Box<Rejected>> for StepRejection {
+    fn from(rejected: Box<Rejected>) -> StepRejection {
         match rejected.diagnostics.first() {
             Some(error) => error.into(),
-            None => StepRefusal::Failed(rejected.to_string()),
+            None => StepRejection::Failed(rejected.to_string()),
         }
     }
 }
 
-/// A sink that collects the output of the steps, and cancels the run at [`PRESENT_MARKER`].
+/// A sink that collects the output of the steps, and cancels the run at [`STOP_MARKER`].
 #[derive(Default)]
-struct StepOutput {
+struct ExerciseOutput {
     records: Vec<Record>,
     /// The text of each step, which is not worth repeating as an event.
     steps: Vec<String>,
     marker_at: Option<Time>,
 }
 
-impl Sink for StepOutput {
+impl Sink for ExerciseOutput {
     /// Collects the steps and their output, and stops the run at the note that marks the present.
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if self.marker_at.is_some() {
             return ControlFlow::Break(());
         }
         match &record.what {
-            RecordEvent::Note(text) if text == PRESENT_MARKER => {
+            RecordEvent::Note(text) if text == STOP_MARKER => {
                 self.marker_at = Some(record.at);
                 return ControlFlow::Break(());
             }
@@ -115,8 +117,8 @@ impl Sink for StepOutput {
 }
 
 /// The history and state of an exercise's cluster.
-pub(super) struct Replay {
-    began: Time,
+pub(super) struct ExerciseReplay {
+    started_at: Time,
     pub(super) now: Time,
     output: Vec<Record>,
     events: Vec<(Time, String)>,
@@ -125,17 +127,17 @@ pub(super) struct Replay {
     nodes: Vec<String>,
 }
 
-impl Replay {
-    /// Runs `plan` up to [`PRESENT_MARKER`]. Fails if the run ends before it gets there.
-    pub(super) fn of(plan: &Plan, deadline: Option<Time>) -> Result<Replay, StepRefusal> {
-        let mut output = StepOutput::default();
+impl ExerciseReplay {
+    /// Runs `plan` up to [`STOP_MARKER`]. Fails if the run ends before it gets there.
+    pub(super) fn of(plan: &Plan, deadline: Option<Time>) -> Result<ExerciseReplay, StepRejection> {
+        let mut output = ExerciseOutput::default();
         let options = Options { until: deadline, ..Options::default() };
         let trace = Trace::with_deliveries(plan, &options, &mut output);
         let Some(now) = output.marker_at else {
             return Err(match (trace.summary.ending, &trace.summary.failure) {
-                (Ending::Stopped, _) => StepRefusal::Unfinished,
-                (_, Some(failure)) => StepRefusal::of_run(plan, failure),
-                (_, None) => StepRefusal::TimeLimit,
+                (Ending::Stopped, _) => StepRejection::Unfinished,
+                (_, Some(failure)) => StepRejection::from_failure(plan, failure),
+                (_, None) => StepRejection::TimeLimit,
             });
         };
 
@@ -146,8 +148,8 @@ impl Replay {
 
         let mut playback = Playback::of(&trace);
         playback.seek(now);
-        Ok(Replay {
-            began: trace.started_at,
+        Ok(ExerciseReplay {
+            started_at: trace.started_at,
             now,
             output: output.records,
             events: moments.into_iter().map(|moment| (moment.at, moment.text)).collect(),
@@ -161,22 +163,22 @@ impl Replay {
     }
 
     fn time(&self, at: Time) -> String {
-        format!("{} s", seconds(at.since(self.began), 2))
+        format!("{} s", seconds(at.since(self.started_at), 2))
     }
 
-    pub(super) fn print_status(&self, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
-        self.nodes.iter().try_for_each(|node| sheet.list_item(node))?;
-        sheet.paragraph(&self.headline)
+    pub(super) fn print_status(&self, writer: &mut LessonWriter<'_>) -> io::Result<()> {
+        self.nodes.iter().try_for_each(|node| writer.list_item(node))?;
+        writer.paragraph(&self.headline)
     }
 
     /// Prints the replies and events that are new since `previous`, a prefix of this run.
     pub(super) fn print_since(
         &self,
-        previous: &Replay,
-        sheet: &mut LessonWriter<'_>,
+        previous: &ExerciseReplay,
+        writer: &mut LessonWriter<'_>,
     ) -> io::Result<()> {
         let mut output = Vec::new();
-        let mut transcript = Transcript::new(&mut output).with_width(sheet.width);
+        let mut transcript = Transcript::new(&mut output).with_width(writer.width);
         for record in self.output.iter().skip(previous.output.len()) {
             // A write error is reported by `finish`.
             let _ = transcript.record(record);
@@ -184,27 +186,31 @@ impl Replay {
         transcript.finish()?;
 
         for line in String::from_utf8_lossy(&output).lines() {
-            writeln!(sheet.out, "{}", abridge(line))?;
+            writeln!(writer.out, "{}", abridge(line))?;
         }
-        self.print_new_events(previous, sheet)?;
+        self.print_new_events(previous, writer)?;
         // Print the cluster's status if it has changed, or in place of a reply.
         if output.is_empty() || self.headline != previous.headline {
-            sheet.paragraph(&self.headline)?;
+            writer.paragraph(&self.headline)?;
         }
         Ok(())
     }
 
-    fn print_new_events(&self, previous: &Replay, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+    fn print_new_events(
+        &self,
+        previous: &ExerciseReplay,
+        writer: &mut LessonWriter<'_>,
+    ) -> io::Result<()> {
         let recent = self.events.iter().filter(|(at, _)| *at >= previous.now);
         let events: Vec<_> = recent.filter(|event| !previous.events.contains(event)).collect();
 
         let omitted = events.len().saturating_sub(EVENTS_MAX);
         if omitted > 0 {
-            writeln!(sheet.out, "  ({} not shown)", plural(omitted, "earlier event"))?;
+            writeln!(writer.out, "  ({} not shown)", plural(omitted, "earlier event"))?;
         }
         for (at, text) in &events[omitted..] {
             let time = format!("{:>9}  ", self.time(*at));
-            write!(sheet.out, "{}", sheet.width.wrap_hanging(&time, &Escaped(text).to_string()))?;
+            write!(writer.out, "{}", writer.width.wrap_hanging(&time, &Escaped(text).to_string()))?;
         }
         Ok(())
     }

@@ -93,13 +93,13 @@ impl ScenarioOrigin {
     }
 
     /// Returns `file` for a session that begins now.
-    pub(super) fn dated(&self, file: &ScenarioFile) -> ScenarioFile {
-        let start = if self.starts_now { Some(present_date()) } else { file.start.clone() };
+    pub(super) fn with_start_date(&self, file: &ScenarioFile) -> ScenarioFile {
+        let start = if self.starts_now { Some(current_date()) } else { file.start.clone() };
         ScenarioFile { start, ..file.clone() }
     }
 
     /// Returns a copy of the scenario in which the ports of `[cluster]` start at `port`.
-    pub(super) fn at_port(&self, port: u16) -> CliResult<ScenarioFile> {
+    pub(super) fn with_first_port(&self, port: u16) -> CliResult<ScenarioFile> {
         let mut file = self.file.clone();
         let cluster = file.cluster.as_mut().map(|cluster| &mut cluster.value);
         // An empty span means that `masters` was not set in the file.
@@ -117,12 +117,12 @@ impl ScenarioOrigin {
 
     /// Converts errors in the generated TOML so that they point to the original file or option.
     pub(super) fn error(&self, generated: &Rejected) -> CliError {
-        hide_default_source(self.relocated(generated))
+        hide_default_source(self.relocate_errors(generated))
     }
 
     /// Builds the error for a scenario that is only invalid because of `--port`.
     pub(super) fn port_error(&self, generated: &Rejected) -> CliError {
-        let mut rejected = self.relocated(generated);
+        let mut rejected = self.relocate_errors(generated);
         rejected.diagnostics.truncate(1);
         if let Some(first) = rejected.diagnostics.first_mut() {
             let is_in_scenario = rejected.source.piece(first.span.start).start == 0;
@@ -136,14 +136,14 @@ impl ScenarioOrigin {
         hide_default_source(rejected)
     }
 
-    fn relocated(&self, generated: &Rejected) -> Box<Rejected> {
+    fn relocate_errors(&self, generated: &Rejected) -> Box<Rejected> {
         Box::new(relocate(generated, &self.name, &self.bytes, &self.overrides, &self.options))
     }
 }
 
 /// Fills in the unset keys whose usual defaults do not suit real clients.
 fn add_serving_defaults(file: &mut ScenarioFile) {
-    file.start.get_or_insert_with(present_date);
+    file.start.get_or_insert_with(current_date);
 
     let network = file.network.get_or_insert_with(NetworkTable::default);
     network.latency.get_or_insert_with(|| Located::new(LATENCY.to_owned()));
@@ -155,7 +155,7 @@ fn add_serving_defaults(file: &mut ScenarioFile) {
 
 /// Returns the default start date. It is the current time, because clients compare timestamps with
 /// their own clock.
-fn present_date() -> Located<String> {
+fn current_date() -> Located<String> {
     Located::new(Timestamp::now().to_string())
 }
 
@@ -170,5 +170,5 @@ fn hide_default_source(mut rejected: Box<Rejected>) -> CliError {
     for diagnostic in diagnostics {
         diagnostic.context.retain(|(span, _)| !is_built_in(span.start));
     }
-    CliError::Rejected(rejected)
+    CliError::InvalidScenario(rejected)
 }

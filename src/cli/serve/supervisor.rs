@@ -16,10 +16,10 @@ use sim_runner::runner::stopwatch::Stopwatch;
 use sim_servers::process::RealServerError;
 use sim_servers::process::child::{SupervisedCommand, is_ignored};
 
-const TICK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Signals that arrive within this interval are treated as one signal, because `timeout` signals
 /// both its child and its process group.
-const REPEAT: Duration = Duration::from_millis(500);
+const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// The number of the latest termination signal that has not been handled, or 0.
 pub(super) struct PendingSignal(Arc<AtomicUsize>);
@@ -55,9 +55,9 @@ pub(super) struct Supervisor {
 #[derive(Default)]
 struct SupervisorFlags {
     /// Set by the supervisor when a signal arrives, to cancel a running wait.
-    cancels_wait: AtomicBool,
+    should_cancel_wait: AtomicBool,
     /// Set by the supervisor to stop the server.
-    stops: AtomicBool,
+    should_stop: AtomicBool,
     /// Set by the server once it has stopped.
     has_stopped: AtomicBool,
     /// Set by the server once the session is saved.
@@ -84,7 +84,7 @@ impl Supervisor {
         };
 
         let flags = Arc::new(SupervisorFlags::default());
-        let supervision = Supervision {
+        let supervision = SupervisorState {
             flags: flags.clone(),
             pending,
             suspend_requested,
@@ -97,9 +97,9 @@ impl Supervisor {
 
     /// Returns whether the server's loop should continue, cancel a wait or stop.
     pub(super) fn control(&self) -> ServeControl {
-        if self.flags.stops.load(Ordering::Relaxed) {
+        if self.flags.should_stop.load(Ordering::Relaxed) {
             ServeControl::Stop
-        } else if self.flags.cancels_wait.swap(false, Ordering::Relaxed) {
+        } else if self.flags.should_cancel_wait.swap(false, Ordering::Relaxed) {
             ServeControl::CancelWait
         } else {
             ServeControl::Continue
@@ -118,7 +118,7 @@ impl Supervisor {
     }
 }
 
-struct Supervision {
+struct SupervisorState {
     flags: Arc<SupervisorFlags>,
     pending: PendingSignal,
     /// The first termination signal, and the time since it arrived.
@@ -128,7 +128,7 @@ struct Supervision {
     command: Option<SupervisedCommand>,
 }
 
-impl Supervision {
+impl SupervisorState {
     /// Supervises until the command has ended and the session is saved. Returns the exit code.
     fn run(mut self) -> Option<u8> {
         let mut grace_watch = None;
@@ -143,21 +143,21 @@ impl Supervision {
             if self.command.is_none()
                 && let Some((signal, _)) = self.first_signal
             {
-                self.flags.stops.store(true, Ordering::Relaxed);
+                self.flags.should_stop.store(true, Ordering::Relaxed);
                 self.exit_code = Some(signal.exit_code());
 
                 // The server cannot be interrupted during SIM RESET or a long-running command, so
                 // exit once the grace period has expired.
                 let waited = grace_watch.get_or_insert_with(Stopwatch::start).elapsed();
                 if !server_has_stopped && waited > GRACE_PERIOD {
-                    signal.give_up();
+                    signal.exit_after_grace_period();
                 }
             }
 
             if self.command.is_none() && self.flags.is_saved.load(Ordering::Relaxed) {
                 return self.exit_code;
             }
-            thread::park_timeout(TICK);
+            thread::park_timeout(POLL_INTERVAL);
         }
     }
 
@@ -168,7 +168,7 @@ impl Supervision {
             self.forward(signal);
             return;
         };
-        if since_first.elapsed() < REPEAT {
+        if since_first.elapsed() < SIGNAL_DEBOUNCE {
             return;
         }
 
@@ -197,11 +197,11 @@ impl Supervision {
         if !server_has_stopped {
             self.exit_code = Some(code);
         }
-        self.flags.stops.store(true, Ordering::Relaxed);
+        self.flags.should_stop.store(true, Ordering::Relaxed);
     }
 
     fn forward(&mut self, signal: Signal) {
-        self.flags.cancels_wait.store(true, Ordering::Relaxed);
+        self.flags.should_cancel_wait.store(true, Ordering::Relaxed);
         if let Some(command) = &mut self.command
             && let Some(signal) = RawSignal::from_named_raw(signal.number())
         {

@@ -9,7 +9,7 @@ use crate::cli::error::{CliError, CliResult};
 use crate::live::LiveCluster;
 
 /// The file that holds the certificate of the generated authority.
-pub(super) struct AuthorityFile {
+pub(super) struct CaCertFile {
     pub(super) path: PathBuf,
     /// The temporary directory of the file, which is removed with this value.
     _directory: Option<TempDir>,
@@ -17,13 +17,13 @@ pub(super) struct AuthorityFile {
 
 /// Makes the nodes require TLS.
 #[cfg(feature = "tls")]
-pub(super) fn enable(args: &ServeArgs, server: &mut LiveCluster<'_>) -> CliResult<AuthorityFile> {
+pub(super) fn enable(args: &ServeArgs, server: &mut LiveCluster<'_>) -> CliResult<CaCertFile> {
     use crate::cli::output::{OutputFile, OutputKind};
-    use crate::live::TlsAuthority;
+    use crate::live::CertificateAuthority;
 
     /// The first line of the file. It protects other certificates from being overwritten.
     const HEADER: &str = "# The certificate authority of one run of sim serve\n";
-    const AUTHORITIES: OutputKind = OutputKind {
+    const CA_CERT_FILES: OutputKind = OutputKind {
         name: "a certificate from `sim serve`",
         matches: |text| text.starts_with(HEADER),
     };
@@ -37,17 +37,18 @@ pub(super) fn enable(args: &ServeArgs, server: &mut LiveCluster<'_>) -> CliResul
         }
     };
 
-    let authority = TlsAuthority::generate().map_err(failed)?;
-    OutputFile::at(&path, AUTHORITIES)?.write(|out| write!(out, "{HEADER}{}", authority.pem()))?;
+    let authority = CertificateAuthority::generate().map_err(failed)?;
+    OutputFile::at(&path, CA_CERT_FILES)?
+        .write(|out| write!(out, "{HEADER}{}", authority.pem()))?;
     server.require_tls(authority);
 
     // The command may change its working directory.
-    Ok(AuthorityFile { path: std::path::absolute(path).map_err(failed)?, _directory: directory })
+    Ok(CaCertFile { path: std::path::absolute(path).map_err(failed)?, _directory: directory })
 }
 
 /// Reports that this build has no TLS.
 #[cfg(not(feature = "tls"))]
-pub(super) fn enable(_: &ServeArgs, _: &mut LiveCluster<'_>) -> CliResult<AuthorityFile> {
+pub(super) fn enable(_: &ServeArgs, _: &mut LiveCluster<'_>) -> CliResult<CaCertFile> {
     let message = "this build of `sim` does not support TLS";
     let hint = "build with `--features tls`, or use the packages from `release/build`";
     Err(CliError::usage(message, hint))

@@ -12,7 +12,7 @@ use crate::cli::servers::RealServers;
 use crate::cli::test::discover::display_name;
 use crate::cli::test::layout::SnapshotPath;
 use crate::cli::test::migrate::{self, is_same_output};
-use crate::cli::test::outcome::{CaseOutcome, CaseResult};
+use crate::cli::test::outcome::{CaseOutcome, TestCaseResult};
 use crate::cli::test::real;
 use crate::cli::test::seeds;
 use crate::cli::test::snap_file::{self, StoredSnapshot};
@@ -34,12 +34,12 @@ use sim_store::rng::Seed;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TestMode<'a> {
     /// The programs of `--server`.
-    pub(super) real: Option<&'a RealServers>,
+    pub(super) real_servers: Option<&'a RealServers>,
     /// The modelled version that `--as` selects.
     pub(super) version: Option<&'static str>,
     pub(super) seeds: Option<Seeds>,
     /// The overrides of `--set`.
-    pub(super) set: &'a [String],
+    pub(super) overrides: &'a [String],
     pub(super) update: UpdateMode,
     pub(super) include_ignored: bool,
     pub(super) warnings: WarningArgs,
@@ -48,11 +48,11 @@ pub(super) struct TestMode<'a> {
 impl TestMode<'_> {
     /// Returns false if the snapshot has the model's exact times, which no real server reproduces.
     fn uses_snapshot(&self, plan: &Plan) -> bool {
-        self.real.is_none() || plan.test.is_stable
+        self.real_servers.is_none() || plan.test.is_stable
     }
 }
 
-pub(super) struct TestCase<'a> {
+pub(super) struct ScenarioTest<'a> {
     name: String,
     snapshot: SnapshotPath,
     mode: TestMode<'a>,
@@ -74,16 +74,16 @@ struct ReadyCase {
     failures: FailedStepStats,
 }
 
-impl<'a> TestCase<'a> {
+impl<'a> ScenarioTest<'a> {
     /// Loads every scenario and checks every output path before any scenario runs. `named` holds
     /// the paths on the command line.
     pub(super) fn load_all(
         paths: &[&Path],
         named: &[PathBuf],
         mode: TestMode<'a>,
-    ) -> CliResult<Vec<TestCase<'a>>> {
+    ) -> CliResult<Vec<ScenarioTest<'a>>> {
         let mut owners = BTreeMap::new();
-        let mut cases = Vec::new();
+        let mut tests = Vec::new();
         for path in paths {
             let name = display_name(path);
             let snapshot = snapshot_path(path, mode);
@@ -93,21 +93,21 @@ impl<'a> TestCase<'a> {
             }
 
             let is_named = named.iter().any(|other| other == path);
-            let plan = match mode.real {
+            let plan = match mode.real_servers {
                 Some(servers) => real::load(servers, path, is_named, mode),
                 None => load_for_model(path, is_named, mode),
             };
             let ready = plan.and_then(|plan| ReadyCase::load(plan, path, &snapshot, mode));
-            cases.push(TestCase { name, snapshot, mode, ready });
+            tests.push(ScenarioTest { name, snapshot, mode, ready });
         }
-        Ok(cases)
+        Ok(tests)
     }
 
-    pub(super) fn run(&self) -> CaseResult {
+    pub(super) fn run(&self) -> TestCaseResult {
         let stopwatch = Stopwatch::start();
         let outcome = match &self.ready {
             Ok(ready) => self.check(ready).unwrap_or_else(|mut failure| {
-                if self.mode.real.is_none() {
+                if self.mode.real_servers.is_none() {
                     failure.add_cause(&ready.plan, ready.plan.header.seed);
                     failure.compare_seeds(&ready.plan, self.mode.seeds, ready.output.is_some());
                 } else {
@@ -120,7 +120,7 @@ impl<'a> TestCase<'a> {
 
         let ready = self.ready.as_ref().ok();
         let shared_file = ready.and_then(|ready| ready.shared_file.as_ref());
-        CaseResult {
+        TestCaseResult {
             name: self.name.clone(),
             snapshot: display_name(shared_file.unwrap_or(&self.snapshot.file)),
             revision_note: ready.and_then(ReadyCase::revision_note),
@@ -134,17 +134,17 @@ impl<'a> TestCase<'a> {
 
     /// Returns a note if denied warnings would keep `--update` from fixing a failure.
     fn denial_note(&self, ready: &ReadyCase, outcome: &CaseOutcome) -> Option<String> {
-        if !outcome.is_about_snapshot() {
+        if !outcome.is_snapshot_failure() {
             return None;
         }
-        let denial = self.mode.warnings.denial(&ready.plan, &ready.warnings())?;
+        let denial = self.mode.warnings.denial_message(&ready.plan, &ready.warnings())?;
         Some(format!("{}, so `--update` stores nothing yet.\n", Escaped(&denial)))
     }
 
     /// Runs the case. `Err` is the outcome of a failure that ends the check early.
     fn check(&self, ready: &ReadyCase) -> Result<CaseOutcome, CaseOutcome> {
         let own_seed = ready.plan.header.seed;
-        if self.mode.real.is_some() {
+        if self.mode.real_servers.is_some() {
             return self.check_seeds(ready, self.mode.seeds.unwrap_or(Seeds::from(own_seed)));
         }
         if let Some(seeds) = self.mode.seeds
@@ -153,7 +153,7 @@ impl<'a> TestCase<'a> {
             return self.check_seeds(ready, seeds);
         }
 
-        if self.mode.set.is_empty() {
+        if self.mode.overrides.is_empty() {
             snap_file::discard_pending(&self.snapshot.file);
         }
         let text = self.output(ready, own_seed)?;
@@ -165,7 +165,7 @@ impl<'a> TestCase<'a> {
                 if actual == text {
                     return Ok(());
                 }
-                Err(CaseOutcome::Disagreement { own_seed, expected: text.clone(), actual })
+                Err(CaseOutcome::SeedMismatch { own_seed, expected: text.clone(), actual })
             })?;
         }
         // `force` would store the snapshot again under the current revision.
@@ -217,7 +217,7 @@ impl<'a> TestCase<'a> {
         if matching.is_some_and(|stored| !migrate::had_warnings(stored, &warnings)) {
             return Ok(());
         }
-        match self.mode.warnings.denial(&ready.plan, &warnings) {
+        match self.mode.warnings.denial_message(&ready.plan, &warnings) {
             Some(message) => Err(CaseOutcome::WarningsDenied(message)),
             None => Ok(()),
         }
@@ -233,10 +233,11 @@ impl<'a> TestCase<'a> {
             seed == plan.header.seed && (ready.output.is_some() || ready.stored.is_none());
         let SnapshotRun { text, summary, unused_phrases } = snapshot::capture(plan, |sink| {
             let wanted = CollectOptions { notes: is_stored, failed_steps: true };
-            let (summary, found) = warnings::collect(sink, wanted, |sink| match self.mode.real {
-                Some(servers) => real::run(servers, plan, &options, sink),
-                None => Ok(runner::run(plan, &options, sink).summary),
-            });
+            let (summary, found) =
+                warnings::collect(sink, wanted, |sink| match self.mode.real_servers {
+                    Some(servers) => real::run(servers, plan, &options, sink),
+                    None => Ok(runner::run(plan, &options, sink).summary),
+                });
             ready.warnings().add_run(seed, found.warnings);
             notes = found.notes;
             failures = found.failed_steps;
@@ -251,11 +252,11 @@ impl<'a> TestCase<'a> {
         let actual = ExitStatus::from(summary.ending);
         if actual as u8 != expected {
             let error = summary.failure.map(|failure| render(&plan.source, &failure));
-            return Err(CaseOutcome::WrongExit { expected, actual, error });
+            return Err(CaseOutcome::WrongExitCode { expected, actual, error });
         }
         if !unused_phrases.is_empty() && self.mode.uses_snapshot(plan) {
             let rejected = Rejected { source: plan.source.clone(), diagnostics: unused_phrases };
-            return Err(CliError::Rejected(Box::new(rejected)).into());
+            return Err(CliError::InvalidScenario(Box::new(rejected)).into());
         }
         Ok(snap_file::normalise(&text))
     }
@@ -302,7 +303,7 @@ impl ReadyCase {
         snapshot: &SnapshotPath,
         mode: TestMode<'_>,
     ) -> Result<ReadyCase, CaseOutcome> {
-        let warnings = Mutex::new(match mode.real {
+        let warnings = Mutex::new(match mode.real_servers {
             Some(_) => ScenarioWarnings::for_real_servers(&plan),
             None => ScenarioWarnings::for_model(&plan),
         });
@@ -373,10 +374,10 @@ fn read_snapshot(
 fn load_for_model(path: &Path, is_named: bool, mode: TestMode<'_>) -> Result<Plan, CaseOutcome> {
     let text = text(path)?;
     if let Some(version) = mode.version {
-        check_applies_to(version, &text, mode.set)?;
+        check_applies_to(version, &text, mode.overrides)?;
     }
 
-    let mut overrides = mode.set.to_vec();
+    let mut overrides = mode.overrides.to_vec();
     overrides.extend(mode.version.map(version_key));
     let plan = load_quietly(path, &text, &overrides)?;
     print_model_notes(&plan);
@@ -412,7 +413,7 @@ pub(super) fn check_applies_to(
 }
 
 fn snapshot_path(scenario: &Path, mode: TestMode<'_>) -> SnapshotPath {
-    let version = match mode.real {
+    let version = match mode.real_servers {
         Some(servers) => real::snapshot_version(servers, scenario),
         None => mode.version,
     };

@@ -14,20 +14,20 @@ use sim_scenario::draft;
 
 /// The scenario files found under the paths given on the command line.
 #[derive(Debug, Default)]
-pub(in crate::cli) struct Discovered {
+pub(in crate::cli) struct DiscoveredScenarios {
     /// The files in argument order, sorted by name within each directory.
     pub(in crate::cli) files: Vec<PathBuf>,
     /// Every directory that was searched.
     pub(in crate::cli) directories: Vec<PathBuf>,
 }
 
-pub(in crate::cli) fn scenarios(paths: &[PathBuf]) -> CliResult<Discovered> {
+pub(in crate::cli) fn scenarios(paths: &[PathBuf]) -> CliResult<DiscoveredScenarios> {
     const HINT: &str =
         "name scenario files or directories; `sim new first.toml` creates a scenario";
     let default = [PathBuf::from(SCENARIOS)];
     let paths = if paths.is_empty() { &default } else { paths };
 
-    let mut found = Discovered::default();
+    let mut found = DiscoveredScenarios::default();
     for path in paths {
         let name = path.display().to_string();
         match fs::metadata(path) {
@@ -69,7 +69,7 @@ fn is_wanted(entry: &DirEntry) -> bool {
 }
 
 /// Adds the scenarios and directories below `directory` to `found`.
-fn search(directory: &Path, found: &mut Discovered) -> CliResult<()> {
+fn search(directory: &Path, found: &mut DiscoveredScenarios) -> CliResult<()> {
     for entry in WalkDir::new(directory).sort_by_file_name().into_iter().filter_entry(is_wanted) {
         let path = entry.map(DirEntry::into_path).map_err(|error| {
             let name = error.path().unwrap_or(directory).display().to_string();
@@ -112,7 +112,7 @@ pub(in crate::cli) fn display_name(path: &Path) -> String {
 
 /// Returns the scenarios whose name contains one of the filters, or all if there is no filter.
 pub(in crate::cli) fn filter<'f>(
-    found: &'f Discovered,
+    found: &'f DiscoveredScenarios,
     filters: &[String],
 ) -> CliResult<Vec<&'f Path>> {
     let mut paths: Vec<&Path> = found.files.iter().map(PathBuf::as_path).collect();

@@ -6,7 +6,7 @@ use crate::cli::servers::{RealServers, replay_command};
 use crate::cli::terminal::width;
 use crate::cli::test::case::TestMode;
 use crate::cli::test::diff;
-use crate::cli::test::outcome::{CaseOutcome, CaseResult};
+use crate::cli::test::outcome::{CaseOutcome, TestCaseResult};
 use crate::cli::test::seeds::FailedSeeds;
 use sim_runner::report::shell;
 use sim_runner::report::snapshot::have_same_stable_form;
@@ -24,7 +24,7 @@ pub(super) struct TestFailure {
 }
 
 /// Describes why a test failed and what to do next, or returns `None` if it did not fail.
-pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFailure> {
+pub(super) fn failure(result: &TestCaseResult, mode: TestMode<'_>) -> Option<TestFailure> {
     let TestFailure { summary, mut details } = describe(&result.outcome, &result.snapshot)?;
     if let Some(note) = &result.revision_note
         && is_changed_result(&result.outcome)
@@ -35,7 +35,7 @@ pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFai
     let version = mode.version.map_or(String::new(), |version| format!(" --as {version}"));
     let update = format!("sim test {}{version} --update", Escaped(&shell::quote(&result.name)));
     match &result.outcome {
-        CaseOutcome::Missing(_) | CaseOutcome::Mismatch { .. } if !mode.set.is_empty() => {
+        CaseOutcome::Missing(_) | CaseOutcome::Mismatch { .. } if !mode.overrides.is_empty() => {
             details += "To store this output, move the settings of `--set` into the scenario.\n";
         }
         CaseOutcome::Missing(_) => {
@@ -48,16 +48,16 @@ pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFai
             }
             details += &format!("If the change is intended, accept it: {update}\n");
         }
-        CaseOutcome::Seeds(failed) => {
+        CaseOutcome::SeedsFailed(failed) => {
             if let Some(seeds) = mode.seeds.filter(|seeds| seeds.count() > 1) {
                 details += &list_seeds(failed, seeds.count());
             }
             for line in failed.explanation.iter().flat_map(|text| text.lines()) {
                 details += &width().wrap_paragraph(line);
             }
-            let servers = mode.real.map_or("", RealServers::options);
+            let servers = mode.real_servers.map_or("", RealServers::options);
             let replay =
-                replay_command(Path::new(&result.name), servers, failed.seeds[0], mode.set);
+                replay_command(Path::new(&result.name), servers, failed.seeds[0], mode.overrides);
             details += &format!("To replay the run: {replay}{version}\n");
         }
         _ => {}
@@ -68,8 +68,8 @@ pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFai
 /// Returns true for a failure that a correction of the model can cause.
 fn is_changed_result(outcome: &CaseOutcome) -> bool {
     match outcome {
-        CaseOutcome::Mismatch { .. } | CaseOutcome::WrongExit { .. } => true,
-        CaseOutcome::Seeds(failed) => is_changed_result(&failed.first),
+        CaseOutcome::Mismatch { .. } | CaseOutcome::WrongExitCode { .. } => true,
+        CaseOutcome::SeedsFailed(failed) => is_changed_result(&failed.first),
         _ => false,
     }
 }
@@ -88,20 +88,20 @@ fn describe(outcome: &CaseOutcome, snapshot: &str) -> Option<TestFailure> {
             format!("the output (+) differs from {} (-)", Escaped(snapshot)),
             diff::render(stored, actual),
         ),
-        CaseOutcome::Disagreement { own_seed, expected, actual } => (
+        CaseOutcome::SeedMismatch { own_seed, expected, actual } => (
             format!(
                 "the output (+) differs from that of seed {} (-), so it was not stored",
                 own_seed.0
             ),
             diff::render(expected, actual),
         ),
-        CaseOutcome::WrongExit { expected, actual, error } => (
+        CaseOutcome::WrongExitCode { expected, actual, error } => (
             format!("the run ended with exit code {}, expected {expected}", *actual as u8),
             error.as_ref().map_or(String::new(), |error| format!("{error}\n")),
         ),
         CaseOutcome::WarningsDenied(message) => (Escaped(message).to_string(), String::new()),
         CaseOutcome::Crashed(error) => ("a server crashed".to_owned(), error.clone()),
-        CaseOutcome::Seeds(failed) => {
+        CaseOutcome::SeedsFailed(failed) => {
             let TestFailure { summary, details } = describe(&failed.first, snapshot)?;
             let seed = failed.seeds[0].0;
             return Some(TestFailure {

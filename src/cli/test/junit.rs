@@ -7,11 +7,11 @@ use crate::cli::error::ExitStatus;
 use crate::cli::output::OutputKind;
 use crate::cli::test::case::TestMode;
 use crate::cli::test::failure::failure;
-use crate::cli::test::outcome::{CaseOutcome, CaseResult};
+use crate::cli::test::outcome::{CaseOutcome, TestCaseResult};
 use crate::cli::test::print::EXIT_CODE_ONLY;
 use sim_runner::report::xml::XmlEscaped;
 
-pub(super) const REPORTS: OutputKind =
+pub(super) const JUNIT_FILES: OutputKind =
     OutputKind { name: "a JUnit report", matches: |text| text.contains("<testsuite") };
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(in crate::cli) enum JunitOutcome {
 }
 
 impl JunitOutcome {
-    fn of(result: &CaseResult, mode: TestMode<'_>) -> JunitOutcome {
+    fn of(result: &TestCaseResult, mode: TestMode<'_>) -> JunitOutcome {
         let remark = match &result.outcome {
             CaseOutcome::Ignored(reason) => return JunitOutcome::Skipped(reason.clone()),
             CaseOutcome::ExitCodePassed => Some(EXIT_CODE_ONLY.to_owned()),
@@ -88,7 +88,7 @@ impl JunitOutcome {
 }
 
 pub(super) fn write(
-    results: &[CaseResult],
+    results: &[TestCaseResult],
     mode: TestMode<'_>,
     elapsed: Duration,
     out: &mut dyn Write,

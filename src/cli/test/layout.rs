@@ -53,7 +53,7 @@ fn snapshot_directory(directory: &Path) -> (&Path, PathBuf) {
     (directory, directory.join(SNAPSHOTS))
 }
 
-fn shortened(path: &Path) -> PathBuf {
+fn relative_to_cwd(path: &Path) -> PathBuf {
     path.strip_prefix(absolute(Path::new("."))).unwrap_or(path).to_owned()
 }
 
@@ -69,7 +69,7 @@ impl SnapshotPath {
         }
         name.push(".snap");
         SnapshotPath {
-            file: shortened(&directory.join(name)),
+            file: relative_to_cwd(&directory.join(name)),
             source: display_name(scenario.strip_prefix(root).unwrap_or(&scenario)),
             root: root.to_owned(),
         }
@@ -87,7 +87,7 @@ pub(super) fn stale_snapshots(directories: &[PathBuf]) -> Vec<PathBuf> {
             let is_snapshot = file.extension().is_some_and(|extension| extension == "snap");
             let is_first_visit = visited.insert(file.clone());
             if is_snapshot && is_first_visit && is_stale(&file, root) {
-                stale.push(shortened(&file));
+                stale.push(relative_to_cwd(&file));
             }
         }
     }
@@ -105,8 +105,8 @@ fn is_stale(snapshot: &Path, root: &Path) -> bool {
     let without_version = stem.rsplit_once('@').map_or(&*stem, |(name, _)| name);
     let has_scenario = |name: &str| {
         let scenario = relative.with_file_name(format!("{name}.toml"));
-        let is_next_to_it = scenario.components().count() == 1 && root.join(&scenario).exists();
-        is_next_to_it || root.join(SCENARIOS).join(&scenario).exists()
+        let is_sibling = scenario.components().count() == 1 && root.join(&scenario).exists();
+        is_sibling || root.join(SCENARIOS).join(&scenario).exists()
     };
     !has_scenario(&stem) && !has_scenario(without_version)
 }

@@ -27,8 +27,8 @@ use crate::cli::jobs;
 use crate::cli::load::reject_ignored_override;
 use crate::cli::output::OutputFile;
 use crate::cli::progress::note_slow_build_for;
-use crate::cli::test::case::{TestCase, TestMode};
-use crate::cli::test::outcome::CaseResult;
+use crate::cli::test::case::{ScenarioTest, TestMode};
+use crate::cli::test::outcome::TestCaseResult;
 use crate::cli::test::print::TestPrinter;
 use crate::cli::test::update::UpdateMode;
 use crate::cli::versions;
@@ -44,10 +44,10 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
     }
     let real = args.servers.probe()?;
     let mode = TestMode {
-        real: real.as_ref(),
+        real_servers: real.as_ref(),
         version,
         seeds: args.seeds,
-        set: &args.set,
+        overrides: &args.set,
         update: UpdateMode::of(args)?,
         include_ignored: args.include_ignored,
         warnings: args.warnings,
@@ -55,14 +55,14 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
 
     let found = discover::scenarios(&args.paths)?;
     let selected = discover::filter(&found, &args.filter)?;
-    let cases = TestCase::load_all(&selected, &args.paths, mode)?;
+    let tests = ScenarioTest::load_all(&selected, &args.paths, mode)?;
     let junit = args.junit.as_deref().map(junit_file).transpose()?;
     let pool = jobs::pool(&args.jobs)?;
-    note_slow_build_for(cases.len() * args.seeds.map_or(1, Seeds::count));
+    note_slow_build_for(tests.len() * args.seeds.map_or(1, Seeds::count));
 
     let mut printer = TestPrinter::new(out, mode);
-    printer.start(cases.len());
-    let results = run_in_order(&cases, &pool, |result| {
+    printer.start(tests.len());
+    let results = run_in_order(&tests, &pool, |result| {
         print_run_notes(&result.notes);
         for warning in &result.warnings {
             // If stderr is closed, the summary still counts the warning.
@@ -73,9 +73,9 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
     let stale = layout::stale_snapshots(&found.directories);
     let elapsed = stopwatch.elapsed();
 
-    printer.failures(&results);
-    printer.stale(&stale);
-    printer.summary(&results, found.files.len() - cases.len(), elapsed);
+    printer.print_failures(&results);
+    printer.print_stale(&stale);
+    printer.print_summary(&results, found.files.len() - tests.len(), elapsed);
     if let Some(junit) = junit {
         junit.write(|file| junit::write(&results, mode, elapsed, file))?;
     }
@@ -89,10 +89,10 @@ pub(super) fn junit_file(path: &Path) -> CliResult<OutputFile> {
         let message = format!("`--junit {}` could overwrite a snapshot", path.display());
         return Err(CliError::usage(message, "choose a name such as report.xml"));
     }
-    OutputFile::at(path, junit::REPORTS)
+    OutputFile::at(path, junit::JUNIT_FILES)
 }
 
-fn most_severe_status(results: &[CaseResult]) -> ExitStatus {
+fn most_severe_status(results: &[TestCaseResult]) -> ExitStatus {
     for status in [ExitStatus::Invalid, ExitStatus::Failure, ExitStatus::Timeout] {
         if results.iter().any(|result| result.status() == status) {
             return status;
@@ -104,17 +104,17 @@ fn most_severe_status(results: &[CaseResult]) -> ExitStatus {
 /// Runs the test cases in parallel. Results are reported in the original order, so that the output
 /// does not depend on `--jobs`.
 fn run_in_order(
-    cases: &[TestCase<'_>],
+    tests: &[ScenarioTest<'_>],
     pool: &rayon::ThreadPool,
-    mut report: impl FnMut(&CaseResult),
-) -> Vec<CaseResult> {
+    mut report: impl FnMut(&TestCaseResult),
+) -> Vec<TestCaseResult> {
     let (sender, receiver) = mpsc::channel();
     let mut results = Vec::new();
     pool.in_place_scope(|scope| {
         scope.spawn(move |_| {
-            cases.iter().enumerate().par_bridge().for_each_with(sender, |sender, (index, case)| {
+            tests.iter().enumerate().par_bridge().for_each_with(sender, |sender, (index, test)| {
                 // Sending cannot fail, because the receiver outlives all senders.
-                let _ = sender.send((index, case.run()));
+                let _ = sender.send((index, test.run()));
             });
         });
 

@@ -33,16 +33,16 @@ pub(super) enum CaseOutcome {
         actual: String,
     },
     /// With `--update`, a seed's output differs from that of the scenario's own seed.
-    Disagreement {
+    SeedMismatch {
         own_seed: Seed,
         expected: String,
         actual: String,
     },
     /// Some of the runs that `--seeds` or `--server` requested have failed.
-    Seeds(FailedSeeds),
+    SeedsFailed(FailedSeeds),
     /// The exit code differs from the one that the scenario declares. `error` is the rendered
     /// diagnostic.
-    WrongExit {
+    WrongExitCode {
         expected: u8,
         actual: ExitStatus,
         error: Option<String>,
@@ -57,10 +57,10 @@ pub(super) enum CaseOutcome {
 
 impl CaseOutcome {
     /// Returns true if the snapshot is missing or differs.
-    pub(super) fn is_about_snapshot(&self) -> bool {
+    pub(super) fn is_snapshot_failure(&self) -> bool {
         match self {
             CaseOutcome::Missing(_) | CaseOutcome::Mismatch { .. } => true,
-            CaseOutcome::Seeds(failed) => failed.first.is_about_snapshot(),
+            CaseOutcome::SeedsFailed(failed) => failed.first.is_snapshot_failure(),
             _ => false,
         }
     }
@@ -69,8 +69,8 @@ impl CaseOutcome {
     /// is shown is replayed.
     pub(super) fn add_cause(&mut self, plan: &Plan, seed: Seed) {
         match self {
-            CaseOutcome::Seeds(failed) => failed.first.add_cause(plan, failed.seeds[0]),
-            CaseOutcome::WrongExit { error: Some(error), .. } => {
+            CaseOutcome::SeedsFailed(failed) => failed.first.add_cause(plan, failed.seeds[0]),
+            CaseOutcome::WrongExitCode { error: Some(error), .. } => {
                 for line in cause::describe_run(plan, seed, audited_trace, width()).lines() {
                     error.push('\n');
                     error.push_str(line);
@@ -83,7 +83,7 @@ impl CaseOutcome {
     /// Replays the seeds of a failed `--seeds`, to find out why they differ. With `--update`, they
     /// also have to agree with the scenario's own seed.
     pub(super) fn compare_seeds(&mut self, plan: &Plan, seeds: Option<Seeds>, is_update: bool) {
-        let (CaseOutcome::Seeds(failed), Some(seeds)) = (self, seeds) else { return };
+        let (CaseOutcome::SeedsFailed(failed), Some(seeds)) = (self, seeds) else { return };
         let mut compared: Vec<Seed> = (0..seeds.count()).map(|index| seeds.at(index)).collect();
         if is_update && !compared.contains(&plan.header.seed) {
             compared.insert(0, plan.header.seed);
@@ -95,8 +95,8 @@ impl CaseOutcome {
     /// Explains a snapshot that real servers do not reproduce, if the model does not either with
     /// some seeds.
     pub(super) fn compare_seeds_of_model(&mut self, plan: &Plan) {
-        let CaseOutcome::Seeds(failed) = self else { return };
-        if !failed.first.is_about_snapshot() {
+        let CaseOutcome::SeedsFailed(failed) = self else { return };
+        if !failed.first.is_snapshot_failure() {
             return;
         }
         let seeds: Vec<Seed> = (0..MODEL_SEEDS).map(Seed).collect();
@@ -119,7 +119,7 @@ impl From<CliError> for CaseOutcome {
 }
 
 #[derive(Debug)]
-pub(super) struct CaseResult {
+pub(super) struct TestCaseResult {
     pub(super) name: String,
     /// The path of the snapshot, for messages.
     pub(super) snapshot: String,
@@ -135,7 +135,7 @@ pub(super) struct CaseResult {
     pub(super) elapsed: Duration,
 }
 
-impl CaseResult {
+impl TestCaseResult {
     pub(super) fn status(&self) -> ExitStatus {
         self.outcome.status()
     }
@@ -153,10 +153,10 @@ impl CaseOutcome {
             | CaseOutcome::WarningsDenied(_)
             | CaseOutcome::Crashed(_)
             | CaseOutcome::Mismatch { .. }
-            | CaseOutcome::Disagreement { .. }
-            | CaseOutcome::WrongExit { actual: ExitStatus::Success, .. } => ExitStatus::Failure,
-            CaseOutcome::WrongExit { actual, .. } => *actual,
-            CaseOutcome::Seeds(failed) => failed.first.status(),
+            | CaseOutcome::SeedMismatch { .. }
+            | CaseOutcome::WrongExitCode { actual: ExitStatus::Success, .. } => ExitStatus::Failure,
+            CaseOutcome::WrongExitCode { actual, .. } => *actual,
+            CaseOutcome::SeedsFailed(failed) => failed.first.status(),
             CaseOutcome::Invalid(_) => ExitStatus::Invalid,
         }
     }

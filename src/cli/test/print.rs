@@ -11,13 +11,13 @@ use crate::cli::error::ExitStatus;
 use crate::cli::test::case::TestMode;
 use crate::cli::test::discover::display_name;
 use crate::cli::test::failure::{TestFailure, failure};
-use crate::cli::test::outcome::{CaseOutcome, CaseResult};
+use crate::cli::test::outcome::{CaseOutcome, TestCaseResult};
 use sim_scenario::units::plural;
 use sim_scenario::visible::Escaped;
 
-const GOOD: Style = AnsiColor::Green.on_default();
-const BAD: Style = AnsiColor::Red.on_default();
-const NOTICE: Style = AnsiColor::Yellow.on_default();
+const PASS_STYLE: Style = AnsiColor::Green.on_default();
+const FAIL_STYLE: Style = AnsiColor::Red.on_default();
+const NOTICE_STYLE: Style = AnsiColor::Yellow.on_default();
 
 pub(super) const EXIT_CODE_ONLY: &str = "exit code only (`test.stable` is not set)";
 
@@ -26,17 +26,17 @@ pub(super) const EXIT_CODE_ONLY: &str = "exit code only (`test.stable` is not se
 pub(super) struct TestPrinter<'o> {
     out: &'o mut dyn Write,
     mode: TestMode<'o>,
-    written: io::Result<()>,
+    write_result: io::Result<()>,
 }
 
 impl<'o> TestPrinter<'o> {
     pub(super) fn new(out: &'o mut dyn Write, mode: TestMode<'o>) -> TestPrinter<'o> {
-        TestPrinter { out, mode, written: Ok(()) }
+        TestPrinter { out, mode, write_result: Ok(()) }
     }
 
     fn print(&mut self, text: Arguments<'_>) {
-        if self.written.is_ok() {
-            self.written = self.out.write_fmt(text).and_then(|()| self.out.flush());
+        if self.write_result.is_ok() {
+            self.write_result = self.out.write_fmt(text).and_then(|()| self.out.flush());
         }
     }
 
@@ -45,7 +45,7 @@ impl<'o> TestPrinter<'o> {
         if let Some(version) = self.mode.version {
             line += &format!(" as {version}");
         }
-        if let Some(real) = self.mode.real {
+        if let Some(real) = self.mode.real_servers {
             line += &format!(" on {}", real.servers().default_title());
         }
         if let Some(seeds) = self.mode.seeds {
@@ -54,21 +54,21 @@ impl<'o> TestPrinter<'o> {
         self.print(format_args!("{line}\n"));
     }
 
-    pub(super) fn line(&mut self, result: &CaseResult) {
+    pub(super) fn line(&mut self, result: &TestCaseResult) {
         let (style, word, detail) = match &result.outcome {
-            CaseOutcome::Passed => (GOOD, "ok", String::new()),
-            CaseOutcome::ExitCodePassed => (GOOD, "ok", format!(", {EXIT_CODE_ONLY}")),
-            CaseOutcome::Created => (NOTICE, "created", format!(" {}", result.snapshot)),
-            CaseOutcome::Updated => (NOTICE, "updated", format!(" {}", result.snapshot)),
-            CaseOutcome::Ignored(reason) => (NOTICE, "ignored", format!(", {reason}")),
-            _ => (BAD, "FAILED", String::new()),
+            CaseOutcome::Passed => (PASS_STYLE, "ok", String::new()),
+            CaseOutcome::ExitCodePassed => (PASS_STYLE, "ok", format!(", {EXIT_CODE_ONLY}")),
+            CaseOutcome::Created => (NOTICE_STYLE, "created", format!(" {}", result.snapshot)),
+            CaseOutcome::Updated => (NOTICE_STYLE, "updated", format!(" {}", result.snapshot)),
+            CaseOutcome::Ignored(reason) => (NOTICE_STYLE, "ignored", format!(", {reason}")),
+            _ => (FAIL_STYLE, "FAILED", String::new()),
         };
         let name = Escaped(&result.name);
         let detail = Escaped(&detail);
         self.print(format_args!("test {name} ... {style}{word}{style:#}{detail}\n"));
     }
 
-    pub(super) fn failures(&mut self, results: &[CaseResult]) {
+    pub(super) fn print_failures(&mut self, results: &[TestCaseResult]) {
         let mode = self.mode;
         let failures = results.iter().filter_map(|result| Some((result, failure(result, mode)?)));
         for (index, (result, TestFailure { details, .. })) in failures.enumerate() {
@@ -80,18 +80,18 @@ impl<'o> TestPrinter<'o> {
         }
     }
 
-    pub(super) fn stale(&mut self, snapshots: &[PathBuf]) {
+    pub(super) fn print_stale(&mut self, snapshots: &[PathBuf]) {
         if !snapshots.is_empty() {
-            self.print(format_args!("\n{NOTICE}stale snapshots{NOTICE:#}, whose scenario no longer exists (delete them):\n"));
+            self.print(format_args!("\n{NOTICE_STYLE}stale snapshots{NOTICE_STYLE:#}, whose scenario no longer exists (delete them):\n"));
         }
         for snapshot in snapshots {
             self.print(format_args!("    {}\n", Escaped(&display_name(snapshot))));
         }
     }
 
-    pub(super) fn summary(
+    pub(super) fn print_summary(
         &mut self,
-        results: &[CaseResult],
+        results: &[TestCaseResult],
         filtered_out: usize,
         elapsed: Duration,
     ) {
@@ -127,11 +127,11 @@ impl<'o> TestPrinter<'o> {
         }
 
         let (style, word) = if failed > 0 {
-            (BAD, "FAILED")
+            (FAIL_STYLE, "FAILED")
         } else if passed == 0 {
-            (NOTICE, "no scenario ran")
+            (NOTICE_STYLE, "no scenario ran")
         } else {
-            (GOOD, "ok")
+            (PASS_STYLE, "ok")
         };
         self.print(format_args!(
             "\ntest result: {style}{word}{style:#}. {counts}; finished in {:.2}s\n",
@@ -140,6 +140,6 @@ impl<'o> TestPrinter<'o> {
     }
 
     pub(super) fn finish(self) -> io::Result<()> {
-        self.written
+        self.write_result
     }
 }

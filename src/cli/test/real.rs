@@ -23,9 +23,9 @@ pub(super) fn load(
     mode: TestMode<'_>,
 ) -> Result<Plan, CaseOutcome> {
     let text = text(path)?;
-    check_applies_to(real.servers().version(), &text, mode.set)?;
+    check_applies_to(real.servers().version(), &text, mode.overrides)?;
 
-    let plan = real.load_unchecked(path, &text, mode.set)?;
+    let plan = real.load_unchecked(path, &text, mode.overrides)?;
     if let Some(reason) = plan.test.ignore.as_ref().or(plan.test.model_only.as_ref())
         && !mode.include_ignored
     {

@@ -32,7 +32,7 @@ pub(super) fn check_each(
         earlier
     });
     match failed {
-        Some(failed) => Err(CaseOutcome::Seeds(failed)),
+        Some(failed) => Err(CaseOutcome::SeedsFailed(failed)),
         None => Ok(()),
     }
 }

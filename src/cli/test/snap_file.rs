@@ -40,10 +40,10 @@ pub(super) fn normalise(text: &str) -> String {
 
 /// Reads a snapshot, or returns `None` if the file does not exist.
 pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
-    let invalid = |why: String| {
+    let invalid = |reason: String| {
         let hint = "restore it, or delete it and run `sim test --update`".to_owned();
         CliError::Usage {
-            message: format!("cannot read the snapshot {}: {why}", path.display()),
+            message: format!("cannot read the snapshot {}: {reason}", path.display()),
             hint,
         }
     };

@@ -90,6 +90,6 @@ impl From<TradeoffError> for CliError {
 
 impl From<NoThreads> for CliError {
     fn from(error: NoThreads) -> CliError {
-        jobs::no_threads(error)
+        jobs::thread_spawn_error(error)
     }
 }

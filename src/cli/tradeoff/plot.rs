@@ -10,7 +10,7 @@ const X_CELLS: usize = 12;
 const Y_TICKS: usize = 4;
 const Y_CELLS: usize = 3;
 /// The room for a label to the right of the last column.
-const LABEL_ROOM: usize = 9;
+const LABEL_WIDTH: usize = 9;
 
 /// Returns the lines of the plot, or none if fewer than two points have a median detection time.
 pub(super) fn plot(points: &[TradeoffPoint]) -> Vec<String> {
@@ -70,7 +70,7 @@ impl PlotMarker {
 
 /// Returns the plot area, with the bottom row first.
 fn draw_markers(markers: &[PlotMarker], x_step: usize, y_step: usize) -> Vec<Vec<char>> {
-    let mut rows = vec![vec![' '; X_TICKS * X_CELLS + LABEL_ROOM + 2]; Y_TICKS * Y_CELLS + 1];
+    let mut rows = vec![vec![' '; X_TICKS * X_CELLS + LABEL_WIDTH + 2]; Y_TICKS * Y_CELLS + 1];
     for marker in markers {
         let (column, row) = marker.cell(x_step, y_step);
         rows[row][column] = marker.symbol;

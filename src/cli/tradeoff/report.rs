@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::cli::args::TradeoffArgs;
 use crate::cli::terminal::width;
 use crate::cli::tradeoff::plot::plot;
-use crate::tradeoff::{PAUSE_RUN, TradeoffPoint, TradeoffSample};
+use crate::tradeoff::{PAUSE_RUN_DURATION, TradeoffPoint, TradeoffSample};
 use sim_runner::report::csv;
 use sim_runner::report::json::VERSION;
 use sim_runner::report::table::{Column, padded_row};
@@ -112,7 +112,7 @@ fn detection_time(micros: Option<u64>) -> String {
 
 impl TradeoffReport<'_> {
     pub(super) fn text(&self, out: &mut dyn Write) -> io::Result<()> {
-        writeln!(out, "{}", width().wrap_paragraph(&self.method()))?;
+        writeln!(out, "{}", width().wrap_paragraph(&self.describe_method()))?;
         writeln!(out, "{TABLE_HEAD}")?;
         for point in self.points {
             writeln!(out, "{}", padded_row(&TABLE_COLUMNS, &table_cells(point)))?;
@@ -132,7 +132,7 @@ impl TradeoffReport<'_> {
     }
 
     /// Describes how the figures were measured.
-    fn method(&self) -> String {
+    fn describe_method(&self) -> String {
         let TradeoffArgs { jitter, pause, runs, seed, .. } = *self.args;
         let jitter = match jitter {
             Span::ZERO => "There is no jitter".to_owned(),
@@ -190,7 +190,7 @@ impl TradeoffReport<'_> {
             version: &self.server,
             jitter_us: self.args.jitter.as_micros(),
             pause_us: self.args.pause.as_micros(),
-            run_us: PAUSE_RUN.as_micros(),
+            run_us: PAUSE_RUN_DURATION.as_micros(),
             first_seed: self.args.seed,
             runs: self.args.runs,
         };

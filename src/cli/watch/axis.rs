@@ -16,30 +16,30 @@ const LENGTH_MIN: Span = Span::secs(5);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct LaneAxis {
-    zero: Time,
+    origin: Time,
     column_duration: Span,
     pub(super) columns: usize,
 }
 
 impl LaneAxis {
-    /// Returns the finest axis that reaches from `zero` to `now`.
-    pub(super) fn covering(zero: Time, now: Time, ended: Time, columns: usize) -> LaneAxis {
-        let length = now.max(ended.min(zero + LENGTH_MIN)).max(zero).since(zero);
+    /// Returns the finest axis that reaches from `origin` to `now`.
+    pub(super) fn covering(origin: Time, now: Time, ended: Time, columns: usize) -> LaneAxis {
+        let length = now.max(ended.min(origin + LENGTH_MIN)).max(origin).since(origin);
         let needed = length.as_millis() / columns.max(1) as u64 + 1;
         let [.., longest] = COLUMN_MILLIS;
         let millis = COLUMN_MILLIS.into_iter().find(|&millis| millis >= needed);
         let millis = millis.unwrap_or(longest * needed.div_ceil(longest).next_power_of_two());
-        LaneAxis { zero, column_duration: Span::millis(millis), columns }
+        LaneAxis { origin, column_duration: Span::millis(millis), columns }
     }
 
     /// Returns the time at which a column starts.
     pub(super) fn start(self, column: usize) -> Time {
-        self.zero + Span(self.column_duration.0 * column as u64)
+        self.origin + Span(self.column_duration.0 * column as u64)
     }
 
     /// Returns the column that contains a time. Times before the axis belong to the first column.
     pub(super) fn column(self, at: Time) -> usize {
-        (at.max(self.zero).since(self.zero).0 / self.column_duration.0) as usize
+        (at.max(self.origin).since(self.origin).0 / self.column_duration.0) as usize
     }
 
     /// Renders the scale, and the ticks for lanes that start at the screen column `left`.
@@ -49,7 +49,7 @@ impl LaneAxis {
         line.fill_to(left.saturating_sub(scale.len() + 2));
         line.push(&scale, FAINT);
         for column in (0..self.columns).step_by(TICK_COLUMNS) {
-            let label = human_readable(self.start(column).since(self.zero));
+            let label = human_readable(self.start(column).since(self.origin));
             if column + label.len() < self.columns {
                 line.fill_to(left + column);
                 line.push(&format!("|{label}"), FAINT);

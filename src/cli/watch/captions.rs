@@ -72,7 +72,7 @@ impl Caption {
 
 impl WatchedRun<'_> {
     /// Renders the title and clock, the headline, the latest event and its cause.
-    pub(super) fn head(
+    pub(super) fn render_header(
         &self,
         viewport: Viewport,
         playback: &Playback<'_>,
@@ -107,11 +107,11 @@ impl WatchedRun<'_> {
     }
 
     fn status(&self, status: StatusMessage<'_>) -> String {
-        EventFormatter::new(&self.timeline.names, self.story).describe_status(status)
+        EventFormatter::new(&self.timeline.names, self.trace).describe_status(status)
     }
 
     fn title(&self) -> String {
-        let plan = self.story.plan;
+        let plan = self.trace.plan;
         let about = format!("seed {}, {}", plan.header.seed.0, plan.servers());
         let title = Escaped(&plan.header.title).to_string();
         if title.is_empty() { about } else { format!("{title} · {about}") }
@@ -130,23 +130,24 @@ impl WatchedRun<'_> {
 
     /// Renders the outcome of the whole run, in the words of the timeline's heading.
     pub(super) fn outcome(&self, columns: usize) -> Vec<StyledLine> {
-        let summary = account::opening_sentences(self.story, &self.outages, &self.timeline.names);
+        let summary = account::opening_sentences(self.trace, &self.outages, &self.timeline.names);
         let summary = wrap(&Escaped(&summary).to_string(), Width::of_terminal(columns));
 
         let mut lines: Vec<_> = summary.iter().map(|line| StyledLine::of(line, STRONG)).collect();
 
-        let mut account = Vec::new();
+        let mut summary_bytes = Vec::new();
         let width = Width::of_terminal(columns);
         phases::write_summary(
-            self.story,
+            self.trace,
             &self.outages,
             |_| true,
             &self.timeline,
             width,
-            &mut account,
+            &mut summary_bytes,
         )
         .expect("writing to a vector cannot fail");
-        for line in String::from_utf8_lossy(&account).lines().filter(|line| !line.is_empty()) {
+        for line in String::from_utf8_lossy(&summary_bytes).lines().filter(|line| !line.is_empty())
+        {
             lines.push(StyledLine::of(&truncate(&Escaped(line).to_string(), columns), PLAIN));
         }
 
@@ -155,10 +156,10 @@ impl WatchedRun<'_> {
 
     fn latest_event(&self, viewport: Viewport) -> Option<LatestEvent<'_>> {
         let now = self.time(viewport);
-        let next = self.pace.shown(viewport.position);
+        let next = self.pace.shown_event_count(viewport.position);
 
         // An event that involves several nodes is shown as soon as the first node acts.
-        let begun = self.begun_event(next, now);
+        let begun = self.in_progress_event(next, now);
         // A run that starts with an event has no earlier time to show.
         let completed = self.completed_event(next.saturating_sub(1), now);
         begun.into_iter().chain(completed).max_by_key(|event| event.at)
@@ -170,7 +171,7 @@ impl WatchedRun<'_> {
     }
 
     /// Returns the latest stage of a moment that is not complete at `now`.
-    fn begun_event(&self, index: usize, now: Time) -> Option<LatestEvent<'_>> {
+    fn in_progress_event(&self, index: usize, now: Time) -> Option<LatestEvent<'_>> {
         let moment = self.moments.get(index).filter(|moment| moment.at > now)?;
         let (at, text) = moment.earlier_texts.iter().rfind(|(at, _)| *at <= now)?;
         Some(LatestEvent { index, at: *at, text })
@@ -267,15 +268,15 @@ fn bullets(sentences: &[String], columns: usize) -> Vec<StyledLine> {
 
 /// Wraps text without separating a number from its unit.
 fn wrap(text: &str, width: Width) -> Vec<String> {
-    const GLUE: char = '\u{a0}';
+    const NO_BREAK_SPACE: char = '\u{a0}';
     let mut glued = String::new();
     for word in text.split(' ') {
         let is_unit =
             ["us", "ms", "s", "min", "h"].contains(&word.trim_end_matches(['.', ',', ';']));
         if !glued.is_empty() {
-            glued.push(if is_unit { GLUE } else { ' ' });
+            glued.push(if is_unit { NO_BREAK_SPACE } else { ' ' });
         }
         glued += word;
     }
-    width.wrap_lines(&glued).iter().map(|line| line.replace(GLUE, " ")).collect()
+    width.wrap_lines(&glued).iter().map(|line| line.replace(NO_BREAK_SPACE, " ")).collect()
 }

@@ -35,7 +35,7 @@ const SERVICE_LEGEND: &str =
 
 /// A finished run, prepared for playback.
 pub(in crate::cli) struct WatchedRun<'s> {
-    pub(super) story: &'s Trace<'s>,
+    pub(super) trace: &'s Trace<'s>,
     pub(super) timeline: Timeline,
     pub(super) moments: Vec<PlaybackCaption>,
     pub(super) outages: Vec<Outage>,
@@ -43,9 +43,9 @@ pub(in crate::cli) struct WatchedRun<'s> {
     majority: Option<ServiceRecord>,
     pub(super) pace: PlaybackPace,
     /// Indices into the timeline's shards. Shards with events come first.
-    order: Vec<usize>,
+    shard_order: Vec<usize>,
     /// The number of shards that have events.
-    pub(super) busy: usize,
+    pub(super) active_shard_count: usize,
 }
 
 /// The playback position and scroll state.
@@ -97,19 +97,19 @@ impl<'s> WatchedRun<'s> {
             }
         }
 
-        let busy = busy_shards.len();
-        let order = [busy_shards, idle_shards].concat();
+        let active_shard_count = busy_shards.len();
+        let shard_order = [busy_shards, idle_shards].concat();
         let outages = Outage::all(trace);
         let majority = majority_record(&trace.service);
         WatchedRun {
-            story: trace,
+            trace,
             timeline,
             moments: captions,
             outages,
             majority,
             pace,
-            order,
-            busy,
+            shard_order,
+            active_shard_count,
         }
     }
 
@@ -124,11 +124,11 @@ impl<'s> WatchedRun<'s> {
     /// Returns the time axis for a frame of the given width.
     pub(super) fn axis(&self, shown: Viewport, columns: usize) -> LaneAxis {
         let lane_columns = columns.saturating_sub(self.lane_column(columns));
-        LaneAxis::covering(self.zero(), self.time(shown), self.story.ended_at, lane_columns)
+        LaneAxis::covering(self.time_origin(), self.time(shown), self.trace.ended_at, lane_columns)
     }
 
     pub(super) fn shards(&self) -> impl Iterator<Item = &Shard> {
-        self.order.iter().map(|&index| &self.timeline.shards[index])
+        self.shard_order.iter().map(|&index| &self.timeline.shards[index])
     }
 
     pub(super) fn name(&self, node: NodeNo) -> String {
@@ -148,11 +148,11 @@ impl<'s> WatchedRun<'s> {
         lanes.rescale(self, axis);
 
         // The header and the footer are always shown in full.
-        let mut header = self.head(viewport, playback, size);
+        let mut header = self.render_header(viewport, playback, size);
         header.push(self.milestone_labels(viewport, axis, size.columns));
         header.push(axis.ruler(self.lane_column(size.columns)));
         let mut footer = self.clients(playback);
-        let notes = if playback.now() >= self.story.ended_at && !size.is_excerpt {
+        let notes = if playback.now() >= self.trace.ended_at && !size.is_excerpt {
             self.outcome(size.columns)
         } else {
             self.service_notes(playback, size.columns)
@@ -160,14 +160,15 @@ impl<'s> WatchedRun<'s> {
 
         // Drop the legend if that makes room for every node, or for the optional lines. If the
         // nodes do not fit even without it, the legend stays.
-        let row_count = self.timeline.shards.len() + self.members();
+        let row_count = self.timeline.shards.len() + self.node_count();
         let needed_lines = header.len() + row_count + footer.len();
         let spare_lines = size.lines.and_then(|height| height.checked_sub(needed_lines));
-        let stayed_rows = self.shards().filter(|shard| lanes.has_diverged(shard, playback.now()));
-        let optional_lines = stayed_rows.count() + notes.len();
-        let is_legend_in_the_way =
+        let stationary_rows =
+            self.shards().filter(|shard| lanes.has_diverged(shard, playback.now()));
+        let optional_lines = stationary_rows.count() + notes.len();
+        let must_hide_legend =
             spare_lines.is_some_and(|spare_lines| spare_lines < LEGEND_LINES + optional_lines);
-        if !size.is_excerpt && !is_legend_in_the_way {
+        if !size.is_excerpt && !must_hide_legend {
             footer.push(StyledLine::default());
             footer.extend(legend(size.columns));
         }
@@ -179,8 +180,8 @@ impl<'s> WatchedRun<'s> {
         let mut body = self.nodes(viewport, playback, lanes, body_size, summarise_idle);
         if let Some(height) = body_height {
             // The nodes come first. The notes and then the history get the lines that are left.
-            body = scrolled(body, height, viewport.scroll);
-            body.extend(clipped(notes, height.saturating_sub(body.len())));
+            body = visible_rows(body, height, viewport.scroll);
+            body.extend(clip_notes(notes, height.saturating_sub(body.len())));
             body.extend(self.history(viewport, height.saturating_sub(body.len()), size.columns));
         } else {
             body.extend(notes);
@@ -189,8 +190,8 @@ impl<'s> WatchedRun<'s> {
     }
 
     /// Returns the number of nodes in the cluster.
-    pub(super) fn members(&self) -> usize {
-        self.story.plan.roster.members().count()
+    pub(super) fn node_count(&self) -> usize {
+        self.trace.plan.roster.members().count()
     }
 
     /// Returns the virtual time being shown.
@@ -199,7 +200,7 @@ impl<'s> WatchedRun<'s> {
     }
 
     /// Returns the time at which the clock shows zero.
-    pub(in crate::cli) fn zero(&self) -> Time {
+    pub(in crate::cli) fn time_origin(&self) -> Time {
         self.timeline.time_origin
     }
 
@@ -214,7 +215,7 @@ impl<'s> WatchedRun<'s> {
     /// overlap, the most recent one wins.
     fn milestone_labels(&self, viewport: Viewport, axis: LaneAxis, columns: usize) -> StyledLine {
         let speed_label =
-            viewport.speed.and_then(|speed| self.pace.motion(viewport.position, speed));
+            viewport.speed.and_then(|speed| self.pace.describe_speed(viewport.position, speed));
         let mut line = StyledLine::of(&speed_label.unwrap_or_default(), STRONG);
 
         // Place each milestone that has been reached, without crossing the right edge.
@@ -246,7 +247,7 @@ impl<'s> WatchedRun<'s> {
 }
 
 /// Returns the rows that fit in `height` lines. If some do not, the last line counts them.
-fn scrolled(rows: Vec<StyledLine>, height: usize, scroll: usize) -> Vec<StyledLine> {
+fn visible_rows(rows: Vec<StyledLine>, height: usize, scroll: usize) -> Vec<StyledLine> {
     if rows.len() <= height {
         return rows;
     }
@@ -262,7 +263,7 @@ fn scrolled(rows: Vec<StyledLine>, height: usize, scroll: usize) -> Vec<StyledLi
 }
 
 /// Cuts the notes off after `height` lines, and marks the cut unless that would hide all of them.
-fn clipped(mut notes: Vec<StyledLine>, height: usize) -> Vec<StyledLine> {
+fn clip_notes(mut notes: Vec<StyledLine>, height: usize) -> Vec<StyledLine> {
     if notes.len() > height {
         notes.truncate(height);
         if let [_, .., last] = notes.as_mut_slice() {
@@ -287,17 +288,17 @@ mod tests {
 
     #[test]
     fn scrolling_stops_at_the_last_row() {
-        assert_eq!(scrolled(rows("abc"), 3, 9), rows("abc"));
+        assert_eq!(visible_rows(rows("abc"), 3, 9), rows("abc"));
 
-        let lines = scrolled(rows("abcde"), 3, 9);
+        let lines = visible_rows(rows("abcde"), 3, 9);
         assert_eq!(lines[..2], rows("de"));
         assert!(lines[2].text().contains("3 lines above, 0 below"));
     }
 
     #[test]
     fn the_mark_of_a_cut_never_replaces_the_only_note() {
-        assert_eq!(clipped(rows("abc"), 1), rows("a"));
-        assert!(clipped(rows("abc"), 2)[1].text().contains("enlarge"));
-        assert_eq!(clipped(rows("abc"), 3), rows("abc"));
+        assert_eq!(clip_notes(rows("abc"), 1), rows("a"));
+        assert!(clip_notes(rows("abc"), 2)[1].text().contains("enlarge"));
+        assert_eq!(clip_notes(rows("abc"), 3), rows("abc"));
     }
 }

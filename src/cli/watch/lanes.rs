@@ -6,7 +6,7 @@ use anstyle::Style;
 
 use crate::cli::watch::axis::LaneAxis;
 use crate::cli::watch::frame::WatchedRun;
-use crate::cli::watch::line::{ELECTION, FAILURE, OUTAGE, PLAIN, SUSPICION};
+use crate::cli::watch::line::{ELECTION_STYLE, FAIL_STYLE, OUTAGE_STYLE, PFAIL_STYLE, PLAIN};
 use crate::cli::watch::service::shard_service;
 use sim_engine::network::NodeNo;
 use sim_runner::story::playback::{PeerHealth, Playback, ShardService};
@@ -17,7 +17,7 @@ use sim_store::time::Time;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LaneState {
     Healthy,
-    Suspects(PeerHealth),
+    SuspectsPeer(PeerHealth),
     /// The node is a candidate in an election.
     Candidate,
     Down,
@@ -35,16 +35,16 @@ impl LaneState {
             .unhealthy_peers(node)
             .into_values()
             .max()
-            .map_or(LaneState::Healthy, LaneState::Suspects)
+            .map_or(LaneState::Healthy, LaneState::SuspectsPeer)
     }
 
     fn symbol(self) -> (char, Style) {
         match self {
             LaneState::Healthy => ('─', PLAIN),
-            LaneState::Suspects(PeerHealth::PingUnanswered) => ('·', PLAIN),
-            LaneState::Suspects(PeerHealth::Suspected) => ('?', SUSPICION),
-            LaneState::Suspects(PeerHealth::Failed) => ('✕', FAILURE),
-            LaneState::Candidate => ('▲', ELECTION),
+            LaneState::SuspectsPeer(PeerHealth::PingUnanswered) => ('·', PLAIN),
+            LaneState::SuspectsPeer(PeerHealth::Suspected) => ('?', PFAIL_STYLE),
+            LaneState::SuspectsPeer(PeerHealth::Failed) => ('✕', FAIL_STYLE),
+            LaneState::Candidate => ('▲', ELECTION_STYLE),
             LaneState::Down => (' ', PLAIN),
         }
     }
@@ -53,9 +53,9 @@ impl LaneState {
 fn service_symbol(service: ShardService) -> (char, Style) {
     match service {
         ShardService::Served => ('━', PLAIN),
-        ShardService::WritesPaused => ('╍', OUTAGE),
-        ShardService::Refused => ('▒', OUTAGE),
-        ShardService::NoReply => ('░', OUTAGE),
+        ShardService::WritesPaused => ('╍', OUTAGE_STYLE),
+        ShardService::Refused => ('▒', OUTAGE_STYLE),
+        ShardService::NoReply => ('░', OUTAGE_STYLE),
         ShardService::NoSlots => (' ', PLAIN),
     }
 }
@@ -68,7 +68,7 @@ pub(super) struct Lanes {
     /// The service on the majority side, by the shard's initial master.
     shards: BTreeMap<NodeNo, Vec<ShardService>>,
     /// The service for the clients that stay behind.
-    stayed: BTreeMap<NodeNo, Vec<ShardService>>,
+    stationary_clients: BTreeMap<NodeNo, Vec<ShardService>>,
     /// The first time at which the two differ.
     divergences: BTreeMap<NodeNo, Time>,
 }
@@ -81,10 +81,10 @@ impl Lanes {
         }
         *self = Lanes { axis: Some(axis), ..Lanes::default() };
 
-        let mut playback = Playback::of(run.story);
+        let mut playback = Playback::of(run.trace);
         let mut majority = run.majority_at(Time::ZERO);
         for time in sample_times(run, axis) {
-            playback.seek(time.min(run.story.ended_at));
+            playback.seek(time.min(run.trace.ended_at));
             if let Some(majority) = &mut majority {
                 majority.seek(playback.now());
             }
@@ -95,7 +95,11 @@ impl Lanes {
                 let moved =
                     majority.as_ref().map_or(stayed, |snapshot| shard_service(snapshot, shard));
                 add_sample(self.shards.entry(shard.master).or_default(), column, moved);
-                add_sample(self.stayed.entry(shard.master).or_default(), column, stayed);
+                add_sample(
+                    self.stationary_clients.entry(shard.master).or_default(),
+                    column,
+                    stayed,
+                );
                 if moved != stayed {
                     self.divergences.entry(shard.master).or_insert(time);
                 }
@@ -109,25 +113,25 @@ impl Lanes {
     }
 
     /// Renders a combined lane for `nodes` up to `column`, showing the worst state in each column.
-    pub(super) fn of_nodes(
+    pub(super) fn node_lane(
         &self,
         nodes: &[NodeNo],
         current: LaneState,
         column: usize,
     ) -> Vec<(String, Style)> {
         let lanes = nodes.iter().filter_map(|node| self.nodes.get(node));
-        spans(&worst(lanes), current, column, LaneState::symbol)
+        spans(&merge_worst(lanes), current, column, LaneState::symbol)
     }
 
     /// Returns the combined lane of `shards`, showing the worst availability in each column.
-    pub(super) fn of_shards(
+    pub(super) fn shard_lane(
         &self,
         shards: &[&Shard],
         current: ShardService,
         column: usize,
     ) -> Vec<(String, Style)> {
         let lanes = shards.iter().filter_map(|shard| self.shards.get(&shard.master));
-        spans(&worst(lanes), current, column, service_symbol)
+        spans(&merge_worst(lanes), current, column, service_symbol)
     }
 
     /// Returns true if the clients that stay behind have had another service from a shard by `now`.
@@ -136,13 +140,13 @@ impl Lanes {
     }
 
     /// Returns the lane of a shard for the clients that stay behind.
-    pub(super) fn of_stayed(
+    pub(super) fn stationary_lane(
         &self,
         shard: &Shard,
         current: ShardService,
         column: usize,
     ) -> Vec<(String, Style)> {
-        spans(&self.stayed[&shard.master], current, column, service_symbol)
+        spans(&self.stationary_clients[&shard.master], current, column, service_symbol)
     }
 }
 
@@ -162,7 +166,7 @@ fn sample_times(run: &WatchedRun<'_>, axis: LaneAxis) -> Vec<Time> {
 
     // An outage or election that is shorter than a column must not fall between two samples.
     times.extend(run.moments.iter().map(|moment| moment.at));
-    let record = &run.story.service;
+    let record = &run.trace.service;
     for history in std::iter::once(&record.clients).chain(&record.majority) {
         // The two histories can also diverge when an outage ends in only one of them.
         times.extend(history.outages().iter().flat_map(|outage| [outage.from, outage.to]));
@@ -184,7 +188,7 @@ fn add_sample<T: Copy + Ord>(lane: &mut Vec<T>, column: usize, state: T) {
 }
 
 /// Returns the column-wise maximum of several lanes.
-fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec<T> {
+fn merge_worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec<T> {
     let mut worst: Vec<T> = Vec::new();
     for lane in lanes {
         for (column, &state) in lane.iter().enumerate() {

@@ -4,13 +4,13 @@ use anstyle::{AnsiColor, Color, Style};
 use textwrap::core::display_width;
 
 /// The style for PFAIL.
-pub(super) const SUSPICION: Style = fill(AnsiColor::Black, AnsiColor::Yellow);
+pub(super) const PFAIL_STYLE: Style = fill(AnsiColor::Black, AnsiColor::Yellow);
 /// The style for FAIL.
-pub(super) const FAILURE: Style = fill(AnsiColor::BrightWhite, AnsiColor::Red);
+pub(super) const FAIL_STYLE: Style = fill(AnsiColor::BrightWhite, AnsiColor::Red);
 /// The style for a replica in an election.
-pub(super) const ELECTION: Style = fill(AnsiColor::BrightWhite, AnsiColor::Blue);
+pub(super) const ELECTION_STYLE: Style = fill(AnsiColor::BrightWhite, AnsiColor::Blue);
 /// The style for slots or nodes that are unavailable to clients.
-pub(super) const OUTAGE: Style = Style::new().invert();
+pub(super) const OUTAGE_STYLE: Style = Style::new().invert();
 pub(super) const STRONG: Style = Style::new().bold();
 pub(in crate::cli) const FAINT: Style = Style::new().dimmed();
 pub(super) const PLAIN: Style = Style::new();
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn width_ignores_escape_codes() {
-        let mut line = StyledLine::of("a", FAILURE).with("클", PLAIN);
+        let mut line = StyledLine::of("a", FAIL_STYLE).with("클", PLAIN);
         line.fill_to(5);
         line.push("b", PLAIN);
         assert_eq!(line.width(), 6);

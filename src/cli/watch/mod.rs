@@ -23,11 +23,11 @@ use crossterm::event::{self, Event, KeyEventKind};
 pub(super) use crate::cli::watch::frame::WatchedRun;
 pub(super) use crate::cli::watch::line::FAINT;
 pub(super) use crate::cli::watch::player::PlayerExit;
-pub(super) use crate::cli::watch::still::StillPrinter;
+pub(super) use crate::cli::watch::still::FramePrinter;
 pub(super) use crate::cli::watch::timing::visible_moments;
 
 use crate::cli::args::{Color, WatchArgs};
-use crate::cli::error::{CliError, CliResult, print_failure, time};
+use crate::cli::error::{CliError, CliResult, parse_time, print_failure};
 use crate::cli::load::load_to_run;
 use crate::cli::signal::Signals;
 use crate::cli::timeline::{timeline_time, with_deliveries};
@@ -43,9 +43,9 @@ use sim_scenario::units;
 use sim_store::time::Time;
 
 /// The frame interval during playback.
-const FRAME: Duration = Duration::from_millis(50);
+const FRAME_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval at which a paused player checks for signals.
-const IDLE: Duration = Duration::from_millis(250);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The value of `--at` that selects the last frame.
 const END: &str = "end";
 
@@ -70,7 +70,7 @@ pub(super) fn run(
     let times: Vec<String> = args.at.iter().map(|at| offset(at)).collect();
     // Validate the times before running the scenario.
     for at in times.iter().filter(|&at| at != END) {
-        time("--at", Some(at), &plan)?;
+        parse_time("--at", Some(at), &plan)?;
     }
 
     let trace = with_deliveries(&plan);
@@ -110,12 +110,12 @@ fn offset(text: &str) -> String {
 
 /// Prints the frames at the given times.
 fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> CliResult<()> {
-    let mut printer = StillPrinter::of(run);
+    let mut printer = FramePrinter::of(run);
     for (number, at) in times.iter().enumerate() {
         let at = if at == END {
-            Some(run.story.ended_at)
+            Some(run.trace.ended_at)
         } else {
-            timeline_time("--at", Some(at), run.story, run.timeline.time_origin)?
+            timeline_time("--at", Some(at), run.trace, run.timeline.time_origin)?
         };
         if number > 0 {
             writeln!(out)?;
@@ -157,14 +157,14 @@ pub(super) fn play_in_lesson(
 fn play(run: &WatchedRun<'_>, mut player: Player, color: Color) -> CliResult<PlayerExit> {
     let signals = Signals::watch();
     let screen = Screen::enter(has_colors(color))?;
-    let mut playback = Playback::of(run.story);
+    let mut playback = Playback::of(run.trace);
     let mut lanes = Lanes::default();
     let mut drawn_state = None;
 
     loop {
         // Redraw only if something visible has changed.
         let (columns, rows) = terminal_size()?;
-        let state = (player.shown(), player.help(), columns, rows);
+        let state = (player.current_viewport(), player.help(), columns, rows);
         if drawn_state.as_ref() != Some(&state) {
             screen.show(&lines(run, &player, &mut playback, &mut lanes, columns, rows), columns)?;
             drawn_state = Some(state);
@@ -172,12 +172,13 @@ fn play(run: &WatchedRun<'_>, mut player: Player, color: Color) -> CliResult<Pla
 
         // Wait for input or for the next frame.
         let watch = Stopwatch::start();
-        let mut has_input = event::poll(if player.is_playing { FRAME } else { IDLE })?;
+        let mut has_input =
+            event::poll(if player.is_playing { FRAME_INTERVAL } else { IDLE_POLL_INTERVAL })?;
         player.advance(run, watch.elapsed());
 
         while has_input {
             let exit = match event::read()? {
-                Event::Key(key) if key.kind != KeyEventKind::Release => player.press(run, key),
+                Event::Key(key) if key.kind != KeyEventKind::Release => player.handle_key(run, key),
                 _ => None,
             };
             if let Some(exit) = exit {
@@ -208,7 +209,7 @@ fn lines(
         return vec![StyledLine::of(&truncate(&text, columns), FAINT)];
     }
     let room = FrameSize { columns, lines: Some(rows - 1), is_excerpt: false };
-    let mut lines = run.frame(player.shown(), playback, lanes, room);
+    let mut lines = run.frame(player.current_viewport(), playback, lanes, room);
     lines.truncate(rows - 1);
     lines.push(StyledLine::of(&truncate(&player.help(), columns), FAINT));
     lines

@@ -73,7 +73,7 @@ impl Player {
     }
 
     /// Handles a key press. Returns the reason if the user quit.
-    pub(super) fn press(&mut self, run: &WatchedRun<'_>, key: KeyEvent) -> Option<PlayerExit> {
+    pub(super) fn handle_key(&mut self, run: &WatchedRun<'_>, key: KeyEvent) -> Option<PlayerExit> {
         let end = run.pace.end();
         let has_control = key.modifiers.contains(KeyModifiers::CONTROL);
         match key.code {
@@ -101,7 +101,9 @@ impl Player {
             KeyCode::Char('+' | '=') => self.speed = (self.speed + 1).min(SPEEDS.len() - 1),
             KeyCode::Char('-') => self.speed = self.speed.saturating_sub(1),
 
-            KeyCode::Down => self.viewport.scroll = (self.viewport.scroll + 1).min(run.members()),
+            KeyCode::Down => {
+                self.viewport.scroll = (self.viewport.scroll + 1).min(run.node_count())
+            }
             KeyCode::Up => self.viewport.scroll = self.viewport.scroll.saturating_sub(1),
             _ => {}
         }
@@ -125,7 +127,7 @@ impl Player {
     }
 
     /// Returns the viewport to draw, which includes the speed during playback.
-    pub(super) fn shown(&self) -> Viewport {
+    pub(super) fn current_viewport(&self) -> Viewport {
         Viewport { speed: self.is_playing.then_some(SPEEDS[self.speed]), ..self.viewport }
     }
 

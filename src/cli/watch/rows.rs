@@ -5,7 +5,7 @@ use anstyle::Style;
 use crate::cli::watch::frame::{FrameSize, Viewport, WatchedRun};
 use crate::cli::watch::lanes::{LaneState, Lanes, shard_nodes};
 use crate::cli::watch::line::{
-    ELECTION, FAILURE, OUTAGE, PLAIN, STRONG, SUSPICION, StyledLine, truncate,
+    ELECTION_STYLE, FAIL_STYLE, OUTAGE_STYLE, PFAIL_STYLE, PLAIN, STRONG, StyledLine, truncate,
 };
 use crate::cli::watch::service::{shard_service, shard_state};
 use crate::cli::watch::timing::loss_times;
@@ -25,21 +25,21 @@ const NAME_WIDTH_MIN: usize = 4;
 const NAME_WIDTH_MAX: usize = 21;
 const ROLE_WIDTH: usize = 8;
 const NODE_INDENT: &str = "  ";
-const STAYED_TITLE: &str = "clients that stay behind:";
+const STATIONARY_CLIENTS_TITLE: &str = "clients that stay behind:";
 /// A label counts the unhealthy peers instead of naming them if there are more than this.
 const NAMED_PEERS_MAX: usize = 3;
 /// The labels for the counts in the summary rows of shards and nodes.
-const SERVICES: [(ShardService, &str, Style); 4] = [
-    (ShardService::NoReply, "no answer", OUTAGE),
-    (ShardService::Refused, "refused", OUTAGE),
-    (ShardService::WritesPaused, "held", OUTAGE),
+const SERVICE_LABELS: [(ShardService, &str, Style); 4] = [
+    (ShardService::NoReply, "no answer", OUTAGE_STYLE),
+    (ShardService::Refused, "refused", OUTAGE_STYLE),
+    (ShardService::WritesPaused, "held", OUTAGE_STYLE),
     (ShardService::Served, "served", PLAIN),
 ];
 const NODE_STATES: [(LaneState, &str, Style); 4] = [
-    (LaneState::Down, "gone", OUTAGE),
-    (LaneState::Suspects(PeerHealth::Failed), "✕", FAILURE),
-    (LaneState::Suspects(PeerHealth::Suspected), "?", SUSPICION),
-    (LaneState::Suspects(PeerHealth::PingUnanswered), "·", PLAIN),
+    (LaneState::Down, "gone", OUTAGE_STYLE),
+    (LaneState::SuspectsPeer(PeerHealth::Failed), "✕", FAIL_STYLE),
+    (LaneState::SuspectsPeer(PeerHealth::Suspected), "?", PFAIL_STYLE),
+    (LaneState::SuspectsPeer(PeerHealth::PingUnanswered), "·", PLAIN),
 ];
 
 /// A row of the picture: the present state as text, and its history as a lane.
@@ -58,8 +58,8 @@ impl LaneRow {
         let services: Vec<_> = shards.iter().map(|shard| shard_service(service, shard)).collect();
         let worst = services.iter().copied().max().unwrap_or(ShardService::NoSlots);
         LaneRow {
-            label: counts(&plural(shards.len(), "other shard"), &services, &SERVICES),
-            lane: lanes.of_shards(shards, worst, now_column),
+            label: counts(&plural(shards.len(), "other shard"), &services, &SERVICE_LABELS),
+            lane: lanes.shard_lane(shards, worst, now_column),
         }
     }
 
@@ -75,7 +75,7 @@ impl LaneRow {
         let title = format!("{NODE_INDENT}{}", plural(nodes.len(), "other node"));
         LaneRow {
             label: counts(&title, &states, &NODE_STATES),
-            lane: lanes.of_nodes(&nodes, worst, now_column),
+            lane: lanes.node_lane(&nodes, worst, now_column),
         }
     }
 
@@ -91,7 +91,7 @@ impl LaneRow {
 
 impl WatchedRun<'_> {
     fn name_columns(&self) -> usize {
-        let nodes = self.story.plan.roster.members();
+        let nodes = self.trace.plan.roster.members();
         let longest = nodes.map(|node| self.name(node).chars().count()).max().unwrap_or(0);
         longest.clamp(NAME_WIDTH_MIN, NAME_WIDTH_MAX) + 1
     }
@@ -121,13 +121,13 @@ impl WatchedRun<'_> {
         let lane_start = self.lane_column(size.columns);
         let label_width = lane_start - 1;
         let now_column = self.axis(viewport, size.columns).column(self.time(viewport));
-        let stayed = playback.service_snapshot();
+        let stationary = playback.service_snapshot();
         let majority = self.majority_at(playback.now());
-        let service = majority.as_ref().unwrap_or(stayed);
+        let service = majority.as_ref().unwrap_or(stationary);
 
         // The shards with events come first.
         let shards: Vec<&Shard> = self.shards().collect();
-        let detailed_count = if summarise_idle { self.busy } else { shards.len() };
+        let detailed_count = if summarise_idle { self.active_shard_count } else { shards.len() };
         let (detailed, summarised) = shards.split_at(detailed_count);
 
         let has_diverged = |shard: &Shard| lanes.has_diverged(shard, playback.now());
@@ -141,18 +141,22 @@ impl WatchedRun<'_> {
         for &shard in detailed {
             rows.push(LaneRow {
                 label: self.shard(playback, service, shard, label_width),
-                lane: lanes.of_shards(&[shard], shard_service(service, shard), now_column),
+                lane: lanes.shard_lane(&[shard], shard_service(service, shard), now_column),
             });
             if has_room && has_diverged(shard) {
                 rows.push(LaneRow {
-                    label: self.stayed_clients(stayed, shard, label_width),
-                    lane: lanes.of_stayed(shard, shard_service(stayed, shard), now_column),
+                    label: self.stationary_clients_row(stationary, shard, label_width),
+                    lane: lanes.stationary_lane(
+                        shard,
+                        shard_service(stationary, shard),
+                        now_column,
+                    ),
                 });
             }
             for node in shard_nodes(shard) {
                 rows.push(LaneRow {
                     label: self.node(playback, node, label_width - self.view_column()),
-                    lane: lanes.of_nodes(&[node], LaneState::of(playback, node), now_column),
+                    lane: lanes.node_lane(&[node], LaneState::of(playback, node), now_column),
                 });
             }
         }
@@ -179,41 +183,44 @@ impl WatchedRun<'_> {
         };
 
         let label = Escaped(&state.label(&self.timeline.names)).to_string();
-        let served_twice = playback.dual_master_slots(&state.slots);
+        let has_dual_master = playback.dual_master_slots(&state.slots);
         // Show the worst condition: an outage, or else the slots that two masters serve.
         let (slots, label, style) = if !state.service.is_served() {
-            (&state.slots, label.as_str(), OUTAGE)
-        } else if !served_twice.is_empty() {
-            (&served_twice, "served twice", FAILURE)
+            (&state.slots, label.as_str(), OUTAGE_STYLE)
+        } else if !has_dual_master.is_empty() {
+            (&has_dual_master, "served twice", FAIL_STYLE)
         } else {
-            (&state.slots, label.as_str(), if state.has_doomed_writes { FAILURE } else { PLAIN })
+            (&state.slots, label.as_str(), if state.has_doomed_writes { FAIL_STYLE } else { PLAIN })
         };
         let slots = truncate(&slots_phrase(slots), width.saturating_sub(label.len() + 1));
         StyledLine::of(&format!("{slots} "), PLAIN).with(label, style)
     }
 
     /// Renders a shard's availability to the clients that stay behind.
-    fn stayed_clients(
+    fn stationary_clients_row(
         &self,
         service: &ServiceSnapshot<'_>,
         shard: &Shard,
         width: usize,
     ) -> StyledLine {
         let Some(state) = shard_state(service, shard) else {
-            return StyledLine::of(&truncate(&format!("{STAYED_TITLE} no slots"), width), PLAIN);
+            return StyledLine::of(
+                &truncate(&format!("{STATIONARY_CLIENTS_TITLE} no slots"), width),
+                PLAIN,
+            );
         };
 
         let style = if !state.service.is_served() {
-            OUTAGE
+            OUTAGE_STYLE
         } else if state.has_doomed_writes {
-            FAILURE
+            FAIL_STYLE
         } else {
             PLAIN
         };
         // A long state must leave enough of the title to identify the lane.
         let label = Escaped(&state.label(&self.timeline.names)).to_string();
         let label = truncate(&label, width / 2);
-        let title = truncate(STAYED_TITLE, width - label.chars().count() - 1);
+        let title = truncate(STATIONARY_CLIENTS_TITLE, width - label.chars().count() - 1);
         StyledLine::of(&format!("{title} "), PLAIN).with(&label, style)
     }
 
@@ -246,17 +253,17 @@ impl WatchedRun<'_> {
     /// Returns the labels for a node's election and its unhealthy peers, or for why it is down.
     fn view_labels(&self, playback: &Playback<'_>, node: NodeNo) -> Vec<(String, Style)> {
         if let Some(reason) = playback.down_reason(node) {
-            return vec![(reason.to_owned(), OUTAGE)];
+            return vec![(reason.to_owned(), OUTAGE_STYLE)];
         }
 
         let mut labels = Vec::new();
         match playback.election_progress(node) {
             Some(&ElectionProgress::Scheduled(until)) => {
                 let left = duration(Span::millis(until.since(playback.now()).as_millis()));
-                labels.push((format!("election in {left}"), ELECTION));
+                labels.push((format!("election in {left}"), ELECTION_STYLE));
             }
             Some(ElectionProgress::RequestedVotes { votes, needed }) => {
-                labels.push((format!("votes {votes}/{needed}"), ELECTION));
+                labels.push((format!("votes {votes}/{needed}"), ELECTION_STYLE));
             }
             None => {}
         }
@@ -264,7 +271,7 @@ impl WatchedRun<'_> {
         // Group the peers by their health, worst first.
         let unhealthy = playback.unhealthy_peers(node);
         for (state, sign, style) in NODE_STATES {
-            let LaneState::Suspects(health) = state else { continue };
+            let LaneState::SuspectsPeer(health) = state else { continue };
             let peers: Vec<NodeNo> =
                 unhealthy.keys().copied().filter(|peer| unhealthy[peer] == health).collect();
             if peers.is_empty() {
@@ -295,7 +302,7 @@ impl WatchedRun<'_> {
     /// Renders the current availability and lost writes of each workload.
     pub(super) fn clients(&self, playback: &Playback<'_>) -> Vec<StyledLine> {
         let now = playback.now();
-        self.story.workloads.iter().map(|workload| self.workload_row(workload, now)).collect()
+        self.trace.workloads.iter().map(|workload| self.workload_row(workload, now)).collect()
     }
 
     /// Renders whether a workload can write at `now`, and how many writes it has lost so far.
@@ -307,17 +314,17 @@ impl WatchedRun<'_> {
         if let Some(start) = ongoing.map(|outage| outage.from).min() {
             // The slots may be served again, but the clients have not written to them yet.
             let text = format!("no write to some slots for {}", duration(now.since(start)));
-            line.push(&text, OUTAGE);
+            line.push(&text, OUTAGE_STYLE);
         } else {
             line.push("can write", PLAIN);
         }
 
-        let losses = loss_times(self.story, workload).filter(|(time, _)| *time <= now);
+        let losses = loss_times(self.trace, workload).filter(|(time, _)| *time <= now);
         let lost: u64 = losses.map(|(_, event)| event.lost).sum();
         if lost > 0 {
             let number = sim_runner::story::narration::count(lost);
             line.push(", ", PLAIN);
-            line.push(&format!("{number} acknowledged writes lost"), FAILURE);
+            line.push(&format!("{number} acknowledged writes lost"), FAIL_STYLE);
         }
         line
     }

@@ -21,17 +21,17 @@ const PHASE_MIN: Span = Span::millis(500);
 const SPACING_MIN: Span = Span::millis(200);
 
 /// Prints frames of one run at the width of standard output.
-pub(in crate::cli) struct StillPrinter<'r> {
+pub(in crate::cli) struct FramePrinter<'r> {
     run: &'r WatchedRun<'r>,
     playback: Playback<'r>,
     lanes: Lanes,
     columns: usize,
 }
 
-impl<'r> StillPrinter<'r> {
-    pub(in crate::cli) fn of(run: &'r WatchedRun<'r>) -> StillPrinter<'r> {
+impl<'r> FramePrinter<'r> {
+    pub(in crate::cli) fn of(run: &'r WatchedRun<'r>) -> FramePrinter<'r> {
         let columns = width().columns().max(COLUMNS_MIN);
-        StillPrinter { run, playback: Playback::of(run.story), lanes: Lanes::default(), columns }
+        FramePrinter { run, playback: Playback::of(run.trace), lanes: Lanes::default(), columns }
     }
 
     /// Prints the frame for time `at`, with the title and the legend.
@@ -69,7 +69,7 @@ impl WatchedRun<'_> {
     /// The end of the run is always included. The state just before a further fault or command
     /// comes next, because it shows what the previous one led to. Milestones fill the rest.
     pub(in crate::cli) fn key_times(&self, from: Time) -> Vec<Time> {
-        let mut times = vec![self.story.ended_at];
+        let mut times = vec![self.trace.ended_at];
 
         let actions = self.action_times(from);
         for (&previous, &next) in actions.iter().zip(actions.iter().skip(1)) {

@@ -14,13 +14,13 @@ use sim_store::slot::Slot;
 use sim_store::time::Span;
 
 /// How long a replaced master stays frozen or isolated. Clients get this long to find its successor.
-const REPLACED_FOR: Span = Span::millis(1_500);
+const REPLACED_MASTER_DOWNTIME: Span = Span::millis(1_500);
 /// The pause after each stage of a reshard or a rolling restart.
 const STAGE_PAUSE: Span = Span::millis(500);
 /// The delay of slow replies. It exceeds the usual client timeout of 5 s.
 const REPLY_DELAY: Span = Span::secs(6);
 /// The period whose replies are delayed.
-const SLOW_FOR: Span = Span::secs(3);
+const SLOW_REPLY_DURATION: Span = Span::secs(3);
 /// The maximum number of slots that a reshard moves.
 const MOVED_SLOTS_MAX: usize = 64;
 
@@ -83,7 +83,7 @@ impl FaultGoal {
     }
 
     /// Describes the failure to reach the goal.
-    pub(super) const fn failure(self) -> &'static str {
+    pub(super) const fn failure_message(self) -> &'static str {
         match self {
             FaultGoal::Replaced(..) => "no other master took over the slots",
             FaultGoal::Unpaused(_) => "the old master did not end its write pause",
@@ -114,7 +114,7 @@ pub(super) fn actions(
         FaultName::FreezeResume => vec![
             Step(format!("pause {name}")),
             await_takeover(target, world)?,
-            Sleep(REPLACED_FOR),
+            Sleep(REPLACED_MASTER_DOWNTIME),
             Step(format!("resume {name}")),
         ],
         FaultName::PowerOff => {
@@ -123,7 +123,7 @@ pub(super) fn actions(
         FaultName::Partition => vec![
             Step(format!("isolate {name}")),
             await_takeover(target, world)?,
-            Sleep(REPLACED_FOR),
+            Sleep(REPLACED_MASTER_DOWNTIME),
             Step("heal".to_owned()),
         ],
         FaultName::Failover => {
@@ -145,9 +145,9 @@ pub(super) fn actions(
         }
         FaultName::SlowReplies => {
             let delay = REPLY_DELAY.as_millis();
-            let period = SLOW_FOR.as_millis();
+            let period = SLOW_REPLY_DURATION.as_millis();
             let step = format!("delay {name} -> clients {delay}ms for {period}ms");
-            vec![Step(step), Sleep(SLOW_FOR + REPLY_DELAY)]
+            vec![Step(step), Sleep(SLOW_REPLY_DURATION + REPLY_DELAY)]
         }
     };
 

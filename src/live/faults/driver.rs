@@ -31,17 +31,17 @@ const MIGRATE_BATCH: usize = 1_000;
 /// The interval between two attempts at a manual failover, which times out after 5 s.
 const PROMOTE_INTERVAL: Span = Span::secs(6);
 /// An action may take this long, plus [`NODE_TIMEOUTS_MAX`] times the node timeout.
-const ACTION_MAX: Span = Span::secs(30);
+const ACTION_TIMEOUT: Span = Span::secs(30);
 const NODE_TIMEOUTS_MAX: u64 = 6;
 
 /// A fault that has begun.
 struct InjectedFault {
     shards: ShardLayout,
     victim: NodeNo,
-    began: Time,
+    started_at: Time,
     actions: VecDeque<FaultAction>,
     /// When the first of `actions` started.
-    action_began: Time,
+    action_started_at: Time,
     /// When the first of `actions` last sent CLUSTER FAILOVER.
     last_attempt: Option<Time>,
     recovered: Option<Time>,
@@ -56,7 +56,7 @@ impl InjectedFault {
         session: &LiveSession<'_>,
         ended: Time,
     ) {
-        let last_activity = audit.last_served().unwrap_or_default().max(self.began);
+        let last_activity = audit.last_served().unwrap_or_default().max(self.started_at);
         measurement.victim = Some((self.victim.0, session.plan().name(self.victim)));
         measurement.idle_us = ended.since(last_activity).as_micros();
     }
@@ -76,12 +76,12 @@ impl InjectedFault {
             shards: &self.shards,
             victim: self.victim,
             is_victim_down: !matches!(status, ProcessStatus::Running | ProcessStatus::Blocked),
-            began_at: self.began,
+            began_at: self.started_at,
             recovered_at,
             ended_at,
         };
 
-        measurement.fault_us = Some(recovered_at.since(self.began).as_micros());
+        measurement.fault_us = Some(recovered_at.since(self.started_at).as_micros());
         measurement.watched_us = ended_at.since(recovered_at).as_micros();
         measurement.work = Some(audit.work_profile(&window));
     }
@@ -91,11 +91,11 @@ pub(crate) struct FaultDriver {
     fault: FaultName,
     timeout: Span,
     audit: Rc<RefCell<TrafficAudit>>,
-    launched: Time,
+    launched_at: Time,
     next_check: Time,
     injected: Option<InjectedFault>,
     /// The reason why the fault could not run its course.
-    obstacle: Option<String>,
+    abort_reason: Option<String>,
     is_timed_out: bool,
 }
 
@@ -105,10 +105,10 @@ impl FaultDriver {
             fault,
             timeout,
             audit: Rc::default(),
-            launched: Time::ZERO,
+            launched_at: Time::ZERO,
             next_check: Time::ZERO,
             injected: None,
-            obstacle: None,
+            abort_reason: None,
             is_timed_out: false,
         }
     }
@@ -124,13 +124,14 @@ impl FaultDriver {
         if is_new_session {
             let discarded_fault = self.injected.take();
             if discarded_fault.is_some() && self.fault != FaultName::Baseline {
-                self.obstacle = Some("the command reset the cluster after the fault".to_owned());
+                self.abort_reason =
+                    Some("the command reset the cluster after the fault".to_owned());
                 return ControlFlow::Break(());
             }
             self.audit =
                 Rc::new(RefCell::new(TrafficAudit::for_running_simulation(session.world())));
             session.observe(Box::new(Rc::clone(&self.audit)));
-            self.launched = now;
+            self.launched_at = now;
             self.next_check = now;
         }
 
@@ -139,9 +140,9 @@ impl FaultDriver {
         }
         self.next_check = now + CHECK_INTERVAL;
 
-        self.obstacle = self.advance(session).err();
+        self.abort_reason = self.advance(session).err();
         self.is_timed_out = self.waiting_since().is_some_and(|since| now >= since + self.timeout);
-        if self.is_timed_out || self.obstacle.is_some() {
+        if self.is_timed_out || self.abort_reason.is_some() {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
@@ -154,14 +155,14 @@ impl FaultDriver {
         if self.injected.is_none() && is_warm {
             self.inject(session)?;
         }
-        self.act(session)
+        self.run_actions(session)
     }
 
     /// Returns the time since which the command has been expected to start its traffic or to exit.
     fn waiting_since(&self) -> Option<Time> {
         match &self.injected {
             Some(fault) => fault.recovered,
-            None if self.audit.borrow().first_served().is_none() => Some(self.launched),
+            None if self.audit.borrow().first_served().is_none() => Some(self.launched_at),
             None => None,
         }
     }
@@ -173,13 +174,13 @@ impl FaultDriver {
         let actions = catalogue::actions(self.fault, &target, session)?.into();
 
         let victim = target.master;
-        let began = session.now();
+        let started_at = session.now();
         self.injected = Some(InjectedFault {
             shards,
             victim,
-            began,
+            started_at,
             actions,
-            action_began: began,
+            action_started_at: started_at,
             last_attempt: None,
             recovered: None,
         });
@@ -188,12 +189,12 @@ impl FaultDriver {
 
     /// Executes the fault's actions until one has to wait. Once none is left, the cluster counts as
     /// recovered.
-    fn act(&mut self, session: &mut LiveSession<'_>) -> Result<(), String> {
+    fn run_actions(&mut self, session: &mut LiveSession<'_>) -> Result<(), String> {
         let Some(fault) = &mut self.injected else { return Ok(()) };
 
         while let Some(action) = fault.actions.front() {
             // An action that is not complete returns, and is tried again at the next check.
-            let waited = session.now().since(fault.action_began);
+            let waited = session.now().since(fault.action_started_at);
             match action {
                 FaultAction::Step(line) => {
                     session.step(line).map_err(|error| format!("`{line}` failed: {error}"))?;
@@ -219,13 +220,13 @@ impl FaultDriver {
                 }
                 FaultAction::Await(goal) => {
                     if !goal.is_reached(session.world()) {
-                        return fail_if_overdue(session, waited, goal.failure());
+                        return fail_if_overdue(session, waited, goal.failure_message());
                     }
                 }
             }
 
             fault.actions.pop_front();
-            fault.action_began = session.now();
+            fault.action_started_at = session.now();
             fault.last_attempt = None;
         }
 
@@ -249,7 +250,7 @@ impl FaultDriver {
         let audit = self.audit.borrow();
         let mut measurement = FaultMeasurement {
             stage,
-            was_stopped: self.is_timed_out || self.obstacle.is_some(),
+            was_stopped: self.is_timed_out || self.abort_reason.is_some(),
             writes: MeasuredWrites::of(&audit.writes(session.world()), self.fault),
             ..FaultMeasurement::default()
         };
@@ -268,7 +269,7 @@ impl FaultDriver {
 
     fn stage(&self) -> FaultStage {
         let audit = self.audit.borrow();
-        if let Some(obstacle) = &self.obstacle {
+        if let Some(obstacle) = &self.abort_reason {
             FaultStage::Obstructed(obstacle.clone())
         } else if self.recovered().is_some() {
             FaultStage::Recovered
@@ -286,7 +287,7 @@ impl FaultDriver {
     /// Executes the remaining actions without waiting for the wall clock. Stops if one fails.
     fn fast_forward_to_recovery(&mut self, session: &mut LiveSession<'_>) {
         while self.stage() == FaultStage::DuringFault {
-            let Ok(()) = self.act(session) else { return };
+            let Ok(()) = self.run_actions(session) else { return };
             session.advance_to(session.now() + MIGRATE_INTERVAL);
         }
     }
@@ -341,7 +342,7 @@ fn choose_target(
 fn fail_if_overdue(session: &LiveSession<'_>, waited: Span, failure: &str) -> Result<(), String> {
     let timeouts = session.plan().nodes.iter().map(|node| node.config.node_timeout.0);
     let node_timeout_ms = timeouts.max().unwrap_or(0).unsigned_abs();
-    let limit = ACTION_MAX + Span(node_timeout_ms.saturating_mul(NODE_TIMEOUTS_MAX * 1_000));
+    let limit = ACTION_TIMEOUT + Span(node_timeout_ms.saturating_mul(NODE_TIMEOUTS_MAX * 1_000));
     if waited > limit {
         return Err(failure.to_owned());
     }

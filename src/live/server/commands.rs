@@ -17,12 +17,12 @@ use sim_store::resp::Reply;
 use sim_store::resp3::{self, Frame};
 use sim_store::time::Span;
 
-pub(super) const FAST_FORWARDS: &str =
+pub(super) const FAST_FORWARD_NOTE: &str =
     "this step fast-forwards time, which a real server cannot follow; run a real client instead";
 
 /// The stack size of a replay thread. It matches the main thread, because Lua scripts may recurse
 /// deeply.
-const REPLAY_STACK: usize = 8 << 20;
+const REPLAY_STACK_SIZE: usize = 8 << 20;
 
 impl LiveCluster<'_> {
     /// Executes a control-port command. This includes real-time steps, but no other steps.
@@ -31,7 +31,8 @@ impl LiveCluster<'_> {
         token: Token,
         command: ControlCommand,
     ) -> Result<(), ServerError> {
-        let reply = self.answer(token, command).unwrap_or_else(|message| Some(Reply::err(message)));
+        let reply =
+            self.control_reply(token, command).unwrap_or_else(|message| Some(Reply::err(message)));
         self.deliver_client_events();
         // After a reset, the nodes must be listening by the time the reply arrives.
         self.set_ports()?;
@@ -49,14 +50,18 @@ impl LiveCluster<'_> {
         answer: impl FnOnce(&Plan) -> Result<String, String> + Send + 'static,
     ) -> Result<Option<Reply>, String> {
         let work = move || answer(&plan).map_or_else(Reply::err, Reply::bulk);
-        let thread = thread::Builder::new().stack_size(REPLAY_STACK).spawn(work);
+        let thread = thread::Builder::new().stack_size(REPLAY_STACK_SIZE).spawn(work);
         self.queue.replays.push((token, thread.map_err(|error| error.to_string())?));
         Ok(None)
     }
 
     /// Executes a control command and returns its reply. Returns `None` if the reply has already
     /// been sent, or if a replay or a watch sends it later.
-    fn answer(&mut self, token: Token, command: ControlCommand) -> Result<Option<Reply>, String> {
+    fn control_reply(
+        &mut self,
+        token: Token,
+        command: ControlCommand,
+    ) -> Result<Option<Reply>, String> {
         Ok(Some(match command {
             ControlCommand::Ping => Reply::Status("PONG".to_owned()),
             ControlCommand::ConnectionSetup => Reply::ok(),
@@ -66,7 +71,7 @@ impl LiveCluster<'_> {
             }
             ControlCommand::Help => Reply::bulk(control::HELP),
             ControlCommand::Shutdown => {
-                self.is_over = true;
+                self.is_finished = true;
                 Reply::ok()
             }
             ControlCommand::Reset => {
@@ -74,7 +79,7 @@ impl LiveCluster<'_> {
                 Reply::ok()
             }
             ControlCommand::Time => {
-                let elapsed = self.session.now().since(self.began);
+                let elapsed = self.session.now().since(self.started_at);
                 Reply::bulk(format!("{}s", seconds(elapsed, 6)))
             }
             ControlCommand::Fingerprint => {
@@ -85,13 +90,13 @@ impl LiveCluster<'_> {
                 Reply::bulk(self.session.bare_scenario())
             }
             ControlCommand::Scenario { with_clients: true } => {
-                let too_much =
+                let too_large_error =
                     "the clients sent too many commands to record; use SIM SCENARIO BARE";
-                Reply::bulk(self.session.scenario().ok_or(too_much)?)
+                Reply::bulk(self.session.scenario().ok_or(too_large_error)?)
             }
             ControlCommand::Why(question) => {
-                let why = move |plan: &Plan| analysis::why(plan, &question);
-                return self.replay(token, self.replay_plan(None)?, why);
+                let reason = move |plan: &Plan| analysis::why(plan, &question);
+                return self.replay(token, self.replay_plan(None)?, reason);
             }
             ControlCommand::Timeline => {
                 return self.replay(token, self.replay_plan(None)?, analysis::timeline);
@@ -99,11 +104,11 @@ impl LiveCluster<'_> {
             ControlCommand::Node(node) => {
                 Reply::bulk(self.session.address(self.node(&node)?).to_string())
             }
-            ControlCommand::Log(node) => return self.answer_log(token, self.node(&node)?),
+            ControlCommand::Log(node) => return self.log_reply(token, self.node(&node)?),
             // Steps only get here in a cluster with real servers, where they cannot fast-forward.
             ControlCommand::Step(line) | ControlCommand::RealTime(line) => {
                 let wait = self.session.parse_wait(&line).map_err(|error| error.to_string())?;
-                let mut wait = wait.ok_or(FAST_FORWARDS)?;
+                let mut wait = wait.ok_or(FAST_FORWARD_NOTE)?;
                 wait.within.get_or_insert(STEP_TIMEOUT);
                 self.watch(token, line, wait);
                 return Ok(None);
@@ -117,7 +122,7 @@ impl LiveCluster<'_> {
     }
 
     /// Replies with a node's log file. Without one, replays the session to produce the log.
-    fn answer_log(&mut self, token: Token, node: NodeNo) -> Result<Option<Reply>, String> {
+    fn log_reply(&mut self, token: Token, node: NodeNo) -> Result<Option<Reply>, String> {
         if let Some(log) = self.session.log_file(node) {
             return Ok(Some(Reply::bulk(log)));
         }
@@ -130,21 +135,21 @@ impl LiveCluster<'_> {
         self.session.node(text).map_err(|error| error.to_string())
     }
 
-    fn replay_plan(&self, then: Option<&str>) -> Result<Plan, String> {
-        self.session.replay_plan(then).map_err(|error| error.to_string())
+    fn replay_plan(&self, final_step: Option<&str>) -> Result<Plan, String> {
+        self.session.replay_plan(final_step).map_err(|error| error.to_string())
     }
 
     /// Resets the cluster to its initial state and disconnects all clients.
     fn reset(&mut self) -> Result<(), String> {
         let unmodelled = self.unmodelled();
-        self.session = (self.begin)().map_err(|rejected| rejected.render())?;
+        self.session = (self.new_session)().map_err(|rejected| rejected.render())?;
         self.earlier_unmodelled = unmodelled;
         self.session.queue_client_events();
         self.peers.reset();
         self.listeners.reset();
         self.interrupt_watches();
-        self.began = self.session.now();
-        self.clock.set(self.session.now(), self.launched.elapsed());
+        self.started_at = self.session.now();
+        self.clock.set(self.session.now(), self.launched_at.elapsed());
         for token in std::mem::take(&mut self.clients).into_values() {
             self.with_connection(token, |connection| connection.pending = 0);
             self.close_after_output(token);
@@ -154,7 +159,7 @@ impl LiveCluster<'_> {
 
     fn describe_state(&self, node: NodeNo) -> &'static str {
         match self.session.status(node) {
-            _ if self.peers.has(node) => "a real server",
+            _ if self.peers.contains(node) => "a real server",
             _ if !self.session.has_power(node) => "without power",
             _ if !self.session.is_reachable(node) => "cut off from clients",
             ProcessStatus::Down => "down",
@@ -193,7 +198,7 @@ fn hello(protocol: i64) -> Frame {
 /// Converts the outcome of a step into its reply.
 pub(super) fn step_reply(outcome: Result<StepResult, StepError>) -> Reply {
     match outcome {
-        Ok(StepResult { output, elapsed: time }) if output.is_empty() => took(time),
+        Ok(StepResult { output, elapsed: time }) if output.is_empty() => elapsed_reply(time),
         Ok(StepResult { output, .. }) => Reply::bulk(output),
         Err(StepError { message, kind }) => match kind {
             StepErrorKind::Invalid => Reply::err(message),
@@ -204,7 +209,7 @@ pub(super) fn step_reply(outcome: Result<StepResult, StepError>) -> Reply {
 }
 
 /// Builds the reply for a step with no output: `OK`, plus the elapsed virtual time, if any.
-pub(super) fn took(time: Span) -> Reply {
+pub(super) fn elapsed_reply(time: Span) -> Reply {
     match time.as_millis() {
         0 => Reply::ok(),
         _ => Reply::Status(format!("OK after {}s", seconds(time, 3))),

@@ -41,12 +41,12 @@ impl LiveCluster<'_> {
             return;
         }
         let stalled = self.find_stalled_clients();
-        if stalled.is_empty() || self.launched.elapsed() < self.hung_up.next_lookup {
+        if stalled.is_empty() || self.launched_at.elapsed() < self.hung_up.next_lookup {
             return;
         }
 
         let open = open_sockets();
-        self.hung_up.next_lookup = self.launched.elapsed() + LOOKUP_INTERVAL;
+        self.hung_up.next_lookup = self.launched_at.elapsed() + LOOKUP_INTERVAL;
         for token in stalled {
             let is_open =
                 self.client_and_node_port(token).is_some_and(|ports| open.contains(&ports));

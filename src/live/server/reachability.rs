@@ -9,9 +9,9 @@ use sim_engine::network::{NodeNo, TcpReachability};
 use sim_scenario::step::Step;
 
 /// The interval between checks of all connections, for changes that do not show in a node's state.
-const SWEEP: Duration = Duration::from_millis(100);
+const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
 
-const STILL_ACKNOWLEDGES: &str = "on this system, open connections to an unreachable node are still \
+const NO_DROP_SUPPORT_NOTE: &str = "on this system, open connections to an unreachable node are still \
     acknowledged, so TCP keep-alive and TCP_USER_TIMEOUT do not fire";
 
 impl LiveCluster<'_> {
@@ -21,11 +21,11 @@ impl LiveCluster<'_> {
         let registry = self.poll.registry();
         self.peers.set_ports(session, registry)?;
         let has_changed = self.listeners.update(session, registry, &mut self.next_token)?;
-        let now = self.launched.elapsed();
+        let now = self.launched_at.elapsed();
         if has_changed || now >= self.next_sweep {
-            self.next_sweep = now + SWEEP;
+            self.next_sweep = now + SWEEP_INTERVAL;
             self.sweep_connections();
-            self.note_missing_silence();
+            self.note_missing_drop_support();
         }
         Ok(())
     }
@@ -51,16 +51,16 @@ impl LiveCluster<'_> {
         }
     }
 
-    fn note_missing_silence(&mut self) {
+    fn note_missing_drop_support(&mut self) {
         let mut nodes = self.session.plan().roster.all();
-        if self.has_checked_silence || nodes.all(|node| self.session.is_reachable(node)) {
+        if self.has_checked_drop_support || nodes.all(|node| self.session.is_reachable(node)) {
             return;
         }
-        self.has_checked_silence = true;
+        self.has_checked_drop_support = true;
         if let Some(report) = self.on_note
             && !silence::is_available()
         {
-            report(STILL_ACKNOWLEDGES);
+            report(NO_DROP_SUPPORT_NOTE);
         }
     }
 
@@ -68,8 +68,9 @@ impl LiveCluster<'_> {
     pub(super) fn check_addresses(&self, step: &Step) -> Result<(), String> {
         let plan = self.session.plan();
         for (node, to) in step.moves() {
-            self.check_move(node, to)
-                .map_err(|why| format!("cannot serve node {} at {to}: {why}", plan.name(node)))?;
+            self.check_move(node, to).map_err(|reason| {
+                format!("cannot serve node {} at {to}: {reason}", plan.name(node))
+            })?;
         }
 
         let Step::Pods(pods) = step else { return Ok(()) };
@@ -81,8 +82,8 @@ impl LiveCluster<'_> {
         let ip = std::net::Ipv4Addr::from_bits(plan.header.pod_network.to_bits().wrapping_add(1));
         for &node in &pods.nodes {
             let to = SocketAddr::from((ip, self.session.address(node).port()));
-            self.check_move(node, to).map_err(|why| {
-                format!("cannot serve a new pod at {to}: {why} (add `same address` to the step)")
+            self.check_move(node, to).map_err(|reason| {
+                format!("cannot serve a new pod at {to}: {reason} (add `same address` to the step)")
             })?;
         }
         Ok(())

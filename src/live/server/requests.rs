@@ -12,11 +12,11 @@ use crate::live::server::{LiveCluster, ServerError};
 use sim_store::resp::Reply;
 
 /// How long a request waits for another connection's step before it fails with BUSY.
-const BUSY_AFTER: Duration = Duration::from_secs(2);
+const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of concurrent replays, each of which has its own thread.
 const REPLAYS_MAX: usize = 4;
 
-const BUSY: &str = "BUSY another connection's step is still running; SIM RESET interrupts it";
+const BUSY_ERROR: &str = "BUSY another connection's step is still running; SIM RESET interrupts it";
 
 /// A request on the control port.
 #[derive(Debug)]
@@ -72,8 +72,8 @@ impl LiveCluster<'_> {
         // A waiting request blocks the later ones of its connection, to keep replies in order.
         let mut blocked = BTreeSet::new();
         for (token, waiting_since, request) in std::mem::take(&mut self.queue.waiting) {
-            let now = self.launched.elapsed();
-            if self.is_over || blocked.contains(&token) || self.queue.is_awaited_by(token) {
+            let now = self.launched_at.elapsed();
+            if self.is_finished || blocked.contains(&token) || self.queue.is_awaited_by(token) {
                 // Time spent behind an earlier request does not count towards a BUSY error.
                 self.queue.push(token, now, request);
                 continue;
@@ -93,8 +93,8 @@ impl LiveCluster<'_> {
                     self.queue.resetting = Some(token);
                 }
                 ControlRequest::Command(command) if self.must_wait(&command) => {
-                    if is_step_running && now.saturating_sub(waiting_since) >= BUSY_AFTER {
-                        self.reply(token, Reply::Error(BUSY.to_owned()));
+                    if is_step_running && now.saturating_sub(waiting_since) >= BUSY_TIMEOUT {
+                        self.reply(token, Reply::Error(BUSY_ERROR.to_owned()));
                     } else {
                         blocked.insert(token);
                         self.queue.push(token, waiting_since, ControlRequest::Command(command));

@@ -11,7 +11,7 @@ use mio::{Interest, Token};
 use crate::live::connection::RealConnection;
 use crate::live::control;
 use crate::live::server::requests::ControlRequest;
-use crate::live::server::{CONTROL, ConnectionKind, LiveCluster, ServerError};
+use crate::live::server::{CONTROL_TOKEN, ConnectionKind, LiveCluster, ServerError};
 use crate::live::stream::ClientStream;
 use sim_engine::stage::external::ClientAction;
 use sim_engine::world::{ClientEvent, ProcessStatus};
@@ -24,24 +24,28 @@ const PIPELINE_MAX: usize = 1_024;
 impl LiveCluster<'_> {
     pub(super) fn can_be_read(&self, token: Token) -> bool {
         self.connections.get(&token).is_some_and(|(end, connection)| {
-            connection.has_room()
+            connection.has_output_capacity()
                 && !self.is_handshake_stalled(connection)
                 && (*end != ConnectionKind::Control || connection.pending < PIPELINE_MAX)
         })
     }
 
-    /// Runs `act` on a connection, updates the count of pending replies and queues the connection
+    /// Runs `action` on a connection, updates the count of pending replies and queues the connection
     /// for flushing.
-    pub(super) fn with_connection(&mut self, token: Token, act: impl FnOnce(&mut RealConnection)) {
+    pub(super) fn with_connection(
+        &mut self,
+        token: Token,
+        action: impl FnOnce(&mut RealConnection),
+    ) {
         if let Some((end, connection)) = self.connections.get_mut(&token) {
             let before = connection.pending;
-            act(connection);
+            action(connection);
             if *end != ConnectionKind::Control {
-                self.awaited = self.awaited + connection.pending - before;
+                self.pending_replies = self.pending_replies + connection.pending - before;
             }
-            if !connection.is_touched {
-                connection.is_touched = true;
-                self.touched.push(token);
+            if !connection.is_flush_queued {
+                connection.is_flush_queued = true;
+                self.needs_flush.push(token);
             }
         }
     }
@@ -50,7 +54,7 @@ impl LiveCluster<'_> {
     pub(super) fn handle(&mut self, event: &Event) -> Result<(), ServerError> {
         let token = event.token();
         let is_listener = !self.connections.contains_key(&token)
-            && (token == CONTROL || self.listeners.get(token).is_some());
+            && (token == CONTROL_TOKEN || self.listeners.get(token).is_some());
         if is_listener {
             return self.accept(token);
         }
@@ -71,7 +75,7 @@ impl LiveCluster<'_> {
     /// Accepts all pending connections on the control port or on a node's port.
     pub(super) fn accept(&mut self, token: Token) -> Result<(), ServerError> {
         loop {
-            let (listener, node) = if token == CONTROL {
+            let (listener, node) = if token == CONTROL_TOKEN {
                 (&self.control, None)
             } else if let Some((listener, node)) = self.listeners.get(token) {
                 (listener, Some(node))
@@ -85,7 +89,7 @@ impl LiveCluster<'_> {
                 Err(_) => {
                     // Retry on the next event loop iteration. The usual cause is running out of
                     // file descriptors.
-                    self.unaccepted.insert(token);
+                    self.accept_retries.insert(token);
                     return Ok(());
                 }
             }
@@ -195,7 +199,7 @@ impl LiveCluster<'_> {
     fn close_with_error(&mut self, token: Token, kind: ConnectionKind, reply: Reply) {
         // Replies to earlier commands must be written first.
         if kind == ConnectionKind::Control {
-            self.queue.push(token, self.launched.elapsed(), ControlRequest::Malformed(reply));
+            self.queue.push(token, self.launched_at.elapsed(), ControlRequest::Malformed(reply));
         } else {
             self.run_ahead_for_replies();
             self.reply(token, reply);
@@ -222,15 +226,15 @@ impl LiveCluster<'_> {
                     Ok(command) => ControlRequest::Command(command),
                     Err(message) => ControlRequest::Invalid(Reply::Error(message)),
                 };
-                self.queue.push(token, self.launched.elapsed(), request);
+                self.queue.push(token, self.launched_at.elapsed(), request);
                 continue;
             };
 
-            match self.peers.refusal(&self.session, &command) {
-                Some(why) => {
+            match self.peers.rejection_message(&self.session, &command) {
+                Some(reason) => {
                     // Replies to earlier commands must be written first.
                     self.run_ahead_for_replies();
-                    self.reply(token, Reply::err(why));
+                    self.reply(token, Reply::err(reason));
                 }
                 None => self.session.apply_client_action(client, ClientAction::Send(command)),
             }
@@ -277,9 +281,9 @@ impl LiveCluster<'_> {
 
     /// Flushes the connections that have changed, and closes those that have ended.
     pub(super) fn write_all(&mut self) -> Result<(), ServerError> {
-        for token in std::mem::take(&mut self.touched) {
+        for token in std::mem::take(&mut self.needs_flush) {
             let Some((_, connection)) = self.connections.get_mut(&token) else { continue };
-            connection.is_touched = false;
+            connection.is_flush_queued = false;
             let is_open = connection.write();
             if !is_open {
                 self.remove_connection(token)?;

@@ -7,7 +7,7 @@ use mio::{Events, Token};
 
 use crate::live::clock::{Speed, VirtualClock};
 use crate::live::control::ControlCommand;
-use crate::live::server::commands::{FAST_FORWARDS, step_reply};
+use crate::live::server::commands::{FAST_FORWARD_NOTE, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
 use sim_runner::runner::session::{ResolvedStep, StepError, StepResult};
 use sim_scenario::step::{Command, Step};
@@ -22,9 +22,9 @@ const FIRST_SLICE: Duration = Duration::from_millis(20);
 const SLICE: Duration = Duration::from_millis(2);
 /// How long to wait before cancelling a `wait` step whose client has disconnected. The delay is
 /// needed because `nc` half-closes its connection but still expects a reply.
-const ABANDONED_AFTER: Duration = Duration::from_secs(1);
+const ABANDON_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most virtual time that a real-time step advances at once. Polls cannot sleep for less.
-const PACE: Span = Span::millis(1);
+const REAL_TIME_ADVANCE_MAX: Span = Span::millis(1);
 /// The virtual time between polls during a real-time step. It is shorter than the time for which a
 /// reshard keeps a slot open, so that clients can observe that state.
 const REAL_TIME_SLICE: Span = Span::micros(20);
@@ -45,9 +45,9 @@ impl LiveCluster<'_> {
         events: &mut Events,
         control: &mut dyn FnMut() -> ServeControl,
     ) -> Result<(), ServerError> {
-        let next_turn = self.launched.elapsed() + FIRST_SLICE;
-        while !self.is_over
-            && self.launched.elapsed() < next_turn
+        let next_turn = self.launched_at.elapsed() + FIRST_SLICE;
+        while !self.is_finished
+            && self.launched_at.elapsed() < next_turn
             && let Some(step) = self.queue.next_step.take()
         {
             let token = step.connection;
@@ -98,7 +98,7 @@ impl LiveCluster<'_> {
                 Err(error) => return Ok(step_reply(Err(error))),
             };
             if has_real_servers && step.fast_forwards() {
-                return Ok(Reply::err(FAST_FORWARDS));
+                return Ok(Reply::err(FAST_FORWARD_NOTE));
             }
             if let Err(message) = self.check_addresses(step.step()) {
                 return Ok(Reply::err(message));
@@ -122,15 +122,15 @@ impl LiveCluster<'_> {
     ) -> Result<Result<StepResult, StepError>, ServerError> {
         let wants_real_time = request.is_real_time || self.must_be_observable(step.step());
         let virtual_start = self.session.now();
-        let wall_start = self.launched.elapsed();
+        let wall_start = self.launched_at.elapsed();
         let mut step = self.session.start_parsed(step);
         let is_cancellable = step.is_cancellable();
 
         // A paced step follows the wall clock instead of fast-forwarding. `set_pace` returns false
         // for a step that does not advance the session's clock.
-        let is_paced = if wants_real_time { step.set_pace(PACE) } else { false };
+        let is_paced = if wants_real_time { step.set_pace(REAL_TIME_ADVANCE_MAX) } else { false };
         let wall_clock =
-            is_paced.then(|| VirtualClock::new(Speed::Real, virtual_start, wall_start));
+            is_paced.then(|| VirtualClock::new(Speed::RealTime, virtual_start, wall_start));
 
         let mut next_poll_wall = wall_start + FIRST_SLICE;
         let mut last_poll_virtual = virtual_start;
@@ -141,7 +141,7 @@ impl LiveCluster<'_> {
             let polls_early = is_paced
                 && (simulation.now() >= last_poll_virtual + REAL_TIME_SLICE
                     || simulation.external.has_events());
-            if !polls_early && self.launched.elapsed() < next_poll_wall {
+            if !polls_early && self.launched_at.elapsed() < next_poll_wall {
                 return ControlFlow::Continue(());
             }
 
@@ -150,18 +150,18 @@ impl LiveCluster<'_> {
             self.session.swap_simulation(simulation);
             poll_result = self.serve_during_step(events, wall_clock.as_ref());
             self.session.swap_simulation(simulation);
-            next_poll_wall = self.launched.elapsed() + SLICE;
+            next_poll_wall = self.launched_at.elapsed() + SLICE;
 
             let instruction = control();
             if instruction == ServeControl::Stop {
-                self.is_over = true;
+                self.is_finished = true;
             }
-            if poll_result.is_err() || self.is_over || self.queue.resetting.is_some() {
+            if poll_result.is_err() || self.is_finished || self.queue.resetting.is_some() {
                 return ControlFlow::Break(());
             }
 
-            let is_abandoned =
-                next_poll_wall >= wall_start + ABANDONED_AFTER && self.has_left(request.connection);
+            let is_abandoned = next_poll_wall >= wall_start + ABANDON_TIMEOUT
+                && self.has_disconnected(request.connection);
             if is_cancellable && (is_abandoned || instruction == ServeControl::CancelWait) {
                 return ControlFlow::Break(());
             }
@@ -171,7 +171,7 @@ impl LiveCluster<'_> {
 
         // Return the simulation to the session and resynchronise the clock, even after an error.
         let outcome = self.session.finish_step(finished);
-        self.clock.set(self.session.now(), self.launched.elapsed());
+        self.clock.set(self.session.now(), self.launched_at.elapsed());
         poll_result?;
         self.note_failed_steps();
         Ok(outcome)
@@ -189,8 +189,9 @@ impl LiveCluster<'_> {
 
     /// Returns true if fast-forwarding a step would hide a slot migration from connected clients.
     fn must_be_observable(&self, step: &Step) -> bool {
-        let has_observers =
-            self.clock.speed == Speed::Real && self.peers.is_empty() && !self.clients.is_empty();
+        let has_observers = self.clock.speed == Speed::RealTime
+            && self.peers.is_empty()
+            && !self.clients.is_empty();
         has_observers && may_move_slots(step)
     }
 
@@ -202,10 +203,10 @@ impl LiveCluster<'_> {
     ) -> Result<(), ServerError> {
         let mut timeout = Duration::ZERO;
         loop {
-            self.turn(events, timeout)?;
+            self.poll_once(events, timeout)?;
             self.write_all()?;
             let Some(wall) = wall else { return Ok(()) };
-            let ahead = wall.until(self.session.now(), self.launched.elapsed());
+            let ahead = wall.wall_time_until(self.session.now(), self.launched_at.elapsed());
             timeout = ahead.saturating_sub(Duration::from_micros(self.lead().as_micros()));
             if timeout.is_zero() {
                 return Ok(());
@@ -213,7 +214,7 @@ impl LiveCluster<'_> {
         }
     }
 
-    pub(super) fn has_left(&self, token: Token) -> bool {
+    pub(super) fn has_disconnected(&self, token: Token) -> bool {
         self.connections
             .get(&token)
             .is_none_or(|(_, client)| client.has_ended || client.has_hung_up)

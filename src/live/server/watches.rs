@@ -5,7 +5,7 @@ use std::time::Duration;
 use mio::Token;
 
 use crate::live::server::LiveCluster;
-use crate::live::server::commands::took;
+use crate::live::server::commands::elapsed_reply;
 use sim_runner::runner::session::{PendingWait, SessionWait, WaitProgress};
 use sim_scenario::units;
 use sim_store::resp::Reply;
@@ -13,9 +13,9 @@ use sim_store::time::Span;
 
 /// A client that closes its side sooner than this after its request still expects the reply, as `nc`
 /// does. A client that closes it later has given up.
-const HALF_CLOSE: Duration = Duration::from_millis(100);
+const HALF_CLOSE_WINDOW: Duration = Duration::from_millis(100);
 /// How long a watch is kept after its client has given up, so that a retry can continue it.
-const RETRY_WITHIN: Duration = Duration::from_secs(2);
+const RETRY_WINDOW: Duration = Duration::from_secs(2);
 
 /// A pending `SIM WATCH` command, or a `wait` step in a cluster with real servers.
 #[derive(Debug)]
@@ -25,15 +25,15 @@ pub(super) struct PendingWatch {
     request: String,
     wait: PendingWait,
     /// The elapsed wall-clock time at which the client sent the request.
-    requested: Duration,
+    requested_at: Duration,
     /// The elapsed wall-clock time at which the client closed its side of the connection.
-    closed: Option<Duration>,
+    closed_at: Option<Duration>,
 }
 
 impl PendingWatch {
     /// Returns the time at which the client gave up, if it has.
-    fn abandoned(&self) -> Option<Duration> {
-        self.closed.filter(|closed| *closed >= self.requested + HALF_CLOSE)
+    fn abandoned_at(&self) -> Option<Duration> {
+        self.closed_at.filter(|closed| *closed >= self.requested_at + HALF_CLOSE_WINDOW)
     }
 }
 
@@ -64,28 +64,34 @@ impl LiveCluster<'_> {
     /// abandoned watch. Otherwise, a watch that is longer than the socket timeout would never end.
     pub(super) fn watch(&mut self, connection: Token, request: String, wait: SessionWait) {
         self.note_closed_watchers();
-        let requested = self.launched.elapsed();
+        let requested_at = self.launched_at.elapsed();
 
         let retried = self
             .watches
             .iter_mut()
-            .find(|watch| watch.abandoned().is_some() && watch.request == request);
+            .find(|watch| watch.abandoned_at().is_some() && watch.request == request);
         if let Some(watch) = retried {
             let previous = std::mem::replace(&mut watch.connection, connection);
-            watch.requested = requested;
-            watch.closed = None;
+            watch.requested_at = requested_at;
+            watch.closed_at = None;
             self.close_after_output(previous);
             return;
         }
 
         let wait = self.session.begin_wait(wait);
-        self.watches.push(PendingWatch { connection, request, wait, requested, closed: None });
+        self.watches.push(PendingWatch {
+            connection,
+            request,
+            wait,
+            requested_at,
+            closed_at: None,
+        });
     }
 
     fn note_closed_watchers(&mut self) {
         for index in 0..self.watches.len() {
-            if self.has_left(self.watches[index].connection) {
-                self.watches[index].closed.get_or_insert(self.launched.elapsed());
+            if self.has_disconnected(self.watches[index].connection) {
+                self.watches[index].closed_at.get_or_insert(self.launched_at.elapsed());
             }
         }
     }
@@ -94,7 +100,9 @@ impl LiveCluster<'_> {
     pub(super) fn poll_watches(&mut self) {
         self.note_closed_watchers();
         for mut watch in std::mem::take(&mut self.watches) {
-            if watch.abandoned().is_some_and(|time| self.launched.elapsed() >= time + RETRY_WITHIN)
+            if watch
+                .abandoned_at()
+                .is_some_and(|time| self.launched_at.elapsed() >= time + RETRY_WINDOW)
             {
                 self.close_after_output(watch.connection);
                 continue;
@@ -102,7 +110,7 @@ impl LiveCluster<'_> {
 
             match self.session.poll_wait(&mut watch.wait) {
                 WaitProgress::Pending => self.watches.push(watch),
-                WaitProgress::Done(waited) => self.reply(watch.connection, took(waited)),
+                WaitProgress::Done(waited) => self.reply(watch.connection, elapsed_reply(waited)),
                 WaitProgress::TimedOut(text) => {
                     let error = format!("TIMEOUT timed out: {text}");
                     self.reply(watch.connection, Reply::Error(error));

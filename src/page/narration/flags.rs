@@ -8,9 +8,9 @@ use sim_engine::network::NodeNo;
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Health {
     #[default]
-    Well,
+    Healthy,
     /// A ping has been unanswered since this time.
-    Silent(u64),
+    PingPending(u64),
     Pfail,
     Fail,
 }
@@ -22,7 +22,7 @@ impl Health {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Silence {
+pub(super) struct PendingPing {
     pub(super) since: u64,
     pub(super) node: NodeNo,
     pub(super) peer: NodeNo,
@@ -30,12 +30,12 @@ pub(super) struct Silence {
 
 /// The PFAIL or the FAIL flags, indexed in both directions. Empty sets are removed.
 #[derive(Default)]
-pub(super) struct Flags {
+pub(super) struct FailureFlagMap {
     pub(super) by_peer: BTreeMap<NodeNo, BTreeSet<NodeNo>>,
     by_node: BTreeMap<NodeNo, BTreeSet<NodeNo>>,
 }
 
-impl Flags {
+impl FailureFlagMap {
     /// Returns true if the same nodes flag every peer.
     pub(super) fn are_uniform(&self) -> bool {
         self.by_peer.values().all(|nodes| nodes.len() == self.by_node.len())
@@ -60,17 +60,17 @@ impl Flags {
 
 #[derive(Default)]
 pub(super) struct FlagIndex {
-    pub(super) silences: BTreeSet<Silence>,
-    pub(super) pfail: Flags,
-    pub(super) fail: Flags,
+    pub(super) pending_pings: BTreeSet<PendingPing>,
+    pub(super) pfail: FailureFlagMap,
+    pub(super) fail: FailureFlagMap,
 }
 
 impl FlagIndex {
     pub(super) fn insert(&mut self, node: NodeNo, peer: NodeNo, health: Health) {
         match health {
-            Health::Well => {}
-            Health::Silent(since) => {
-                self.silences.insert(Silence { since, node, peer });
+            Health::Healthy => {}
+            Health::PingPending(since) => {
+                self.pending_pings.insert(PendingPing { since, node, peer });
             }
             Health::Pfail => self.pfail.insert(node, peer),
             Health::Fail => self.fail.insert(node, peer),
@@ -79,9 +79,9 @@ impl FlagIndex {
 
     pub(super) fn remove(&mut self, node: NodeNo, peer: NodeNo, health: Health) {
         match health {
-            Health::Well => {}
-            Health::Silent(since) => {
-                self.silences.remove(&Silence { since, node, peer });
+            Health::Healthy => {}
+            Health::PingPending(since) => {
+                self.pending_pings.remove(&PendingPing { since, node, peer });
             }
             Health::Pfail => self.pfail.remove(node, peer),
             Health::Fail => self.fail.remove(node, peer),

@@ -13,14 +13,14 @@ const MOVE_DELAY: u64 = slot_moves::MERGE_WINDOW.0;
 const PAUSE_MAX: u64 = 1_000_000;
 
 #[derive(Serialize)]
-pub(super) struct Handovers {
+pub(super) struct MigrationPeriods {
     pub(super) from: u64,
     pub(super) to: u64,
     #[serde(skip)]
     pub(super) longest_gap: u64,
 }
 
-pub(super) fn find(events: &[PageEvent]) -> Vec<Handovers> {
+pub(super) fn find(events: &[PageEvent]) -> Vec<MigrationPeriods> {
     let mut services = Vec::new();
     let mut moves = Vec::new();
     for event in events {
@@ -35,7 +35,7 @@ pub(super) fn find(events: &[PageEvent]) -> Vec<Handovers> {
         }
     }
 
-    let mut periods: Vec<Handovers> = Vec::new();
+    let mut periods: Vec<MigrationPeriods> = Vec::new();
     let mut is_open = false;
     let mut had_outage = false;
     for (&(from, service), &(to, next)) in services.iter().zip(services.iter().skip(1)) {
@@ -60,7 +60,7 @@ pub(super) fn find(events: &[PageEvent]) -> Vec<Handovers> {
                 last.to = to;
                 last.longest_gap = last.longest_gap.max(to - from);
             }
-            _ => periods.push(Handovers { from, to, longest_gap: to - from }),
+            _ => periods.push(MigrationPeriods { from, to, longest_gap: to - from }),
         }
         is_open = true;
     }

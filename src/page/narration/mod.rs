@@ -18,10 +18,10 @@ use serde::Serialize;
 
 use crate::page::event::PageEvent;
 use crate::page::initial_state::InitialPageState;
-use crate::page::narration::handovers::Handovers;
-use crate::page::narration::milestones::Milestone;
+use crate::page::narration::handovers::MigrationPeriods;
+use crate::page::narration::milestones::TimeBarLabel;
 use crate::page::narration::situations::Situations;
-use crate::page::narration::steps::Step;
+use crate::page::narration::steps::NarrationStep;
 use crate::page::selection::ShownNodes;
 use crate::page::service::PageService;
 use crate::page::write_outages::WriteOutage;
@@ -36,11 +36,11 @@ use sim_store::time::Millis;
 /// Above this many nodes, votes, reports and other similar events are merged into one step.
 const UNGROUPED_MAX: usize = 15;
 
-pub(super) struct Source<'a> {
-    pub(super) story: &'a Trace<'a>,
+pub(super) struct NarrationInput<'a> {
+    pub(super) trace: &'a Trace<'a>,
     pub(super) timeline: &'a Timeline,
     pub(super) selected: &'a ShownNodes,
-    pub(super) opening: &'a InitialPageState,
+    pub(super) initial_state: &'a InitialPageState,
     /// The service before the first event.
     pub(super) service: &'a PageService,
     pub(super) events: &'a [PageEvent],
@@ -51,71 +51,71 @@ pub(super) struct Source<'a> {
 #[derive(Serialize)]
 pub(super) struct PageNarration {
     is_large: bool,
-    steps: Vec<Step>,
-    milestones: Vec<Milestone>,
-    handovers: Vec<Handovers>,
+    steps: Vec<NarrationStep>,
+    milestones: Vec<TimeBarLabel>,
+    handovers: Vec<MigrationPeriods>,
     #[serde(flatten)]
     situations: Situations,
 }
 
 impl PageNarration {
-    pub(super) fn of(source: &Source<'_>) -> PageNarration {
-        let run = Run::new(source);
-        let mut steps = steps::find(&run);
-        captions::write(&run, &mut steps);
-        let steps = series::summarise(&run, steps);
+    pub(super) fn of(input: &NarrationInput<'_>) -> PageNarration {
+        let context = NarrationContext::new(input);
+        let mut steps = steps::find(&context);
+        captions::write(&context, &mut steps);
+        let steps = series::summarise(&context, steps);
 
         PageNarration {
-            is_large: run.is_large,
-            milestones: milestones::find(&run, &steps),
-            situations: Situations::of(&run, &steps),
+            is_large: context.is_large,
+            milestones: milestones::find(&context, &steps),
+            situations: Situations::of(&context, &steps),
             steps,
-            handovers: run.handovers,
+            handovers: context.handovers,
         }
     }
 }
 
 /// The parts of a run that do not depend on the moment.
-struct Run<'a> {
-    source: &'a Source<'a>,
+struct NarrationContext<'a> {
+    source: &'a NarrationInput<'a>,
     events: &'a [PageEvent],
-    narrator: EventFormatter<'a>,
+    formatter: EventFormatter<'a>,
     /// The displayed nodes.
     members: Vec<NodeNo>,
     hides_nodes: bool,
     is_large: bool,
-    handovers: Vec<Handovers>,
+    handovers: Vec<MigrationPeriods>,
     /// The timeline's row for each command and fault, by the index of its event in the story.
     rows: BTreeMap<usize, &'a TimelineRow>,
     /// The changes of the node timeout, by node and time.
     timeouts: BTreeMap<(NodeNo, u64), Millis>,
 }
 
-impl<'a> Run<'a> {
-    fn new(source: &'a Source<'a>) -> Run<'a> {
+impl<'a> NarrationContext<'a> {
+    fn new(input: &'a NarrationInput<'a>) -> NarrationContext<'a> {
         let mut rows = BTreeMap::new();
-        for row in &source.timeline.rows {
+        for row in &input.timeline.rows {
             if matches!(row.content, RowContent::Input(_) | RowContent::Fault(_)) {
                 rows.extend(row.described_events.iter().map(|&event| (event, row)));
             }
         }
 
         let mut timeouts = BTreeMap::new();
-        for event in &source.story.events {
+        for event in &input.trace.events {
             if let EventKind::Notice(node, Notice::Settings(settings)) = event.kind {
                 timeouts.insert((node, event.at.0), settings.node_timeout);
             }
         }
 
-        let directory = &source.story.plan.roster;
-        Run {
-            source,
-            events: source.events,
-            narrator: EventFormatter::new(&source.timeline.names, source.story),
-            members: directory.members().filter(|&node| source.selected.has(node)).collect(),
-            hides_nodes: directory.members().any(|node| !source.selected.has(node)),
+        let directory = &input.trace.plan.roster;
+        NarrationContext {
+            source: input,
+            events: input.events,
+            formatter: EventFormatter::new(&input.timeline.names, input.trace),
+            members: directory.members().filter(|&node| input.selected.contains(node)).collect(),
+            hides_nodes: directory.members().any(|node| !input.selected.contains(node)),
             is_large: directory.members().count() > UNGROUPED_MAX,
-            handovers: handovers::find(source.events),
+            handovers: handovers::find(input.events),
             rows,
             timeouts,
         }
@@ -125,17 +125,17 @@ impl<'a> Run<'a> {
         self.rows.get(&event.source?).copied()
     }
 
-    fn act(&self, event: &PageEvent) -> Option<&'a EventKind> {
-        Some(&self.source.story.events[event.source?].kind)
+    fn event_kind(&self, event: &PageEvent) -> Option<&'a EventKind> {
+        Some(&self.source.trace.events[event.source?].kind)
     }
 
     /// Returns the event that gives a step its kind.
-    fn first(&self, step: &Step) -> &'a PageEvent {
+    fn first_event(&self, step: &NarrationStep) -> &'a PageEvent {
         &self.events[step.events[0]]
     }
 
     /// Returns the first period of slot handovers that overlaps a range of times.
-    fn handovers_in(&self, from: u64, to: u64) -> Option<&Handovers> {
+    fn handovers_in(&self, from: u64, to: u64) -> Option<&MigrationPeriods> {
         let index = self.handovers.partition_point(|period| period.to < from);
         self.handovers.get(index).filter(|period| period.from <= to)
     }
@@ -144,7 +144,7 @@ impl<'a> Run<'a> {
     fn timeout(&self, node: NodeNo, at: u64) -> Millis {
         match self.timeouts.range((node, 0)..=(node, at)).next_back() {
             Some((_, &timeout)) => timeout,
-            None => self.source.story.plan.nodes[node.index()].config.node_timeout,
+            None => self.source.trace.plan.nodes[node.index()].config.node_timeout,
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::page::event::{PageEvent, PageEventKind};
-use crate::page::narration::Run;
+use crate::page::narration::NarrationContext;
 use crate::page::narration::flags::{FlagIndex, Health};
 use crate::page::service::ServiceTexts;
 use sim_engine::network::NodeNo;
@@ -14,11 +14,11 @@ use sim_store::slot::owners::Owners;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Millis;
 
-pub(super) struct Replay<'a> {
-    run: &'a Run<'a>,
+pub(super) struct PageReplay<'a> {
+    run: &'a NarrationContext<'a>,
     /// The number of events applied so far.
     pub(super) applied: usize,
-    nodes: Vec<NodeState>,
+    nodes: Vec<ReplayedNode>,
     pub(super) flags: FlagIndex,
     pub(super) service: &'a ServiceTexts,
     /// The masters that have voted, by candidate and epoch.
@@ -26,7 +26,7 @@ pub(super) struct Replay<'a> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Process {
+pub(super) enum ReplayedProcess {
     Down,
     Paused,
     /// The process has not loaded nodes.conf yet.
@@ -34,26 +34,26 @@ pub(super) enum Process {
     Running,
 }
 
-pub(super) struct NodeState {
-    pub(super) process: Process,
+pub(super) struct ReplayedNode {
+    pub(super) process: ReplayedProcess,
     has_run: bool,
-    pub(super) starts: u32,
+    pub(super) start_count: u32,
     pub(super) is_ok: bool,
     /// The number of times that the cluster state has become `ok`.
-    pub(super) times_ok: u32,
+    pub(super) ok_count: u32,
     pub(super) quorum: Quorum,
     pub(super) master: Option<NodeNo>,
     pub(super) epoch: u64,
-    pub(super) election: Option<Election>,
+    pub(super) election: Option<ReplayedElection>,
     owners: Owners<NodeNo>,
     /// Only the peers that an event has mentioned.
-    peers: BTreeMap<NodeNo, Peer>,
+    peers: BTreeMap<NodeNo, ReplayedPeer>,
     /// Whether the remaining peers are known. A new process starts without any.
-    knows_others: bool,
+    knows_other_peers: bool,
 }
 
 #[derive(Default)]
-struct Peer {
+struct ReplayedPeer {
     is_known: bool,
     health: Health,
     reports: BTreeSet<u32>,
@@ -61,14 +61,14 @@ struct Peer {
 
 /// A replica does not report that it gives up because its master is back, hence the deadline.
 #[derive(Clone, Copy)]
-pub(super) struct Election {
+pub(super) struct ReplayedElection {
     pub(super) has_started: bool,
     pub(super) until: u64,
 }
 
-impl<'a> Replay<'a> {
-    pub(super) fn new(run: &'a Run<'a>) -> Replay<'a> {
-        let opening = run.source.opening;
+impl<'a> PageReplay<'a> {
+    pub(super) fn new(context: &'a NarrationContext<'a>) -> PageReplay<'a> {
+        let opening = context.source.initial_state;
         let mut owners = Owners::new();
         for (node, state) in (0..).map(NodeNo).zip(&opening.nodes) {
             for (first, last) in ranges(&state.slots) {
@@ -76,35 +76,35 @@ impl<'a> Replay<'a> {
             }
         }
 
-        let nodes = opening.nodes.iter().map(|state| NodeState {
-            process: if state.up { Process::Running } else { Process::Down },
+        let nodes = opening.nodes.iter().map(|state| ReplayedNode {
+            process: if state.up { ReplayedProcess::Running } else { ReplayedProcess::Down },
             has_run: state.has_run,
-            starts: state.up.into(),
+            start_count: state.up.into(),
             is_ok: state.ok,
-            times_ok: state.ok.into(),
+            ok_count: state.ok.into(),
             quorum: state.quorum.into(),
             master: state.master.map(NodeNo),
             epoch: state.epoch,
             election: None,
             owners: owners.clone(),
             peers: BTreeMap::new(),
-            knows_others: true,
+            knows_other_peers: true,
         });
-        let mut replay = Replay {
-            run,
+        let mut replay = PageReplay {
+            run: context,
             applied: 0,
             nodes: nodes.collect(),
             flags: FlagIndex::default(),
-            service: &run.source.service.texts,
+            service: &context.source.service.texts,
             votes: BTreeMap::new(),
         };
         for difference in &opening.otherwise {
-            replay.update_view(run.source.timeline.time_origin.0, difference);
+            replay.update_view(context.source.timeline.time_origin.0, difference);
         }
         replay
     }
 
-    pub(super) fn node(&self, node: NodeNo) -> &NodeState {
+    pub(super) fn node(&self, node: NodeNo) -> &ReplayedNode {
         &self.nodes[node.index()]
     }
 
@@ -117,7 +117,7 @@ impl<'a> Replay<'a> {
     }
 
     fn apply(&mut self, event: &'a PageEvent) {
-        let kind = self.run.act(event);
+        let kind = self.run.event_kind(event);
         match event.what {
             PageEventKind::Service(ref service) => self.service = &service.texts,
             PageEventKind::Vote { node, to, epoch, .. } => {
@@ -141,10 +141,10 @@ impl<'a> Replay<'a> {
 
     fn stop(&mut self, node: NodeNo, is_pause: bool) {
         let state = &mut self.nodes[node.index()];
-        state.process = if is_pause && state.process != Process::Down {
-            Process::Paused
+        state.process = if is_pause && state.process != ReplayedProcess::Down {
+            ReplayedProcess::Paused
         } else {
-            Process::Down
+            ReplayedProcess::Down
         };
         for (&peer, entry) in &state.peers {
             self.flags.remove(node, peer, entry.health);
@@ -154,25 +154,25 @@ impl<'a> Replay<'a> {
     fn start(&mut self, node: NodeNo) {
         self.stop(node, false);
         let state = &mut self.nodes[node.index()];
-        *state = NodeState {
-            process: Process::Starting,
+        *state = ReplayedNode {
+            process: ReplayedProcess::Starting,
             has_run: true,
-            starts: state.starts + 1,
+            start_count: state.start_count + 1,
             is_ok: false,
             master: None,
             epoch: 0,
             election: None,
             owners: Owners::new(),
             peers: BTreeMap::new(),
-            knows_others: false,
+            knows_other_peers: false,
             ..*state
         };
     }
 
     fn resume(&mut self, node: NodeNo) {
         let state = &mut self.nodes[node.index()];
-        state.process = Process::Running;
-        if self.run.source.selected.has(node) {
+        state.process = ReplayedProcess::Running;
+        if self.run.source.selected.contains(node) {
             for (&peer, entry) in &state.peers {
                 self.flags.insert(node, peer, entry.health);
             }
@@ -182,28 +182,28 @@ impl<'a> Replay<'a> {
     fn update_view(&mut self, at: u64, event: &PageEventKind) {
         let Some(node) = event.node() else { return };
         let state = &mut self.nodes[node.index()];
-        let Some(peer) = event.about().filter(|&peer| peer != node) else {
+        let Some(peer) = event.subject().filter(|&peer| peer != node) else {
             return state.apply(at, event);
         };
 
-        let entry = state
-            .peers
-            .entry(peer)
-            .or_insert(Peer { is_known: state.knows_others, ..Peer::default() });
+        let entry = state.peers.entry(peer).or_insert(ReplayedPeer {
+            is_known: state.knows_other_peers,
+            ..ReplayedPeer::default()
+        });
         let before = entry.health;
         entry.apply(at, event);
 
         let health = entry.health;
-        if health != before && state.is_up() && self.run.source.selected.has(node) {
+        if health != before && state.is_up() && self.run.source.selected.contains(node) {
             self.flags.remove(node, peer, before);
             self.flags.insert(node, peer, health);
         }
     }
 }
 
-impl NodeState {
+impl ReplayedNode {
     pub(super) fn is_up(&self) -> bool {
-        matches!(self.process, Process::Starting | Process::Running)
+        matches!(self.process, ReplayedProcess::Starting | ReplayedProcess::Running)
     }
 
     /// Returns true if the node is down or paused. One that has never run is neither.
@@ -212,7 +212,7 @@ impl NodeState {
     }
 
     pub(super) fn health(&self, peer: NodeNo) -> Health {
-        self.peers.get(&peer).map_or(Health::Well, |entry| entry.health)
+        self.peers.get(&peer).map_or(Health::Healthy, |entry| entry.health)
     }
 
     pub(super) fn counts_own_flag(&self, peer: NodeNo) -> bool {
@@ -241,16 +241,16 @@ impl NodeState {
             PageEventKind::Quorum { quorum, .. } => self.quorum = quorum.into(),
             PageEventKind::State { ok, .. } => {
                 if ok && !self.is_ok {
-                    self.times_ok += 1;
+                    self.ok_count += 1;
                     self.finish_starting();
                 }
                 self.is_ok = ok;
             }
             PageEventKind::Candidate { delay, .. } => {
-                self.election = Some(Election { has_started: false, until: after(delay) });
+                self.election = Some(ReplayedElection { has_started: false, until: after(delay) });
             }
             PageEventKind::Election { timeout, .. } => {
-                self.election = Some(Election { has_started: true, until: after(timeout) });
+                self.election = Some(ReplayedElection { has_started: true, until: after(timeout) });
             }
             PageEventKind::Expired { .. } | PageEventKind::Promoted { .. } => self.election = None,
             PageEventKind::Role { master, .. } => {
@@ -269,25 +269,25 @@ impl NodeState {
     }
 
     fn finish_starting(&mut self) {
-        if self.process == Process::Starting {
-            self.process = Process::Running;
+        if self.process == ReplayedProcess::Starting {
+            self.process = ReplayedProcess::Running;
         }
     }
 }
 
-impl Peer {
+impl ReplayedPeer {
     fn apply(&mut self, at: u64, event: &PageEventKind) {
         match *event {
-            PageEventKind::Silent { .. } if self.is_known && self.health == Health::Well => {
-                self.health = Health::Silent(at)
+            PageEventKind::Silent { .. } if self.is_known && self.health == Health::Healthy => {
+                self.health = Health::PingPending(at)
             }
             PageEventKind::Answered { .. } if !self.health.is_flagged() => {
-                self.health = Health::Well
+                self.health = Health::Healthy
             }
             PageEventKind::Suspect { .. } => self.health = Health::Pfail,
             PageEventKind::Fail { .. } => self.health = Health::Fail,
             PageEventKind::Relieved { .. } | PageEventKind::Cleared { .. } => {
-                self.health = Health::Well
+                self.health = Health::Healthy
             }
             PageEventKind::Reported { by, .. } => {
                 self.reports.insert(by);
@@ -296,7 +296,7 @@ impl Peer {
                 self.reports.remove(&by);
             }
             PageEventKind::Known { .. } => self.is_known = true,
-            PageEventKind::Forgotten { .. } => *self = Peer::default(),
+            PageEventKind::Forgotten { .. } => *self = ReplayedPeer::default(),
             _ => {}
         }
     }

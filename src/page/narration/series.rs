@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::page::event::{PageEvent, PageEventKind as Kind};
-use crate::page::narration::Run;
-use crate::page::narration::steps::{Caption, Step};
+use crate::page::narration::NarrationContext;
+use crate::page::narration::steps::{NarrationStep, StepCaption};
 use sim_engine::network::NodeNo;
 use sim_runner::story::narrator::{Explanation, Participants, SummaryAction};
 use sim_store::time::Span;
@@ -23,19 +23,23 @@ const SMALL_CLUSTER_ACTIONS: [SummaryAction; 5] = [
 ];
 
 /// Returns the steps without the middle of each long series.
-pub(super) fn summarise(run: &Run<'_>, mut steps: Vec<Step>) -> Vec<Step> {
-    let mut omitted = if run.is_large { slots_of_promotions(run, &steps) } else { BTreeSet::new() };
-    for series in find_series(run, &steps) {
+pub(super) fn summarise(
+    context: &NarrationContext<'_>,
+    mut steps: Vec<NarrationStep>,
+) -> Vec<NarrationStep> {
+    let mut omitted =
+        if context.is_large { slots_of_promotions(context, &steps) } else { BTreeSet::new() };
+    for series in find_series(context, &steps) {
         let [first, ref middle @ .., last] = series[..] else { continue };
         omitted.extend(middle);
 
         // Availability changes need no summary, because the last caption covers all slots.
-        let Some(action) = action_of(&run.first(&steps[first]).what) else { continue };
+        let Some(action) = action_of(&context.first_event(&steps[first]).what) else { continue };
         steps[last].series = series
             .iter()
             .map(|&index| (steps[index].at, steps[index].caption.what.clone()))
             .collect();
-        steps[last].caption = summary(run, action, &steps[first], &steps[last]);
+        steps[last].caption = summary(context, action, &steps[first], &steps[last]);
     }
 
     // The start and the end of an outage always have a step.
@@ -49,15 +53,15 @@ pub(super) fn summarise(run: &Run<'_>, mut steps: Vec<Step>) -> Vec<Step> {
 }
 
 /// Returns the indices of the steps in each series.
-fn find_series(run: &Run<'_>, steps: &[Step]) -> Vec<Vec<usize>> {
+fn find_series(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> Vec<Vec<usize>> {
     let mut all = Vec::new();
     // Changes of the service have no action.
     let mut open: BTreeMap<Option<SummaryAction>, Vec<usize>> = BTreeMap::new();
     let mut has_refusal = false;
     for (index, step) in steps.iter().enumerate() {
         // The effects of a fault or command are not mixed with earlier ones.
-        let event = run.first(step);
-        if run.row(event).is_some()
+        let event = context.first_event(step);
+        if context.row(event).is_some()
             || matches!(event.what, Kind::Fault { .. } | Kind::Down { .. } | Kind::Up { .. })
         {
             all.extend(std::mem::take(&mut open).into_values());
@@ -66,19 +70,19 @@ fn find_series(run: &Run<'_>, steps: &[Step]) -> Vec<Vec<usize>> {
 
         // The summary of the flags must precede the first refusal that they cause.
         let action = action_of(&event.what);
-        if action == Some(SummaryAction::RefuseClients) && !has_refusal && !run.is_large {
+        if action == Some(SummaryAction::RefuseClients) && !has_refusal && !context.is_large {
             all.extend(open.remove(&Some(SummaryAction::FlagPfail)));
             has_refusal = true;
         }
 
-        let next = steps.get(index + 1).map(|next| run.first(next));
+        let next = steps.get(index + 1).map(|next| context.first_event(next));
         let completes_quorum =
             next.is_some_and(|next| next.at == step.at && matches!(next.what, Kind::Fail { .. }));
         let is_repetitive = match action {
             Some(action) => {
-                run.is_large || !completes_quorum && SMALL_CLUSTER_ACTIONS.contains(&action)
+                context.is_large || !completes_quorum && SMALL_CLUSTER_ACTIONS.contains(&action)
             }
-            None => run.is_large && matches!(event.what, Kind::Service(_)),
+            None => context.is_large && matches!(event.what, Kind::Service(_)),
         };
         if !is_repetitive {
             continue;
@@ -96,32 +100,37 @@ fn find_series(run: &Run<'_>, steps: &[Step]) -> Vec<Vec<usize>> {
     all
 }
 
-fn summary(run: &Run<'_>, action: SummaryAction, first: &Step, last: &Step) -> Caption {
-    let since = run.events[*first.events.iter().min().expect("a step has an event")].at;
-    let begin = run.events.partition_point(|event| event.at < since);
-    let events = run.events[begin..last.end]
+fn summary(
+    context: &NarrationContext<'_>,
+    action: SummaryAction,
+    first: &NarrationStep,
+    last: &NarrationStep,
+) -> StepCaption {
+    let since = context.events[*first.events.iter().min().expect("a step has an event")].at;
+    let begin = context.events.partition_point(|event| event.at < since);
+    let events = context.events[begin..last.end]
         .iter()
         .filter(|event| !event.found && action_of(&event.what) == Some(action));
     let clause = action.describe_over_period(
         Span(last.at - since),
         &participants(events),
-        &run.source.timeline.names,
+        &context.source.timeline.names,
     );
 
-    let mut why = Vec::from_iter(action.rule().map(str::to_owned));
-    if run.hides_nodes {
-        why.push(run.narrator.explain(Explanation::PartialCount));
+    let mut reason = Vec::from_iter(action.rule().map(str::to_owned));
+    if context.hides_nodes {
+        reason.push(context.formatter.explain(Explanation::PartialCount));
     }
-    Caption { what: run.sentence(&clause), why: why.join(" "), label: None }
+    StepCaption { what: context.sentence(&clause), why: reason.join(" "), label: None }
 }
 
 /// Returns the slot changes that only complete a promotion. They are steps of their own if another
 /// node acts in between.
-fn slots_of_promotions(run: &Run<'_>, steps: &[Step]) -> BTreeSet<usize> {
+fn slots_of_promotions(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> BTreeSet<usize> {
     let mut promotions = BTreeMap::new();
     let mut found = BTreeSet::new();
     for (index, step) in steps.iter().enumerate() {
-        let event = run.first(step);
+        let event = context.first_event(step);
         if let Kind::Promoted { node, over, .. } = event.what {
             promotions.insert((node, over), event.at);
         }
@@ -165,7 +174,7 @@ pub(super) fn participants<'a>(events: impl Iterator<Item = &'a PageEvent>) -> P
         let peer = match event.what {
             Kind::Vote { to, .. } | Kind::Denied { to, .. } => Some(NodeNo(to)),
             Kind::Role { master, .. } => master.map(NodeNo),
-            _ => event.what.about(),
+            _ => event.what.subject(),
         };
         all.nodes.extend(event.what.node());
         all.peers.extend(peer);

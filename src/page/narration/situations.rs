@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::page::event::PageEventKind as Kind;
-use crate::page::narration::Run;
-use crate::page::narration::flags::{Flags, Health, Silence};
-use crate::page::narration::replay::{NodeState, Process, Replay};
-use crate::page::narration::steps::Step;
+use crate::page::narration::NarrationContext;
+use crate::page::narration::flags::{FailureFlagMap, Health, PendingPing};
+use crate::page::narration::replay::{PageReplay, ReplayedNode, ReplayedProcess};
+use crate::page::narration::steps::NarrationStep;
 use sim_engine::network::NodeNo;
 use sim_runner::story::EventKind;
 use sim_runner::story::cuts::Cuts;
@@ -19,9 +19,9 @@ use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
 
 /// An unanswered ping is described once it has been pending for this many microseconds.
-const SILENCE_MIN: u64 = 50_000;
+const PING_WAIT_MIN: u64 = 50_000;
 /// The viewer replaces this with the time since [`Situation::since`].
-const WAITED: &str = "{waited}";
+const ELAPSED_PLACEHOLDER: &str = "{waited}";
 const DETAILS_MAX: usize = 2;
 
 #[derive(Serialize, Default)]
@@ -44,19 +44,24 @@ struct Situation {
 }
 
 impl Situations {
-    pub(super) fn of(run: &Run<'_>, steps: &[Step]) -> Situations {
-        let mut pending = change_points(run, steps);
-        let mut moment =
-            Moment { run, state: Replay::new(run), cuts: Cuts::default(), network: None, now: 0 };
+    pub(super) fn of(context: &NarrationContext<'_>, steps: &[NarrationStep]) -> Situations {
+        let mut pending = change_points(context, steps);
+        let mut writer = SituationWriter {
+            run: context,
+            state: PageReplay::new(context),
+            cuts: Cuts::default(),
+            network: None,
+            now: 0,
+        };
         let mut indices = BTreeMap::new();
         let mut all = Situations::default();
 
         while let Some((at, count)) = pending.pop_first() {
-            moment.advance(at, count);
-            pending.extend(moment.next_deadline().map(|at| point_at(run, at)));
+            writer.advance(at, count);
+            pending.extend(writer.next_deadline().map(|at| point_at(context, at)));
 
             let completed = &steps[..steps.partition_point(|step| step.end <= count)];
-            let situation = moment.describe(completed.last());
+            let situation = writer.describe(completed.last());
             let index = *indices.entry(situation.clone()).or_insert(all.situations.len());
             if index == all.situations.len() {
                 all.situations.push(situation);
@@ -70,46 +75,49 @@ impl Situations {
 }
 
 /// Returns the moments at which the situation may change, as (time, number of events so far).
-fn change_points(run: &Run<'_>, steps: &[Step]) -> BTreeSet<(u64, usize)> {
-    let zero = run.source.timeline.time_origin.0;
+fn change_points(
+    context: &NarrationContext<'_>,
+    steps: &[NarrationStep],
+) -> BTreeSet<(u64, usize)> {
+    let zero = context.source.timeline.time_origin.0;
     let mut times = BTreeSet::new();
-    for event in run.events {
+    for event in context.events {
         // Failure reports are most of a large run, and no situation mentions them.
         if !matches!(event.what, Kind::Reported { .. } | Kind::ReportOver { .. }) {
             times.insert(event.at);
         }
     }
-    times.extend(run.handovers.iter().map(|period| period.to + 1));
-    times.extend(run.timeouts.keys().map(|&(_, at)| at));
-    for phase in run.source.outages.iter().flat_map(|outage| &outage.phases) {
+    times.extend(context.handovers.iter().map(|period| period.to + 1));
+    times.extend(context.timeouts.keys().map(|&(_, at)| at));
+    for phase in context.source.outages.iter().flat_map(|outage| &outage.phases) {
         times.extend([phase.from.0, phase.to.0]);
     }
 
     let mut points = BTreeSet::from([(zero, 0)]);
-    points.extend(times.range(zero..).map(|&at| point_at(run, at)));
+    points.extend(times.range(zero..).map(|&at| point_at(context, at)));
     points.extend(steps.iter().map(|step| (step.at, step.end)));
     points
 }
 
-fn point_at(run: &Run<'_>, at: u64) -> (u64, usize) {
-    (at, run.events.partition_point(|event| event.at <= at))
+fn point_at(context: &NarrationContext<'_>, at: u64) -> (u64, usize) {
+    (at, context.events.partition_point(|event| event.at <= at))
 }
 
-struct Moment<'a> {
-    run: &'a Run<'a>,
-    state: Replay<'a>,
+struct SituationWriter<'a> {
+    run: &'a NarrationContext<'a>,
+    state: PageReplay<'a>,
     cuts: Cuts,
     /// The state of the network, if any path is cut.
     network: Option<StatusMessage<'static>>,
     now: u64,
 }
 
-impl Moment<'_> {
+impl SituationWriter<'_> {
     fn advance(&mut self, now: u64, count: usize) {
-        let directory = &self.run.source.story.plan.roster;
+        let directory = &self.run.source.trace.plan.roster;
         let mut has_fault = false;
         for event in &self.run.events[self.state.applied..count] {
-            if let Some(EventKind::Fault(fault)) = self.run.act(event) {
+            if let Some(EventKind::Fault(fault)) = self.run.event_kind(event) {
                 self.cuts.apply(fault, directory.members());
                 has_fault = true;
             }
@@ -129,30 +137,26 @@ impl Moment<'_> {
     /// Returns the next time at which the situation changes even without an event.
     fn next_deadline(&self) -> Option<u64> {
         let elections = self.run.members.iter().filter_map(|&node| self.state.node(node).election);
-        let silence = self.state.flags.silences.first().map(|silence| silence.since + SILENCE_MIN);
-        elections
-            .map(|election| election.until + 1)
-            .chain(silence)
-            .filter(|&at| at > self.now)
-            .min()
+        let ping = self.state.flags.pending_pings.first().map(|ping| ping.since + PING_WAIT_MIN);
+        elections.map(|election| election.until + 1).chain(ping).filter(|&at| at > self.now).min()
     }
 
-    fn describe(&self, last_step: Option<&Step>) -> Situation {
+    fn describe(&self, last_step: Option<&NarrationStep>) -> Situation {
         if self.run.members.is_empty() {
             return situation(&self.text(StatusMessage::NoCluster), String::new());
         }
 
         let mut situation = self.describe_shown_nodes(last_step);
         if self.run.hides_nodes && last_step.is_some() {
-            let caveat = self.run.narrator.explain(Explanation::PartialCount);
+            let caveat = self.run.formatter.explain(Explanation::PartialCount);
             situation.why = format!("{} {caveat}", situation.why).trim_start().to_owned();
         }
         situation
     }
 
-    fn describe_shown_nodes(&self, last_step: Option<&Step>) -> Situation {
+    fn describe_shown_nodes(&self, last_step: Option<&NarrationStep>) -> Situation {
         if let Some(step) = last_step
-            && self.is_unnoticed(step)
+            && self.is_undetected(step)
         {
             let what = format!("{} {}", step.caption.what, self.text(StatusMessage::Undetected));
             return Situation { is_unnoticed: true, ..self.awaiting_pong(what) };
@@ -160,9 +164,12 @@ impl Moment<'_> {
 
         let fault = self.fault();
         if let Some(period) = self.run.handovers_in(self.now, self.now) {
-            let why =
-                self.run.narrator.explain(Explanation::HandoverDowntime(Span(period.longest_gap)));
-            return situation(&format!("{fault} {}", self.text(StatusMessage::SlotsMoving)), why);
+            let reason =
+                self.run.formatter.explain(Explanation::HandoverDowntime(Span(period.longest_gap)));
+            return situation(
+                &format!("{fault} {}", self.text(StatusMessage::SlotsMoving)),
+                reason,
+            );
         }
 
         let service = self.state.service;
@@ -178,27 +185,27 @@ impl Moment<'_> {
         }
 
         // A node can stop responding without being down, for example during a slow command.
-        if !self.state.flags.silences.is_empty() {
+        if !self.state.flags.pending_pings.is_empty() {
             return self.awaiting_pong(service.headline.clone());
         }
-        let why = match last_step {
+        let reason = match last_step {
             Some(_) => service.headline.clone(),
-            None => self.text(StatusMessage::Introduction(&self.run.source.story.servers())),
+            None => self.text(StatusMessage::Introduction(&self.run.source.trace.servers())),
         };
-        if self.select(NodeState::is_up).is_empty() {
-            return situation(&self.text(StatusMessage::NoneStarted), why);
+        if self.nodes_where(ReplayedNode::is_up).is_empty() {
+            return situation(&self.text(StatusMessage::NoneStarted), reason);
         }
-        situation(&self.text(StatusMessage::Healthy), why)
+        situation(&self.text(StatusMessage::Healthy), reason)
     }
 
     /// Returns true if a step is a fault that is still in effect and has not led to any flag.
-    fn is_unnoticed(&self, step: &Step) -> bool {
+    fn is_undetected(&self, step: &NarrationStep) -> bool {
         if step.next_event.is_some_and(|next| self.state.applied > next) {
             return false;
         }
-        match self.run.first(step).what {
+        match self.run.first_event(step).what {
             Kind::Partition { .. } | Kind::Cut(_) => {
-                let running = self.select(NodeState::is_up);
+                let running = self.nodes_where(ReplayedNode::is_up);
                 self.network.is_some()
                     && running.len() > 1
                     && !running.iter().any(|&node| self.state.flags.is_flagged(node))
@@ -206,9 +213,10 @@ impl Moment<'_> {
             Kind::Down { .. } => {
                 let mut nodes =
                     step.events.iter().filter_map(|&index| self.run.events[index].what.node());
-                !self.select(NodeState::is_up).is_empty()
+                !self.nodes_where(ReplayedNode::is_up).is_empty()
                     && nodes.all(|node| {
-                        self.run.source.selected.has(node) && !self.state.flags.is_flagged(node)
+                        self.run.source.selected.contains(node)
+                            && !self.state.flags.is_flagged(node)
                     })
             }
             _ => false,
@@ -218,18 +226,18 @@ impl Moment<'_> {
     /// Explains a headline with the oldest unanswered ping.
     fn awaiting_pong(&self, what: String) -> Situation {
         let timeout = |node| self.run.timeout(node, self.now).span();
-        match self.state.flags.silences.first() {
-            Some(&Silence { since, node, peer }) if self.now >= since + SILENCE_MIN => {
-                let why = self.text(StatusMessage::UnansweredPing {
+        match self.state.flags.pending_pings.first() {
+            Some(&PendingPing { since, node, peer }) if self.now >= since + PING_WAIT_MIN => {
+                let reason = self.text(StatusMessage::UnansweredPing {
                     node,
                     peer,
-                    waited: WAITED,
+                    waited: ELAPSED_PLACEHOLDER,
                     timeout: timeout(node),
                 });
-                Situation { what, why, since: Some(since), is_unnoticed: false }
+                Situation { what, why: reason, since: Some(since), is_unnoticed: false }
             }
             _ => {
-                let mut timeouts = self.select(NodeState::is_up).into_iter().map(timeout);
+                let mut timeouts = self.nodes_where(ReplayedNode::is_up).into_iter().map(timeout);
                 let common = timeouts.next().filter(|&first| timeouts.all(|other| other == first));
                 situation(&what, self.text(StatusMessage::NodeTimeout(common)))
             }
@@ -238,12 +246,12 @@ impl Moment<'_> {
 
     /// Describes the nodes that are down, or else the paths that are cut. The result may be empty.
     fn fault(&self) -> String {
-        let members = self.run.source.story.plan.roster.members();
+        let members = self.run.source.trace.plan.roster.members();
         let down = Vec::from_iter(members.filter(|&node| self.state.node(node).has_stopped()));
         if down.is_empty() {
             return self.network.map(|status| self.text(status)).unwrap_or_default();
         }
-        if down.iter().all(|&node| self.state.node(node).process == Process::Paused) {
+        if down.iter().all(|&node| self.state.node(node).process == ReplayedProcess::Paused) {
             return self.text(StatusMessage::Paused(&down));
         }
         self.text(StatusMessage::Down(&down))
@@ -264,7 +272,7 @@ impl Moment<'_> {
     }
 
     fn election(&self) -> Option<String> {
-        let asking = self.select(|node| {
+        let asking = self.nodes_where(|node| {
             node.is_up()
                 && node
                     .election
@@ -274,7 +282,7 @@ impl Moment<'_> {
             return Some(self.text(StatusMessage::AwaitingVotes(&asking)));
         }
 
-        let waiting = self.select(|node| {
+        let waiting = self.nodes_where(|node| {
             let Some(election) = node.election else { return false };
             let is_needed = node.master.is_some_and(|master| node.health(master) == Health::Fail);
             node.is_up() && !election.has_started && (is_needed || self.now <= election.until)
@@ -295,7 +303,7 @@ impl Moment<'_> {
         }
     }
 
-    fn flags(&self, flags: &Flags, is_fail: bool) -> Vec<String> {
+    fn flags(&self, flags: &FailureFlagMap, is_fail: bool) -> Vec<String> {
         let describe = |peers: &[NodeNo], nodes: Option<&BTreeSet<NodeNo>>| {
             let nodes = nodes.map(|nodes| Vec::from_iter(nodes.iter().copied()));
             self.text(StatusMessage::Flagged { peers, is_fail, by: nodes.as_deref() })
@@ -314,10 +322,10 @@ impl Moment<'_> {
     }
 
     fn refusal(&self) -> Option<String> {
-        let nodes = self.select(|node| node.is_up() && !node.is_ok);
+        let nodes = self.nodes_where(|node| node.is_up() && !node.is_ok);
         let state = self.state.node(*nodes.first()?);
         let text = self.text(StatusMessage::ClusterDown(&nodes));
-        if nodes.len() > 1 || state.process == Process::Starting {
+        if nodes.len() > 1 || state.process == ReplayedProcess::Starting {
             return Some(text);
         }
 
@@ -329,15 +337,15 @@ impl Moment<'_> {
         Some(format!("{text} {}", self.text(StatusMessage::Unassigned(nodes[0], &gaps))))
     }
 
-    fn select(&self, matches: impl Fn(&NodeState) -> bool) -> Vec<NodeNo> {
+    fn nodes_where(&self, matches: impl Fn(&ReplayedNode) -> bool) -> Vec<NodeNo> {
         self.run.members.iter().copied().filter(|&node| matches(self.state.node(node))).collect()
     }
 
     fn text(&self, status: StatusMessage<'_>) -> String {
-        self.run.narrator.describe_status(status)
+        self.run.formatter.describe_status(status)
     }
 }
 
-fn situation(what: &str, why: String) -> Situation {
-    Situation { what: what.trim().to_owned(), why, ..Situation::default() }
+fn situation(what: &str, reason: String) -> Situation {
+    Situation { what: what.trim().to_owned(), why: reason, ..Situation::default() }
 }

@@ -17,20 +17,20 @@ use sim_store::slot::SlotSet;
 const SENTENCES_MAX: usize = 12;
 
 /// The notices that one message has caused, with the receiver's view after them.
-pub(super) struct Reception<'a> {
+pub(super) struct ReceivedMessage<'a> {
     pub(super) receiver: NodeNo,
     pub(super) view: &'a NodeView,
     pub(super) defects: Defects,
     pub(super) notices: &'a [Notice],
     pub(super) names: PeerNames<'a>,
-    pub(super) narrator: EventFormatter<'a>,
+    pub(super) formatter: EventFormatter<'a>,
 }
 
-impl Reception<'_> {
+impl ReceivedMessage<'_> {
     /// Returns a sentence for each change.
     pub(super) fn changes(&self) -> Vec<String> {
         let receiver = self.names.names.name(self.receiver);
-        let predicates = self.notices.iter().filter_map(|&notice| self.predicate(notice));
+        let predicates = self.notices.iter().filter_map(|&notice| self.describe_notice(notice));
         let mut sentences = Vec::from_iter(predicates.map(|text| format!("{receiver} {text}.")));
         if sentences.len() > SENTENCES_MAX {
             let omitted = sentences.split_off(SENTENCES_MAX - 1).len();
@@ -39,7 +39,7 @@ impl Reception<'_> {
         sentences
     }
 
-    fn predicate(&self, notice: Notice) -> Option<String> {
+    fn describe_notice(&self, notice: Notice) -> Option<String> {
         let name = |id| self.names.of(id);
         let is_own = |id| self.view.id() == Some(id);
         Some(match notice {
@@ -68,7 +68,7 @@ impl Reception<'_> {
             Notice::Election { epoch, .. } => format!("requests votes in epoch {epoch}"),
             Notice::Vote { to, epoch } => format!("votes for {} in epoch {epoch}", name(to)),
             Notice::VoteRefused { reason, .. } => {
-                format!("does not vote: {}", self.narrator.describe_vote_denial(reason, None, 1))
+                format!("does not vote: {}", self.formatter.describe_vote_denial(reason, None, 1))
             }
             Notice::VoteReceived { votes, needed, .. } => {
                 format!("now has {}", progress(votes as usize, needed, "vote"))
@@ -128,9 +128,9 @@ impl Reception<'_> {
         }
         let quorum = Quorum::of(self.view, self.defects);
         let reports = progress(quorum.reporters(self.view, about).len(), quorum.needed, "report");
-        let doubt =
+        let caveat =
             if self.view.suspects(about) { "" } else { ", but has not timed out on it itself" };
-        Some(format!("now has {reports} about {name}{doubt}"))
+        Some(format!("now has {reports} about {name}{caveat}"))
     }
 
     fn role(&self, role: NodeRole) -> Option<String> {

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use crate::playground::messages::recorder::{BusMessage, MessageFate, MessageRecorder};
+use crate::playground::messages::recorder::{BusMessage, DeliveryStatus, MessageRecorder};
 use crate::playground::{PageErrors, load_to_run};
 use sim_engine::network::NodeNo;
 use sim_node::wire::flags::Flags;
@@ -138,8 +138,8 @@ impl MessageRecord {
             to: message.to.0,
             sent: message.sent.0,
             at: message.read_at().map(|at| at.0),
-            is_lost: message.fate == MessageFate::Lost,
-            claims: claims(&message, names),
+            is_lost: message.status == DeliveryStatus::Lost,
+            claims: describe_purpose(&message, names),
             gossip,
             suspects,
             changes: message.changes,
@@ -148,7 +148,7 @@ impl MessageRecord {
 }
 
 /// Describes the purpose of a message that is not a heartbeat, and the header of any message.
-fn claims(message: &BusMessage, names: &PeerNames<'_>) -> Vec<String> {
+fn describe_purpose(message: &BusMessage, names: &PeerNames<'_>) -> Vec<String> {
     let sender = names.names.name(message.from);
     let BusMessage { config_epoch, current_epoch, .. } = *message;
 

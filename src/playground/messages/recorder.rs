@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::playground::messages::PeerNames;
-use crate::playground::messages::changes::Reception;
+use crate::playground::messages::changes::ReceivedMessage;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
@@ -23,7 +23,7 @@ use sim_store::slot::SlotSet;
 use sim_store::time::{EventId, Time};
 
 /// The number of messages that each node has sent, and has read, that are kept from before the window.
-const RECENT: usize = 5;
+const RECENT_MESSAGES: usize = 5;
 /// Old messages are discarded once there are this many more than twice those that were last kept.
 const SPARE_MESSAGES: usize = 1_024;
 
@@ -34,7 +34,7 @@ pub(super) struct BusMessage {
     pub(super) from: NodeNo,
     pub(super) to: NodeNo,
     pub(super) sent: Time,
-    pub(super) fate: MessageFate,
+    pub(super) status: DeliveryStatus,
     pub(super) flags: Flags,
     pub(super) master: Option<NodeIx>,
     pub(super) current_epoch: Epoch,
@@ -46,7 +46,7 @@ pub(super) struct BusMessage {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MessageFate {
+pub(super) enum DeliveryStatus {
     Pending,
     Read(Time),
     Lost,
@@ -54,9 +54,9 @@ pub(super) enum MessageFate {
 
 impl BusMessage {
     pub(super) fn read_at(&self) -> Option<Time> {
-        match self.fate {
-            MessageFate::Read(at) => Some(at),
-            MessageFate::Pending | MessageFate::Lost => None,
+        match self.status {
+            DeliveryStatus::Read(at) => Some(at),
+            DeliveryStatus::Pending | DeliveryStatus::Lost => None,
         }
     }
 }
@@ -72,9 +72,9 @@ struct OpenMessage {
 
 pub(super) struct MessageRecorder {
     from: Time,
-    only: Option<NodeNo>,
+    node_filter: Option<NodeNo>,
     names: DisplayNames,
-    roster: NodeDirectory,
+    directory: NodeDirectory,
     defects: Vec<Defects>,
     view: View,
     /// The node that has or had each ID.
@@ -82,25 +82,25 @@ pub(super) struct MessageRecorder {
     next_id: u64,
     messages: BTreeMap<u64, BusMessage>,
     /// The number of messages that remained when old ones were last discarded.
-    kept: usize,
+    retained_count: usize,
     in_flight: InFlight<u64>,
     open: BTreeMap<NodeNo, OpenMessage>,
 }
 
 impl MessageRecorder {
-    /// Records the messages from `from` on. With `only`, ignores those between other nodes.
-    pub(super) fn new(plan: &Plan, from: Time, only: Option<NodeNo>) -> MessageRecorder {
+    /// Records the messages from `from` on. With `node_filter`, ignores those between other nodes.
+    pub(super) fn new(plan: &Plan, from: Time, node_filter: Option<NodeNo>) -> MessageRecorder {
         MessageRecorder {
             from,
-            only,
+            node_filter,
             names: DisplayNames::of(&plan.roster),
-            roster: plan.roster.clone(),
+            directory: plan.roster.clone(),
             defects: plan.nodes.iter().map(|node| node.config.defects).collect(),
             view: View::default(),
             owners: BTreeMap::new(),
             next_id: 0,
             messages: BTreeMap::new(),
-            kept: 0,
+            retained_count: 0,
             in_flight: InFlight::default(),
             open: BTreeMap::new(),
         }
@@ -124,11 +124,11 @@ impl MessageRecorder {
         }
         let id = self.next_id;
         self.next_id += 1;
-        if self.only.is_some_and(|node| node != from && node != to) {
+        if self.node_filter.is_some_and(|node| node != from && node != to) {
             return None;
         }
 
-        if self.messages.len() >= 2 * self.kept + SPARE_MESSAGES {
+        if self.messages.len() >= 2 * self.retained_count + SPARE_MESSAGES {
             self.discard_old();
         }
         let message = BusMessage {
@@ -137,7 +137,7 @@ impl MessageRecorder {
             from,
             to,
             sent: at,
-            fate: MessageFate::Pending,
+            status: DeliveryStatus::Pending,
             flags: packet.flags,
             master: packet.replica_of,
             current_epoch: packet.current_epoch,
@@ -161,19 +161,19 @@ impl MessageRecorder {
         recent.sort_unstable();
 
         self.messages.retain(|id, message| {
-            let is_current = match message.fate {
-                MessageFate::Pending => true,
-                MessageFate::Read(at) => at >= from,
-                MessageFate::Lost => message.sent >= from,
+            let is_current = match message.status {
+                DeliveryStatus::Pending => true,
+                DeliveryStatus::Read(at) => at >= from,
+                DeliveryStatus::Lost => message.sent >= from,
             };
             is_current || recent.binary_search(id).is_ok()
         });
-        self.kept = self.messages.len();
+        self.retained_count = self.messages.len();
     }
 
-    fn set_fate(&mut self, id: Option<u64>, fate: MessageFate) {
+    fn set_status(&mut self, id: Option<u64>, status: DeliveryStatus) {
         if let Some(message) = id.and_then(|id| self.messages.get_mut(&id)) {
-            message.fate = fate;
+            message.status = status;
         }
     }
 
@@ -188,13 +188,13 @@ impl MessageRecorder {
         let Some(open) = self.open.remove(&node).filter(|open| !open.notices.is_empty()) else {
             return;
         };
-        let reception = Reception {
+        let reception = ReceivedMessage {
             receiver: node,
             view: self.view.node(node),
             defects: self.defects[node.index()],
             notices: &open.notices,
             names: self.peer_names(ids),
-            narrator: EventFormatter::for_model(&self.names, &self.roster),
+            formatter: EventFormatter::for_model(&self.names, &self.directory),
         };
         let changes = reception.changes();
         if let Some(message) = self.messages.get_mut(&open.id) {
@@ -208,7 +208,7 @@ fn last_before(time: Time, mut entries: Vec<(NodeNo, Time, u64)>) -> Vec<u64> {
     entries.retain(|&(_, at, _)| at < time);
     entries.shared_sort_by_key(|&entry| entry);
     let of_nodes = entries.chunk_by(|one, other| one.0 == other.0);
-    of_nodes.flat_map(|own| own.iter().rev().take(RECENT)).map(|&(_, _, id)| id).collect()
+    of_nodes.flat_map(|own| own.iter().rev().take(RECENT_MESSAGES)).map(|&(_, _, id)| id).collect()
 }
 
 impl Observer for MessageRecorder {
@@ -227,14 +227,14 @@ impl Observer for MessageRecorder {
             }
             RecordPayload::Lost { link, packet } => {
                 let id = self.in_flight.remove_lost(link, record.event, packet.kind);
-                self.set_fate(id, MessageFate::Lost);
+                self.set_status(id, DeliveryStatus::Lost);
             }
             RecordPayload::Delivered { link, to, packet, .. } => {
                 self.close(to, ids);
                 let Some(id) = self.in_flight.deliver(link, record.cause, packet.kind) else {
                     return;
                 };
-                self.set_fate(Some(id), MessageFate::Read(record.at));
+                self.set_status(Some(id), DeliveryStatus::Read(record.at));
                 let notices = Vec::new();
                 self.open
                     .insert(to, OpenMessage { id, event: record.event, saved_at: None, notices });

@@ -285,7 +285,7 @@ impl Observer for TourRecorder {
 pub(super) fn run(scenario: TourScenario, timeout: Option<u16>) -> Result<TourRun, PageErrors> {
     let timeout = timeout.map(|ms| format!("config.cluster-node-timeout={ms}"));
     let plan = load("tour", scenario.text().as_bytes(), timeout.as_slice());
-    let plan = plan.map_err(|rejected| error::of(&rejected))?;
+    let plan = plan.map_err(|rejected| error::from_diagnostics(&rejected))?;
     let recorder = Rc::new(RefCell::new(TourRecorder {
         view: View::default(),
         votes: vec![Vec::new(); plan.nodes.len()],

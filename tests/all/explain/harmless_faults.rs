@@ -168,8 +168,8 @@ fn the_timeline_and_why_blame_the_disk_despite_loss() {
         common::three_masters(2_000, CONFIG)
     );
     let project = Project::with(&[("a.toml", &text)]);
-    let why = Finished::of(project.command("why a.toml").arg("why was there an outage?"));
-    for finished in [project.sim("timeline a.toml"), why].map(unwrapped) {
+    let reason = Finished::of(project.command("why a.toml").arg("why was there an outage?"));
+    for finished in [project.sim("timeline a.toml"), reason].map(unwrapped) {
         finished.assert(0, &["7000 got a slow disk", "a slow disk stalls a node"]);
         finished.assert_lacks("losing packets").assert_lacks("of its packets");
     }

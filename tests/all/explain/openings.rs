@@ -238,11 +238,11 @@ fn a_repair_precedes_its_effect_and_why_names_it() {
                    returned after 36.52 s.";
     unwrapped(project.sim("timeline a.toml")).assert(0, &[account]);
 
-    let why = |project: &Project| {
+    let reason = |project: &Project| {
         unwrapped(Finished::of(project.command("why a.toml").arg("why did the cluster recover?")))
     };
-    why(&project).assert(0, &[account]);
-    why(&waiting(0, "", &["kill 7000"])).assert(2, &["no outage ended"]);
+    reason(&project).assert(0, &[account]);
+    reason(&waiting(0, "", &["kill 7000"])).assert(2, &["no outage ended"]);
 }
 
 #[test]

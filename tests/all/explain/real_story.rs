@@ -134,8 +134,11 @@ impl Run {
     fn page(&self) -> Value {
         let (trace, mut out) = (self.story(), Vec::new());
         let timeline = &Timeline::of(&trace);
-        html(&[PageRun { name: "", story: &trace, timeline, logs: &[], only: &[] }], &mut out)
-            .unwrap();
+        html(
+            &[PageRun { name: "", trace: &trace, timeline, logs: &[], node_filter: &[] }],
+            &mut out,
+        )
+        .unwrap();
         let text = String::from_utf8(out).unwrap();
         let (_, data) = text.split_once("<script type=\"application/json\">").unwrap();
         serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap()

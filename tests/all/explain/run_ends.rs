@@ -33,10 +33,10 @@ fn assert_commands_show(text: &str) {
         assert!(is_shown, "`sim {command}` of\n{text}\n{view:?}");
     }
 
-    let why = |question| Finished::of(project.command("why s.toml").arg(question));
-    let mut answer = why("7003 is master");
+    let reason = |question| Finished::of(project.command("why s.toml").arg(question));
+    let mut answer = reason("7003 is master");
     if answer.stderr.contains("not a master at any time") {
-        answer = why("not 7003 is master");
+        answer = reason("not 7003 is master");
     }
     assert!(answer.code == Some(0) && !answer.stdout.is_empty(), "{text}\n{answer:?}");
 
@@ -48,7 +48,7 @@ fn assert_commands_show(text: &str) {
 #[track_caller]
 fn assert_playground_shows(text: &str) {
     let answer = |request: Value| {
-        let reply = redis_cluster_sim::internal::answer(request.to_string().as_bytes());
+        let reply = redis_cluster_sim::internal::handle_request(request.to_string().as_bytes());
         serde_json::from_slice::<Value>(&reply).unwrap()
     };
 

@@ -26,7 +26,7 @@ fn cause(path: &str, overrides: &[&str]) -> Option<ViolationCause> {
 /// Returns the ID of a known weakness, or else a description of the cause.
 fn name(path: &str, overrides: &[&str]) -> String {
     match cause(path, overrides) {
-        Some(ViolationCause::KnownIssue(weakness)) => weakness.id.clone(),
+        Some(ViolationCause::KnownIssue(issue)) => issue.id.clone(),
         Some(other) => format!("new: {other}"),
         None => "no violation".to_owned(),
     }
@@ -156,14 +156,14 @@ fn enabling_all_fixes_leaves_only_limitations_known() {
     let mut profile = Profile::default();
     let violations = |profile: &Profile| {
         let campaign = Campaign { profile: profile.clone(), base: None };
-        let tally = campaign.run((0..40).map(Seed).collect::<Vec<_>>()).unwrap();
-        (tally.violations.values().map(|cases| cases.count).sum::<u64>(), campaign, tally)
+        let stats = campaign.run((0..40).map(Seed).collect::<Vec<_>>()).unwrap();
+        (stats.violations.values().map(|cases| cases.count).sum::<u64>(), campaign, stats)
     };
     let (before, ..) = violations(&profile);
     profile.rules = RuleChange::fixes(Default::default());
-    let (after, campaign, tally) = violations(&profile);
+    let (after, campaign, stats) = violations(&profile);
     assert!(after * 3 < before, "{before}, {after}");
-    for finding in campaign.classified_findings(&tally, &mut ShrinkCache::new(), |_| true) {
+    for finding in campaign.classified_findings(&stats, &mut ShrinkCache::new(), |_| true) {
         assert!(
             !matches!(finding.cause, ViolationCause::KnownIssue(it) if it.fix.is_some()),
             "{finding:?}"

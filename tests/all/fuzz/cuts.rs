@@ -62,10 +62,10 @@ fn long_cuts_heal_before_a_quiet_period_that_decides_liveness() {
         let [end, quiet_period] = waits(&plan);
         assert!(quiet_period >= settling_bound(Span::secs(1)));
         for cut in faults(&plan).filter(|step| !cut_paths(step).is_empty()) {
-            let lasts = cut.duration.unwrap();
-            assert!((Span::secs(4)..=Span::secs(30)).contains(&lasts), "{}", cut.text);
-            assert!(cut.after.unwrap() + lasts <= end, "{}", cut.text);
-            longest = longest.max(lasts);
+            let duration = cut.duration.unwrap();
+            assert!((Span::secs(4)..=Span::secs(30)).contains(&duration), "{}", cut.text);
+            assert!(cut.after.unwrap() + duration <= end, "{}", cut.text);
+            longest = longest.max(duration);
         }
     }
     assert!(longest > Span::secs(25));

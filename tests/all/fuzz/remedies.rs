@@ -122,8 +122,8 @@ fn a_cancelled_search_confirms_no_remedy() {
     let file = sim_scenario::parse("a.toml", scenario(NO_LOSS).as_bytes(), &[]).unwrap();
     let profile = Profile::named("partitions").unwrap();
     let campaign = Campaign { profile, base: Some(BaseScenario::of(file).unwrap()) };
-    let tally = campaign.run((0..12).map(Seed).collect::<Vec<_>>()).unwrap();
-    let (target, cases) = tally.violations.iter().find(|(it, _)| it.promise().is_some()).unwrap();
+    let stats = campaign.run((0..12).map(Seed).collect::<Vec<_>>()).unwrap();
+    let (target, cases) = stats.violations.iter().find(|(it, _)| it.promise().is_some()).unwrap();
     let seed = Seed(cases.first_seed.unwrap());
     let first = Finding::new(target, seed, &campaign.shrink_and_classify(seed, target).unwrap());
 
@@ -131,7 +131,7 @@ fn a_cancelled_search_confirms_no_remedy() {
         let token = CancellationToken::default().with_timeout(Some(allowed));
         let findings = std::slice::from_ref(&first);
         let progress = PhaseProgress::default();
-        let report = campaign.search_remedy(&tally, findings, Seed(12), &token, &progress);
+        let report = campaign.search_remedy(&stats, findings, Seed(12), &token, &progress);
         assert!(matches!(report.verdict, RemedyVerdict::Cancelled(_)), "{report:?}");
         assert!(remedy::text(&report).contains("cut short"));
     }

@@ -36,9 +36,9 @@ fn results(scenario: &str, profile: Profile) -> Value {
     };
     let (outcome, _) = run.search(&limits, &mut NullObserver).unwrap();
 
-    let tally = &run.state.stats;
-    let status = run.state.verdict(&run.campaign, run.fail_on).status(tally, &outcome.findings);
-    let exposure = json!(tally.exposure);
+    let stats = &run.state.stats;
+    let status = run.state.verdict(&run.campaign, run.fail_on).status(stats, &outcome.findings);
+    let exposure = json!(stats.exposure);
     let extent = |window: &Value| {
         let fields = ["first_line", "last_line", "duration_us", "domains", "faults"];
         Value::from_iter(fields.map(|field| window[field].clone()))

@@ -394,7 +394,7 @@ fn source_replica_keeps_the_slots_if_both_sides_die() {
     // The first shard owns 11,993 of the keys; see the test above.
     for (version, synced, kept) in [("redis-8.10", 11_993, 60_000), ("valkey-9.1", 60_000, 11_993)]
     {
-        for lasts in ["", " for 5s"] {
+        for duration in ["", " for 5s"] {
             let text = format!(
                 "[config]\ncluster-node-timeout = 3000\nappendonly = true\n[cluster]\nmasters = 5\n\
                  replicas-per-master = 1\nformed = true\nversion = {version:?}\n[script]\nsteps = [\n\
@@ -402,7 +402,7 @@ fn source_replica_keeps_the_slots_if_both_sides_die() {
                  \"redis-cli -p 7000 debug change-repl-id\",\n\"kill 7005 for 1s\",\n\"wait 20s\",\n\
                  \"expect on 7005 dbsize = {synced}\",\n\
                  \"redis-cli -p 7000 config set rdb-key-save-delay 100\",\n{:?},\n\"wait 500ms\",\n\
-                 \"kill 7000 7001{lasts}\",\n\"wait 40s\",\n\"expect cluster ok\",\n\"expect nodes agree\",\n\
+                 \"kill 7000 7001{duration}\",\n\"wait 40s\",\n\"expect cluster ok\",\n\"expect nodes agree\",\n\
                  \"expect slot 0 owner 7005\",\n\"redis-cli --cluster info 127.0.0.1:7002\",\n\
                  \"expect output contains '{kept} keys in 5 '\",\n\"expect invariants hold\"]\n",
                 command(version)

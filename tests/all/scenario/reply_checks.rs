@@ -322,9 +322,9 @@ impl Sink for RecordLog {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
             RecordEvent::Met(_) => {}
-            RecordEvent::Step(text, took) if text.starts_with(WAIT) => {
-                self.at_once.push(took.time == Span::ZERO);
-                if took.time > Span::ZERO {
+            RecordEvent::Step(text, elapsed) if text.starts_with(WAIT) => {
+                self.at_once.push(elapsed.time == Span::ZERO);
+                if elapsed.time > Span::ZERO {
                     self.records.push(format!("{:?} {text}", record.at));
                 }
             }
@@ -353,7 +353,7 @@ fn assert_checks_have_no_effect(name: &str) {
             let at_once = step.text.starts_with(WAIT) && waits.next() == Some(&true);
             let is_harmless = match &step.step {
                 Step::Expect(_) | Step::ExpectMessage(_) | Step::ExpectWorkload(..) => true,
-                Step::ExpectReply(inquiry) => inquiry.is_read_only(),
+                Step::ExpectReply(query) => query.is_read_only(),
                 Step::WaitUntil(..) | Step::WaitMessage(..) => at_once,
                 _ => false,
             };

@@ -48,12 +48,12 @@ fn assert_client_survives_a_failover(speed: &str) -> Duration {
     assert!(matches!(&waited, Reply::Status(text) if text.starts_with("OK after ")), "{waited:?}");
     let mut client = Client::connect(replica);
     assert_eq!(client.call(&["GET", "b"]), Reply::bulk("apples"));
-    let took = begun.elapsed();
+    let elapsed = begun.elapsed();
     // Resetting discards the data and closes client connections.
     assert_eq!(served.sim("reset"), Reply::ok());
     assert!(client.is_closed());
     assert_eq!(Client::connect(master).call(&["GET", "b"]), Reply::Nil);
-    took
+    elapsed
 }
 
 #[test]
@@ -260,14 +260,14 @@ mod wall_clock {
     #[test]
     #[ignore = "wall clock"]
     fn a_fast_forwarded_failover_takes_less_than_the_node_timeout() {
-        let took = assert_client_survives_a_failover("1x");
-        assert!(took < Duration::from_secs(5), "{took:?}");
+        let elapsed = assert_client_survives_a_failover("1x");
+        assert!(elapsed < Duration::from_secs(5), "{elapsed:?}");
     }
 
     #[test]
     #[ignore = "wall clock"]
     fn slow_reader_does_not_delay_other_clients() {
-        let took = assert_ping_beside_a_slow_reader();
-        assert!(took < Duration::from_secs(1), "{took:?}");
+        let elapsed = assert_ping_beside_a_slow_reader();
+        assert!(elapsed < Duration::from_secs(1), "{elapsed:?}");
     }
 }

@@ -12,7 +12,7 @@ fn all() -> Vec<Challenge> {
 
 #[track_caller]
 fn attempt_with(challenge: &Challenge, steps: &str) -> AttemptResult {
-    let attempt = challenge.judge_steps("steps", steps);
+    let attempt = challenge.evaluate_steps("steps", steps);
     attempt.unwrap_or_else(|rejected| panic!("{}: {rejected}", challenge.name))
 }
 
@@ -20,8 +20,8 @@ fn attempt_with(challenge: &Challenge, steps: &str) -> AttemptResult {
 /// generates.
 fn with_steps(challenge: &Challenge, steps: &[&str]) -> String {
     let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
-    let text = challenge.ground.replacen("steps = [\n", &format!("steps = [\n{steps}"), 1);
-    assert_ne!(text, challenge.ground);
+    let text = challenge.base.replacen("steps = [\n", &format!("steps = [\n{steps}"), 1);
+    assert_ne!(text, challenge.base);
     text
 }
 
@@ -30,7 +30,7 @@ fn reference_solutions_pass_and_empty_ones_fail() {
     let all = all();
     assert_eq!(all.len(), 10);
     for challenge in sample(1, &all) {
-        let AttemptResult::Done(solved) = attempt_with(challenge, &challenge.solution.join("\n"))
+        let AttemptResult::Solved(solved) = attempt_with(challenge, &challenge.solution.join("\n"))
         else {
             panic!(
                 "{}: {:?}",
@@ -38,10 +38,10 @@ fn reference_solutions_pass_and_empty_ones_fail() {
                 attempt_with(challenge, &challenge.solution.join("\n"))
             );
         };
-        assert_eq!(solved.steps, challenge.best(), "{}", challenge.name);
-        assert!(!solved.moments.is_empty(), "{}", challenge.name);
+        assert_eq!(solved.steps, challenge.best_step_count(), "{}", challenge.name);
+        assert!(!solved.key_events.is_empty(), "{}", challenge.name);
         let nothing = attempt_with(challenge, "");
-        assert!(matches!(nothing, AttemptResult::NotYet(_)), "{}: {nothing:?}", challenge.name);
+        assert!(matches!(nothing, AttemptResult::Unsolved(_)), "{}: {nothing:?}", challenge.name);
     }
 }
 
@@ -49,37 +49,37 @@ fn reference_solutions_pass_and_empty_ones_fail() {
 #[ignore = "slow"]
 fn editing_the_scenario_cannot_win_a_challenge() {
     let challenge = Challenge::named("one-kill").unwrap();
-    let judge = |text: &str| challenge.judge("mine.toml", text.as_bytes()).unwrap();
+    let judge = |text: &str| challenge.evaluate("mine.toml", text.as_bytes()).unwrap();
     let easy = challenge
-        .ground
+        .base
         .replace("replicas-per-master = 1", "replicas-per-master = 0")
         .replace("after 1s kill 7004", "wait 1s");
     let other = format!("{}# another text\n", easy.replace("seed  = 1", "seed  = 5"));
-    assert_ne!(other, challenge.ground);
+    assert_ne!(other, challenge.base);
     let text = other.replacen("steps = [\n", "steps = [\n  \"after 5s kill 7000\",\n", 1);
     assert!(
-        matches!(judge(&text), AttemptResult::NotYet(_)),
+        matches!(judge(&text), AttemptResult::Unsolved(_)),
         "7000 has a replica in the challenge"
     );
     let looked =
         with_steps(&challenge, &["after 2s redis-cli -p 7001 cluster nodes", "after 5s kill 7001"]);
-    let AttemptResult::Done(solved) = judge(&looked) else { panic!("{:?}", judge(&looked)) };
+    let AttemptResult::Solved(solved) = judge(&looked) else { panic!("{:?}", judge(&looked)) };
     assert_eq!(solved.steps, 1, "read-only steps should not count");
 }
 
 #[test]
 fn disallowed_steps_are_reported_with_their_location() {
     let challenge = Challenge::named("one-kill").unwrap();
-    let refused = |steps: &str| challenge.judge_steps("steps", steps).unwrap_err().to_string();
+    let refused = |steps: &str| challenge.evaluate_steps("steps", steps).unwrap_err().to_string();
     let error = refused("after 5s kill 7001\nafter 6s pause 7000");
     assert!(error.contains("steps:2:1") && error.contains("expected `kill NODE`"), "{error}");
     assert!(refused("kill all").contains("the nodes are 7000, 7001"));
     assert!(refused("after soon kill 7000").contains("expected `after 5s STEP`"));
     assert!(refused("after 2m kill 7001").contains("too late"));
     let text = with_steps(&challenge, &["after 5s kill zone a"]);
-    assert!(challenge.judge("mine.toml", text.as_bytes()).is_err());
+    assert!(challenge.evaluate("mine.toml", text.as_bytes()).is_err());
     let text = with_steps(&challenge, &["after 5s stop 7001"]);
-    let error = challenge.judge("mine.toml", text.as_bytes()).unwrap_err().to_string();
+    let error = challenge.evaluate("mine.toml", text.as_bytes()).unwrap_err().to_string();
     assert!(
         error.contains("mine.toml:") && error.contains("not allowed in this challenge"),
         "{error}"
@@ -93,7 +93,7 @@ fn a_mistyped_command_does_not_spoil_a_solution() {
         after 1s redis-cli -p 7003 cluster forget 7000\n\
         after 2s redis-cli -p 7001 cluster forget {7000.id}";
     let result = attempt_with(&Challenge::named("no-heir").unwrap(), steps);
-    assert!(matches!(&result, AttemptResult::Done(solved) if solved.steps == 2), "{result:?}");
+    assert!(matches!(&result, AttemptResult::Solved(solved) if solved.steps == 2), "{result:?}");
 }
 
 #[test]

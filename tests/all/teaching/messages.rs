@@ -6,8 +6,10 @@ use crate::support::project::Project;
 use crate::support::size::sample;
 
 fn ask(request: &Value) -> Value {
-    serde_json::from_slice(&redis_cluster_sim::internal::answer(request.to_string().as_bytes()))
-        .unwrap()
+    serde_json::from_slice(&redis_cluster_sim::internal::handle_request(
+        request.to_string().as_bytes(),
+    ))
+    .unwrap()
 }
 
 /// The first reply covers three node timeouts, which is 12 s.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Output;
 
-use redis_cluster_sim::internal::answer;
+use redis_cluster_sim::internal::handle_request;
 use serde_json::{Value, json};
 
 use crate::support::process::sim_command;
@@ -30,7 +30,7 @@ fn records(output: &str, kind: &str) -> Vec<Value> {
 }
 
 fn ask(request: &Value) -> Value {
-    serde_json::from_slice(&answer(request.to_string().as_bytes())).unwrap()
+    serde_json::from_slice(&handle_request(request.to_string().as_bytes())).unwrap()
 }
 
 #[test]

@@ -149,9 +149,9 @@ fn a_recovery_is_counted_from_the_fault() {
     let answer = answer(&question);
     let all: Vec<usize> =
         answer.affected_masters.iter().chain(&answer.unaffected_masters).copied().collect();
-    let (lasts, over) =
+    let (duration, over) =
         (answer.trial.outage(&all).worst(), answer.trial.recovered_after(&all).worst());
-    assert!(over > lasts + Span::secs(1), "{over:?} {lasts:?}");
+    assert!(over > duration + Span::secs(1), "{over:?} {duration:?}");
     let text = render(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains("During that time, all slots are unavailable for"), "{text}");
 }

@@ -134,8 +134,9 @@ fn a_fault_can_depend_on_an_earlier_one() {
 fn earlier_failover_explains_a_later_loss_of_quorum() {
     let faults = ["kill host 10.0.0.1 for 8s", "after 20s kill host 10.0.0.2"];
     let (_, text) = report(&ask(THREE_HOSTS, &faults, &[SHORT_TIMEOUT]));
-    let why = "An earlier failover has made 10.0.0.2:6380 a master. 2 of 3 masters are on 10.0.0.2";
-    assert_contains(&text, &[why, "cluster failover takeover"]);
+    let reason =
+        "An earlier failover has made 10.0.0.2:6380 a master. 2 of 3 masters are on 10.0.0.2";
+    assert_contains(&text, &[reason, "cluster failover takeover"]);
 }
 
 #[test]

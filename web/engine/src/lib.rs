@@ -33,7 +33,7 @@ pub extern "C" fn room(length: usize) -> *mut u8 {
 pub extern "C" fn answer() -> usize {
     panic::set_hook(Box::new(|info| PANIC_MESSAGE.set(info.to_string())));
     let question = TEXT.take();
-    TEXT.set(redis_cluster_sim::internal::answer(&question));
+    TEXT.set(redis_cluster_sim::internal::handle_request(&question));
     TEXT.with_borrow(Vec::len)
 }
 

@@ -10,7 +10,9 @@ use std::path::Path;
 use crate::cli::args::{ComparisonStage, SearchArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::comparison::output::{ComparisonOutput, StagePrinter};
-use crate::cli::fuzz::{INCOMPLETE, NOT_STARTED, on_server, parse_time_limit, show, status};
+use crate::cli::fuzz::{
+    INCOMPLETE_EXIT_CODE, NOT_STARTED, on_server, parse_time_limit, show, status,
+};
 use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
 use crate::cli::{input, jobs};
@@ -142,6 +144,6 @@ fn exit_status(verdict: ComparisonVerdict) -> CliResult {
     Err(CliError::Partial {
         message: reason.to_string(),
         hint: hint.to_owned(),
-        exit_code: INCOMPLETE,
+        exit_code: INCOMPLETE_EXIT_CODE,
     })
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::cli::args::{FuzzFormat, SearchArgs};
-use crate::cli::error::{CliError, CliResult, cannot_write};
+use crate::cli::error::{CliError, CliResult, write_error};
 use crate::cli::fuzz::show;
 use crate::cli::output::{self, OutputFile};
 use crate::cli::progress::Progress;
@@ -40,7 +40,7 @@ impl ComparisonObserver for StagePrinter<'_, '_> {
     fn on_shrink_start(&mut self, id: &CaseId) {
         // The message is only informational, so ignore write errors.
         let _ = writeln!(
-            self.progress.above(&mut io::stderr()),
+            self.progress.writer(&mut io::stderr()),
             "confirmed a difference in {id}; shrinking it"
         );
     }
@@ -71,7 +71,7 @@ impl<'a> ComparisonOutput<'a> {
         let dir = args.out.as_deref();
         if let Some(dir) = dir {
             output::check_unused(dir)?;
-            fs::create_dir_all(dir).map_err(cannot_write(dir))?;
+            fs::create_dir_all(dir).map_err(write_error(dir))?;
         }
         let junit = args.junit.as_deref().map(junit_file).transpose()?;
 
@@ -104,7 +104,7 @@ impl<'a> ComparisonOutput<'a> {
 
         let text = self.report.regression(&record.id, regression);
         self.text += &text;
-        let mut out = progress.above(self.out);
+        let mut out = progress.writer(self.out);
         match self.format {
             FuzzFormat::Text => write!(out, "{text}")?,
             FuzzFormat::Json => writeln!(out, "{}", self.report.case_json(record))?,

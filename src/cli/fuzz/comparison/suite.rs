@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::args::{ComparisonStage, SearchArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::load;
-use crate::cli::test::discover::{self, Discovered};
+use crate::cli::test::discover::{self, DiscoveredScenarios};
 use crate::cli::warnings::print_warnings;
 use crate::shipped::BuiltIn;
 use sim_fuzz::baseline::{Build, BuildPair, CaseId, ComparedCase, Suite};
@@ -49,7 +49,7 @@ pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {
 }
 
 /// Returns the scenarios of all topics in turn, so that a bug that breaks a whole topic shows early.
-fn conformance_suite() -> Discovered {
+fn conformance_suite() -> DiscoveredScenarios {
     let mut ranked: Vec<(usize, PathBuf)> = Vec::new();
     for scenario in BuiltIn::conformance() {
         let path = PathBuf::from(format!("@{}", scenario.name()));
@@ -59,7 +59,7 @@ fn conformance_suite() -> Discovered {
 
     ranked.shared_sort();
     let files = ranked.into_iter().map(|(_, path)| path).collect();
-    Discovered { files, ..Discovered::default() }
+    DiscoveredScenarios { files, ..DiscoveredScenarios::default() }
 }
 
 fn add(
@@ -78,7 +78,7 @@ fn add(
     let new = load::load_quietly(path, &text, &[version_key(builds.new.version())])?;
     print_warnings(&new, &ScenarioWarnings::for_real_servers(&new));
     let baseline = load::load_quietly(path, &text, &[version_key(builds.baseline.version())])?;
-    match refusal(&new, &builds.new).or_else(|| refusal(&baseline, &builds.baseline)) {
+    match skip_reason(&new, &builds.new).or_else(|| skip_reason(&baseline, &builds.baseline)) {
         Some(reason) => suite.skipped.push((id, reason)),
         None if compares_replies => {
             suite.cases.push((id, ComparedCase::with_replies(new, baseline)))
@@ -98,7 +98,7 @@ fn declared_skip(text: &[u8], builds: &BuildPair) -> Option<String> {
 }
 
 /// Returns the reason why `sim test` would not run `plan` on the build.
-fn refusal(plan: &Plan, build: &Build) -> Option<String> {
+fn skip_reason(plan: &Plan, build: &Build) -> Option<String> {
     if let Some(reason) = plan.test.ignore.as_ref().or(plan.test.model_only.as_ref()) {
         return Some(reason.clone());
     }

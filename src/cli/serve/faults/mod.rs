@@ -25,7 +25,7 @@ use sim_advice::traffic::{FaultGrade, FaultName, FaultVerdict, FinishedFaultRun}
 use sim_runner::runner::stopwatch::Stopwatch;
 
 /// The exit code if no run failed, but some verdict is unknown.
-const INCOMPLETE: u8 = 4;
+const INCOMPLETE_EXIT_CODE: u8 = 4;
 
 fn run_file(fault: FaultName, directory: &Path, extension: &str) -> PathBuf {
     directory.join(format!("{}.{extension}", fault.name()))
@@ -55,7 +55,7 @@ pub(super) fn run(args: &ServeArgs, out: &mut dyn Write, err: &mut dyn Write) ->
         Ok(runs) => runs,
         Err(abort) => return Err(report_abort(abort, err)),
     };
-    let verdicts = judge(&runs, args);
+    let verdicts = evaluate_runs(&runs, args);
     let worst = verdicts.iter().map(FaultVerdict::grade).max().unwrap_or(FaultGrade::Unknown);
 
     // A temporary directory is only removed if all runs have passed.
@@ -68,8 +68,7 @@ pub(super) fn run(args: &ServeArgs, out: &mut dyn Write, err: &mut dyn Write) ->
         }
     }
 
-    let report =
-        FaultReport { verdicts: &verdicts, kept: kept_directory, elapsed: started.elapsed() };
+    let report = FaultReport { verdicts: &verdicts, kept_directory, elapsed: started.elapsed() };
     match options.format {
         FaultFormat::Text => report.table(out)?,
         FaultFormat::Json => report.json(out)?,
@@ -79,7 +78,7 @@ pub(super) fn run(args: &ServeArgs, out: &mut dyn Write, err: &mut dyn Write) ->
     match worst {
         FaultGrade::Pass => Ok(ExitStatus::Success),
         FaultGrade::Fail => Ok(ExitStatus::Failure),
-        FaultGrade::Unknown => Err(CliError::ChildExited(INCOMPLETE)),
+        FaultGrade::Unknown => Err(CliError::ChildExited(INCOMPLETE_EXIT_CODE)),
     }
 }
 
@@ -98,7 +97,7 @@ fn selected_faults(requested: &[FaultName]) -> Vec<FaultName> {
     faults
 }
 
-fn judge<'r>(runs: &'r [FinishedFaultRun], args: &ServeArgs) -> Vec<FaultVerdict<'r>> {
+fn evaluate_runs<'r>(runs: &'r [FinishedFaultRun], args: &ServeArgs) -> Vec<FaultVerdict<'r>> {
     let Some(baseline) = runs.first() else { return Vec::new() };
     runs.iter().map(|run| FaultVerdict::of(run, baseline, args.verdict.timeout)).collect()
 }
@@ -107,7 +106,7 @@ fn judge<'r>(runs: &'r [FinishedFaultRun], args: &ServeArgs) -> Vec<FaultVerdict
 fn report_abort(abort: FaultAbort, err: &mut dyn Write) -> CliError {
     match abort {
         FaultAbort::Signalled(signal) => CliError::ChildExited(signal.exit_code()),
-        FaultAbort::Broken(fault, output) => {
+        FaultAbort::ChildFailed(fault, output) => {
             let _ = write!(err, "{output}");
             CliError::usage(format!("the run `{}` failed", fault.name()), "")
         }

@@ -21,7 +21,7 @@ use sim_advice::traffic::{FaultMeasurement, FaultName, FinishedFaultRun};
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_store::shared_sort::SharedSort;
 
-const TICK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The settings that all runs share.
 #[derive(Debug)]
@@ -37,14 +37,14 @@ pub(super) struct FaultProcesses<'a> {
 pub(super) enum FaultAbort {
     Signalled(Signal),
     /// A process ended without a measurement. Contains its output.
-    Broken(FaultName, String),
+    ChildFailed(FaultName, String),
 }
 
-/// A running child. Dropping it closes `_lifeline`, which makes the child end its command and exit.
+/// A running child. Dropping it closes `_liveness_pipe`, which makes the child end its command and exit.
 struct FaultProcess {
     fault: FaultName,
     child: Child,
-    _lifeline: Option<ChildStdin>,
+    _liveness_pipe: Option<ChildStdin>,
     started: Stopwatch,
 }
 
@@ -78,20 +78,20 @@ impl FaultProcesses<'_> {
 
             while abort.is_none() && running.len() < self.jobs {
                 let Some(&fault) = waiting.next() else { break };
-                running.push(self.spawn(fault).map_err(cannot_run)?);
+                running.push(self.spawn(fault).map_err(spawn_error)?);
             }
             if running.is_empty() {
                 break;
             }
 
-            thread::sleep(TICK);
+            thread::sleep(POLL_INTERVAL);
             let ended: Vec<_> = running.extract_if(.., FaultProcess::has_ended).collect();
             for process in ended {
                 match self.collect(process) {
                     Ok(run) => finished.push(run),
-                    Err(broken) if abort.is_none() => {
+                    Err(failure) if abort.is_none() => {
                         signal_all(&running, Some(RawSignal::TERM));
-                        abort = Some(broken);
+                        abort = Some(failure);
                     }
                     // Only the first reason to abort is reported.
                     Err(_) => {}
@@ -129,8 +129,13 @@ impl FaultProcesses<'_> {
             .spawn()?;
 
         // The child exits when its standard input is closed.
-        let lifeline = child.stdin.take();
-        Ok(FaultProcess { fault, child, _lifeline: lifeline, started: Stopwatch::start() })
+        let liveness_pipe = child.stdin.take();
+        Ok(FaultProcess {
+            fault,
+            child,
+            _liveness_pipe: liveness_pipe,
+            started: Stopwatch::start(),
+        })
     }
 
     /// Reads the measurement and the exit code of a process that has ended.
@@ -144,7 +149,7 @@ impl FaultProcesses<'_> {
         let code = process.child.wait().ok().and_then(|status| status.code());
         let (Ok(measured), Some(code)) = (measured, code) else {
             let log = fs::read(run_file(fault, self.directory, "log")).unwrap_or_default();
-            return Err(FaultAbort::Broken(fault, String::from_utf8_lossy(&log).into_owned()));
+            return Err(FaultAbort::ChildFailed(fault, String::from_utf8_lossy(&log).into_owned()));
         };
 
         let exit_code = if measured.was_stopped { None } else { Some(code) };
@@ -158,6 +163,6 @@ fn signal_all(running: &[FaultProcess], signal: Option<RawSignal>) {
     }
 }
 
-fn cannot_run(error: io::Error) -> CliError {
+fn spawn_error(error: io::Error) -> CliError {
     CliError::usage(format!("cannot start a run: {}", os_message(&error)), "try `--jobs 1`")
 }

@@ -29,7 +29,7 @@ const HEADINGS: [[&str; 8]; 2] = [
 pub(super) struct FaultReport<'a> {
     pub(super) verdicts: &'a [FaultVerdict<'a>],
     /// The directory with the files of the runs that were kept.
-    pub(super) kept: Option<&'a Path>,
+    pub(super) kept_directory: Option<&'a Path>,
     pub(super) elapsed: Duration,
 }
 
@@ -58,7 +58,7 @@ fn seconds(span: Span) -> String {
 }
 
 /// Formats a count that may be too low.
-fn at_least(certain: u64, uncertain: u64) -> String {
+fn format_lower_bound(certain: u64, uncertain: u64) -> String {
     match (certain, uncertain) {
         (_, 0) => certain.to_string(),
         (0, _) => "unknown".to_owned(),
@@ -74,9 +74,9 @@ fn cells(verdict: &FaultVerdict<'_>) -> [String; 8] {
         verdict.grade().label().to_owned(),
         run.exit_code.map_or("stopped".to_owned(), |code| code.to_string()),
         writes.acknowledged.to_string(),
-        at_least(writes.lost_by_any_client, writes.lost_unknown),
-        at_least(writes.lost_by_this_client, writes.lost_unknown),
-        at_least(writes.applied_twice, writes.applied_twice_unknown),
+        format_lower_bound(writes.lost_by_any_client, writes.lost_unknown),
+        format_lower_bound(writes.lost_by_this_client, writes.lost_unknown),
+        format_lower_bound(writes.applied_twice, writes.applied_twice_unknown),
         match verdict.recovery {
             _ if run.fault == FaultName::Baseline => "-".to_owned(),
             RecoveryVerdict::After(span) => seconds(span),
@@ -93,7 +93,8 @@ fn findings<'v>(verdict: &'v FaultVerdict<'_>) -> Vec<&'v str> {
 impl FaultReport<'_> {
     /// Returns the path of a run's file, if it was kept.
     fn file(&self, verdict: &FaultVerdict<'_>, extension: &str) -> Option<PathBuf> {
-        Some(run_file(verdict.run.fault, self.kept?, extension)).filter(|path| path.exists())
+        Some(run_file(verdict.run.fault, self.kept_directory?, extension))
+            .filter(|path| path.exists())
     }
 
     /// Writes a table of the runs, their findings, and the location of any files that were kept.
@@ -115,7 +116,7 @@ impl FaultReport<'_> {
             write!(out, "{}", width().wrap_hanging(&label, &text))?;
         }
 
-        let Some(kept) = self.kept else { return Ok(()) };
+        let Some(kept) = self.kept_directory else { return Ok(()) };
         writeln!(out, "\nOutput (FAULT.log) and sessions (FAULT.toml) are in {}", kept.display())?;
 
         // Suggest a look at the first of the worst runs. `max_by_key` returns the last of a tie.

@@ -14,7 +14,7 @@ use sim_runner::story::narrator::{Explanation, SummaryAction, milestones};
 use sim_runner::story::timeline::{MasterCount, RowContent};
 
 impl CaptionWriter<'_> {
-    pub(super) fn suspicion(&mut self) {
+    pub(super) fn describe_pfail(&mut self) {
         let node = self.nodes[0];
         let timeout = self.run.timeout(node, self.at);
         let is_timeout = self
@@ -23,7 +23,7 @@ impl CaptionWriter<'_> {
             .all(|event| matches!(event.what, Kind::Suspect { silent: Some(_), .. }))
             && self.nodes.iter().all(|&other| self.run.timeout(other, self.at) == timeout);
         self.headline(&RowContent::PfailSet {
-            pairs: self.pairs(),
+            pairs: self.node_peer_pairs(),
             node_timeout: is_timeout.then_some(timeout),
         });
 
@@ -33,7 +33,7 @@ impl CaptionWriter<'_> {
             let mut masters = self.nodes.to_vec();
             masters.retain(|&node| self.state.node(node).quorum.counts_own_flag);
             self.explain(Explanation::CountedSuspicions(&masters, quorum));
-        } else if let Some(MasterCount { count, needed, .. }) = self.tally()
+        } else if let Some(MasterCount { count, needed, .. }) = self.report_count()
             && count >= needed
         {
             self.explain(Explanation::ReportCount { node, count, needed });
@@ -53,27 +53,27 @@ impl CaptionWriter<'_> {
         }
     }
 
-    pub(super) fn pfail_cleared(&mut self) {
-        self.headline(&RowContent::PfailCleared { pairs: self.pairs() });
-        self.state_rule();
+    pub(super) fn describe_pfail_cleared(&mut self) {
+        self.headline(&RowContent::PfailCleared { pairs: self.node_peer_pairs() });
+        self.explain_rule();
     }
 
-    pub(super) fn reports(&mut self) {
-        let Some(tally) = self.tally() else {
+    pub(super) fn describe_reports(&mut self) {
+        let Some(stats) = self.report_count() else {
             self.summary_headline();
-            return self.state_rule();
+            return self.explain_rule();
         };
         let node = self.nodes[0];
         self.headline(&RowContent::FailureReports {
             to: node,
             reporters: self.senders(),
             peers: self.peers.to_vec(),
-            count: tally,
+            count: stats,
         });
 
-        let MasterCount { count, needed, .. } = tally;
+        let MasterCount { count, needed, .. } = stats;
         if count < needed {
-            self.state_rule();
+            self.explain_rule();
         } else if self.peers.iter().any(|&peer| self.state.node(node).health(peer).is_flagged()) {
             self.explain(Explanation::ReportCount { node, count, needed });
         } else {
@@ -82,18 +82,18 @@ impl CaptionWriter<'_> {
         self.note_delay();
     }
 
-    pub(super) fn missed_reports(&mut self) {
+    pub(super) fn describe_missed_reports(&mut self) {
         self.summary_headline();
         self.explain(Explanation::ReportsMissedFrom(&self.senders()));
-        if let Some(MasterCount { count, needed, .. }) = self.tally() {
+        if let Some(MasterCount { count, needed, .. }) = self.report_count() {
             self.explain(Explanation::ReportCount { node: self.nodes[0], count, needed });
         }
     }
 
-    pub(super) fn failure(&mut self, basis: &FailBasis, reporters: &[u32]) {
+    pub(super) fn describe_fail(&mut self, basis: &FailBasis, reporters: &[u32]) {
         self.summary_headline();
         let senders = self.senders();
-        if senders.is_empty() && (self.run.source.story.is_real() || !reporters.is_empty()) {
+        if senders.is_empty() && (self.run.source.trace.is_real() || !reporters.is_empty()) {
             self.caption.label = Some(milestones::MARKED_FAIL);
         }
 
@@ -116,23 +116,23 @@ impl CaptionWriter<'_> {
         let mut refusals = self.consequences.to_vec();
         refusals.retain(|event| matches!(event.what, Kind::State { ok: false, .. }));
         if !refusals.is_empty() {
-            self.remark(&self.refusal(&refusals));
+            self.add_remark(&self.cluster_down_text(&refusals));
         }
     }
 
-    pub(super) fn fail_cleared(&mut self, node: NodeNo, peer: NodeNo) {
+    pub(super) fn describe_fail_cleared(&mut self, node: NodeNo, peer: NodeNo) {
         self.summary_headline();
         self.explain(Explanation::PongReceived { node, peer });
 
         let has_slots = !self.state.node(node).slots_of(|owner| owner == peer).is_empty();
-        if has_slots && self.run.source.selected.has(node) {
+        if has_slots && self.run.source.selected.contains(node) {
             let timeout = self.run.timeout(node, self.at).span();
             self.explain(Explanation::FailHoldTime(timeout + timeout));
         }
     }
 
-    pub(super) fn serving(&mut self) {
-        if self.nodes.iter().all(|&node| self.state.node(node).times_ok > 1) {
+    pub(super) fn describe_cluster_ok(&mut self) {
+        if self.nodes.iter().all(|&node| self.state.node(node).ok_count > 1) {
             self.headline(&RowContent::ClusterOk(self.nodes.to_vec()));
         } else {
             self.headline(&RowContent::FirstOk(self.nodes.to_vec()));
@@ -140,25 +140,25 @@ impl CaptionWriter<'_> {
         self.explain(Explanation::SlotsCovered(self.nodes));
     }
 
-    pub(super) fn refusing(&mut self) {
-        self.caption.what = self.refusal(self.events);
+    pub(super) fn describe_cluster_down(&mut self) {
+        self.caption.what = self.cluster_down_text(self.events);
         if self.coverage(self.first).is_some() {
-            self.state_rule();
+            self.explain_rule();
         } else {
             self.explain(Explanation::UnknownCause);
         }
     }
 
     /// Describes nodes that start to refuse clients, with the reason if they all have the same.
-    fn refusal(&self, events: &[&PageEvent]) -> String {
+    fn cluster_down_text(&self, events: &[&PageEvent]) -> String {
         let refusing = participants(events.iter().copied());
         if let Some(reason) = self.coverage(events[0])
-            && events
-                .iter()
-                .all(|event| self.coverage(event).is_some_and(|other| read_alike(reason, other)))
+            && events.iter().all(|event| {
+                self.coverage(event).is_some_and(|other| has_same_wording(reason, other))
+            })
         {
             let content = RowContent::ClusterDown(distinct(refusing.nodes), reason);
-            return self.run.sentence(&self.run.narrator.describe_event(&content));
+            return self.run.sentence(&self.run.formatter.describe_event(&content));
         }
         self.run.sentence(
             &SummaryAction::RefuseClients.describe(&refusing, &self.run.source.timeline.names),
@@ -167,7 +167,7 @@ impl CaptionWriter<'_> {
 
     /// Returns the recorded reason for the cluster state `fail`.
     fn coverage(&self, event: &PageEvent) -> Option<Coverage> {
-        match *self.run.act(event)? {
+        match *self.run.event_kind(event)? {
             EventKind::Notice(_, Notice::State { reason, .. })
                 if !matches!(reason, Coverage::Served { .. }) =>
             {
@@ -179,24 +179,24 @@ impl CaptionWriter<'_> {
 
     /// Returns the count of failure reports, if the step has one node and the same count for all
     /// peers. The reports of real servers and hidden nodes are unknown.
-    fn tally(&self) -> Option<MasterCount> {
+    fn report_count(&self) -> Option<MasterCount> {
         let &[node] = self.nodes else { return None };
-        if self.run.source.story.is_real() || !self.run.source.selected.has(node) {
+        if self.run.source.trace.is_real() || !self.run.source.selected.contains(node) {
             return None;
         }
 
         let state = self.state.node(node);
-        let mut tallies = self.peers.iter().map(|&peer| MasterCount {
+        let mut counts = self.peers.iter().map(|&peer| MasterCount {
             count: state.report_count(peer),
             needed: state.quorum.needed,
             includes_self: state.counts_own_flag(peer),
         });
-        let first = tallies.next()?;
-        tallies.all(|other| other == first).then_some(first)
+        let first = counts.next()?;
+        counts.all(|other| other == first).then_some(first)
     }
 
-    fn pairs(&self) -> Vec<(NodeNo, NodeNo)> {
-        self.events.iter().filter_map(|event| event.what.node().zip(event.what.about())).collect()
+    fn node_peer_pairs(&self) -> Vec<(NodeNo, NodeNo)> {
+        self.events.iter().filter_map(|event| event.what.node().zip(event.what.subject())).collect()
     }
 
     fn senders(&self) -> Vec<NodeNo> {
@@ -205,7 +205,7 @@ impl CaptionWriter<'_> {
 }
 
 /// Returns true if one sentence can give both reasons.
-fn read_alike(one: Coverage, other: Coverage) -> bool {
+fn has_same_wording(one: Coverage, other: Coverage) -> bool {
     match (one, other) {
         (Coverage::Minority { masters, .. }, Coverage::Minority { masters: others, .. }) => {
             masters == others

@@ -6,10 +6,10 @@ mod topology;
 use std::borrow::Cow;
 
 use crate::page::event::{PageEvent, PageEventKind as Kind};
-use crate::page::narration::replay::Replay;
+use crate::page::narration::replay::PageReplay;
 use crate::page::narration::series::{action_of, participants};
-use crate::page::narration::steps::{Caption, Step};
-use crate::page::narration::{Run, distinct};
+use crate::page::narration::steps::{NarrationStep, StepCaption};
+use crate::page::narration::{NarrationContext, distinct};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::Fault;
@@ -20,20 +20,20 @@ use sim_runner::story::narrator::{self, Explanation, Participants, StatusMessage
 use sim_runner::story::timeline::{RowContent, StartKind, StopCause};
 use sim_store::time::Span;
 
-pub(super) fn write(run: &Run<'_>, steps: &mut [Step]) {
-    let mut state = Replay::new(run);
+pub(super) fn write(context: &NarrationContext<'_>, steps: &mut [NarrationStep]) {
+    let mut state = PageReplay::new(context);
     for step in steps {
         state.advance(step.end);
 
-        let first = run.first(step);
+        let first = context.first_event(step);
         let (events, consequences): (Vec<_>, Vec<_>) = step
             .events
             .iter()
-            .map(|&index| &run.events[index])
-            .partition(|event| event.what.is_like(&first.what));
+            .map(|&index| &context.events[index])
+            .partition(|event| event.what.is_same_kind(&first.what));
         let participants = participants(events.iter().copied());
         let mut writer = CaptionWriter {
-            run,
+            run: context,
             state: &state,
             at: step.at,
             first,
@@ -42,7 +42,7 @@ pub(super) fn write(run: &Run<'_>, steps: &mut [Step]) {
             nodes: &distinct(participants.nodes.iter().copied()),
             peers: &distinct(participants.peers.iter().copied()),
             participants: &participants,
-            caption: Caption::default(),
+            caption: StepCaption::default(),
         };
         writer.describe();
         step.caption = writer.caption;
@@ -50,9 +50,9 @@ pub(super) fn write(run: &Run<'_>, steps: &mut [Step]) {
 }
 
 struct CaptionWriter<'a> {
-    run: &'a Run<'a>,
+    run: &'a NarrationContext<'a>,
     /// The state just after the step.
-    state: &'a Replay<'a>,
+    state: &'a PageReplay<'a>,
     at: u64,
     first: &'a PageEvent,
     /// The events of the same kind as the first.
@@ -61,7 +61,7 @@ struct CaptionWriter<'a> {
     nodes: &'a [NodeNo],
     peers: &'a [NodeNo],
     participants: &'a Participants,
-    caption: Caption,
+    caption: StepCaption,
 }
 
 impl CaptionWriter<'_> {
@@ -70,7 +70,7 @@ impl CaptionWriter<'_> {
             Kind::Typed { ref text } => {
                 self.quote_timeline();
                 if self.caption.what != self.run.sentence(text) {
-                    self.remark(text);
+                    self.add_remark(text);
                 }
             }
             Kind::Partition { .. } | Kind::Cut(_) => self.quote_timeline(),
@@ -89,37 +89,43 @@ impl CaptionWriter<'_> {
             Kind::Observed { ref text, ref log, .. } => {
                 self.caption.what = self.run.sentence(text);
                 let messages: Vec<_> = log.iter().map(|line| log_message(line)).collect();
-                self.remark(&messages.join(" · "));
+                self.add_remark(&messages.join(" · "));
             }
-            Kind::Down { .. } => self.stopped(),
-            Kind::Up { .. } => self.started(),
+            Kind::Down { .. } => self.describe_stop(),
+            Kind::Up { .. } => self.describe_start(),
 
-            Kind::Suspect { .. } => self.suspicion(),
-            Kind::Relieved { .. } => self.pfail_cleared(),
-            Kind::Reported { .. } => self.reports(),
-            Kind::Unheard { .. } => self.missed_reports(),
-            Kind::Fail { ref basis, ref reporters, .. } => self.failure(basis, reporters),
-            Kind::Cleared { node, about } => self.fail_cleared(NodeNo(node), NodeNo(about)),
-            Kind::State { ok: true, .. } => self.serving(),
-            Kind::State { ok: false, .. } => self.refusing(),
+            Kind::Suspect { .. } => self.describe_pfail(),
+            Kind::Relieved { .. } => self.describe_pfail_cleared(),
+            Kind::Reported { .. } => self.describe_reports(),
+            Kind::Unheard { .. } => self.describe_missed_reports(),
+            Kind::Fail { ref basis, ref reporters, .. } => self.describe_fail(basis, reporters),
+            Kind::Cleared { node, about } => {
+                self.describe_fail_cleared(NodeNo(node), NodeNo(about))
+            }
+            Kind::State { ok: true, .. } => self.describe_cluster_ok(),
+            Kind::State { ok: false, .. } => self.describe_cluster_down(),
 
             Kind::Service(_) => {
                 self.caption.what.clone_from(&self.state.service.headline);
-                self.remark(&self.state.service.causes.join(" "));
+                self.add_remark(&self.state.service.causes.join(" "));
             }
             Kind::Writable { since } => {
-                self.caption.what = self.run.narrator.describe_status(StatusMessage::Writable);
+                self.caption.what = self.run.formatter.describe_status(StatusMessage::Writable);
                 self.explain(Explanation::WorkloadsBlockedFor(Span(self.first.at - since)));
             }
-            Kind::Missing(_) => self.losses(narrator::missing_writes, milestones::WRITES_MISSING),
-            Kind::Lost { .. } => self.losses(narrator::lost_writes, milestones::WRITES_LOST),
+            Kind::Missing(_) => {
+                self.describe_losses(narrator::missing_writes, milestones::WRITES_MISSING)
+            }
+            Kind::Lost { .. } => {
+                self.describe_losses(narrator::lost_writes, milestones::WRITES_LOST)
+            }
 
-            _ => self.topology(),
+            _ => self.describe_topology(),
         }
     }
 
     fn headline(&mut self, content: &RowContent) {
-        self.caption.what = self.run.sentence(&self.run.narrator.describe_event(content));
+        self.caption.what = self.run.sentence(&self.run.formatter.describe_event(content));
         self.caption.label = milestones::label(content);
     }
 
@@ -138,24 +144,24 @@ impl CaptionWriter<'_> {
     }
 
     /// Appends to the explanation, unless that would repeat it.
-    fn remark(&mut self, text: &str) {
-        let why = &mut self.caption.why;
-        if why.contains(text) {
+    fn add_remark(&mut self, text: &str) {
+        let reason = &mut self.caption.why;
+        if reason.contains(text) {
             return;
         }
-        if !why.is_empty() {
-            why.push(' ');
+        if !reason.is_empty() {
+            reason.push(' ');
         }
-        why.push_str(text);
+        reason.push_str(text);
     }
 
     fn explain(&mut self, explanation: Explanation<'_>) {
-        self.remark(&self.run.narrator.explain(explanation));
+        self.add_remark(&self.run.formatter.explain(explanation));
     }
 
-    fn state_rule(&mut self) {
+    fn explain_rule(&mut self) {
         if let Some(rule) = action_of(&self.first.what).and_then(narrator::SummaryAction::rule) {
-            self.remark(rule);
+            self.add_remark(rule);
         }
     }
 
@@ -182,8 +188,8 @@ impl CaptionWriter<'_> {
         }
     }
 
-    fn stopped(&mut self) {
-        let cause = match self.run.act(self.first) {
+    fn describe_stop(&mut self) {
+        let cause = match self.run.event_kind(self.first) {
             Some(EventKind::Fault(Fault::Pause(_))) => StopCause::Paused,
             Some(EventKind::Fault(Fault::PowerOff(_))) => StopCause::PowerLost,
             Some(EventKind::Crashed(_)) => StopCause::Crashed,
@@ -194,7 +200,7 @@ impl CaptionWriter<'_> {
         };
 
         // The page does not follow the slots of hidden nodes.
-        let are_shown = self.nodes.iter().all(|&node| self.run.source.selected.has(node));
+        let are_shown = self.nodes.iter().all(|&node| self.run.source.selected.contains(node));
         let mut stopped = Vec::new();
         for &node in self.nodes {
             let state = self.state.node(node);
@@ -206,10 +212,10 @@ impl CaptionWriter<'_> {
         self.headline(&RowContent::ProcessDown(cause, stopped));
     }
 
-    fn started(&mut self) {
-        let kind = match self.run.act(self.first) {
+    fn describe_start(&mut self) {
+        let kind = match self.run.event_kind(self.first) {
             Some(EventKind::Fault(Fault::Resume(_))) => StartKind::Resumed,
-            _ if self.nodes.iter().all(|&node| self.state.node(node).starts > 1) => {
+            _ if self.nodes.iter().all(|&node| self.state.node(node).start_count > 1) => {
                 StartKind::Restarted
             }
             _ => StartKind::Started,
@@ -217,14 +223,14 @@ impl CaptionWriter<'_> {
         self.headline(&RowContent::ProcessUp(kind, self.nodes.to_vec()));
 
         match kind {
-            _ if !self.run.source.story.plan.roster.is_member(self.nodes[0]) => {}
+            _ if !self.run.source.trace.plan.roster.is_member(self.nodes[0]) => {}
             StartKind::Resumed => self.explain(Explanation::ViewKept),
             StartKind::Restarted => self.explain(Explanation::ViewLoaded),
             StartKind::Started => {}
         }
     }
 
-    fn losses(&mut self, headline: fn(u64) -> String, label: &'static str) {
+    fn describe_losses(&mut self, headline: fn(u64) -> String, label: &'static str) {
         let losses = self.events.iter().filter_map(|event| match &event.what {
             Kind::Missing(loss) | Kind::Lost { loss, .. } => Some(loss),
             _ => None,
@@ -237,12 +243,12 @@ impl CaptionWriter<'_> {
         let pronoun = if writes == 1 { "it" } else { "them" };
         for loss in losses {
             match loss.cause {
-                WriteLossCause::Unknown(node) if source.story.is_real() => {
+                WriteLossCause::Unknown(node) if source.trace.is_real() => {
                     self.explain(Explanation::LossFoundLater(node))
                 }
                 cause => {
                     let clause = narrator::describe_loss(&source.timeline.names, cause, pronoun);
-                    self.remark(&self.run.sentence(&clause));
+                    self.add_remark(&self.run.sentence(&clause));
                 }
             }
         }

@@ -14,37 +14,39 @@ use sim_store::slot::SlotSet;
 use sim_store::time::{Millis, Span};
 
 impl CaptionWriter<'_> {
-    pub(super) fn topology(&mut self) {
+    pub(super) fn describe_topology(&mut self) {
         let node = self.nodes[0];
         match self.first.what {
             Kind::Candidate { delay, rank, manual, .. } => {
-                self.candidacy(Millis(delay), rank, manual)
+                self.describe_election(Millis(delay), rank, manual)
             }
             Kind::TooOld { age, allowed, .. } => {
                 let age = Millis(age.unwrap_or(i64::MAX));
                 self.headline(&RowContent::DataTooOld { node, age, max_age: Millis(allowed) });
-                self.state_rule();
+                self.explain_rule();
             }
             Kind::Election { epoch, .. } => {
                 self.headline(&RowContent::VotesRequested(node, Epoch(epoch)));
                 self.explain(Explanation::VotesNeeded(self.state.node(node).quorum));
                 self.note_missed();
             }
-            Kind::Vote { to, epoch, .. } => self.votes(NodeNo(to), epoch),
-            Kind::Denied { to, .. } => self.denial(node, NodeNo(to)),
+            Kind::Vote { to, epoch, .. } => self.describe_votes(NodeNo(to), epoch),
+            Kind::Denied { to, .. } => self.describe_vote_denial(node, NodeNo(to)),
             Kind::Expired { votes, needed, .. } => {
                 self.headline(&RowContent::ElectionExpired { nodes: vec![node], votes, needed });
-                self.state_rule();
+                self.explain_rule();
             }
             Kind::Promoted { over, epoch, ref voters, unexplained, .. } => {
-                self.promotion(NodeNo(over), Epoch(epoch), voters, unexplained);
+                self.describe_promotion(NodeNo(over), Epoch(epoch), voters, unexplained);
             }
             Kind::Yields { to, .. } => {
                 self.headline(&RowContent::WritesPaused(node, NodeNo(to)));
                 self.explain(Explanation::WritesPaused);
             }
 
-            Kind::Role { master: Some(master), cause, .. } => self.role(NodeNo(master), cause),
+            Kind::Role { master: Some(master), cause, .. } => {
+                self.describe_role_change(NodeNo(master), cause)
+            }
             Kind::Migrated { from, to, .. } => {
                 let [from, to] = [from, to].map(NodeNo);
                 self.headline(&RowContent::ReplicaMigrated { node, from, to });
@@ -64,13 +66,13 @@ impl CaptionWriter<'_> {
         }
     }
 
-    fn candidacy(&mut self, delay: Millis, rank: u32, is_manual: Option<bool>) {
+    fn describe_election(&mut self, delay: Millis, rank: u32, is_manual: Option<bool>) {
         let node = self.nodes[0];
-        let trace = self.run.source.story;
+        let trace = self.run.source.trace;
         if let Some(moved) = self.first.source.and_then(|event| trace.rescheduling(event)) {
             self.caption.what =
-                self.run.sentence(&self.run.narrator.election_rescheduled(node, moved, delay));
-            return self.state_rule();
+                self.run.sentence(&self.run.formatter.election_rescheduled(node, moved, delay));
+            return self.explain_rule();
         }
 
         self.headline(&RowContent::ElectionScheduled { node, delay, rank });
@@ -84,7 +86,7 @@ impl CaptionWriter<'_> {
     }
 
     /// Describes all votes of the election so far, as a row of the timeline does.
-    fn votes(&mut self, to: NodeNo, epoch: u64) {
+    fn describe_votes(&mut self, to: NodeNo, epoch: u64) {
         if self.peers.len() == 1 {
             let from = distinct(self.state.votes[&(to.0, epoch)].iter().copied());
             let needed = self.state.node(to).quorum.needed;
@@ -92,12 +94,12 @@ impl CaptionWriter<'_> {
         } else {
             self.summary_headline();
         }
-        self.state_rule();
+        self.explain_rule();
         self.note_missed();
     }
 
-    fn denial(&mut self, node: NodeNo, to: NodeNo) {
-        match self.run.act(self.first) {
+    fn describe_vote_denial(&mut self, node: NodeNo, to: NodeNo) {
+        match self.run.event_kind(self.first) {
             Some(&EventKind::Notice(_, Notice::VoteRefused { epoch, reason, .. }))
                 if self.peers.len() == 1 =>
             {
@@ -111,11 +113,11 @@ impl CaptionWriter<'_> {
             }
             _ => self.summary_headline(),
         }
-        self.state_rule();
+        self.explain_rule();
         self.note_delay();
     }
 
-    fn promotion(
+    fn describe_promotion(
         &mut self,
         old_master: NodeNo,
         epoch: Epoch,
@@ -134,13 +136,13 @@ impl CaptionWriter<'_> {
         } else if is_elected {
             self.explain(Explanation::ElectedBy(&distinct(voters.iter().copied().map(NodeNo))));
         } else {
-            self.state_rule();
+            self.explain_rule();
         }
     }
 
-    fn role(&mut self, master: NodeNo, cause: Option<RoleCause>) {
+    fn describe_role_change(&mut self, master: NodeNo, cause: Option<RoleCause>) {
         self.headline(&RowContent::MasterChanged(self.nodes.to_vec(), master));
-        if matches!(cause, Some(RoleCause::Claim)) && self.run.source.selected.has(master) {
+        if matches!(cause, Some(RoleCause::Claim)) && self.run.source.selected.contains(master) {
             self.explain(Explanation::ConfigEpoch(master, self.state.node(master).epoch));
         }
         self.explain(match cause {

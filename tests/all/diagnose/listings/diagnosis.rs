@@ -90,23 +90,23 @@ fn a_dead_master_without_replicas_has_to_start_again() {
 #[ignore = "slow"]
 fn without_a_majority_a_replica_is_promoted_by_force() {
     let third = ("16379 master - 0 1 3 connected", "16379 master,fail - 1 1 3 disconnected");
-    let (trouble, kind, report) = only_finding(&changed(&[DOWN, third]));
-    assert!(matches!(trouble, Problem::NoMajority { total: 3, .. }), "{report}");
+    let (problem, kind, report) = only_finding(&changed(&[DOWN, third]));
+    assert!(matches!(problem, Problem::NoMajority { total: 3, .. }), "{report}");
     assert_eq!(kind, RemedyKind::TakeOver);
     assert!(report.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover takeover"), "{report}");
 }
 
 #[test]
 fn a_dead_master_with_a_replica_is_replaced() {
-    let (trouble, kind, _) = only_finding(&changed(&[DOWN]));
-    assert!(matches!(trouble, Problem::FailoverPending(_)));
+    let (problem, kind, _) = only_finding(&changed(&[DOWN]));
+    assert!(matches!(problem, Problem::FailoverPending(_)));
     assert_eq!(kind, RemedyKind::Wait);
 }
 
 #[test]
 fn slots_without_an_owner_go_back_to_their_master() {
-    let (trouble, kind, report) = only_finding(&changed(&[("5461-10922", "5461-8000 8002-10922")]));
-    assert!(matches!(trouble, Problem::UnownedSlots(slots) if slots.len() == 1));
+    let (problem, kind, report) = only_finding(&changed(&[("5461-10922", "5461-8000 8002-10922")]));
+    assert!(matches!(problem, Problem::UnownedSlots(slots) if slots.len() == 1));
     assert_eq!(kind, RemedyKind::AddSlots);
     assert!(report.contains("-h 10.0.0.2 -p 6379 cluster addslots 8001"), "{report}");
 }
@@ -114,8 +114,8 @@ fn slots_without_an_owner_go_back_to_their_master() {
 #[test]
 fn interrupted_migration_is_fixed() {
     let to = "0-5460 [93->-2222222222222222222222222222222222222222]";
-    let (trouble, kind, report) = only_finding(&changed(&[("0-5460", to)]));
-    assert!(matches!(trouble, Problem::OpenSlots(moves) if moves.len() == 1));
+    let (problem, kind, report) = only_finding(&changed(&[("0-5460", to)]));
+    assert!(matches!(problem, Problem::OpenSlots(moves) if moves.len() == 1));
     assert_eq!(kind, RemedyKind::ClusterFix);
     assert!(report.contains("from 10.0.0.1:6379 to 10.0.0.2:6379"), "{report}");
 }
@@ -124,8 +124,8 @@ fn interrupted_migration_is_fixed() {
 fn masters_are_spread_over_hosts() {
     // Move the second master to the host of the first.
     let text = changed(&[("10.0.0.2:6379@16379", "10.0.0.1:6381@16381")]);
-    let (trouble, kind, report) = only_finding(&text);
-    assert!(matches!(trouble, Problem::MastersOnOneHost { total: 3, .. }), "{report}");
+    let (problem, kind, report) = only_finding(&text);
+    assert!(matches!(problem, Problem::MastersOnOneHost { total: 3, .. }), "{report}");
     assert_eq!(kind, RemedyKind::FailOver);
 }
 
@@ -137,8 +137,8 @@ fn a_master_gets_a_replica() {
         .filter(|line| !line.contains("slave 2222"))
         .map(|line| format!("{line}\n"))
         .collect();
-    let (trouble, kind, report) = only_finding(&gone);
-    assert!(matches!(trouble, Problem::NoReplica(masters) if masters.len() == 1), "{report}");
+    let (problem, kind, report) = only_finding(&gone);
+    assert!(matches!(problem, Problem::NoReplica(masters) if masters.len() == 1), "{report}");
     assert_eq!(kind, RemedyKind::AddNode);
     let spare =
         "dddddddddddddddddddddddddddddddddddddddd 10.0.0.4:6379@16379 master - 0 1 0 connected\n";
@@ -155,8 +155,8 @@ fn a_master_gets_a_replica() {
 #[test]
 fn nodes_that_have_gone_are_forgotten() {
     let gone = "dddddddddddddddddddddddddddddddddddddddd :0@0 slave,noaddr - 1 1 0 disconnected\n";
-    let (trouble, kind, report) = only_finding(&(HEALTHY.to_owned() + gone));
-    assert!(matches!(trouble, Problem::StaleEntries(_)));
+    let (problem, kind, report) = only_finding(&(HEALTHY.to_owned() + gone));
+    assert!(matches!(problem, Problem::StaleEntries(_)));
     assert_eq!(kind, RemedyKind::Forget);
     assert!(report.contains("--cluster call 10.0.0.1:6379 cluster forget"), "{report}");
 }
@@ -172,8 +172,8 @@ fn listings_that_disagree_are_compared() {
             "16380 master - 0 1 7 connected 5461-10922",
         ),
     ]);
-    let troubles = diagnosis(&[&new, &old]).problems();
-    let Problem::ConflictingOwners { claims, slots } = &troubles[0] else { panic!("{troubles:?}") };
+    let problems = diagnosis(&[&new, &old]).problems();
+    let Problem::ConflictingOwners { claims, slots } = &problems[0] else { panic!("{problems:?}") };
     assert_eq!((claims.len(), slots.len()), (2, 5_462));
     assert!(claims.iter().all(|(_, believers)| believers.len() == 1));
     let without: String = old
@@ -224,19 +224,19 @@ fn each_cause_of_trouble_is_named() {
     let third = ("16379 master - 0 1 3 connected", "16379 master,fail - 1 1 3 disconnected");
     let replica = ("16380 slave 2222", "16380 slave,fail 2222");
     let lost = diagnosis(&[&changed(&[DOWN, third, replica])]);
-    let troubles = lost.problems();
-    let [Problem::NoMajority { down, total: 3 }, Problem::NoLiveReplica(stuck), ..] = &troubles[..]
+    let problems = lost.problems();
+    let [Problem::NoMajority { down, total: 3 }, Problem::NoLiveReplica(stuck), ..] = &problems[..]
     else {
-        panic!("{troubles:?}")
+        panic!("{problems:?}")
     };
     assert_eq!((down.len(), stuck.len()), (2, 1));
     // One slot is unassigned and another is migrating.
     let open = ("0-5460", "0-5460 [93->-2222222222222222222222222222222222222222]");
     let text = changed(&[("5461-10922", "5461-8000 8002-10922"), open]);
-    let troubles = diagnosis(&[&text]).problems();
+    let problems = diagnosis(&[&text]).problems();
     assert!(
-        matches!(&troubles[..], [Problem::UnownedSlots(_), Problem::OpenSlots(_)]),
-        "{troubles:?}"
+        matches!(&problems[..], [Problem::UnownedSlots(_), Problem::OpenSlots(_)]),
+        "{problems:?}"
     );
 }
 
@@ -280,8 +280,8 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
     let first = shard("0\n5460", first, "online");
     // Redis 8 lists no slots for a shard whose nodes have all failed.
     let one = first.clone() + &shard("5461\n10922", second, "online") + &shard("", third, "fail");
-    let (trouble, kind, report) = only_finding(&one);
-    assert!(matches!(trouble, Problem::NoLiveReplica(masters) if masters.len() == 1), "{report}");
+    let (problem, kind, report) = only_finding(&one);
+    assert!(matches!(problem, Problem::NoLiveReplica(masters) if masters.len() == 1), "{report}");
     assert_eq!(kind, RemedyKind::Start);
     assert!(
         in_one_line(&report).contains(
@@ -291,10 +291,10 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
         "{report}"
     );
     let two = first + &shard("", second, "fail") + &shard("", third, "fail");
-    let troubles = diagnosis(&[&two]).problems();
-    let [Problem::NoMajority { total: 3, .. }, Problem::NoLiveReplica(masters)] = &troubles[..]
+    let problems = diagnosis(&[&two]).problems();
+    let [Problem::NoMajority { total: 3, .. }, Problem::NoLiveReplica(masters)] = &problems[..]
     else {
-        panic!("{troubles:?}")
+        panic!("{problems:?}")
     };
     assert_eq!(masters.len(), 2);
 }
@@ -328,12 +328,12 @@ fn check_without(away: &[&str]) -> String {
 #[test]
 #[ignore = "slow"]
 fn nodes_that_redis_cli_could_not_reach_need_a_full_listing() {
-    let (trouble, kind, report) = only_finding(&check_without(&["10.0.0.1:6380", "10.0.0.3:6379"]));
-    assert!(matches!(trouble, Problem::NoLiveReplica(masters) if masters.len() == 1), "{report}");
+    let (problem, kind, report) = only_finding(&check_without(&["10.0.0.1:6380", "10.0.0.3:6379"]));
+    assert!(matches!(problem, Problem::NoLiveReplica(masters) if masters.len() == 1), "{report}");
     assert_eq!(kind, RemedyKind::CollectNodeIds);
     assert!(report.contains("10.0.0.1:6380") && report.contains("10.0.0.3:6379"), "{report}");
-    let (trouble, kind, report) = only_finding(&check_without(&["10.0.0.1:6380"]));
-    assert!(matches!(trouble, Problem::Down(nodes) if nodes.len() == 1), "{report}");
+    let (problem, kind, report) = only_finding(&check_without(&["10.0.0.1:6380"]));
+    assert!(matches!(problem, Problem::Down(nodes) if nodes.len() == 1), "{report}");
     assert_eq!(kind, RemedyKind::CollectNodeIds);
     assert!(
         report.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"),
@@ -355,17 +355,17 @@ fn nodes_that_redis_cli_could_not_reach_need_a_full_listing() {
 fn node_flagged_pfail_by_one_peer_is_not_assumed_dead() {
     let suspicion = ("16379 master - 0 1 2 connected", "16379 master,fail? - 1 1 2 connected");
     let text = changed(&[suspicion]);
-    let (trouble, kind, report) = only_finding(&text);
+    let (problem, kind, report) = only_finding(&text);
     assert!(
-        matches!(trouble, Problem::Suspected { suspects, .. } if suspects.len() == 1),
+        matches!(problem, Problem::Suspected { suspects, .. } if suspects.len() == 1),
         "{report}"
     );
     assert_eq!(kind, RemedyKind::CollectListing);
     assert!(report.contains("redis-cli -h 10.0.0.3 -p 6379 cluster nodes"), "{report}");
     assert!(!report.contains("takeover"), "{report}");
     let other = as_listed_by(HEALTHY, "10.0.0.3:6379@16379");
-    let troubles = diagnosis(&[&text, &other]).problems();
-    assert!(matches!(&troubles[..], [Problem::BrokenBusLink { .. }]), "{troubles:?}");
+    let problems = diagnosis(&[&text, &other]).problems();
+    assert!(matches!(&problems[..], [Problem::BrokenBusLink { .. }]), "{problems:?}");
     let now = sim_scenario::listing::read_for_analysis(&text).unwrap();
     assert!(now.nodes.iter().all(|node| node.is_up));
     assert!(now.notes.iter().any(|note| note.contains("10.0.0.2:6379")), "{:?}", now.notes);
@@ -379,22 +379,22 @@ fn pfail_in_all_listings_means_a_lost_majority() {
     };
     let (second, third) = (suspected(2), suspected(3));
     let text = changed(&[(&second.0, &second.1), (&third.0, &third.1)]);
-    let (trouble, kind, report) = only_finding(&text);
+    let (problem, kind, report) = only_finding(&text);
     assert!(
-        matches!(trouble, Problem::Suspected { suspects, .. } if suspects.len() == 2),
+        matches!(problem, Problem::Suspected { suspects, .. } if suspects.len() == 2),
         "{report}"
     );
     assert_eq!(kind, RemedyKind::CollectListing);
-    let troubles = diagnosis(&[&text, &as_listed_by(&text, "10.0.0.2:6380@16380")]).problems();
-    assert!(matches!(&troubles[..], [Problem::NoMajority { total: 3, .. }]), "{troubles:?}");
+    let problems = diagnosis(&[&text, &as_listed_by(&text, "10.0.0.2:6380@16380")]).problems();
+    assert!(matches!(&problems[..], [Problem::NoMajority { total: 3, .. }]), "{problems:?}");
 }
 
 const NO_FAILOVER: (&str, &str) = ("16380 slave 2222", "16380 slave,nofailover 2222");
 
 #[test]
 fn nofailover_replica_is_reported() {
-    let (trouble, kind, report) = only_finding(&changed(&[NO_FAILOVER]));
-    assert!(matches!(trouble, Problem::NoFailover(masters) if masters.len() == 1), "{report}");
+    let (problem, kind, report) = only_finding(&changed(&[NO_FAILOVER]));
+    assert!(matches!(problem, Problem::NoFailover(masters) if masters.len() == 1), "{report}");
     assert_eq!(kind, RemedyKind::EnableFailover);
     assert!(report.contains("1. 10.0.0.3:6380 has automatic failover disabled"), "{report}");
     assert!(
@@ -406,9 +406,9 @@ fn nofailover_replica_is_reported() {
 #[test]
 #[ignore = "slow"]
 fn nofailover_replica_of_a_dead_master_is_promoted() {
-    let (trouble, kind, report) = only_finding(&changed(&[NO_FAILOVER, DOWN]));
+    let (problem, kind, report) = only_finding(&changed(&[NO_FAILOVER, DOWN]));
     assert!(
-        matches!(trouble, Problem::FailoverDisabled(masters) if masters.len() == 1),
+        matches!(problem, Problem::FailoverDisabled(masters) if masters.len() == 1),
         "{report}"
     );
     assert_eq!(kind, RemedyKind::Promote);

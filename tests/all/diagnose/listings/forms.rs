@@ -261,18 +261,18 @@ fn noaddr_master_is_reported() {
 
 #[test]
 fn error_replies_are_explained() {
-    let why = |text: &str| first_error(text).0.to_string();
+    let reason = |text: &str| first_error(text).0.to_string();
     assert_eq!(first_error("").0, ListingErrorKind::Empty);
-    assert!(why("(error) NOAUTH Authentication required.\n").contains("password"));
+    assert!(reason("(error) NOAUTH Authentication required.\n").contains("password"));
     assert!(
-        why("ERR This instance has cluster support disabled\n").contains("not in cluster mode")
+        reason("ERR This instance has cluster support disabled\n").contains("not in cluster mode")
     );
     assert!(
-        why("Could not connect to Redis at 127.0.0.1:1: Connection refused\n")
+        reason("Could not connect to Redis at 127.0.0.1:1: Connection refused\n")
             .contains("could not connect")
     );
     assert!(
-        why("10.0.0.1:6379 (8b2e1d4f...) -> 7 keys | 9 slots | 1 slaves.\n")
+        reason("10.0.0.1:6379 (8b2e1d4f...) -> 7 keys | 9 slots | 1 slaves.\n")
             .contains("--cluster info")
     );
     let shards = fs::read_to_string("tests/data/listings/8.2.3/shards.txt").unwrap();

@@ -136,24 +136,24 @@ fn a_problem_that_an_earlier_step_fixes_gets_no_commands() {
 
 #[test]
 fn details_of_a_listing_prevent_a_healthy_verdict() {
-    let troubles = |text: String| diagnosis(&text).problems();
-    assert_eq!(troubles(healthy()), []);
+    let problems = |text: String| diagnosis(&text).problems();
+    assert_eq!(problems(healthy()), []);
     let skewed = healthy()
         .replace("0-4 6-5460", "0-16000")
         .replace("5 5461-10922", "16001-16200")
         .replace("10923-16383", "16201-16383");
-    assert!(matches!(&troubles(skewed)[..], [Problem::SkewedSlots(_)]));
+    assert!(matches!(&problems(skewed)[..], [Problem::SkewedSlots(_)]));
     let chained = format!(
         "{}{} 10.1.2.17:6379@16379 slave a17a5326f2e39180944411e24041543fbc693e23 0 1 3 connected\n",
         healthy(),
         "e".repeat(40)
     );
-    assert!(matches!(&troubles(chained)[..], [Problem::ChainedReplicas(_)]));
+    assert!(matches!(&problems(chained)[..], [Problem::ChainedReplicas(_)]));
     let stale = healthy().replace("10.1.1.15", "10.9.9.9");
     let peer = healthy().replace("myself,", "").replace("11:6379@16379 ", "11:6379@16379 myself,");
-    assert!(matches!(&troubles(stale + &peer)[..], [Problem::WrongOwnAddress(_)]));
+    assert!(matches!(&problems(stale + &peer)[..], [Problem::WrongOwnAddress(_)]));
     let info = "# Replication\nrole:slave\nmaster_link_status:down\n";
-    assert!(matches!(&troubles(healthy() + info)[..], [Problem::LinkDown(_)]));
+    assert!(matches!(&problems(healthy() + info)[..], [Problem::LinkDown(_)]));
     let loading = "# Persistence\nloading:1\n# Replication\nrole:slave\n";
-    assert!(matches!(&troubles(healthy() + loading)[..], [Problem::Loading(_)]));
+    assert!(matches!(&problems(healthy() + loading)[..], [Problem::Loading(_)]));
 }

@@ -91,7 +91,8 @@ fn collect(seed: u64, staged: &Staged, records: &str, has_gaps: bool) -> Collect
         names,
         has_masters_log: !missing.contains(&0),
         is_promoted: records.iter().any(|it| {
-            is_win(it) && staged.heirs.iter().any(|heir| is_from(it, &staged.members[*heir]))
+            is_win(it)
+                && staged.heirs.iter().any(|successor| is_from(it, &staged.members[*successor]))
         }),
     }
 }

@@ -173,6 +173,6 @@ pub fn stage(seed: u64) -> Staged {
         "seed = {seed}\n[config]\n{config}[cluster]\nstart = 'cold'\nnodes = '''\n{listing}'''\n\
          [script]\nstrict = false\nsteps = [\n{steps}]\n"
     );
-    let heirs = (masters..).zip(replicas).filter(|it| it.1 == 0).map(|it| it.0).collect();
-    Staged { scenario, members, heirs, fault, cause, obstacle, also_killed }
+    let successors = (masters..).zip(replicas).filter(|it| it.1 == 0).map(|it| it.0).collect();
+    Staged { scenario, members, heirs: successors, fault, cause, obstacle, also_killed }
 }

@@ -65,8 +65,8 @@ fn an_excerpt_shows_a_stall_with_its_lines() {
         "logs.txt:14 (cache-0)",
     ];
     project.sim("diagnose logs.txt").assert(1, &expected);
-    let why = project.sim("why logs.txt failover");
-    why.assert(2, &["logs.txt is a server log", "sim diagnose"]).assert_lacks("TOML");
+    let reason = project.sim("why logs.txt failover");
+    reason.assert(2, &["logs.txt is a server log", "sim diagnose"]).assert_lacks("TOML");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rayon::prelude::*;
-use redis_cluster_sim::internal::{Finding, Probe};
+use redis_cluster_sim::internal::{CatalogueFinding, FindingProbe};
 use sim_fuzz::causes::known::KnownIssue;
 use sim_fuzz::causes::{EvidenceDepth, ExperimentResults, ViolationCause};
 use sim_fuzz::trial;
@@ -31,8 +31,8 @@ const WITHOUT_VIOLATION: &[&str] = &[
 const NEED_WORKLOAD: &[&str] = &["old_master_ranks_first"];
 
 /// Returns the trigger of a finding's probe, followed by enough time for the liveness checks.
-fn extended(finding: &Finding) -> ScenarioFile {
-    let text = Probe::new(finding, None).text();
+fn extended(finding: &CatalogueFinding) -> ScenarioFile {
+    let text = FindingProbe::new(finding, None).text();
     let table: toml::Table = text.parse().unwrap();
     let mut steps = table["script"]["steps"].as_array().unwrap().clone();
     steps.retain(|step| !step.as_str().unwrap().starts_with("expect "));
@@ -46,7 +46,7 @@ fn extended(finding: &Finding) -> ScenarioFile {
 }
 
 /// Returns the IDs of the causes that the fuzzer gives for the violations in a scenario.
-fn named_causes(finding: &Finding) -> BTreeSet<&'static str> {
+fn named_causes(finding: &CatalogueFinding) -> BTreeSet<&'static str> {
     // A scenario in `found` checks one invariant. Those in `later` check none, and may violate several.
     let file;
     let violations: BTreeSet<_>;
@@ -73,7 +73,7 @@ fn named_causes(finding: &Finding) -> BTreeSet<&'static str> {
 #[test]
 #[ignore = "slow"]
 fn the_fuzzer_names_each_scenario_after_its_entry() {
-    let mismatch = |finding: &Finding| {
+    let mismatch = |finding: &CatalogueFinding| {
         let entry = finding.cause().id.as_str();
         let named = named_causes(finding);
         let is_right = if WITHOUT_VIOLATION.contains(&finding.name.as_str()) {
@@ -86,8 +86,11 @@ fn the_fuzzer_names_each_scenario_after_its_entry() {
         };
         (!is_right).then(|| format!("{}: listed under {entry}, named {named:?}", finding.name))
     };
-    let mismatches: Vec<String> =
-        Finding::all().par_iter().step_by(size::extended(12, 1)).filter_map(mismatch).collect();
+    let mismatches: Vec<String> = CatalogueFinding::all()
+        .par_iter()
+        .step_by(size::extended(12, 1))
+        .filter_map(mismatch)
+        .collect();
     assert!(mismatches.is_empty(), "{mismatches:#?}");
 }
 

@@ -1,6 +1,6 @@
 //! Generates the tables and counts of findings in the manual and the README.
 
-use redis_cluster_sim::internal::{Finding, Measurement};
+use redis_cluster_sim::internal::{CatalogueFinding, Measurement};
 use sim_fuzz::causes::catalogue::{RootCause, RootCauseKind, UpstreamReport};
 
 use crate::fuzz::catalogue::{SERVERS, measurements};
@@ -136,8 +136,8 @@ pub fn tables() -> String {
 
     let servers = SERVERS.map(|(server, _)| server).join(" | ");
     let names = RootCause::all().iter().flat_map(|cause| cause.scenarios.keys());
-    let findings = names.map(|name| Finding::named(name).unwrap());
-    sections.push(format!("### Scenarios ({})\n", Finding::all().len()));
+    let findings = names.map(|name| CatalogueFinding::named(name).unwrap());
+    sections.push(format!("### Scenarios ({})\n", CatalogueFinding::all().len()));
     sections.push(table(
         "cause | scenario | harm | fixed upstream",
         findings.clone().map(scenario_row),
@@ -169,7 +169,7 @@ fn cause_row(cause: &RootCause, measurements: &[Measurement]) -> String {
     format!("`{}` | {} | {evidence} | {}", cause.id, cause.name, references.join("; "))
 }
 
-fn scenario_row(finding: &Finding) -> String {
+fn scenario_row(finding: &CatalogueFinding) -> String {
     let name = &finding.name;
     let scenario = finding.scenario();
     let mut title = scenario.title().to_owned();
@@ -182,7 +182,7 @@ fn scenario_row(finding: &Finding) -> String {
         finding.cause().id,
         scenario.name(),
         finding.harm,
-        finding.fixed.join(", "),
+        finding.fixed_in.join(", "),
     )
 }
 

@@ -6,7 +6,9 @@ pub mod docs;
 use std::collections::BTreeSet;
 
 use rayon::prelude::*;
-use redis_cluster_sim::internal::{Finding, Measurement, Outcome, Probe};
+use redis_cluster_sim::internal::{
+    CatalogueFinding, FindingProbe, Measurement, ReproductionOutcome,
+};
 use redis_cluster_sim::{Ending, Options, Seed, Silence, load, run};
 use sim_store::rules::Version;
 
@@ -33,17 +35,22 @@ pub fn measurements() -> Vec<Measurement> {
 fn every_scenario_has_an_entry() {
     let files = ["scenarios/found", "scenarios/later"].map(|it| common::files_below(it, "toml"));
     let names = files.iter().flatten().map(|(file, _)| file.file_stem().unwrap().to_str().unwrap());
-    let entries: BTreeSet<&str> = Finding::all().iter().map(|it| it.name.as_str()).collect();
+    let entries: BTreeSet<&str> =
+        CatalogueFinding::all().iter().map(|it| it.name.as_str()).collect();
     assert_eq!(names.collect::<BTreeSet<_>>(), entries);
-    assert_eq!(entries.len(), Finding::all().len(), "a scenario is listed under two causes");
+    assert_eq!(
+        entries.len(),
+        CatalogueFinding::all().len(),
+        "a scenario is listed under two causes"
+    );
 }
 
 #[test]
 fn measurements_match_the_current_probes() {
     let mut expected = BTreeSet::new();
-    for finding in Finding::all() {
+    for finding in CatalogueFinding::all() {
         for (server, version) in SERVERS {
-            let digest = Probe::new(finding, Some(version)).digest();
+            let digest = FindingProbe::new(finding, Some(version)).digest();
             expected.insert((finding.name.clone(), server.to_owned(), digest));
         }
     }
@@ -68,7 +75,7 @@ fn no_finding_is_reproduced_after_its_fix() {
     let mut contradictions = Vec::new();
     for measurement in measurements().iter().filter(|it| !it.reproduced.is_empty()) {
         let (product, number) = release(&measurement.server);
-        let fixes = Finding::named(&measurement.finding).unwrap().fixed.iter();
+        let fixes = CatalogueFinding::named(&measurement.finding).unwrap().fixed_in.iter();
         if fixes.map(|fixed| release(fixed)).any(|fixed| fixed.0 == product && fixed.1 <= number) {
             contradictions.push(format!("{} on {}", measurement.finding, measurement.server));
         }
@@ -80,10 +87,10 @@ fn no_finding_is_reproduced_after_its_fix() {
 fn a_failed_trigger_is_neither_present_nor_absent() {
     let outcome = |steps: &str| {
         let text = format!("cluster = {{ masters = 1, formed = true }}\nscript.steps = {steps}");
-        Outcome::on_model(&load("probe", text.as_bytes(), &[]).unwrap(), Seed(1))
+        ReproductionOutcome::run_on_model(&load("probe", text.as_bytes(), &[]).unwrap(), Seed(1))
     };
-    assert_eq!(outcome("['expect 7000 is master']"), Outcome::Reproduced);
-    assert_eq!(outcome("['expect 7000 stopped']"), Outcome::NotReproduced);
+    assert_eq!(outcome("['expect 7000 is master']"), ReproductionOutcome::Reproduced);
+    assert_eq!(outcome("['expect 7000 stopped']"), ReproductionOutcome::NotReproduced);
     for (step, reason) in [
         ("send on 7000 cluster addslots 0", "`send on 7000 cluster addslots 0`"),
         ("wait until 7000 stopped within 1s", "`wait until 7000 stopped"),
@@ -92,7 +99,10 @@ fn a_failed_trigger_is_neither_present_nor_absent() {
         ("after 1ms redis-cli -p 7000 cluster links", "lacks the command `links`"),
     ] {
         let outcome = outcome(&format!("['{step}', 'wait 1s', 'expect 7000 stopped']"));
-        assert!(matches!(&outcome, Outcome::NotRun(why) if why.contains(reason)), "{outcome:?}");
+        assert!(
+            matches!(&outcome, ReproductionOutcome::NotRun(why) if why.contains(reason)),
+            "{outcome:?}"
+        );
     }
 }
 
@@ -122,8 +132,8 @@ fn weaknesses_are_printed_and_merged_into_a_file() {
 #[test]
 #[ignore = "slow"]
 fn a_printed_probe_passes_if_the_symptom_appears() {
-    let finding = Finding::named("slots_become_nobodys").unwrap();
-    let text = Probe::new(finding, None).text();
+    let finding = CatalogueFinding::named("slots_become_nobodys").unwrap();
+    let text = FindingProbe::new(finding, None).text();
     let project = Project::with(&[("probe.toml", &text)]);
     project.sim("versions --weaknesses --probe slots_become_nobodys").assert(0, &[&text]);
     project.sim("run probe.toml").assert(0, &["CLUSTERDOWN"]);
@@ -147,14 +157,19 @@ const NARROWER: [&str; 3] = [
 #[test]
 #[ignore = "slow"]
 fn symptoms_follow_the_violation_and_disappear_with_the_fix() {
-    let check = |finding: &Finding| {
+    let check = |finding: &CatalogueFinding| {
         let name = finding.name.as_str();
         let scenario = load(name, finding.scenario().text(), &[]).unwrap();
         let seeds = || (1..=extended(2, 10)).map(Seed).chain([scenario.header.seed]);
-        let probe = Probe::new(finding, None);
+        let probe = FindingProbe::new(finding, None);
         let appears = |overrides: &[String]| -> Vec<bool> {
             let plan = probe.plan(overrides).unwrap();
-            seeds().map(|seed| Outcome::on_model(&plan, seed) == Outcome::Reproduced).collect()
+            seeds()
+                .map(|seed| {
+                    ReproductionOutcome::run_on_model(&plan, seed)
+                        == ReproductionOutcome::Reproduced
+                })
+                .collect()
         };
         let mut problems = Vec::new();
         let symptoms = appears(&[]);
@@ -185,6 +200,6 @@ fn symptoms_follow_the_violation_and_disappear_with_the_fix() {
         }
         problems
     };
-    let problems: Vec<String> = Finding::all().par_iter().flat_map(check).collect();
+    let problems: Vec<String> = CatalogueFinding::all().par_iter().flat_map(check).collect();
     assert!(problems.is_empty(), "{problems:#?}");
 }

@@ -69,15 +69,15 @@ fn longest_gap(ports: &[u16], key: &str, is_over: &AtomicBool) -> Duration {
     gap.max(served.elapsed())
 }
 
-/// Runs `act` and returns the longest write outage for each master's slots.
-fn measure_outages(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Duration; 3] {
+/// Runs `action` and returns the longest write outage for each master's slots.
+fn measure_outages(servers: &mut Servers, action: impl FnOnce(&mut Servers)) -> [Duration; 3] {
     let ports: Vec<u16> = (0..NODES).map(|number| servers.port(number)).collect();
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         let (ports, is_over) = (&ports, &is_over);
         let clients = KEYS.map(|key| scope.spawn(move || longest_gap(ports, key, is_over)));
         thread::sleep(Duration::from_millis(500));
-        act(servers);
+        action(servers);
         thread::sleep(Duration::from_secs(4));
         is_over.store(true, Ordering::Relaxed);
         clients.map(|client| client.join().expect("the client thread panicked"))

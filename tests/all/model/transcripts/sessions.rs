@@ -183,8 +183,8 @@ impl Session {
         }
         if let Some((_, words)) = title.split_once("-cli --cluster ") {
             // The timestamp was recorded when the command finished, so start the command early.
-            let took = Span::millis(if words.starts_with("create") { 2_000 } else { 1_200 });
-            self.run_until(Time(at.0.saturating_sub(took.as_micros())));
+            let elapsed = Span::millis(if words.starts_with("create") { 2_000 } else { 1_200 });
+            self.run_until(Time(at.0.saturating_sub(elapsed.as_micros())));
             let printed = self.redis_cli(&format!("--cluster {words}"));
             self.run_until(at);
             return Some(printed);

@@ -232,9 +232,9 @@ fn workload_stops_once_no_command_is_in_flight() {
         for seed in sample(1, 1..=5) {
             let log = run_passing(&text, seed);
             let (begin, end) = (log.done("wait 1ms"), log.done("stop workload w"));
-            let took = end.since(begin);
-            assert!(took > Span::ZERO, "seed {seed}: a command should always be in flight");
-            assert!(took < Span::millis(10), "seed {seed}: {timeout}: {took:?}");
+            let elapsed = end.since(begin);
+            assert!(elapsed > Span::ZERO, "seed {seed}: a command should always be in flight");
+            assert!(elapsed < Span::millis(10), "seed {seed}: {timeout}: {elapsed:?}");
         }
     }
 }

@@ -89,11 +89,11 @@ fn all_disks_may_be_slow_from_the_beginning() {
     };
     let fast = promoted("");
     let slow = promoted("sync-takes = \"300ms\"");
-    let took = |printed: &str| {
+    let elapsed = |printed: &str| {
         let line = printed.lines().find(|line| line.contains("role = master")).unwrap().to_owned();
         line.rsplit_once('(').unwrap().1.trim_end_matches("s)").parse::<f64>().unwrap()
     };
-    assert!(took(&slow) > took(&fast) + 0.3, "{fast}{slow}");
+    assert!(elapsed(&slow) > elapsed(&fast) + 0.3, "{fast}{slow}");
 }
 
 #[test]
@@ -103,21 +103,22 @@ fn slow_disk_0ms_restores_the_default_sync_time() {
         let slow = |takes: &&str| [format!("slow disk 7000 {takes}"), save.clone()];
         [save.clone()].into_iter().chain(takes.iter().flat_map(slow)).collect()
     };
-    let took = |disk: &str, takes: &[&str]| -> Vec<u64> {
+    let elapsed = |disk: &str, takes: &[&str]| -> Vec<u64> {
         let steps = steps(takes);
         let steps: Vec<&str> = steps.iter().map(String::as_str).collect();
         let printed = assert_passes(&cluster("everysec", disk), &steps);
         let saves = printed.lines().filter(|line| line.contains("saveconfig"));
         let millis = |line: &str| {
-            let took = line.rsplit_once('(').and_then(|(_, took)| took.strip_suffix("ms)"));
-            took.map_or(0, |took| took.parse::<u64>().unwrap())
+            let elapsed =
+                line.rsplit_once('(').and_then(|(_, elapsed)| elapsed.strip_suffix("ms)"));
+            elapsed.map_or(0, |elapsed| elapsed.parse::<u64>().unwrap())
         };
         // Round down to 10 ms to discard the network latency.
         saves.map(|line| millis(line) / 10 * 10).collect()
     };
-    assert_eq!(took("", &["200ms", "0ms"]), [0, 200, 0]);
+    assert_eq!(elapsed("", &["200ms", "0ms"]), [0, 200, 0]);
     let default = "sync-takes = \"50ms\"";
-    assert_eq!(took(default, &["200ms", "0ms", "90ms"]), [50, 200, 50, 90]);
+    assert_eq!(elapsed(default, &["200ms", "0ms", "90ms"]), [50, 200, 50, 90]);
 
     let assert_redundant = |disk: &str, takes: &[&str], already: &str| {
         let steps = steps(takes);
@@ -137,7 +138,7 @@ fn slow_disk_0ms_restores_the_default_sync_time() {
 
 #[test]
 fn a_write_that_is_always_synced_waits_for_a_slow_disk() {
-    let took = |appendfsync: &str| {
+    let elapsed = |appendfsync: &str| {
         let steps = [
             "slow disk 7000 300ms",
             "send via 7000 set {06S}k v",
@@ -145,10 +146,10 @@ fn a_write_that_is_always_synced_waits_for_a_slow_disk() {
         ];
         let printed = assert_passes(&cluster(appendfsync, ""), &steps);
         let line = printed.lines().find(|line| line.contains("send via")).unwrap().to_owned();
-        line.rsplit_once('(').is_some_and(|(_, took)| took.starts_with("30"))
+        line.rsplit_once('(').is_some_and(|(_, elapsed)| elapsed.starts_with("30"))
     };
-    assert!(took("always"));
-    assert!(!took("everysec"));
+    assert!(elapsed("always"));
+    assert!(!elapsed("everysec"));
 }
 
 #[test]

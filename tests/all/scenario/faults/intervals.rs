@@ -63,7 +63,7 @@ impl Interval {
     }
 
     fn contains(&self, now: u64) -> bool {
-        self.start <= now && self.lasts.is_none_or(|lasts| now < self.start + lasts)
+        self.start <= now && self.lasts.is_none_or(|duration| now < self.start + duration)
     }
 }
 
@@ -89,8 +89,8 @@ fn without_flaps(schedule: &[Interval]) -> Vec<Interval> {
         let every = fault.value + 1;
         let end = fault.start + fault.lasts.unwrap();
         for start in (fault.start..end).step_by(2 * every as usize) {
-            let lasts = Some(every.min(end - start));
-            intervals.push(Interval { kind: Kind::Isolate, start, lasts, ..*fault });
+            let duration = Some(every.min(end - start));
+            intervals.push(Interval { kind: Kind::Isolate, start, lasts: duration, ..*fault });
         }
     }
     intervals.sort_by_key(|interval| interval.start);
@@ -138,15 +138,15 @@ fn actual(world: &World, clock_at_start: u64, node: NodeNo, peer: NodeNo) -> Sta
 }
 
 fn interval(kinds: &'static [Kind]) -> impl Strategy<Value = Interval> {
-    let lasts = prop::option::weighted(0.8, 1..LONGEST);
-    let parts = (prop::sample::select(kinds), 1..LONGEST, lasts, 0..NODES, 1..NODES, 0..3u64);
-    parts.prop_map(|(kind, start, lasts, node, offset, value)| {
-        let lasts = match kind {
+    let duration = prop::option::weighted(0.8, 1..LONGEST);
+    let parts = (prop::sample::select(kinds), 1..LONGEST, duration, 0..NODES, 1..NODES, 0..3u64);
+    parts.prop_map(|(kind, start, duration, node, offset, value)| {
+        let duration = match kind {
             Kind::Heal | Kind::HealPath | Kind::Resume => None,
-            Kind::Flap => lasts.or(Some(LONGEST)).max(Some(2 * (value + 1))),
-            _ => lasts,
+            Kind::Flap => duration.or(Some(LONGEST)).max(Some(2 * (value + 1))),
+            _ => duration,
         };
-        Interval { kind, start, lasts, node, peer: (node + offset) % NODES, value }
+        Interval { kind, start, lasts: duration, node, peer: (node + offset) % NODES, value }
     })
 }
 

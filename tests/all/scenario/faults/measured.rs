@@ -65,8 +65,8 @@ fn restarted_master_with_slots_is_ok_after_2s_6_6() {
         let lines = lines(&assert_passes(&head, &steps));
         let mut starts = lines.iter().filter(|(_, _, text)| text.contains("Redis is starting"));
         let began = starts.next_back().unwrap().1;
-        let took = first(&lines, began, "Cluster state changed: ok").unwrap() - began;
-        assert!((2_005..=2_045).contains(&took), "seed {seed}: {took} ms");
+        let elapsed = first(&lines, began, "Cluster state changed: ok").unwrap() - began;
+        assert!((2_005..=2_045).contains(&elapsed), "seed {seed}: {elapsed} ms");
     }
 }
 
