@@ -6,7 +6,7 @@
 
 use divan::counter::ItemsCount;
 use sim_engine::world::World;
-use sim_engine::world::formation::InitialTopology;
+use sim_engine::world::initial_topology::InitialTopology;
 use sim_engine::world::setup::Setup;
 use sim_node::config::Config;
 use sim_store::rng::Seed;

@@ -9,9 +9,9 @@
 
 use divan::counter::ItemsCount;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::world::fault::Fault;
-use sim_engine::world::formation::InitialTopology;
+use sim_engine::world::initial_topology::InitialTopology;
 use sim_engine::world::schedule::{NetworkBaseline, Schedule};
 use sim_engine::world::setup::Setup;
 use sim_fuzz::campaign::Campaign;

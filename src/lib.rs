@@ -71,7 +71,7 @@
 //! let times = sweep.run_all()?.durations("promotion")?;
 //! assert_eq!(times.count(), 5);
 //! assert!(times.max() < Some(Span::secs(5)));
-//! # Ok::<(), redis_cluster_sim::Error>(())
+//! # Ok::<(), crate::Error>(())
 //! ```
 //!
 //! This package also contains the `sim` program, which `cargo install` installs. The pages of
@@ -92,6 +92,7 @@
 //!   `sim help changelog` lists the corrections.
 
 mod api;
+mod built_in;
 #[cfg(feature = "terminal")]
 mod catalogue;
 mod challenge;
@@ -101,7 +102,6 @@ mod cli;
 mod live;
 mod page;
 mod playground;
-mod shipped;
 mod tradeoff;
 
 pub use crate::api::builder::ClusterBuilder;
@@ -136,8 +136,8 @@ pub mod errors {
 /// The arguments of a [`Fault`].
 pub mod faults {
     pub use sim_engine::network::graph::Delay;
+    pub use sim_engine::world::crash_points::{Armed, DeathKind, Point};
     pub use sim_engine::world::interception::{Interception, MessageFilter, MessageMatch};
-    pub use sim_engine::world::points::{Armed, DeathKind, Point};
     pub use sim_node::wire::packet::MessageType;
 }
 
@@ -153,6 +153,7 @@ pub mod records {
 #[doc(hidden)]
 pub mod internal {
     pub use crate::api::cluster::world_of;
+    pub use crate::built_in::BuiltIn;
     #[cfg(feature = "terminal")]
     pub use crate::catalogue::{CatalogueFinding, FindingProbe, Measurement, ReproductionOutcome};
     pub use crate::challenge::{AttemptResult, Challenge, ChallengeLink};
@@ -162,5 +163,4 @@ pub mod internal {
     pub use crate::live::free_port;
     pub use crate::page::{PageRun, html};
     pub use crate::playground::handle_request;
-    pub use crate::shipped::BuiltIn;
 }

@@ -29,7 +29,7 @@ script.steps = ['note started']";
 ///     .option("disk.sync-takes", "5ms")
 ///     .start()?;
 /// assert!(cluster.cluster_info(7000)?.contains("cluster_state:ok"));
-/// # Ok::<(), redis_cluster_sim::Error>(())
+/// # Ok::<(), crate::Error>(())
 /// ```
 #[derive(Debug, Clone)]
 #[must_use]

@@ -9,10 +9,10 @@ use crate::api::builder::ClusterBuilder;
 use crate::api::error::{ClusterError, Error, ErrorKind, Result};
 use crate::api::scenario::{check_warnings, error_with_cause};
 use crate::api::workload::WorkloadReport;
-use sim_engine::admin::tools::{CliStatus, Invocation, TextSource};
 use sim_engine::codec::split_args;
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::stage::Simulation;
+use sim_engine::redis_cli::processes::{CliStatus, Invocation, TextSource};
+use sim_engine::simulation::Simulation;
 use sim_engine::world::served::served_ignoring_pauses;
 use sim_engine::world::{Fault, FaultError, Observer, View, World};
 use sim_node::bus::Bus;
@@ -309,7 +309,7 @@ impl Cluster {
     ///
     /// let reply = cluster.command_on(7000, ["GET", "foo"])?;
     /// assert_eq!(reply.error(), Some("MOVED 12182 127.0.0.1:7002"));
-    /// # Ok::<(), redis_cluster_sim::Error>(())
+    /// # Ok::<(), crate::Error>(())
     /// ```
     ///
     /// # Errors

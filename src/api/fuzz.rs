@@ -33,7 +33,7 @@ use sim_store::rules::Defect;
 /// for finding in fuzzer.findings() {
 ///     assert!(finding.known_weakness().is_some(), "{finding}\n{}", finding.scenario());
 /// }
-/// # Ok::<(), redis_cluster_sim::Error>(())
+/// # Ok::<(), crate::Error>(())
 /// ```
 #[derive(Debug)]
 pub struct Fuzzer {

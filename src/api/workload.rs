@@ -18,7 +18,7 @@ use sim_store::time::Span;
 /// let report = cluster.workload("shop")?;
 /// assert!(report.acknowledged() > 0);
 /// assert_eq!(report.kept(), report.acknowledged());
-/// # Ok::<(), redis_cluster_sim::Error>(())
+/// # Ok::<(), crate::Error>(())
 /// ```
 #[derive(Debug, Clone)]
 #[must_use]

@@ -9,7 +9,7 @@ mod probe;
 
 use std::sync::LazyLock;
 
-use crate::shipped::BuiltIn;
+use crate::built_in::BuiltIn;
 pub use measurement::Measurement;
 pub use probe::{FindingProbe, ReproductionOutcome};
 use sim_fuzz::causes::catalogue::{CauseScenario, RootCause};

@@ -9,7 +9,7 @@ use crate::challenge::input::{PlayerStep, PlayerStepKind, classify, scenario_wit
 use crate::challenge::{Challenge, format_step_count, outcome};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks};
-use sim_runner::story::Trace;
+use sim_runner::trace::Trace;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
 use sim_scenario::step::Step;

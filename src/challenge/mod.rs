@@ -4,15 +4,15 @@
 //! The player can only add the kinds of steps that the challenge allows, so editing the scenario
 //! cannot change how an attempt is judged.
 
-mod account;
 mod attempt;
 mod input;
 mod link;
 mod outcome;
 mod start;
+mod step_pattern;
+mod summary;
 #[cfg(test)]
 mod tests;
-mod tool;
 
 pub use attempt::AttemptResult;
 pub(crate) use attempt::AttemptReview;
@@ -21,7 +21,7 @@ pub use link::ChallengeLink;
 pub(crate) use start::ChallengeStart;
 #[cfg(feature = "terminal")]
 pub(crate) use start::describe_nodes;
-pub(crate) use tool::StepPattern;
+pub(crate) use step_pattern::StepPattern;
 
 use include_dir::{Dir, include_dir};
 use serde::Deserialize;

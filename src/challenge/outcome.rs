@@ -1,13 +1,13 @@
 //! Decides whether a run reached the goal of a challenge, and at which moment.
 
-use crate::challenge::account::describe_failure;
+use crate::challenge::summary::describe_failure;
 use crate::challenge::{AttemptResult, Challenge, ChallengeSolution};
 use sim_engine::invariants::{Invariant, Violation};
 use sim_engine::workload::Counter;
 use sim_node::effect::Notice;
 use sim_runner::runner::record::Ending;
-use sim_runner::story::phases::Outage;
-use sim_runner::story::{EventKind, Timeline, Trace, account, captions};
+use sim_runner::trace::phases::Outage;
+use sim_runner::trace::{EventKind, Timeline, Trace, captions, summary};
 use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 use sim_store::shared_sort::SharedSort;
@@ -39,7 +39,7 @@ pub(super) fn verdict(
             let opening = if moves.is_empty() {
                 "You made no move.".to_owned()
             } else {
-                account::opening_sentences(trace, &Outage::all(trace), &timeline.names)
+                summary::opening_sentences(trace, &Outage::all(trace), &timeline.names)
             };
             let result = AttemptResult::Unsolved(format!("{opening} {shortfall}"));
             return (result, trace.ended_at, settled_at);

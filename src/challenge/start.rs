@@ -1,12 +1,12 @@
 //! The state in which the player finds the cluster, once the setup has ended.
 
 use crate::challenge::Challenge;
-use crate::challenge::account::describe_node;
+use crate::challenge::summary::describe_node;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::Trace;
-use sim_runner::story::narration::DisplayNames;
-use sim_runner::story::playback::{PeerHealth, Playback};
+use sim_runner::trace::Trace;
+use sim_runner::trace::format::DisplayNames;
+use sim_runner::trace::playback::{PeerHealth, Playback};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::load;
 use sim_store::time::Time;

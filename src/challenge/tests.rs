@@ -3,7 +3,7 @@ use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::width::Width;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::{Timeline, Trace};
+use sim_runner::trace::{Timeline, Trace};
 use sim_store::time::Time;
 
 /// Returns a built-in challenge with a shorter time limit, which keeps the tests fast.

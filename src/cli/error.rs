@@ -9,9 +9,9 @@ use anstyle::{AnsiColor, Style};
 use sim_engine::invariants;
 use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::{Diagnostic, Rejected, render};
+use sim_scenario::escape::sanitised;
 use sim_scenario::plan::Plan;
 use sim_scenario::units;
-use sim_scenario::visible::sanitised;
 use sim_store::time::Time;
 
 /// The exit code of a command. A panic exits with 101.

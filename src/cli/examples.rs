@@ -4,9 +4,9 @@
 use std::io;
 use std::path::Path;
 
+use crate::built_in::BuiltIn;
 use crate::cli::args::ExamplesArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::shipped::BuiltIn;
 use sim_runner::report::table::{Column, table};
 use sim_scenario::suggest;
 

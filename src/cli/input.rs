@@ -17,9 +17,9 @@ use same_file::Handle;
 
 use crate::cli::error::os_message;
 use sim_scenario::FileSource;
+use sim_scenario::escape::Escaped;
 use sim_scenario::plan::recording;
 use sim_scenario::text;
-use sim_scenario::visible::Escaped;
 
 /// The maximum size of an input file. Without a limit, reading a file such as `/dev/zero` would
 /// exhaust memory.

@@ -61,7 +61,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use crate::cli::args::{CliArgs, CliCommand};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::pipe::ClosablePipe;
-use sim_scenario::visible::sanitised;
+use sim_scenario::escape::sanitised;
 
 /// Runs `sim` with the arguments of the current process.
 #[must_use]

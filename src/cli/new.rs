@@ -11,7 +11,7 @@ use crate::cli::output;
 use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
 use sim_scenario::draft;
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 
 const TEMPLATE: &str = include_str!("new.toml");
 

@@ -11,8 +11,8 @@ use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::servers::{replay_command, run_error, server_option};
 use crate::cli::{jobs, output};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::node_directory::DEFAULT_IP;
 use sim_scenario::plan::Plan;
-use sim_scenario::roster::DEFAULT_IP;
 use sim_servers::comparison::significance::RUNS_MIN;
 use sim_servers::comparison::{
     BackendKind, ComparisonSetup, RealServer, RunBackend, Sample, UnsupportedReason, VerifyError,

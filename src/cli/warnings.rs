@@ -6,8 +6,8 @@ use crate::cli::error::{ExitStatus, print_error};
 use crate::cli::input::print_once;
 use crate::cli::terminal::width;
 use sim_runner::runner::warnings::ScenarioWarnings;
+use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
-use sim_scenario::visible::Escaped;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(super) struct WarningArgs {

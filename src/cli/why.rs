@@ -11,11 +11,11 @@ use sim_runner::report::phases;
 use sim_runner::report::why::{SuggestionsReport, WhyReport};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Ending;
-use sim_runner::story::narration::DisplayNames;
-use sim_runner::story::why::{
+use sim_runner::trace::format::DisplayNames;
+use sim_runner::trace::why::{
     self, Answer, Question, UnanswerableQuestion, suggested_questions, time_origin,
 };
-use sim_runner::story::{RecordingOptions, Trace, account};
+use sim_runner::trace::{RecordingOptions, Trace, summary};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
@@ -64,7 +64,7 @@ fn write_failed_steps(trace: &Trace<'_>, out: &mut dyn io::Write) -> io::Result<
     if trace.failed_steps.is_empty() {
         return Ok(());
     }
-    let sentences = account::failed_steps(trace, &DisplayNames::with_prefix(&trace.plan.roster));
+    let sentences = summary::failed_steps(trace, &DisplayNames::with_prefix(&trace.plan.roster));
     writeln!(out, "{}", width().wrap_paragraph(&sentences))
 }
 

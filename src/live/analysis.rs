@@ -12,8 +12,8 @@ use sim_runner::report::why::{SuggestionsReport, WhyReport};
 use sim_runner::report::width::Width;
 use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, Options};
-use sim_runner::story::why::{self, Question};
-use sim_runner::story::{RecordingOptions, Timeline};
+use sim_runner::trace::why::{self, Question};
+use sim_runner::trace::{RecordingOptions, Timeline};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use socket2::SockRef;
 
-use crate::live::silence;
+use crate::live::blackhole;
 use crate::live::stream::ClientStream;
 use sim_engine::codec::{ProtocolError, RequestDecoder, write_frame, write_reply};
 use sim_store::resp::{Args, Reply};
@@ -73,7 +73,7 @@ impl RealConnection {
     pub(super) fn set_silent(&mut self, is_silent: bool) {
         if self.is_silent != is_silent {
             self.is_silent = is_silent;
-            let _ = silence::set(&self.stream.socket, is_silent);
+            let _ = blackhole::set(&self.stream.socket, is_silent);
         }
     }
 

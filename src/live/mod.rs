@@ -8,6 +8,7 @@
 //! behaviour is in [`LiveSession`].
 
 mod analysis;
+mod blackhole;
 mod clock;
 mod connection;
 mod control;
@@ -17,7 +18,6 @@ mod outbound;
 mod peers;
 mod ports;
 mod server;
-mod silence;
 mod stream;
 #[cfg(feature = "tls")]
 mod tls;

@@ -7,7 +7,7 @@ use mio::net::TcpListener;
 use mio::{Interest, Registry, Token};
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::live::silence;
+use crate::live::blackhole;
 use sim_servers::process::ports::reserve;
 
 /// The length of the accept queue. The kernel may lower it.
@@ -69,7 +69,7 @@ impl RealPort {
         let is_silent = state == PortState::Silent;
         self.socket = match state {
             PortState::Refusing => PortSocket::Closed,
-            PortState::Silent if !silence::is_available() => {
+            PortState::Silent if !blackhole::is_available() => {
                 // Fall back to a listener with a full accept queue, for which the kernel drops
                 // SYNs. The old listener must release the address first.
                 drop(listener);
@@ -80,12 +80,12 @@ impl RealPort {
                     Some(listener) => listener,
                     None => self.listen(is_silent, registry)?,
                 };
-                silence::set(&listener, is_silent)?;
+                blackhole::set(&listener, is_silent)?;
                 PortSocket::Silenced(listener)
             }
             PortState::Open => PortSocket::Open(match listener {
                 Some(listener) => {
-                    silence::set(&listener, is_silent)?;
+                    blackhole::set(&listener, is_silent)?;
                     listener
                 }
                 None => self.listen(is_silent, registry)?,
@@ -97,7 +97,7 @@ impl RealPort {
     fn listen(&self, is_silent: bool, registry: &Registry) -> io::Result<TcpListener> {
         let socket = bound_socket(self.address)?;
         if is_silent {
-            silence::set(&socket, true)?;
+            blackhole::set(&socket, true)?;
         }
         socket.set_nonblocking(true)?;
         socket.listen(BACKLOG)?;

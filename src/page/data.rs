@@ -15,8 +15,8 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload;
 use sim_runner::report::json::format_timestamp;
 use sim_runner::report::stats::fingerprint;
-use sim_runner::story::phases::Outage;
-use sim_scenario::roster::GroupKind;
+use sim_runner::trace::phases::Outage;
+use sim_scenario::node_directory::GroupKind;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 

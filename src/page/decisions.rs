@@ -9,8 +9,8 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, SwitchCause};
-use sim_runner::story::quorum::Quorum;
-use sim_runner::story::{EventKind, Trace, TraceEvent};
+use sim_runner::trace::quorum::Quorum;
+use sim_runner::trace::{EventKind, Trace, TraceEvent};
 use sim_store::id::NodeIx;
 use sim_store::time::EventId;
 

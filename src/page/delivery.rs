@@ -8,8 +8,8 @@ use crate::page::event::{Heartbeat, PageEvent, PageEventKind};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::wire::packet::MessageType;
-use sim_runner::story::deliveries::{MissedReport, PingOrPong};
-use sim_runner::story::{Trace, TraceEvent};
+use sim_runner::trace::deliveries::{MissedReport, PingOrPong};
+use sim_runner::trace::{Trace, TraceEvent};
 use sim_store::id::NodeIx;
 use sim_store::time::Time;
 

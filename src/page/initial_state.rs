@@ -16,7 +16,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::story::{Trace, TraceEvent};
+use sim_runner::trace::{Trace, TraceEvent};
 use sim_store::id::NodeIx;
 use sim_store::slot::owners::{OwnedRun, Owners};
 use sim_store::time::Time;

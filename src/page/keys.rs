@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
-use sim_runner::story::Trace;
-use sim_runner::story::contents::KeySample;
+use sim_runner::trace::Trace;
+use sim_runner::trace::key_samples::KeySample;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 

@@ -6,7 +6,7 @@ use crate::page::event::{PageEvent, PageEventKind, PageLoss};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_node::effect::Notice;
-use sim_runner::story::{EventKind, Trace};
+use sim_runner::trace::{EventKind, Trace};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 

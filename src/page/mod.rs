@@ -39,7 +39,7 @@ use crate::page::clients::ClientActivity;
 use sim_engine::network::NodeNo;
 use sim_runner::report::write_json;
 use sim_runner::runner::record::LogLine;
-use sim_runner::story::{Timeline, Trace};
+use sim_runner::trace::{Timeline, Trace};
 use sim_store::time::Time;
 
 /// The maximum number of nodes on a page. Every node has a view of every other node, so the data

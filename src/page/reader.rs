@@ -16,10 +16,10 @@ use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, PfailReason, PromotionBasis};
 use sim_node::wire::packet::MessageType;
-use sim_runner::story::narrator::EventFormatter;
-use sim_runner::story::playback::describe_exit;
-use sim_runner::story::timeline::{RowContent, has_never_connected};
-use sim_runner::story::{EventKind, Timeline, Trace, TraceEvent};
+use sim_runner::trace::formatter::EventFormatter;
+use sim_runner::trace::playback::describe_exit;
+use sim_runner::trace::timeline::{RowContent, has_never_connected};
+use sim_runner::trace::{EventKind, Timeline, Trace, TraceEvent};
 use sim_store::id::{GroupIx, NodeIx};
 
 /// Returns all events from time zero onwards that concern the displayed nodes.

@@ -8,7 +8,7 @@ use crate::page::{CliRun, PageData, PageLogEntry, PageRun, ScriptRow};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress};
 use sim_runner::runner::{LiveLogs, Options};
-use sim_runner::story::{Timeline, Trace};
+use sim_runner::trace::{Timeline, Trace};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::time::Time;
 

@@ -10,11 +10,11 @@ use crate::page::service_lanes::ServiceLanes;
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_runner::report::phases::PhaseRecord;
-use sim_runner::story::account;
-use sim_runner::story::narration::DisplayNames;
-use sim_runner::story::phases::Outage;
-use sim_runner::story::service_moment::ServiceSnapshot;
-use sim_runner::story::{Timeline, Trace, service_text};
+use sim_runner::trace::format::DisplayNames;
+use sim_runner::trace::phases::Outage;
+use sim_runner::trace::service_snapshot::ServiceSnapshot;
+use sim_runner::trace::summary;
+use sim_runner::trace::{Timeline, Trace, service_text};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
@@ -33,7 +33,7 @@ impl PageOutcome {
         let phases = outages.iter().flat_map(|outage| &outage.phases);
         PageOutcome {
             downtime_us: trace.service.clients.downtime().total().as_micros(),
-            summary: account::opening_sentences(trace, outages, names),
+            summary: summary::opening_sentences(trace, outages, names),
             details: service_text::details(&trace.service, names),
             phases: phases.map(|phase| PhaseRecord::of(phase, names)).collect(),
             lanes: ServiceLanes::of(trace, outages),

@@ -4,8 +4,8 @@ use serde::Serialize;
 
 use sim_engine::service::ServiceHistory;
 use sim_engine::world::observe::LONG_STALL;
-use sim_runner::story::phases::Outage;
-use sim_runner::story::{Trace, account};
+use sim_runner::trace::phases::Outage;
+use sim_runner::trace::{Trace, summary};
 use sim_store::time::{Span, Time};
 
 /// Brief gaps that are at most this far apart form one segment. Resharding has one for each slot.
@@ -79,7 +79,7 @@ fn lane(history: &ServiceHistory, explained: &[Outage]) -> Vec<Segment> {
             segments.extend(phases(&explained[found]));
         } else if to.since(from) >= LONG_STALL || is_ongoing {
             // A partial history only gives a lower bound.
-            let length = (!history.is_partial()).then(|| account::format_duration(to.since(from)));
+            let length = (!history.is_partial()).then(|| summary::format_duration(to.since(from)));
             segments.push(Segment { length, ..Segment::new(from, SegmentKind::Down, "outage") });
         } else if let [.., previous, served] = &segments[..]
             && previous.is == SegmentKind::Gaps
@@ -104,7 +104,7 @@ fn phases(outage: &Outage) -> Vec<Segment> {
     let mut segments = Vec::new();
     for series in steps.chunk_by(|step, next| step.kind.name() == next.kind.name()) {
         let first = series[0];
-        let length = account::format_duration(series[series.len() - 1].to.since(first.from));
+        let length = summary::format_duration(series[series.len() - 1].to.since(first.from));
         let segment = Segment::new(first.from, SegmentKind::Down, first.kind.name());
         segments.push(Segment { length: Some(length), ..segment });
     }

@@ -5,7 +5,7 @@ use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_engine::world::interception::{Interception, MessageMatch};
-use sim_runner::story::EventKind;
+use sim_runner::trace::EventKind;
 use sim_store::shared_sort::SharedSort;
 
 /// A hold ends with its connection, and only the replica's log records a lost connection.

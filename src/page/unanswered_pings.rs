@@ -2,7 +2,7 @@
 
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
-use sim_runner::story::Trace;
+use sim_runner::trace::Trace;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 

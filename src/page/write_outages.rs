@@ -2,7 +2,7 @@
 
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::workload::WorkloadSummary;
-use sim_runner::story::Trace;
+use sim_runner::trace::Trace;
 use sim_store::time::Time;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -21,11 +21,11 @@ mod tradeoff;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::built_in::{BuiltIn, GLOSSARY, LessonStatistics};
 use crate::page;
 use crate::playground::error::PageError;
 use crate::playground::integer::JsInteger;
 use crate::playground::tradeoff::Disturbances;
-use crate::shipped::{BuiltIn, GLOSSARY, LessonStatistics};
 use crate::tradeoff::{RUNS_MAX, TradeoffSample};
 use sim_engine::network::NodeNo;
 use sim_runner::lesson::{self, GoalResult, prepare_statistic};

@@ -3,11 +3,11 @@
 //!
 //! This crate does not depend on the scenario format or on any output format.
 
-pub mod admin;
 pub mod codec;
 pub mod invariants;
 pub mod network;
+pub mod redis_cli;
 pub mod service;
-pub mod stage;
+pub mod simulation;
 pub mod workload;
 pub mod world;

@@ -6,7 +6,7 @@
 //! 1. `generate` generates a schedule of [`faults`] from a seed and a [`profile`].
 //! 2. [`trial`] runs it under the invariant checker. Each violation is reduced to a [`Signature`],
 //!    which omits times and nodes so that it can be compared across runs.
-//! 3. [`campaign::tally`] counts the failing seeds, and [`causes::triage`] groups them by
+//! 3. [`campaign::stats`] counts the failing seeds, and [`causes::triage`] groups them by
 //!    [`trigger`], so that a varied sample can be shrunk.
 //! 4. [`shrink`] removes clients, steps, nodes and settings from a failing test case and rounds its
 //!    durations, keeping each change only if the same signature still occurs.
@@ -28,8 +28,8 @@ mod exposure;
 pub mod faults;
 mod generate;
 pub mod model_check;
-pub mod on_server;
 pub mod profile;
+pub mod real_server;
 pub mod remedy;
 pub mod report;
 pub mod shrink;

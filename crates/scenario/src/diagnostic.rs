@@ -9,9 +9,9 @@ use std::fmt;
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 
 use crate::characters;
+use crate::escape::sanitised;
 use crate::source::{ByteSpan, Source, char_start};
 use crate::units::plural;
-use crate::visible::sanitised;
 
 /// The maximum number of errors to display per file. Further errors are only counted.
 const MAX_SHOWN: usize = 20;

@@ -15,23 +15,25 @@ pub mod condition;
 pub mod diagnostic;
 pub mod draft;
 pub mod durations;
+pub mod escape;
+mod explicit_waits;
 pub mod file;
 pub mod files;
+pub mod filters;
 mod guessed_keys;
 pub mod hash_tag;
 mod imports;
-pub mod inquiry;
 pub mod listing;
 pub mod located;
+pub mod node_directory;
 mod pasted;
 pub mod plan;
 mod pod_options;
+pub mod query;
 pub mod relocate;
 pub mod revision;
-pub mod roster;
 pub mod schema;
-mod shape;
-pub mod shell;
+mod schema_check;
 pub mod source;
 mod spelling;
 pub mod step;
@@ -42,15 +44,14 @@ pub mod template;
 pub mod text;
 mod tree;
 pub mod units;
-pub mod visible;
 pub mod words;
-mod written_waits;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use toml::Spanned;
 
 use crate::diagnostic::{Diagnostic, Rejected, Topic};
+pub use crate::explicit_waits::with_explicit_waits;
 use crate::file::{ScenarioFile, ScriptTable};
 use crate::imports::Imports;
 pub use crate::imports::{FileSource, Files};
@@ -60,7 +61,6 @@ pub use crate::pasted::tool::is_same_kubectl_command;
 use crate::plan::Plan;
 use crate::source::Source;
 use crate::tree::TreeTable;
-pub use crate::written_waits::with_explicit_waits;
 use sim_store::shared_sort::SharedSort;
 
 /// Parses and validates a scenario.
@@ -297,7 +297,7 @@ fn normalised_tables<T: DeserializeOwned>(
     // The schema check removes invalid entries, so that the rest can still be deserialised.
     let end_of_file = text.trim_end().len();
     errors.extend(normalise(&mut table, &source));
-    errors.extend(shape::check(
+    errors.extend(schema_check::check(
         &mut table,
         kind.schema,
         end_of_file..end_of_file,

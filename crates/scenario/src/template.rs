@@ -4,7 +4,7 @@
 //! Other braces in a command are left unchanged, because keys can have hash tags and `{n}` is the
 //! repeat counter. Doubled braces, as in `{{tag}}`, are always literal.
 
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
 use sim_engine::network::NodeNo;
 use sim_store::id::NodeId;
 

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::ops::ControlFlow;
 
 use crate::cli::error::ExitStatus;
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::world::{self, Observer, Subscription};
 use sim_runner::runner::record::{Ending, Record, Sink};
 use sim_runner::runner::warnings::{CollectOptions, RunDiagnostics};

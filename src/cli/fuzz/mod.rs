@@ -8,11 +8,11 @@ mod ignored;
 mod junit;
 mod listing;
 mod on_server;
-mod part;
 mod printer;
 #[cfg(unix)]
 mod real;
 mod results;
+mod shard;
 mod show;
 mod status;
 
@@ -39,8 +39,8 @@ use sim_fuzz::driver::{
     ServerRecord, check_same_server,
 };
 use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::{GENERATOR_REVISION, Profile, RandomisedSetting};
+use sim_fuzz::real_server::FuzzedServer;
 use sim_fuzz::report::{effects, replay};
 use sim_fuzz::shrink::Effort;
 use sim_fuzz::{BaseScenario, embed_files, shrink, trial};
@@ -95,7 +95,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     // Validate the remaining options before the campaign's directory is touched.
     #[cfg(unix)]
     let replay_servers = signals.abort_during(NOT_STARTED, || real::servers(args))?;
-    let shard = part::parse(args.shard.as_deref(), env_var)?;
+    let shard = shard::parse(args.shard.as_deref(), env_var)?;
     let limits = limits(args, &campaign)?;
     check_has_promises(&campaign, fail_on(args.fail_on, &campaign))?;
     let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;

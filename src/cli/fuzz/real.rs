@@ -10,7 +10,7 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::progress::Progress;
 use sim_fuzz::campaign::Finding;
 use sim_fuzz::driver::directory::CampaignDir;
-use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::real_server::FuzzedServer;
 use sim_fuzz::trial;
 use sim_scenario::units::plural;
 use sim_servers::comparison::{

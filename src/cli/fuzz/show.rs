@@ -13,10 +13,10 @@ use sim_fuzz::campaign::script::{SCRIPT_SEED, script_failure};
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
 use sim_fuzz::driver::directory;
 use sim_fuzz::driver::migrate::{LAST_RELEASE_WITH_ALL_GENERATORS, RetiredCases};
-use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::{GENERATOR_REVISION, Profile};
+use sim_fuzz::real_server::FuzzedServer;
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 use sim_store::rng::Seed;
 
 /// Prints the test case of a seed, or the shrunk scenario of a finding ID.

@@ -10,7 +10,7 @@ use crate::cli::watch::{FramePrinter, PlayerExit, WatchedRun, interactive_height
 use sim_runner::report::lesson::LessonWriter;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Summary;
-use sim_runner::story::Trace;
+use sim_runner::trace::Trace;
 use sim_scenario::plan::Plan;
 
 /// The exit code of a process that is ended by Ctrl-C.

@@ -4,7 +4,7 @@
 
 use crate::cli::prompt::RESTART_COMMAND;
 use sim_runner::report::width::Width;
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 
 const RESTART_PHRASES: &str = "Start over";
 const NO_BREAK_SPACE: &str = "\u{a0}";

@@ -3,11 +3,11 @@
 use std::num::NonZeroUsize;
 use std::thread::available_parallelism;
 
+use crate::built_in::LessonStatistics;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::lesson::{LoadedLesson, loader};
 use crate::cli::load::name;
 use crate::cli::progress::{Progress, note_slow_build_for};
-use crate::shipped::LessonStatistics;
 use sim_runner::lesson::{StatisticError, prepare_statistic_with};
 use sim_runner::report::lesson::LessonWriter;
 use sim_runner::sweep::{Seeds, Sweep};

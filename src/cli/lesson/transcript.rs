@@ -11,7 +11,7 @@ use sim_runner::report::width::Width;
 use sim_runner::runner::record::{
     CliStart, Job, Record, RecordEvent, Sink, SinkHooks, WorkloadOutcome,
 };
-use sim_runner::story::PlaybackCaption;
+use sim_runner::trace::PlaybackCaption;
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
 

@@ -14,7 +14,7 @@ use oxhttp::model::{Body, Request, Response, StatusCode};
 use oxhttp::{ListeningServer, Server};
 
 use crate::cli::error::{CliError, CliResult, os_message};
-use crate::cli::playground::given::ScenarioInput;
+use crate::cli::playground::scenario_input::ScenarioInput;
 use crate::cli::playground::workers::RequestWorkers;
 
 const PAGE: &str = include_str!(concat!(env!("OUT_DIR"), "/playground.html"));

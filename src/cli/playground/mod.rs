@@ -1,8 +1,8 @@
 //! `sim playground`: serves the playground on loopback, or writes it to a file.
 
 mod export;
-mod given;
 mod http;
+mod scenario_input;
 mod workers;
 
 use std::io::{self, IsTerminal};
@@ -10,7 +10,7 @@ use std::io::{self, IsTerminal};
 use crate::cli::args::PlaygroundArgs;
 use crate::cli::error::{CliResult, ExitStatus};
 use crate::cli::input::note;
-use crate::cli::playground::given::ScenarioInput;
+use crate::cli::playground::scenario_input::ScenarioInput;
 
 pub(super) fn run(args: &PlaygroundArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(path) = &args.output {

@@ -11,9 +11,9 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::prompt::replay::ExerciseReplay;
 pub(super) use crate::cli::prompt::replay::{STOP_MARKER, StepRejection};
 use sim_runner::report::lesson::LessonWriter;
+use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 use sim_scenario::text;
-use sim_scenario::visible::Escaped;
 use sim_store::time::{Span, Time};
 
 pub(super) const RESTART_COMMAND: &str = "start over";

@@ -11,14 +11,14 @@ use sim_runner::report::lesson::LessonWriter;
 use sim_runner::report::transcript::Transcript;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
-use sim_runner::story::Trace;
-use sim_runner::story::narration::DisplayNames;
-use sim_runner::story::playback::Playback;
+use sim_runner::trace::Trace;
+use sim_runner::trace::format::DisplayNames;
+use sim_runner::trace::playback::Playback;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::durations::{human_readable, seconds};
+use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::plural;
-use sim_scenario::visible::Escaped;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 

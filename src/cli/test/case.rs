@@ -25,9 +25,9 @@ use sim_runner::runner::warnings::{CollectOptions, ScenarioWarnings};
 use sim_runner::runner::{self, Options, warnings};
 use sim_runner::sweep::Seeds;
 use sim_scenario::diagnostic::{Rejected, render};
+use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 use sim_scenario::revision::{self, MODEL_REVISION};
-use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
 
 /// The options that apply to every case.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anstyle::{AnsiColor, Style};
 use similar::{ChangeTag, DiffOp, DiffTag, InlineChange, TextDiff};
 
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 
 const CONTEXT_LINES: usize = 3;
 /// The maximum number of lines in a diff. Longer diffs are truncated, because one early change

@@ -10,7 +10,7 @@ use crate::cli::test::outcome::{CaseOutcome, TestCaseResult};
 use crate::cli::test::seeds::FailedSeeds;
 use sim_runner::report::shell;
 use sim_runner::report::snapshot::have_same_stable_form;
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 
 /// The maximum number of failed seeds to list.
 const LISTED_MAX: usize = 10;

@@ -12,8 +12,8 @@ use crate::cli::test::case::TestMode;
 use crate::cli::test::discover::display_name;
 use crate::cli::test::failure::{TestFailure, failure};
 use crate::cli::test::outcome::{CaseOutcome, TestCaseResult};
+use sim_scenario::escape::Escaped;
 use sim_scenario::units::plural;
-use sim_scenario::visible::Escaped;
 
 const PASS_STYLE: Style = AnsiColor::Green.on_default();
 const FAIL_STYLE: Style = AnsiColor::Red.on_default();

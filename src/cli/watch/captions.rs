@@ -4,12 +4,12 @@ use crate::cli::watch::frame::{FrameSize, Viewport, WatchedRun};
 use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
 use sim_runner::report::phases;
 use sim_runner::report::width::Width;
-use sim_runner::story::account;
-use sim_runner::story::narration::duration;
-use sim_runner::story::narrator::{self, EventFormatter, StatusMessage};
-use sim_runner::story::phases::Outage;
-use sim_runner::story::playback::Playback;
-use sim_scenario::visible::Escaped;
+use sim_runner::trace::format::duration;
+use sim_runner::trace::formatter::{self, EventFormatter, StatusMessage};
+use sim_runner::trace::phases::Outage;
+use sim_runner::trace::playback::Playback;
+use sim_runner::trace::summary;
+use sim_scenario::escape::Escaped;
 use sim_store::time::{Span, Time};
 
 /// The number of lines reserved for each of the two captions (the event and its cause).
@@ -103,7 +103,7 @@ impl WatchedRun<'_> {
     }
 
     fn sentence(&self, clause: &str) -> String {
-        narrator::sentence(clause, &self.timeline.names)
+        formatter::sentence(clause, &self.timeline.names)
     }
 
     fn status(&self, status: StatusMessage<'_>) -> String {
@@ -130,7 +130,7 @@ impl WatchedRun<'_> {
 
     /// Renders the outcome of the whole run, in the words of the timeline's heading.
     pub(super) fn outcome(&self, columns: usize) -> Vec<StyledLine> {
-        let summary = account::opening_sentences(self.trace, &self.outages, &self.timeline.names);
+        let summary = summary::opening_sentences(self.trace, &self.outages, &self.timeline.names);
         let summary = wrap(&Escaped(&summary).to_string(), Width::of_terminal(columns));
 
         let mut lines: Vec<_> = summary.iter().map(|line| StyledLine::of(line, STRONG)).collect();

@@ -3,6 +3,7 @@
 mod axis;
 mod captions;
 mod frame;
+mod key_frames;
 mod lanes;
 mod line;
 mod pace;
@@ -10,7 +11,6 @@ mod player;
 mod rows;
 mod screen;
 mod service;
-mod still;
 mod timing;
 
 use std::env;
@@ -21,9 +21,9 @@ use anstream::{AutoStream, ColorChoice};
 use crossterm::event::{self, Event, KeyEventKind};
 
 pub(super) use crate::cli::watch::frame::WatchedRun;
+pub(super) use crate::cli::watch::key_frames::FramePrinter;
 pub(super) use crate::cli::watch::line::FAINT;
 pub(super) use crate::cli::watch::player::PlayerExit;
-pub(super) use crate::cli::watch::still::FramePrinter;
 pub(super) use crate::cli::watch::timing::visible_moments;
 
 use crate::cli::args::{Color, WatchArgs};
@@ -38,7 +38,7 @@ use crate::cli::watch::player::Player;
 use crate::cli::watch::screen::Screen;
 use sim_runner::report::shell;
 use sim_runner::runner::stopwatch::Stopwatch;
-use sim_runner::story::playback::Playback;
+use sim_runner::trace::playback::Playback;
 use sim_scenario::units;
 use sim_store::time::Time;
 

@@ -1,7 +1,7 @@
 //! Maps virtual time to playback time. Idle periods are compressed, and each event stays on screen
 //! long enough to read.
 
-use sim_runner::story::PlaybackCaption;
+use sim_runner::trace::PlaybackCaption;
 use sim_store::time::{Span, Time};
 
 /// The base reading time of a caption, in milliseconds. `CAPTION_MS_PER_CHAR` is added for each character.

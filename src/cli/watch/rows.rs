@@ -12,12 +12,12 @@ use crate::cli::watch::timing::loss_times;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WorkloadSummary;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::story::narration::{duration, slots_phrase};
-use sim_runner::story::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
-use sim_runner::story::service_moment::ServiceSnapshot;
-use sim_runner::story::timeline::Shard;
+use sim_runner::trace::format::{duration, slots_phrase};
+use sim_runner::trace::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
+use sim_runner::trace::service_snapshot::ServiceSnapshot;
+use sim_runner::trace::timeline::Shard;
+use sim_scenario::escape::Escaped;
 use sim_scenario::units::plural;
-use sim_scenario::visible::Escaped;
 use sim_store::time::{Span, Time};
 
 /// The minimum and maximum width of the node name column.
@@ -322,7 +322,7 @@ impl WatchedRun<'_> {
         let losses = loss_times(self.trace, workload).filter(|(time, _)| *time <= now);
         let lost: u64 = losses.map(|(_, event)| event.lost).sum();
         if lost > 0 {
-            let number = sim_runner::story::narration::count(lost);
+            let number = sim_runner::trace::format::count(lost);
             line.push(", ", PLAIN);
             line.push(&format!("{number} acknowledged writes lost"), FAIL_STYLE);
         }

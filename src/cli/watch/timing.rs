@@ -3,8 +3,8 @@
 use sim_engine::workload::{WorkloadSummary, WriteLossEvent};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::story::narration::count;
-use sim_runner::story::{EventKind, PlaybackCaption, Trace, captions};
+use sim_runner::trace::format::count;
+use sim_runner::trace::{EventKind, PlaybackCaption, Trace, captions};
 use sim_store::time::Time;
 
 /// The labels that [`captions`] gives to a promotion and to lost writes.

@@ -13,7 +13,7 @@ use sim_advice::traffic::{
     TrafficAudit, WorkWindow,
 };
 use sim_engine::network::NodeNo;
-use sim_engine::stage::external::ClientAction;
+use sim_engine::simulation::external::ClientAction;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::session::LiveSession;
 use sim_store::resp::{Args, args};

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::live::blackhole;
 use crate::live::server::{ConnectionKind, LiveCluster, ServerError};
-use crate::live::silence;
 use sim_engine::network::{NodeNo, TcpReachability};
 use sim_scenario::step::Step;
 
@@ -58,7 +58,7 @@ impl LiveCluster<'_> {
         }
         self.has_checked_drop_support = true;
         if let Some(report) = self.on_note
-            && !silence::is_available()
+            && !blackhole::is_available()
         {
             report(NO_DROP_SUPPORT_NOTE);
         }

@@ -13,7 +13,7 @@ use crate::live::control;
 use crate::live::server::requests::ControlRequest;
 use crate::live::server::{CONTROL_TOKEN, ConnectionKind, LiveCluster, ServerError};
 use crate::live::stream::ClientStream;
-use sim_engine::stage::external::ClientAction;
+use sim_engine::simulation::external::ClientAction;
 use sim_engine::world::{ClientEvent, ProcessStatus};
 use sim_store::resp::{Args, Reply};
 use sim_store::resp3::Frame;

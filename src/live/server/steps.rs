@@ -10,8 +10,8 @@ use crate::live::control::ControlCommand;
 use crate::live::server::commands::{FAST_FORWARD_NOTE, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
 use sim_runner::runner::session::{ResolvedStep, StepError, StepResult};
+use sim_scenario::escape::Escaped;
 use sim_scenario::step::{Command, Step};
-use sim_scenario::visible::Escaped;
 use sim_store::resp::Reply;
 use sim_store::time::Span;
 

@@ -27,10 +27,10 @@ use crate::page::service::PageService;
 use crate::page::write_outages::WriteOutage;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_runner::story::narrator::{self, EventFormatter};
-use sim_runner::story::phases::Outage;
-use sim_runner::story::timeline::{RowContent, TimelineRow};
-use sim_runner::story::{EventKind, Timeline, Trace};
+use sim_runner::trace::formatter::{self, EventFormatter};
+use sim_runner::trace::phases::Outage;
+use sim_runner::trace::timeline::{RowContent, TimelineRow};
+use sim_runner::trace::{EventKind, Timeline, Trace};
 use sim_store::time::Millis;
 
 /// Above this many nodes, votes, reports and other similar events are merged into one step.
@@ -149,7 +149,7 @@ impl<'a> NarrationContext<'a> {
     }
 
     fn sentence(&self, clause: &str) -> String {
-        narrator::sentence(clause, &self.source.timeline.names)
+        formatter::sentence(clause, &self.source.timeline.names)
     }
 }
 

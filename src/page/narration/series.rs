@@ -7,7 +7,7 @@ use crate::page::event::{PageEvent, PageEventKind as Kind};
 use crate::page::narration::NarrationContext;
 use crate::page::narration::steps::{NarrationStep, StepCaption};
 use sim_engine::network::NodeNo;
-use sim_runner::story::narrator::{Explanation, Participants, SummaryAction};
+use sim_runner::trace::formatter::{Explanation, Participants, SummaryAction};
 use sim_store::time::Span;
 
 const SERIES_MIN: usize = 4;

@@ -11,10 +11,10 @@ use crate::page::narration::flags::{FailureFlagMap, Health, PendingPing};
 use crate::page::narration::replay::{PageReplay, ReplayedNode, ReplayedProcess};
 use crate::page::narration::steps::NarrationStep;
 use sim_engine::network::NodeNo;
-use sim_runner::story::EventKind;
-use sim_runner::story::cuts::Cuts;
-use sim_runner::story::narrator::{Explanation, StatusMessage};
-use sim_runner::story::phases::{Outage, PhaseKind};
+use sim_runner::trace::EventKind;
+use sim_runner::trace::cuts::Cuts;
+use sim_runner::trace::formatter::{Explanation, StatusMessage};
+use sim_runner::trace::phases::{Outage, PhaseKind};
 use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
 

@@ -18,7 +18,7 @@ use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, MessageType};
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Finished, Options};
-use sim_runner::story::narration::{DisplayNames, slots_phrase};
+use sim_runner::trace::format::{DisplayNames, slots_phrase};
 use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::slot::SlotSet;

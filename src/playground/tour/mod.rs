@@ -21,7 +21,7 @@ use sim_node::effect::notice::NodeRole;
 use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{Body, Packet};
 use sim_runner::runner::{self, Options};
-use sim_runner::story::quorum::Quorum;
+use sim_runner::trace::quorum::Quorum;
 use sim_scenario::load;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::Defects;

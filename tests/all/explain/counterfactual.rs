@@ -7,7 +7,7 @@ use sim_engine::world::{Fault, NodeNo};
 use sim_node::effect::Notice;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::{CausalGraph, EventKind, Trace};
+use sim_runner::trace::{CausalGraph, EventKind, Trace};
 
 use crate::common;
 

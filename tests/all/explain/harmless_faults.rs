@@ -7,8 +7,8 @@ use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence as NoOutput;
-use sim_runner::story::phases::{Outage, PhaseKind};
-use sim_runner::story::{CausalGraph, EventKind, Trace};
+use sim_runner::trace::phases::{Outage, PhaseKind};
+use sim_runner::trace::{CausalGraph, EventKind, Trace};
 
 use crate::common;
 use crate::support::project::{Finished, Project, unwrapped};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::phases::{Outage, OutagePhase};
-use sim_runner::story::timeline::RowContent;
-use sim_runner::story::{Timeline, Trace};
+use sim_runner::trace::phases::{Outage, OutagePhase};
+use sim_runner::trace::timeline::RowContent;
+use sim_runner::trace::{Timeline, Trace};
 use sim_scenario::plan::Plan;
 
 use crate::common;

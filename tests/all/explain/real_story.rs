@@ -12,8 +12,8 @@ use sim_engine::service::{Access, PauseReason, UnavailableCause};
 use sim_engine::world::{Fault, Stats};
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Summary};
-use sim_runner::story::observed::ObservedTrace;
-use sim_runner::story::{Timeline, Trace};
+use sim_runner::trace::observed::ObservedTrace;
+use sim_runner::trace::{Timeline, Trace};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{NodeSnapshot, ObservedService, ServerTrace, ServerTraceEvent};
@@ -351,7 +351,7 @@ fn untested_server_is_not_reported_as_serving() {
     run.add(ServerTraceEvent::ServiceChanged(NodeNo(0), ObservedService::Unknown))
         .kill(3)
         .wait(1_000);
-    let text = sim_runner::story::service_text::summary(&run.story().service.clients);
+    let text = sim_runner::trace::service_text::summary(&run.story().service.clients);
     assert_eq!(text, "The downtime is not known.");
 }
 

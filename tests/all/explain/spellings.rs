@@ -2,7 +2,7 @@
 
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::{Timeline, Trace};
+use sim_runner::trace::{Timeline, Trace};
 
 use crate::scenario::sequences::text;
 

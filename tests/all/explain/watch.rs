@@ -7,9 +7,9 @@ use redis_cluster_sim::internal::BuiltIn;
 use redis_cluster_sim::{Options, Silence, Time, load};
 use sim_engine::service::Access;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::story::narration::slots_phrase;
-use sim_runner::story::timeline::TimelineRow;
-use sim_runner::story::{EventKind, Timeline, Trace, TraceEvent};
+use sim_runner::trace::format::slots_phrase;
+use sim_runner::trace::timeline::TimelineRow;
+use sim_runner::trace::{EventKind, Timeline, Trace, TraceEvent};
 use sim_store::slot::SLOTS;
 
 #[cfg(unix)]

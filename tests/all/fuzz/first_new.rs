@@ -1,7 +1,7 @@
 //! Runs a campaign until it reports a planted bug as new.
 
 use sim_fuzz::campaign::search::{first_finding, needs_defect};
-use sim_fuzz::campaign::tally::CampaignStats;
+use sim_fuzz::campaign::stats::CampaignStats;
 use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
 use sim_fuzz::causes::known::KnownIssue;
 use sim_fuzz::profile::Profile;

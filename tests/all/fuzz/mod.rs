@@ -32,7 +32,7 @@ mod user_files;
 
 use std::collections::BTreeSet;
 
-use sim_fuzz::campaign::tally::CampaignStats;
+use sim_fuzz::campaign::stats::CampaignStats;
 use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::report::replay;

@@ -2,7 +2,7 @@
 
 use sim_engine::invariants::{Exemption, Harm, Invariant};
 use sim_fuzz::campaign::Finding;
-use sim_fuzz::campaign::tally::{CampaignStats, FailingCases};
+use sim_fuzz::campaign::stats::{CampaignStats, FailingCases};
 use sim_fuzz::causes::ViolationCause;
 use sim_fuzz::causes::known::KnownIssue;
 use sim_fuzz::faults::kind::FaultKindSet;

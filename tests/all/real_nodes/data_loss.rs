@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use sim_engine::network::NodeNo;
-use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
+use sim_fuzz::real_server::FuzzedServer;
 use sim_runner::runner::Options;
 use sim_runner::runner::interpreter::ClusterView as _;
 use sim_runner::runner::record::Ending;

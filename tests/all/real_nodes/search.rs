@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use sim_engine::invariants::Invariant;
-use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::real_server::FuzzedServer;
 use sim_fuzz::trial;
 use sim_fuzz::{Signature, SignatureKind};
 

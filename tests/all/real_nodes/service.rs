@@ -1,8 +1,8 @@
 //! Checks the record of service of real servers against clients in the same run.
 
 use sim_engine::service::{ServiceLog, ServiceRecord};
-use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
+use sim_fuzz::real_server::FuzzedServer;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_servers::virtual_time::{Servers, run_with_clients};

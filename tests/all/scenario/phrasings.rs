@@ -5,7 +5,7 @@ use sim_runner::report::transcript::Transcript;
 use sim_runner::runner::record::{Ending, Silence, Summary};
 use sim_runner::runner::session::LiveSession;
 use sim_runner::runner::{self, Options};
-use sim_runner::story::why::Question;
+use sim_runner::trace::why::Question;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::step;

@@ -2,8 +2,8 @@
 
 use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::render_warning;
+use sim_scenario::node_directory::GroupKind;
 use sim_scenario::plan::Plan;
-use sim_scenario::roster::GroupKind;
 
 use crate::common;
 use crate::support::size::sample;

@@ -10,7 +10,7 @@ use sim_advice::traffic::{
     WriteFindings,
 };
 use sim_engine::network::NodeNo;
-use sim_engine::stage::external::ClientAction;
+use sim_engine::simulation::external::ClientAction;
 use sim_engine::workload::WriteLossCause;
 use sim_runner::runner::session::LiveSession;
 use sim_scenario::diagnostic::Rejected;

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use sim_engine::admin::{
+use sim_engine::redis_cli::{
     Address, Connection, ConnectionLost, Echo, ExitCode, Host, OutputStream, ShellEnvironment,
     executor, run,
 };

@@ -2,10 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use sim_engine::admin::ShellEnvironment;
-use sim_engine::admin::tools::{CliId, CliStatus, Invocation};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Simulation;
+use sim_engine::redis_cli::ShellEnvironment;
+use sim_engine::redis_cli::processes::{CliId, CliStatus, Invocation};
+use sim_engine::simulation::Simulation;
 use sim_engine::world::{ClientEvent, FaultError, NodeSetup, Setup, World};
 use sim_node::config::Config;
 use sim_store::resp::{Args, Reply, args};

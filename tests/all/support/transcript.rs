@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::fs;
 use std::path::Path;
 
-use sim_engine::admin::{ShellEnvironment, split_args};
+use sim_engine::redis_cli::{ShellEnvironment, split_args};
 use sim_store::slot::{Slot, SlotSet};
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::diagnosis::evidence::queried_node;
 use crate::diagnosis::symptoms::name;
-use sim_runner::story::narration::slots_phrase;
+use sim_runner::trace::format::slots_phrase;
 use sim_scenario::listing::{ListedEntry, ListedHealth, NodeListing};
 use sim_store::id::NodeId;
 

@@ -5,8 +5,8 @@
 
 use std::net::SocketAddr;
 
+use crate::diagnosis::setup::{CopyState, HistorySetup, STATES};
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom, ShardRepair};
-use crate::diagnosis::staging::{CopyState, HistorySetup, STATES};
 use crate::diagnosis::{Diagnosis, Staleness};
 use crate::trial;
 use sim_engine::world::Fault;

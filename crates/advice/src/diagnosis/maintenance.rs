@@ -4,7 +4,7 @@ use std::mem::discriminant;
 use std::net::SocketAddr;
 
 use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview, UnsafeStep};
-use crate::diagnosis::staging::absent_node;
+use crate::diagnosis::setup::absent_node;
 use crate::diagnosis::{
     AdviceBranch, BranchCase, Deferral, Diagnosis, DiagnosisFinding, KeyLoss, Problem, RemedyKind,
     TestedRemedy, is_slotless_master,

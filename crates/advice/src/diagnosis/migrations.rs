@@ -5,7 +5,7 @@
 //! also lose the owner's keys if the target has more, so all keys are moved to one master first.
 
 use crate::diagnosis::evidence::{entries_for, queried_node};
-use crate::diagnosis::staging::HistorySetup;
+use crate::diagnosis::setup::HistorySetup;
 use crate::diagnosis::{Diagnosis, OpenSlotMove};
 use crate::remedy::{Action, OPEN_SLOT_KEYS};
 use crate::trial;

@@ -26,10 +26,10 @@ mod reproduction;
 mod requests;
 mod safety;
 mod service;
+mod setup;
 mod shards;
 mod shared_addresses;
 mod spread;
-mod staging;
 mod symptoms;
 #[cfg(test)]
 mod tests;

@@ -9,8 +9,8 @@ use rayon::prelude::*;
 
 use crate::diagnosis::history::{self, ShardHistory};
 use crate::diagnosis::safety::{ApprovedStep, SafetyReview, UnsafeStep};
+use crate::diagnosis::setup::{CopyState, HistorySetup};
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom, ShardRepair};
-use crate::diagnosis::staging::{CopyState, HistorySetup};
 use crate::diagnosis::{
     AdviceBranch, BranchCase, Diagnosis, KeyLoss, Precondition, RemedyError, RemedyKind,
     RepairPhase, TestedRemedy, stopped_addresses,

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::diagnosis::staging::{CopyState, HistorySetup, STATES, absent_node};
+use crate::diagnosis::setup::{CopyState, HistorySetup, STATES, absent_node};
 use crate::diagnosis::{Diagnosis, Problem, RemedyError, stopped_addresses};
 use crate::remedy::{Action, OPEN_SLOT_KEYS};
 use sim_scenario::argv;

@@ -1,8 +1,8 @@
 //! Recognises input that cannot support a plan, and asks for what is missing.
 
 use crate::diagnosis::evidence::queried_node;
+use crate::diagnosis::setup::PlaceholderAddress;
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
-use crate::diagnosis::staging::PlaceholderAddress;
 use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind};
 use crate::remedy::NodeAccess;
 use sim_scenario::argv;

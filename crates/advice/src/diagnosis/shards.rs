@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::diagnosis::evidence::entries_for;
 use crate::diagnosis::reproduction::BLACKLIST_SECS;
-use crate::diagnosis::staging::{PlaceholderAddress, absent_node};
+use crate::diagnosis::setup::{PlaceholderAddress, absent_node};
 use crate::diagnosis::{Diagnosis, RemedyKind, is_slotless_master};
 use crate::remedy::{Action, FailoverOption};
 use sim_scenario::listing::{ListedCluster, ListedEntry, ListedNode, ListedRole};

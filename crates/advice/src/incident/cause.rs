@@ -5,7 +5,7 @@ use crate::incident::fact::LogFact;
 use crate::incident::line::LogRole;
 use crate::incident::log::{NodeLog, ProcessEnd};
 use crate::incident::reader::LogEntry;
-use crate::incident::silence;
+use crate::incident::unresponsive;
 
 /// A replica retries once a second, so a refusal that is this recent is still current.
 const RETRY_INTERVAL_MAX: i64 = 1_200;
@@ -207,7 +207,7 @@ fn cause_from_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<
         return None;
     }
     let process_end = process_end_during(episode, log);
-    let isolation = silence::isolation_evidence(episode, log);
+    let isolation = unresponsive::isolation_evidence(episode, log);
     let is_port_closed = is_refused(episode, logs);
 
     // The process logged why it ended. If it was also isolated, a shutdown only counts as the
@@ -254,7 +254,7 @@ fn cause_from_own_log<'l>(episode: &Episode<'l>, logs: &'l [NodeLog]) -> Option<
         return None;
     }
     if !is_port_closed {
-        return silence::cause_if_survived(episode, log, log_index);
+        return unresponsive::cause_if_survived(episode, log, log_index);
     }
 
     // The port closed and the log just ends, which only shows a kill if no lines are missing.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::incident::LoggedIncident;
 use crate::incident::catalogue::{self, LogSeverity, LogTopic, TopicEndCondition, TopicSubject};
+use crate::incident::counts::{LineCounts, LineGroup};
 use crate::incident::episode::DETECTION_MAX;
 use crate::incident::fact::{self, LogFact};
 use crate::incident::line::LogLevel;
@@ -11,7 +12,6 @@ use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::sequences;
 use crate::incident::symptoms::{self, EndedProblem};
-use crate::incident::tally::{LineCounts, LineGroup};
 use sim_scenario::listing::NodeListing;
 
 /// The lines of one topic.

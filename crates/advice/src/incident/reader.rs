@@ -6,11 +6,11 @@ use std::io::{self, BufReader, Read};
 use encoding_rs_io::DecodeReaderBytes;
 
 use crate::incident::catalogue::{self, LogSeverity, LogTopic, MessageClass};
+use crate::incident::counts::{LineCounts, LineGroup};
 use crate::incident::fact::LogFact;
 use crate::incident::line::{self, LogLevel, LogRole, ServerLine};
 use crate::incident::scan::FileScan;
 use crate::incident::stack::StackTrace;
-use crate::incident::tally::{LineCounts, LineGroup};
 use sim_scenario::draft;
 use sim_scenario::listing::Origin;
 

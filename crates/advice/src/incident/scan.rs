@@ -5,13 +5,13 @@ use std::io::{self, BufRead};
 
 use crate::incident::catalogue::{self, LogSeverity, LogTopic, MessageClass};
 use crate::incident::chunks::{ChunkKind, LineChunks};
+use crate::incident::counts::{LineCounts, LineGroup};
 use crate::incident::creation::{self, CreationScan};
 use crate::incident::fact::LogFact;
 use crate::incident::line::{self, LogLevel, ServerLine};
+use crate::incident::other_lines::{self, OtherLine};
 use crate::incident::reader::{LogReader, NonLogText, printable};
 use crate::incident::stack::StackScan;
-use crate::incident::surroundings::{self, OtherLine};
-use crate::incident::tally::{LineCounts, LineGroup};
 use sim_scenario::listing::PastedSession;
 
 #[derive(Debug, Default)]
@@ -216,7 +216,7 @@ impl FileScan {
     }
 
     fn classify<'t>(&self, text: &'t str) -> OtherLine<'t> {
-        let class = surroundings::classify(text);
+        let class = other_lines::classify(text);
         // The two lines after a parser's error are the bad input and the reason.
         if let Some((topic, error_line)) = self.parse_error
             && self.line_number <= error_line + 2

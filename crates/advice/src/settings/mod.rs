@@ -1,10 +1,10 @@
 //! Converts CONFIG GET output and Helm values to redis.conf, so that `--config` accepts all three.
 
-mod account;
 mod config_get;
 mod helm;
+mod notes;
 
-pub use account::{SettingsNotes, changed_directives};
+pub use notes::{SettingsNotes, changed_directives};
 
 use sim_node::config::{self, Config};
 use sim_scenario::file::{Directive, Directives};

@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use crate::traffic::effects::SHORTEST_TIMEOUT;
 use crate::traffic::kinds::NameTable;
 use crate::traffic::rewritten::IdWords;
-use sim_runner::story::writes::AppliedWrite;
+use sim_runner::trace::writes::AppliedWrite;
 use sim_store::slot::Slot;
 use sim_store::time::Time;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::traffic::TrafficAudit;
 use crate::traffic::command::{SentCommand, digest};
-use sim_node::effect::rehearsal::PredictedWrite;
+use sim_node::effect::prediction::PredictedWrite;
 use sim_store::resp::Reply;
 use sim_store::time::{Span, Time};
 

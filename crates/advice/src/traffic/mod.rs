@@ -8,8 +8,8 @@
 //! of a run with a fault gets its `verdict` by comparison with a run without one.
 
 mod attempts;
-mod claims;
 mod command;
+mod conditional_writes;
 mod effects;
 mod fault_name;
 mod kinds;
@@ -19,8 +19,8 @@ mod recovery;
 mod retries;
 mod rewritten;
 mod single_run;
-mod story;
 mod subscriptions;
+mod trace;
 mod verdict;
 mod work;
 mod writes;
@@ -29,9 +29,9 @@ pub use fault_name::FaultName;
 pub use measurement::{FaultMeasurement, FaultStage, MeasuredWrites};
 pub use observer::{OPERATOR_NAME, TrafficAudit};
 pub use recovery::{StalledWork, WorkRecovery};
-pub use sim_runner::story::writes::ShardLayout;
+pub use sim_runner::trace::writes::ShardLayout;
 pub use single_run::{ClientRecovery, FaultWindow};
-pub use story::audited_trace;
+pub use trace::audited_trace;
 pub use verdict::{FaultGrade, FaultVerdict, FinishedFaultRun, RecoveryVerdict};
 pub use work::{WorkProfile, WorkWindow};
 pub use writes::{LostWrite, WriteFindings};

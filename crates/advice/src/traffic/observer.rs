@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use crate::traffic::claims::{ConditionalWrite, ConditionalWriteLog};
 use crate::traffic::command::{ReplyClass, SentCommand, digest};
+use crate::traffic::conditional_writes::{ConditionalWrite, ConditionalWriteLog};
 use crate::traffic::effects::EffectLog;
 use crate::traffic::kinds::{self, NameTable};
 use crate::traffic::rewritten::IdWords;
@@ -16,7 +16,7 @@ use sim_engine::world::{
     ClientEvent, ClientOwner, Observer, RecordPayload, Subscription, World, WorldRecord,
 };
 use sim_node::clients::command::{may_block, may_write, name_and_key};
-use sim_runner::story::writes::{AppliedWrite, HistoryTree};
+use sim_runner::trace::writes::{AppliedWrite, HistoryTree};
 use sim_store::id::Ids;
 use sim_store::resp::Reply;
 use sim_store::slot::Slot;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::traffic::{FaultMeasurement, FaultName, FaultStage, StalledWork, WorkRecovery};
-use sim_runner::story::narration::duration;
+use sim_runner::trace::format::duration;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 

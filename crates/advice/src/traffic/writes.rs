@@ -7,7 +7,7 @@ use crate::traffic::{ShardLayout, TrafficAudit};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::World;
-use sim_runner::story::writes::WriteStatus;
+use sim_runner::trace::writes::WriteStatus;
 use sim_store::time::{Span, Time};
 
 /// An acknowledged write that the owner of its slot does not have.

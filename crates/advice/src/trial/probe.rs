@@ -11,7 +11,7 @@ use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
 use crate::trial::settling::ActivityMonitor;
 use crate::trial::{FinalNodeState, ShardOutcome, TrialRun};
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::{ClientNo, ProcessStatus, World};
 use sim_runner::runner::{self, Options, Sampler};

@@ -4,7 +4,7 @@ use crate::trial::availability::since_fault;
 use crate::trial::running_nodes;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::{Downtime, ServiceLog, UnavailableCause};
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::world::{Fault, Observer, RecordPayload, Subscription, View, World, WorldRecord};
 use sim_node::bus::Bus;
 use sim_node::wire::flags::Flags;

@@ -9,25 +9,25 @@
 //! clocks. Formatting is left to the `report` module.
 
 pub mod advice;
-pub mod answer;
-mod each;
 pub(crate) mod faults;
 mod hints;
 pub mod names;
 mod outages;
 pub mod pods;
+pub mod prediction;
 mod question;
+mod simultaneous;
 mod symmetry;
-mod together;
+mod targets;
 mod verdict;
 
 pub use crate::start::CredentialError;
 pub use crate::trial::{SortedSample, Trial, TrialRunner};
 pub use crate::whatif::advice::Advice;
-pub use crate::whatif::answer::Prediction;
-pub use crate::whatif::each::{Case, TargetKind};
 pub use crate::whatif::faults::group_arguments;
+pub use crate::whatif::prediction::Prediction;
 pub use crate::whatif::question::WhatifQuestion;
+pub use crate::whatif::targets::{Case, TargetKind};
 pub use crate::whatif::verdict::{
     FaultOutcome, NoRecoveryReason, roles_at, without_eligible_replica,
 };

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use sim_engine::network::NodeNo;
 use sim_scenario::listing::is_synthetic;
+use sim_scenario::node_directory::GroupKind;
 use sim_scenario::plan::Plan;
-use sim_scenario::roster::GroupKind;
 
 /// Returns a host's IP address, or its hostname if the address is a placeholder.
 #[must_use]

@@ -6,7 +6,7 @@ use crate::remedy::{self, Action};
 use crate::start::{CredentialError, Credentials, Link, StartingState};
 use crate::trial;
 use crate::whatif::faults::{FAULT_SOURCE_NAME, FaultTimes, has_unhealed_partition};
-use crate::whatif::{hints, together};
+use crate::whatif::{hints, simultaneous};
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::listing::{ListedCluster, ListedNode};
@@ -184,7 +184,7 @@ impl WhatifQuestion<'_> {
         // Wait for temporary faults to end before evaluating the outcome.
         let horizon = ceil_secs(extent.last_end + times.horizon);
         let mut plan = self.finish_script(script, &mitigation.after_fault, horizon)?;
-        together::make_simultaneous(&mut plan);
+        simultaneous::make_simultaneous(&mut plan);
         Ok(plan)
     }
 

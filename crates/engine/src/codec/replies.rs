@@ -101,7 +101,7 @@ pub(super) fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
 /// An incremental decoder for RESP2 and RESP3 replies.
 ///
 /// ```
-/// use sim_engine::codec::Replies;
+/// use crate::codec::Replies;
 /// use sim_store::resp::Reply;
 ///
 /// let mut replies = Replies::default();

@@ -50,7 +50,7 @@ pub(super) fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
 /// An incremental decoder for client commands.
 ///
 /// ```
-/// use sim_engine::codec::Requests;
+/// use crate::codec::Requests;
 /// use sim_store::resp::args;
 ///
 /// let mut requests = Requests::default();

@@ -11,20 +11,20 @@
 
 mod cluster;
 mod current;
-mod doomed;
 mod downtime;
 mod history;
 mod log;
 mod majority;
 mod replay;
+mod stale_masters;
 
 pub use current::{NodeService, first_unserved};
-pub use doomed::StaleMasterPeriod;
 pub use downtime::{Downtime, OutageCause, SlotsOutage};
 pub use history::{FailoverVeto, OutagePeriod, ServiceCursor, ServiceHistory, SlotService};
 pub use log::ServiceLog;
 pub use majority::UnresponsiveMaster;
 pub use sim_node::effect::admission::{Access, DownReason, PauseReason, UnavailableCause};
+pub use stale_masters::StaleMasterPeriod;
 
 use crate::network::NodeNo;
 

@@ -3,9 +3,9 @@
 use crate::network::graph::Paths;
 use crate::network::{NodeNo, Site};
 use crate::service::cluster::{ServingNodes, SlotClient};
-use crate::service::doomed::Takeovers;
 use crate::service::log::ServiceChange;
 use crate::service::majority::MinorityPeriod;
+use crate::service::stale_masters::Takeovers;
 use crate::service::{ServiceHistory, ServiceLog, ServiceRecord, SideService, SlotService};
 use crate::world::Fault;
 use sim_store::shared_sort::SharedSort;

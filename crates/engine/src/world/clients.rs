@@ -51,7 +51,7 @@ pub struct WorkloadClient {
     pub endpoint: u32,
 }
 
-/// The actor that receives a connection's events. [`Simulation`](crate::stage::Simulation) does the routing,
+/// The actor that receives a connection's events. [`Simulation`](crate::simulation::Simulation) does the routing,
 /// so it must handle every variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientOwner {

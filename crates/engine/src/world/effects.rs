@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use crate::network::NodeNo;
 use crate::network::message::{LinkKind, Message};
+use crate::world::crash_points::{DeathKind, write_before_sending};
 use crate::world::event::{ProcessTimer, WorldEvent};
 use crate::world::interception::MessageMatch;
 use crate::world::machine::BusyState;
 use crate::world::observe::{LONG_STALL, ServiceUpdate};
-use crate::world::points::{DeathKind, write_before_sending};
 use crate::world::{ClientOwner, Program, RecordPayload, World};
 use sim_node::effect::{Effect, Exit, LinkId, Notice};
 use sim_node::table::PeerIx;

@@ -2,7 +2,7 @@
 
 use crate::network::NodeNo;
 use crate::network::message::Message;
-use crate::world::formation::InitialTopology;
+use crate::world::initial_topology::InitialTopology;
 use crate::world::queue::EventId;
 use sim_node::effect::LinkId;
 use sim_store::rng::Seed;

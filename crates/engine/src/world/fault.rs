@@ -9,9 +9,9 @@ use std::net::SocketAddr;
 
 use crate::network::graph::{Delay, Paths};
 use crate::network::{NodeNo, Site};
+use crate::world::crash_points::{Armed, DeathKind, Point};
 use crate::world::fingerprint::ExternalTag;
 use crate::world::interception::{Interception, MessageFilter};
-use crate::world::points::{Armed, DeathKind, Point};
 use crate::world::schedule::NetworkBaseline;
 use crate::world::{FaultError, Program, World};
 use sim_store::rules::Version;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use crate::network::NetworkConfig;
 use crate::world::disk::DiskConfig;
-use crate::world::formation::InitialTopology;
+use crate::world::initial_topology::InitialTopology;
 use sim_node::config::Config;
 use sim_node::effect::memory::DEFAULT_MEMORY_BUDGET;
 use sim_node::process::{Disk, HostProperties};

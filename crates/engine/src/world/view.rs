@@ -14,7 +14,7 @@
 //! use sim_node::effect::notice::NodeRole;
 //! use sim_store::rng::Seed;
 //! use sim_store::time::{Span, Time};
-//! use sim_engine::world::{Formation, NodeNo, NodeSetup, Setup, View, World};
+//! use crate::world::{Formation, NodeNo, NodeSetup, Setup, View, World};
 //!
 //! let nodes = (7000..7006).map(|port| {
 //!     NodeSetup::new(Ipv4Addr::LOCALHOST.into(), Config { port, ..Config::default() })

@@ -6,7 +6,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_runner::runner::WorldView;
 use sim_runner::runner::interpreter::ClusterView;
-use sim_scenario::roster::NodeDirectory;
+use sim_scenario::node_directory::NodeDirectory;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 

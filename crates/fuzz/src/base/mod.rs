@@ -2,18 +2,18 @@
 //!
 //! The constructors are in `generate::base`, because classifying a script runs a test case.
 
+pub(crate) mod dry_run;
 pub(crate) mod layout;
 pub(crate) mod procedure;
 pub(crate) mod promises;
-pub(crate) mod rehearsal;
 pub(crate) mod scope;
 pub(crate) mod script;
 pub(crate) mod topology;
 
 use std::sync::Arc;
 
+use crate::base::dry_run::ProcedureDryRun;
 use crate::base::procedure::ProcedureDryRuns;
-use crate::base::rehearsal::ProcedureDryRun;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::base::topology::Topology;
 use crate::trial::signature::Signature;

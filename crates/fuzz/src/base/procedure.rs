@@ -1,7 +1,7 @@
 //! A procedure: a script that has operations and no faults. `--survive` runs all of it before a fault.
 
+use crate::base::dry_run::{FinalCluster, ProcedureDryRun};
 use crate::base::promises::{concerns_availability, concerns_data, is_client_visible};
-use crate::base::rehearsal::{FinalCluster, ProcedureDryRun};
 use crate::base::script::{LineRole, UserScript};
 use crate::trial::promise::{is_operation, is_promise};
 use sim_scenario::files::NodeFile;

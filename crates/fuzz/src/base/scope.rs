@@ -8,7 +8,7 @@ use crate::base::script::{LineRole, ScriptLine};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::condition::Condition;
-use sim_scenario::inquiry::QueryTarget;
+use sim_scenario::query::QueryTarget;
 use sim_scenario::step::{ProcessAction, Step, TimedStep};
 
 /// The lasting effects of a schedule. The default admits every promise.

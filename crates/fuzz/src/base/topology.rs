@@ -6,8 +6,8 @@ use crate::base::FIRST_PORT;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{InitialMaster, InitialTopology};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
+use sim_scenario::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory};
 use sim_scenario::plan::Plan;
-use sim_scenario::roster::{DEFAULT_IP, GroupKind, NodeDirectory};
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::SlotSet;
 

@@ -3,7 +3,7 @@
 use crate::baseline::replies::{RecordedReplies, ReplyRecorder};
 use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::outcome::ObservedOutcome;
-use crate::on_server::{CaseEnd, FuzzedServer, IncompleteRun};
+use crate::real_server::{CaseEnd, FuzzedServer, IncompleteRun};
 use crate::trial;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::{Invariant, Report};

@@ -13,7 +13,7 @@ use crate::baseline::failed_case::SymptomTest;
 use crate::baseline::outcomes::REQUIRED_MARGINS;
 use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::outcome::{self, MASK};
-use sim_engine::admin::format;
+use sim_engine::redis_cli::format;
 use sim_runner::report::masking::split_token;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::{

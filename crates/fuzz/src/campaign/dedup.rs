@@ -2,7 +2,7 @@
 
 use rayon::prelude::*;
 
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::campaign::{FailingCase, Finding, ShrinkCache, ShrinkProgress, selection};
 use crate::shrink::ShrunkCase;
 use crate::trial::signature::Signature;

@@ -7,14 +7,14 @@ pub(crate) mod dedup;
 pub mod effects;
 pub mod exposure;
 pub mod failed_step;
-pub(crate) mod own_harm;
+pub(crate) mod fault_free_harm;
 pub mod procedure;
 pub mod script;
 pub mod search;
 pub(crate) mod selection;
-mod setups;
+mod setup_cache;
+pub mod stats;
 mod survival;
-pub mod tally;
 mod upgrades;
 pub mod verdict;
 
@@ -26,10 +26,10 @@ use rayon::prelude::*;
 use crate::base::BaseScenario;
 use crate::campaign::dedup::discard_if_cancelled;
 use crate::campaign::script::SCRIPT_SEED;
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::causes::ViolationCause;
+use crate::causes::injected;
 use crate::causes::known::KnownIssue;
-use crate::causes::planted;
 use crate::causes::triage::FailureClass;
 use crate::exhaustive::{InvalidSearch, ScheduleSpace, SearchBounds};
 use crate::faults::kind::FaultKindSet;
@@ -266,7 +266,7 @@ impl Campaign {
             stats.incomplete_cases.insert(seed.0, failure.message);
         }
 
-        for signature in planted::likely_injected_violations(&plan, &result.violations) {
+        for signature in injected::likely_injected_violations(&plan, &result.violations) {
             stats.needing_overrides.entry(signature.clone()).or_default().record_case(kinds, seed);
         }
         for signature in result.violations {

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::dry_run::{OperationStartLog, failed_step_index};
 use crate::base::promises::concerns_availability;
-use crate::base::rehearsal::{OperationStartLog, failed_step_index};
 use crate::campaign::Campaign;
-use crate::campaign::own_harm::FaultFreeHarm;
+use crate::campaign::fault_free_harm::FaultFreeHarm;
 use crate::trial;
 use crate::trial::promise::is_promise;
 use sim_runner::runner;

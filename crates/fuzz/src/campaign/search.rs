@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use crate::campaign::dedup::{self, discard_if_cancelled};
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::campaign::{Campaign, Finding, ShrinkCache};
 use crate::trial::signature::Signature;
 

@@ -6,7 +6,7 @@
 
 use std::cmp::Reverse;
 
-use crate::campaign::tally::{CampaignStats, FailingCases};
+use crate::campaign::stats::{CampaignStats, FailingCases};
 use crate::campaign::{FailingCase, ShrinkCache};
 use crate::trial::signature::Signature;
 use crate::trigger::Triggers;

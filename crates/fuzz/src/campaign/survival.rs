@@ -3,8 +3,8 @@
 use crate::base::promises::PromiseCoverage;
 use crate::base::{BaseScenario, InvalidBaseScenario};
 use crate::campaign::script::unshrunk_case;
-use crate::campaign::tally::{CampaignStats, SurvivalCaseResult};
-use crate::campaign::{Campaign, setups};
+use crate::campaign::stats::{CampaignStats, SurvivalCaseResult};
+use crate::campaign::{Campaign, setup_cache};
 use crate::causes;
 use crate::exhaustive::domains::OutageReason;
 use crate::exhaustive::survival::SurvivalSearch;
@@ -104,7 +104,7 @@ impl Campaign {
 
         let shares_setup = self.base.iter().any(BaseScenario::shares_setup);
         let forked = if shares_setup {
-            setups::run_from_cached_setup(self.case(seed).settings, &plan)
+            setup_cache::run_from_cached_setup(self.case(seed).settings, &plan)
         } else {
             None
         };

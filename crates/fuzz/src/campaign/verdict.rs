@@ -3,7 +3,7 @@
 use crate::base::promises::{Promise, PromiseCoverage};
 use crate::campaign::exposure::ExposureResults;
 use crate::campaign::script::ScriptResult;
-use crate::campaign::tally::{CampaignStats, PromiseCount};
+use crate::campaign::stats::{CampaignStats, PromiseCount};
 use crate::campaign::{Campaign, Finding};
 use crate::faults::kind::FaultKind;
 use crate::trial::signature::Signature;

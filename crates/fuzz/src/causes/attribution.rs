@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::causes::injected::InjectedBugs;
 use crate::causes::known::{KnownIssue, known_fix_reverts, with_fixes};
-use crate::causes::planted::InjectedBugs;
 use crate::causes::triage::FailureClass;
 use crate::causes::{FixEffect, ViolationCause};
 use crate::trial::change::{

@@ -7,11 +7,11 @@
 mod attribution;
 pub mod catalogue;
 mod evidence;
+pub(crate) mod failing_cases;
 mod fix_effect;
-pub(crate) mod hits;
+pub(crate) mod injected;
 pub mod known;
 pub(crate) mod layout;
-pub(crate) mod planted;
 pub mod triage;
 
 use std::fmt;

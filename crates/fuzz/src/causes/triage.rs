@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::causes::hits::FailingCases;
+use crate::causes::failing_cases::FailingCases;
 use crate::causes::known::KnownIssue;
 use crate::faults::kind::FaultKindSet;
 use crate::trial::signature::{Signature, property};

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Signature;
 use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::campaign::{FailingCase, ShrinkCache};
 use crate::causes::{ExperimentResults, ViolationCause};
 use crate::driver::migrate;
@@ -15,7 +15,7 @@ use crate::driver::seeds::TriedSeeds;
 use crate::driver::server_record::ServerRecord;
 use crate::driver::state::CampaignState;
 use crate::exhaustive::SearchBounds;
-use crate::on_server::ServerEvidence;
+use crate::real_server::ServerEvidence;
 use crate::report::replay;
 use crate::shrink::ShrunkCase;
 use crate::trial::harm;

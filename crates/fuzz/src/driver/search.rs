@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::campaign::verdict::FailOn;
 use crate::campaign::{Campaign, Finding};
 use crate::causes::EvidenceDepth;
@@ -16,7 +16,7 @@ use crate::driver::observer::{CampaignActivity, CampaignObserver, SearchProgress
 use crate::driver::promise::PromiseReport;
 use crate::driver::shrinking::{FailureScope, shrinking_share};
 use crate::driver::state::CampaignState;
-use crate::on_server::FuzzedServer;
+use crate::real_server::FuzzedServer;
 use crate::report::ReplayCache;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::stopwatch::Stopwatch;

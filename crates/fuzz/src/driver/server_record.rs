@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::driver::error::{CampaignError, CampaignResult};
 use crate::faults::kind::FaultKind;
-use crate::on_server::{FuzzedServer, ServerIdentity};
+use crate::real_server::{FuzzedServer, ServerIdentity};
 use sim_scenario::units::plural;
 
 /// The server on which a campaign's test cases have run.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::BaseScenario;
 use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::campaign::verdict::{CampaignVerdict, FailOn};
 use crate::campaign::{Campaign, FailingCase, Finding, ShrinkCache, dedup, selection};
 use crate::causes::ExperimentResults;

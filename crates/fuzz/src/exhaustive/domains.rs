@@ -8,8 +8,8 @@ use crate::trial;
 use sim_engine::network::NodeNo;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::listing::is_synthetic;
+use sim_scenario::node_directory::GroupKind;
 use sim_scenario::plan::Plan;
-use sim_scenario::roster::GroupKind;
 use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use crate::exhaustive::bounds::PartitionUnit;
 use crate::exhaustive::domains::{named_groups, named_hosts};
-use crate::exhaustive::identity::ShardClass;
+use crate::exhaustive::equivalence::ShardClass;
 use crate::exhaustive::symmetry::{LabelledGraph, first_occurrence_indices};
-use crate::exhaustive::{Equivalence, identity};
+use crate::exhaustive::{Equivalence, equivalence};
 use sim_engine::network::{NodeNo, Site};
 use sim_node::config::Config;
+use sim_scenario::node_directory::GroupKind;
 use sim_scenario::plan::{Plan, ServerChoice};
-use sim_scenario::roster::GroupKind;
 
 /// The nodes of a cluster and the relations between them.
 pub(super) struct ClusterLayout {
@@ -106,10 +106,10 @@ struct NodeTraits<'a> {
 fn vertex_colours(plan: &Plan, vertices: &[Vertex], members: &[NodeNo]) -> Vec<usize> {
     // A member that joins during the setup has no vertex, so no symmetry can be trusted.
     let running = vertices.iter().filter(|vertex| vertex.unit.is_some()).count();
-    let all_differ = identity::distinguishes_nodes(plan) || running != members.len();
+    let all_differ = equivalence::distinguishes_nodes(plan) || running != members.len();
 
     let masters = plan.masters.iter().map(|shard| shard.node);
-    let classes: BTreeMap<_, _> = masters.zip(identity::shard_classes(plan)).collect();
+    let classes: BTreeMap<_, _> = masters.zip(equivalence::shard_classes(plan)).collect();
 
     let mut traits = Vec::new();
     for &Vertex { node, master, .. } in vertices {
@@ -120,7 +120,7 @@ fn vertex_colours(plan: &Plan, vertices: &[Vertex], members: &[NodeNo]) -> Vec<u
             is_master: node == master,
             is_running: members.contains(&node),
             shard_class: &classes[&master],
-            config: identity::comparable_config(planned),
+            config: equivalence::comparable_config(planned),
             clock_offset: planned.clock_offset,
             nodes_conf: planned.nodes_conf.as_deref(),
             server: planned.server.as_ref().map(|server| &server.value),

@@ -11,7 +11,7 @@
 mod block;
 mod bounds;
 pub(crate) mod domains;
-mod identity;
+mod equivalence;
 mod layout;
 mod partial_cuts;
 mod risk;
@@ -30,7 +30,7 @@ pub use bounds::{
     DurationGrid, InvalidBound, PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape,
     PartitionUnit, SearchBounds, TimeoutMultiple,
 };
-pub use identity::KEY_SKEW_PERCENT;
+pub use equivalence::KEY_SKEW_PERCENT;
 pub use survival::SurvivalOptions;
 
 use crate::base::{BaseScenario, InvalidBaseScenario};

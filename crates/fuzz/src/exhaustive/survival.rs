@@ -8,7 +8,7 @@ use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::splits::SplitSequences;
 use crate::exhaustive::{
     CASES_MAX, Equivalence, InvalidSearch, PartitionShape, PartitionUnit, ScheduleSpace,
-    SearchBounds, identity, partial_cuts,
+    SearchBounds, equivalence, partial_cuts,
 };
 use crate::faults::cut::{paths, two_way_cut};
 use sim_engine::network::{NodeNo, Site};
@@ -187,7 +187,7 @@ impl ScheduleSpace {
 
         // The first counterexample is the one with the lowest number, so the rarer faults come last.
         survival.add_domain_losses(SurvivalFaultKind::Restart);
-        let classes = identity::node_classes(&base, plan, cuts == PartialCuts::Distinct);
+        let classes = equivalence::node_classes(&base, plan, cuts == PartialCuts::Distinct);
         survival.losses.extend(partial_cuts::distinct_cuts(&survival.domains, topology, &classes));
 
         // A client fetches the slot map, and then writes to one shard after another.
@@ -384,7 +384,7 @@ fn keyless_shards(topology: &Topology, plan: &Plan) -> Vec<KeylessShards> {
     let slots = topology.shards.iter().map(|shard| &shard.slots).filter(|slots| !slots.is_empty());
     let mut keyless = Vec::new();
     for workload in &plan.workloads {
-        let counts = identity::key_counts(&workload.settings, slots.clone());
+        let counts = equivalence::key_counts(&workload.settings, slots.clone());
         let count = counts.into_iter().filter(|&keys| keys == 0).count();
         if count > 0 {
             keyless.push(KeylessShards { workload: workload.settings.name.clone(), count });

@@ -21,7 +21,7 @@ use rayon::prelude::*;
 
 use crate::campaign::Campaign;
 use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::trial::PhaseProgress;
 use procedure::Procedure;
 use search::ExposureSearch;

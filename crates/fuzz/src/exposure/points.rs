@@ -8,13 +8,13 @@ use crate::exhaustive::survival::SMALL_CLUSTER_NODES_MAX;
 use crate::exposure::procedure::Procedure;
 use crate::exposure::requests::{self, CliRequestInfo};
 use crate::trial::checkpoint::Checkpoint;
-use sim_engine::admin::tools::CliId;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Simulation;
+use sim_engine::redis_cli::processes::CliId;
+use sim_engine::simulation::Simulation;
 use sim_engine::world::World;
 use sim_runner::runner::Sampler;
+use sim_scenario::node_directory::NodeDirectory;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::roster::NodeDirectory;
 use sim_scenario::step::{CliRunMode, Command, Operation, Step, StepKind};
 use sim_store::time::{Span, Time};
 

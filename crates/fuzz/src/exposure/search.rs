@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rayon::prelude::*;
 
 use crate::campaign::exposure::ScriptFault;
-use crate::campaign::tally::{CampaignStats, SurvivalCaseResult};
+use crate::campaign::stats::{CampaignStats, SurvivalCaseResult};
 use crate::exhaustive::PartitionUnit;
 use crate::exposure::points::{InjectionPoint, ScriptPrefix, ScriptScan};
 use crate::exposure::procedure::{Procedure, ScriptLoss};

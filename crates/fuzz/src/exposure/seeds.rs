@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::dry_run::ProcedureDryRun;
 use crate::base::layout::LayoutSnapshot;
-use crate::base::rehearsal::ProcedureDryRun;
 use crate::campaign::exposure::ScriptFault;
 use crate::exposure::points::{FaultTargets, ScriptScan};
 use crate::exposure::procedure::Procedure;

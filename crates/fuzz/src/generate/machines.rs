@@ -3,7 +3,7 @@
 use crate::generate::schedule::{ACTION_GAP, PermanentKill, ScheduleBuilder};
 use crate::generate::{choose, one_in};
 use sim_engine::world::Fault;
-use sim_engine::world::points::{Armed, DeathKind, Point};
+use sim_engine::world::crash_points::{Armed, DeathKind, Point};
 use sim_node::wire::packet::MessageType::{AuthAck, AuthRequest, Fail};
 use sim_scenario::step::ProcessAction::{Kill, PowerOff, Restart, Start};
 use sim_store::rules::majority;

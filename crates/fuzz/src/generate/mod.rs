@@ -5,6 +5,7 @@
 //! the same shard within a second. For this reason, half of the steps closely follow the previous
 //! step and target the same shard.
 
+mod atomic_migrations;
 mod base;
 mod case;
 mod commands;
@@ -15,7 +16,6 @@ mod exhaustive;
 mod imports;
 mod machines;
 mod members;
-mod moves;
 mod network;
 mod nodes;
 mod procedure;
@@ -33,8 +33,8 @@ pub(crate) use crate::generate::nodes::{added_node_id, is_extra_node};
 
 use crate::base::BaseScenario;
 use crate::faults::kind::FaultKind;
+use crate::generate::atomic_migrations::MigrationCommand;
 use crate::generate::concurrent_elections::ConcurrentReplicaPicker;
-use crate::generate::moves::MigrationCommand;
 use crate::generate::nodes::CaseNodes;
 use crate::generate::restarts::Upgrade;
 use crate::generate::schedule::ScheduleBuilder;

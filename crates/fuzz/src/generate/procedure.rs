@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use rayon::prelude::*;
 
+use crate::base::dry_run::ProcedureDryRun;
 use crate::base::procedure::ProcedureDryRuns;
 use crate::base::promises::AVAILABILITY_PROMISE;
-use crate::base::rehearsal::ProcedureDryRun;
 use crate::base::script::UserScript;
 use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX, max_recovery_time};
 use crate::generate::time_limit;

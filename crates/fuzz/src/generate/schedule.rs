@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use crate::faults::kind::FaultKind;
+use crate::generate::atomic_migrations::MigrationCommand;
 use crate::generate::concurrent_elections::ConcurrentReplicaPicker;
-use crate::generate::moves::MigrationCommand;
 use crate::generate::nodes::CaseNodes;
 use crate::generate::{Upgrade, choose, one_in, pick};
 use sim_engine::world::Fault;
 use sim_scenario::argv;
-use sim_scenario::roster::DEFAULT_IP;
+use sim_scenario::node_directory::DEFAULT_IP;
 use sim_scenario::step::ProcessAction::{self, Kill, Pause, PowerOff, Segfault};
 use sim_scenario::step::{CliRunMode, RedisCli, Step, TimedStep};
 use sim_store::rng::SmallRngStream;

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model_check::outcome::{Aspect, ObservedOutcome, RunProperty, ScriptPoint};
-use crate::model_check::sides::{ReferenceFailure, ScenarioPair};
+use crate::model_check::scenario_pair::{ReferenceFailure, ScenarioPair};
 use crate::model_check::timing::TimedEvent;
 use crate::trial::statistics::fisher_p_value;
 use sim_scenario::units::human_readable;

@@ -20,7 +20,7 @@ pub(crate) mod generate;
 pub(crate) mod outcome;
 pub(crate) mod probes;
 mod reproducer;
-mod sides;
+mod scenario_pair;
 mod slot_maps;
 pub(crate) mod timing;
 
@@ -32,11 +32,11 @@ pub use compare::{Difference, RunCounts, ValueCounts, Verdict};
 pub use generate::Breadth;
 pub use outcome::{Aspect, RunProperty, ScriptPoint};
 pub use reproducer::Reproducer;
-pub use sides::Reference;
+pub use scenario_pair::Reference;
 pub use timing::TimedEvent;
 
 use crate::model_check::compare::{FULL_TEST, compare};
-use crate::model_check::sides::ScenarioPair;
+use crate::model_check::scenario_pair::ScenarioPair;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_servers::virtual_time::RunError;

@@ -7,7 +7,7 @@ use crate::model_check::compare::{
     Difference, FULL_TEST, QUICK_TEST, SequentialTest, Verdict, compare,
 };
 use crate::model_check::outcome::RunProperty;
-use crate::model_check::sides::{Reference, ReferenceFailure, ScenarioPair};
+use crate::model_check::scenario_pair::{Reference, ReferenceFailure, ScenarioPair};
 use crate::model_check::{expectation, probes};
 use crate::shrink::{ShrinkScope, shrink_while};
 use sim_runner::runner::record::{Ending, Silence};

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::campaign::{Campaign, Finding};
 use crate::exhaustive::ScheduleSpace;
 use crate::remedy::counterexamples::Counterexample;
@@ -29,7 +29,7 @@ use crate::trial::experiment::PairedFailures;
 use sim_runner::runner::Options;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::Trace;
+use sim_runner::trace::Trace;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;

@@ -9,7 +9,7 @@ use crate::baseline::{
     ComparisonVerdict, FailedCase, Regression, SeedCounts,
 };
 use crate::faults::kind::FaultKind;
-use crate::on_server::FuzzedServer;
+use crate::real_server::FuzzedServer;
 use crate::report::json::VERSION;
 use crate::report::layout::{escape_control_chars, wrap};
 use crate::report::{ReplayCommand, comma_separated, replay};

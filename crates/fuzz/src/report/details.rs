@@ -6,15 +6,15 @@ use std::path::Path;
 use crate::campaign::Finding;
 use crate::report::command::wider_search_lines;
 use crate::report::entry::operator_action_note;
-use crate::report::figures::{self, CoverageGaps};
 use crate::report::harm::{describe_harm, harm_sentence};
 use crate::report::origin::describe_origin;
 use crate::report::ranking::{RankedResult, ResultClass, heading, ranked_results};
 use crate::report::survival::{SurvivalReport, full_paragraphs};
+use crate::report::totals::{self, CoverageGaps};
 use crate::report::{CampaignReport, ReplayCommand, directory_name_in, remedy, replay, summary};
 use crate::trial::harm::HarmMetric;
+use sim_scenario::escape::Escaped;
 use sim_scenario::units::plural;
-use sim_scenario::visible::Escaped;
 
 /// Writes the report. Each finding ends with the path of its scenario in `folder`, or with the
 /// scenario itself if `folder` is `None`.
@@ -123,10 +123,10 @@ pub(super) fn totals_lines(report: &CampaignReport<'_>) -> Vec<String> {
         let causes = if lost == 0 { String::new() } else { format!(" ({})", causes.join(", ")) };
         lines.push(format!("{} acknowledged writes, {lost} lost{causes}", writes.acknowledged));
     }
-    lines.extend(figures::harm_lines(report));
+    lines.extend(totals::harm_lines(report));
 
-    lines.push(figures::describe_properties(stats));
-    for (exemption, cases) in figures::exemptions(stats) {
+    lines.push(totals::describe_properties(stats));
+    for (exemption, cases) in totals::exemptions(stats) {
         let name = exemption.name();
         let cases = plural(cases as usize, "test case");
         lines.push(format!("exemption `{name}` in {cases}: {}", exemption.description()));

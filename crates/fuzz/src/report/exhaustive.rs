@@ -1,6 +1,6 @@
 //! Formats the verdict of an exhaustive search, together with its bounds.
 
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::exhaustive::{Equivalence, KEY_SKEW_PERCENT, ScheduleSpace};
 use crate::report::survival::SearchScope;
 use sim_scenario::units::{human_readable, plural};

@@ -10,10 +10,10 @@ use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::why::WhyReport;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::narration::capitalize;
-use sim_runner::story::timeline::RowContent;
-use sim_runner::story::why::{self, ChainStep, Question, Subject};
-use sim_runner::story::{EventKind, Timeline, Trace, account};
+use sim_runner::trace::format::capitalize;
+use sim_runner::trace::timeline::RowContent;
+use sim_runner::trace::why::{self, ChainStep, Question, Subject};
+use sim_runner::trace::{EventKind, Timeline, Trace, summary};
 use sim_scenario::condition::Condition;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::PlannedStep;
@@ -122,7 +122,7 @@ fn slot_of_longest_outage(trace: &Trace<'_>) -> Option<Slot> {
 fn outage_reason(trace: &Trace<'_>, answer: &why::Answer) -> Option<String> {
     let mut sentences = vec![first_sentence(answer)?];
     sentences.extend(
-        answer.from.and_then(|from| account::longest_phase_remark(trace, from, &answer.names)),
+        answer.from.and_then(|from| summary::longest_phase_remark(trace, from, &answer.names)),
     );
     Some(sentences.join(" "))
 }

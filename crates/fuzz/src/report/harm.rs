@@ -2,9 +2,9 @@
 
 use crate::campaign::Finding;
 use crate::report::ReplayCache;
-use crate::trial::aftermath::ReplayResult;
 use crate::trial::harm::HarmMetric;
-use sim_runner::story::narration::capitalize;
+use crate::trial::replay_result::ReplayResult;
+use sim_runner::trace::format::capitalize;
 use sim_scenario::units::{human_readable, plural};
 use sim_store::time::Span;
 

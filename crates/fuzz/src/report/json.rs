@@ -18,8 +18,8 @@ use crate::report::survival::{ScriptReport, SurvivalReport};
 use crate::trial;
 
 use crate::report::explanation::ViolationExplanation;
-use crate::report::figures::CoverageGaps;
 use crate::report::ranking::{RankedResult, ResultClass, ranked_results};
+use crate::report::totals::CoverageGaps;
 use crate::report::{
     CampaignReport, ReplayCache, ReplayCommand, exhaustive, finding_id, remedy, replay,
 };

@@ -3,7 +3,7 @@
 use textwrap::core::display_width;
 
 use sim_runner::report::width::Width;
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 
 pub(super) const COLUMNS: usize = 80;
 

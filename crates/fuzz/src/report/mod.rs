@@ -3,6 +3,7 @@
 mod command;
 pub mod comparison;
 
+mod brief;
 mod details;
 #[cfg(all(feature = "servers", unix))]
 pub mod differential;
@@ -10,19 +11,18 @@ pub mod effects;
 pub mod entry;
 pub mod exhaustive;
 mod explanation;
-mod figures;
 mod harm;
 pub mod json;
 mod layout;
 mod origin;
+mod outage_reason;
 pub mod page;
 mod ranking;
 pub mod remedy;
 pub mod replay;
-mod replays;
-mod screen;
-mod shortage;
+mod replay_cache;
 mod survival;
+mod totals;
 pub mod verdict;
 
 use std::collections::BTreeMap;
@@ -32,16 +32,16 @@ use std::path::{Path, PathBuf};
 pub use command::{ReplayCommand, finding_id};
 pub(crate) use explanation::reason_for_promise;
 pub(crate) use ranking::{sort_by_urgency, worst_findings};
-pub use replays::ReplayCache;
+pub use replay_cache::ReplayCache;
 
 use crate::Signature;
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::campaign::verdict::CampaignVerdict;
 use crate::campaign::{Campaign, Finding};
 use crate::causes::ViolationCause;
 use crate::remedy::RemedyReport;
-use crate::trial::aftermath::ReplayResult;
 use crate::trial::legacy;
+use crate::trial::replay_result::ReplayResult;
 use sim_engine::invariants;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
@@ -160,7 +160,7 @@ impl CampaignReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn write_brief(&self, out: &mut dyn io::Write) -> io::Result<()> {
-        screen::lines(self).iter().try_for_each(|line| writeln!(out, "{line}"))
+        brief::lines(self).iter().try_for_each(|line| writeln!(out, "{line}"))
     }
 
     /// Returns true if a violation has a finding, or has turned out not to count.

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::campaign::Finding;
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::report::ranking::{RankedResult, heading, ranked_results};
 use crate::report::replay::{self, FindingFiles};
 use crate::report::survival::full_paragraphs;
@@ -142,7 +142,7 @@ fn signature_growth_chart(stats: &CampaignStats) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::tally::FailingCases;
+    use crate::campaign::stats::FailingCases;
     use crate::{Signature, SignatureKind};
     use sim_engine::invariants::Invariant;
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use crate::Signature;
 use crate::campaign::Finding;
-use crate::campaign::tally::FailingCases;
+use crate::campaign::stats::FailingCases;
 use crate::report::CampaignReport;
 use crate::report::command::finding_id;
 use crate::trial::harm::HarmMetric;

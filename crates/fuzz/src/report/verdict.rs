@@ -4,7 +4,7 @@ use crate::base::BaseScenario;
 use crate::base::promises::PromiseCoverage;
 use crate::campaign::Campaign;
 use crate::campaign::script::ScriptResult;
-use crate::campaign::tally::PromiseCount;
+use crate::campaign::stats::PromiseCount;
 use crate::campaign::verdict::{CampaignStatus, FailOn, PromiseResult};
 use crate::faults::kind::{FaultKind, FaultSource};
 use crate::report::layout::wrap_with_indents;

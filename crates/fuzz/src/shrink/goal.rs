@@ -1,6 +1,6 @@
 //! Decides whether a candidate still shows the original failure.
 
-use crate::causes::planted::InjectedBugs;
+use crate::causes::injected::InjectedBugs;
 use crate::faults::kind::FaultKind;
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::promise::PromiseGuard;

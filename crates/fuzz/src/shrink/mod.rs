@@ -12,7 +12,7 @@
 //! Candidates run in parallel, but the first successful candidate in proposal order is always
 //! chosen, so the result is deterministic.
 
-mod added;
+mod added_nodes;
 mod candidate;
 mod ending;
 mod goal;
@@ -27,7 +27,7 @@ mod times;
 
 pub(crate) use goal::ShrinkScope;
 
-use crate::causes::planted::InjectedBugs;
+use crate::causes::injected::InjectedBugs;
 use crate::causes::{self, ViolationCause, ViolationOrigin};
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::goal::{PredicateGoal, RunLength, ShrinkGoal};

@@ -10,7 +10,7 @@ use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::file::ScenarioFile;
-use sim_scenario::inquiry::{ClientQuery, QueryTarget};
+use sim_scenario::query::{ClientQuery, QueryTarget};
 use sim_scenario::step::{CatFile, Command, Entry, LetValue, Pattern, Renaming, Selector, Step};
 
 /// Returns a copy of `case` with new settings, renumbering the nodes according to `moved`. `change`

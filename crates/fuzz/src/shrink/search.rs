@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::goal::{PredicateGoal, RunLength, ShrinkCondition, ShrinkGoal, ShrinkScope};
-use crate::shrink::{added, ending, idle, nodes, settings, targets, times};
+use crate::shrink::{added_nodes, ending, idle, nodes, settings, targets, times};
 use crate::trial;
 use crate::trial::find_first::find_first;
 use sim_runner::runner::cancellation;
@@ -55,7 +55,7 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
         if self.may_change_cluster() {
             self.accept_first(settings::simpler_settings(&self.case).into_iter().take(1).collect());
         }
-        self.accept_repeatedly(added::candidates);
+        self.accept_repeatedly(added_nodes::candidates);
         self.accept_first(times::rounded_candidates(&self.case, ending::start(&self.case)));
     }
 
@@ -119,7 +119,7 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
         let mut is_smaller = self.accept_first(settings::without_clients(&self.case));
         is_smaller |= self.drop_steps(1);
         is_smaller |= self.remove_fault_nodes();
-        is_smaller |= self.accept_repeatedly(added::candidates);
+        is_smaller |= self.accept_repeatedly(added_nodes::candidates);
         if self.may_change_cluster() {
             is_smaller |= self.accept_repeatedly(nodes::smaller_clusters);
             is_smaller |= self.accept_repeatedly(settings::simpler_settings);
@@ -165,7 +165,9 @@ impl ShrinkSearch<PredicateGoal<'_>> {
             self.remove_idle_time();
         }
 
-        for propose in [settings::simpler_settings, added::candidates, nodes::smaller_clusters] {
+        for propose in
+            [settings::simpler_settings, added_nodes::candidates, nodes::smaller_clusters]
+        {
             self.accept_repeatedly(propose);
         }
         // Each removal can make more steps redundant.

@@ -221,7 +221,7 @@ impl BlindSpots {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::tally::CampaignStats;
+    use crate::campaign::stats::CampaignStats;
 
     #[test]
     fn a_stored_campaign_without_decisions_has_not_checked_the_protocol() {

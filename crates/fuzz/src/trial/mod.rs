@@ -1,6 +1,5 @@
 //! Runs a single test case under the invariant checker.
 
-pub(crate) mod aftermath;
 pub(crate) mod change;
 pub(crate) mod checkpoint;
 mod clients;
@@ -12,6 +11,7 @@ pub(crate) mod legacy;
 pub(crate) mod names;
 mod progress;
 pub(crate) mod promise;
+pub(crate) mod replay_result;
 pub(crate) mod server_evidence;
 pub(crate) mod signature;
 pub(crate) mod statistics;

@@ -8,7 +8,7 @@ pub mod dataset;
 mod idle_cron;
 mod listen;
 pub(crate) mod memory;
-mod refusal;
+mod refused_links;
 pub mod server;
 pub(crate) mod shutdown;
 

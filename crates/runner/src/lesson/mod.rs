@@ -5,11 +5,11 @@
 //!
 //! *Architecture invariant:* this module does not display lessons or read the learner's input.
 
-mod figure;
 mod goal;
+mod statistic;
 
-pub use figure::{PreparedStatistic, StatisticError, prepare_statistic, prepare_statistic_with};
 pub use goal::{GoalResult, check_goal, check_goal_with, forbidden_step};
+pub use statistic::{PreparedStatistic, StatisticError, prepare_statistic, prepare_statistic_with};
 
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ScenarioFile, ScriptStep};

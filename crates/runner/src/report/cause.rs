@@ -6,19 +6,19 @@ use crate::report::why::WhyReport;
 use crate::report::width::Width;
 use crate::runner::record::{Ending, Silence, Sink};
 use crate::runner::{EarlyStep, FailedAssertion, LateResult, Options, TransientFailure};
-use crate::story::why::{
+use crate::trace::why::{
     Answer, Question, Subject, answer, explain_final_obstacle, explain_missing_failover,
 };
-use crate::story::{RecordingOptions, Trace};
+use crate::trace::{RecordingOptions, Trace};
 use sim_engine::workload::Counter;
 use sim_scenario::condition::{Comparison, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::inquiry::QueryTarget;
+use sim_scenario::escape::Escaped;
 use sim_scenario::plan::recording::Interruption;
 use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::query::QueryTarget;
 use sim_scenario::step::{Step, WorkloadOperand};
 use sim_scenario::units::human_readable;
-use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 

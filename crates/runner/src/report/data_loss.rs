@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use crate::report::timeline::format_time_of_day;
 use crate::report::width::Width;
-use crate::story::data_loss;
-use crate::story::narration::DisplayNames;
+use crate::trace::data_loss;
+use crate::trace::format::DisplayNames;
 use sim_engine::world::data::{
     DataEvidence, DataRecord, DropCause, KeyName, LostKeyGroup, slots_of_keys,
 };

@@ -7,10 +7,10 @@ use anstyle::Style;
 
 use crate::report::width::Width;
 use crate::runner::record::{Record, RecordEvent, Sink};
+use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::QuizQuestion;
 use sim_scenario::step::Step;
-use sim_scenario::visible::Escaped;
 
 const HEADING: Style = Style::new().bold();
 

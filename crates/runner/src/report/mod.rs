@@ -34,7 +34,7 @@ use serde_json::ser::Formatter;
 
 pub use stable::StableOutput;
 
-use sim_scenario::visible::first_control;
+use sim_scenario::escape::first_control;
 
 /// Stores an I/O error in `kept` and stops the run.
 fn store_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFlow<()> {

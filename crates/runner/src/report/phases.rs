@@ -6,11 +6,11 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use crate::report::width::Width;
-use crate::story::narration::DisplayNames;
-use crate::story::phases::{Outage, OutagePhase, PhaseKind};
-use crate::story::timeline::Timeline;
-use crate::story::why::{Answer, Question};
-use crate::story::{Trace, account};
+use crate::trace::format::DisplayNames;
+use crate::trace::phases::{Outage, OutagePhase, PhaseKind};
+use crate::trace::timeline::Timeline;
+use crate::trace::why::{Answer, Question};
+use crate::trace::{Trace, summary};
 use sim_scenario::units::plural;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
@@ -52,7 +52,7 @@ pub fn write_summary(
 ) -> io::Result<()> {
     let names = &timeline.names;
     let opening =
-        [trace.plan.header.title.clone(), account::opening_sentences(trace, outages, names)];
+        [trace.plan.header.title.clone(), summary::opening_sentences(trace, outages, names)];
     let texts = opening.iter().filter(|text| !text.is_empty());
     let used: usize = texts.map(|text| Width::default().wrap_lines(text).len()).sum();
 
@@ -97,16 +97,16 @@ impl OutageSummary {
         timeline: &Timeline,
     ) -> OutageSummary {
         let Timeline { names, time_origin, .. } = timeline;
-        let mut remarks = Vec::from_iter(account::detection_remark(trace, outages, names));
-        remarks.extend(account::remarks(trace, names));
+        let mut remarks = Vec::from_iter(summary::detection_remark(trace, outages, names));
+        remarks.extend(summary::remarks(trace, names));
 
         let mut sections = Vec::new();
         for outage in shown {
             let heading = (outages.len() > 1).then(|| {
-                let from = account::format_duration(outage.from.since(*time_origin));
+                let from = summary::format_duration(outage.from.since(*time_origin));
                 format!(
                     "The outage of {} that began at {from}:",
-                    account::format_duration(outage.length())
+                    summary::format_duration(outage.length())
                 )
             });
             sections.push(OutageSection { heading, ..OutageSection::of(outage) });
@@ -193,7 +193,7 @@ fn write_outage(
     width: Width,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let heading = Some(account::describe(trace, outage, names));
+    let heading = Some(summary::describe(trace, outage, names));
     writeln!(out, "{}", OutageSection { heading, ..OutageSection::of(outage) }.text(width, names))
 }
 
@@ -216,9 +216,9 @@ impl OutageSection {
     fn text(&self, width: Width, names: &DisplayNames) -> String {
         let mut text =
             self.heading.as_ref().map(|text| width.wrap_paragraph(text)).unwrap_or_default();
-        let column = account::format_duration(self.length).len() + 2;
+        let column = summary::format_duration(self.length).len() + 2;
         for row in &self.rows {
-            let length = format!("{:>column$}  ", account::format_duration(row.length));
+            let length = format!("{:>column$}  ", summary::format_duration(row.length));
             text += &width.wrap_hanging(&length, &row.text(names));
         }
         text

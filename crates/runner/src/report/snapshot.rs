@@ -14,9 +14,9 @@ use crate::runner::record::{
 use crate::runner::{self, Options};
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::escape::Escaped;
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
-use sim_scenario::visible::Escaped;
 use sim_store::id::NodeId;
 
 /// The result of running a scenario for a snapshot test.

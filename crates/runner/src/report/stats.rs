@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::report::table::{Column, table};
 use crate::runner::record::Summary;
-use crate::story::narration::count;
+use crate::trace::format::count;
 use sim_scenario::durations;
 use sim_store::time::Span;
 

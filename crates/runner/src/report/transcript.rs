@@ -13,8 +13,8 @@ use anstyle::Style;
 use crate::report::width::Width;
 use crate::report::{store_error, workload};
 use crate::runner::record::{Job, LogLine, Record, RecordEvent, Sink, StepDuration};
+use sim_scenario::escape::Escaped;
 use sim_scenario::units::human_readable;
-use sim_scenario::visible::Escaped;
 use sim_store::text::log::LogDate;
 use sim_store::time::{Span, Wall};
 

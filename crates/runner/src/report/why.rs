@@ -12,10 +12,10 @@ use crate::report::table::{Column, padded_row};
 use crate::report::timeline::TIME_RANGE_THRESHOLD;
 use crate::report::width::Width;
 use crate::report::write_json_line;
-use crate::story::narrator::sentence;
-use crate::story::why::{Answer, ChainStep, SuggestedQuestion};
+use crate::trace::formatter::sentence;
+use crate::trace::why::{Answer, ChainStep, SuggestedQuestion};
 use sim_scenario::durations::offset;
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 use sim_store::time::Time;
 
 /// The width of the time column.

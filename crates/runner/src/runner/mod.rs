@@ -36,12 +36,12 @@ use crate::runner::simulator::query::RunCopy;
 use crate::runner::simulator::{Runner, SuspendedRun};
 use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::world::{Observer, World};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
+use sim_scenario::query::ClientQuery;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 

@@ -11,7 +11,7 @@ use crate::runner::record::{Ending, Job, Record, RecordEvent, Silence, Sink};
 use crate::runner::session::affects_parsing;
 use crate::runner::{Halt, Options, RunResult, Runner, SuspendedRun, WorldView};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::world::{Fault, FaultError, Observer};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::continuation::{self, TIME_MAX};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use smallvec::{SmallVec, smallvec};
 
-use crate::story::causes::is_repair;
 use crate::sweep::event::{MeasuredAction, MeasuredNodeChange};
+use crate::trace::causes::is_repair;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::observe::Fault;
 use sim_engine::world::{RecordPayload, View};

@@ -3,13 +3,13 @@
 //! This is the only module that defines when a measured event occurs. It relies solely on the
 //! records that the world sends to observers.
 
-use crate::story::causes::silent_since;
-use crate::story::quorum::Quorum;
 use crate::sweep::change::{
     BlackholedPaths, MeasurableChange, changes, disruptions, is_in_effect, knows_all_nodes,
 };
 use crate::sweep::event::{Event, MeasuredAction, MeasuredNodeChange, NodeSelector};
 use crate::sweep::measure::{TimedInterval, VictimSelector};
+use crate::trace::causes::silent_since;
+use crate::trace::quorum::Quorum;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;

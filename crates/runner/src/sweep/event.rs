@@ -3,7 +3,7 @@
 
 use crate::sweep::measure::BadMeasure;
 use sim_engine::network::NodeNo;
-use sim_scenario::roster::NodeDirectory;
+use sim_scenario::node_directory::NodeDirectory;
 
 /// An event that starts or ends a measured interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

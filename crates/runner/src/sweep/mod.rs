@@ -38,7 +38,7 @@ use crate::runner::record::Ending;
 use crate::runner::{self, Options, Pacer};
 pub use crate::sweep::count::WorkloadSummaries;
 pub use crate::sweep::instruments::RunMeasurements;
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;

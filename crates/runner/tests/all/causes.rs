@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
-use sim_engine::admin::tools::Invocation;
-use sim_engine::stage::Simulation;
+use sim_engine::redis_cli::processes::Invocation;
+use sim_engine::simulation::Simulation;
 use sim_engine::workload::{ClientGroups, Pace, WorkloadDriver, WorkloadSettings};
 use sim_engine::world::{
     InitialTopology, NodeNo, NodeSetup, Observer, RecordPayload, Setup, Site, Subscription,

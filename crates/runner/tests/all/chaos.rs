@@ -6,8 +6,8 @@ use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
+use sim_engine::world::crash_points::{Armed, DeathKind, Point};
 use sim_engine::world::interception::Interception;
-use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_engine::world::{
     ClientNo, Fault, NodeNo, Observer, ProcessStatus, Setup, Site, Subscription, World, WorldRecord,
 };

@@ -13,7 +13,7 @@ use crate::listing::host::{self, ListedHost};
 use crate::listing::views::{ListingKind, NodeListing};
 use crate::listing::{
     Deployment, ListedCluster, ListedNode, ListedRole, ListingError, ListingErrorKind, ListingUse,
-    NodeFacts, TextRange, absent, strangers, suspicion,
+    NodeFacts, TextRange, absent, new_ids, suspicion,
 };
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
@@ -322,7 +322,7 @@ fn assume_addresses(
     // With one listing and one host, `build_nodes` puts a node without an address on that host.
     let has_default_host = views.len() <= 1 && distinct_hosts(reports).len() <= 1;
     if purpose == ListingUse::Analysis && !has_default_host {
-        assumed.without_host = strangers::resolve_addresses(reports);
+        assumed.without_host = new_ids::resolve_addresses(reports);
     }
     if assumed.all_on_localhost && reports.len() == 1 {
         assumed.without_host.extend(reports.keys());

@@ -19,6 +19,7 @@ mod display;
 mod entry;
 mod epoch;
 mod error;
+mod evidence;
 mod facts;
 mod host;
 mod ids;
@@ -26,15 +27,14 @@ mod info;
 mod line;
 mod lines;
 mod merge;
+mod new_ids;
 mod noise;
 mod origin;
 mod outage;
 mod pods;
 mod reply;
 mod session;
-mod signals;
 mod sources;
-mod strangers;
 mod suspicion;
 mod tables;
 mod values;
@@ -47,6 +47,7 @@ pub use crate::listing::entry::{
     EntryDetails, ListedEntry, ListedFlags, ListedHealth, ListedOpenSlot,
 };
 pub use crate::listing::error::{ListingError, ListingErrorKind};
+pub use crate::listing::evidence::{Evidence, EvidenceKind};
 pub use crate::listing::facts::{
     Deployment, Kubernetes, ManagedService, NodeFacts, NodeInfo, ReplicaInfo,
 };
@@ -55,7 +56,6 @@ pub use crate::listing::line::NodeLine;
 pub use crate::listing::merge::MergedListings;
 pub use crate::listing::origin::Origin;
 pub use crate::listing::session::PastedSession;
-pub use crate::listing::signals::{Evidence, EvidenceKind};
 pub use crate::listing::views::NodeListing;
 
 use crate::listing::sources::Sources;

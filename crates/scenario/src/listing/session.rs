@@ -1,8 +1,8 @@
 //! Follows the prompts of a pasted terminal session, to skip the output of unrelated commands.
 
+use crate::listing::evidence::{self, EvidenceKind};
 use crate::listing::lines::TextLine;
 use crate::listing::noise::{self, NoiseLine};
-use crate::listing::signals::{self, EvidenceKind};
 use crate::listing::values::numbering_length;
 use crate::listing::{entry, ids};
 
@@ -68,7 +68,7 @@ impl PastedSession {
         let Some(command) = self.command else { return false };
 
         let class = noise::classify(line);
-        let signals = signals::from_line(line, &class);
+        let signals = evidence::from_line(line, &class);
         let is_known_message = signals
             .iter()
             .any(|signal| !matches!(signal.kind, EvidenceKind::Text | EvidenceKind::Error));
@@ -184,7 +184,7 @@ fn is_error(text: &str) -> bool {
 /// Looks for error words outside of names such as `cluster-node-timeout`.
 fn mentions_error(text: &str) -> bool {
     let is_name = |word: &str| word.trim_start_matches('-').contains(['-', '_']);
-    text.split_whitespace().any(|word| !is_name(word) && signals::has_error_word(word))
+    text.split_whitespace().any(|word| !is_name(word) && evidence::has_error_word(word))
 }
 
 /// Matches an entry of CLUSTER NODES, even a damaged one.

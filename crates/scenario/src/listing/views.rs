@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use crate::listing::command::{self, CommandTarget};
 use crate::listing::concatenation::Concatenation;
 use crate::listing::entry::{self, EntryError, ListedEntry};
+use crate::listing::evidence::{self, Evidence, EvidenceKind};
 use crate::listing::host::ListedHost;
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::{TextLine, TextWord, lines};
 use crate::listing::noise::{self, NoiseLine};
 use crate::listing::reply::{self, ReplyForm};
 use crate::listing::session::PastedSession;
-use crate::listing::signals::{self, Evidence, EvidenceKind};
 use crate::listing::{ListingError, ListingErrorKind, NodeInfo, TextRange, check};
 use sim_store::id::NodeId;
 use sim_store::shared_sort::SharedSort;
@@ -97,7 +97,7 @@ pub(super) fn read(input: &Concatenation) -> ParsedListings {
         let extra_lines = reader.read_line(*line, after, rest);
         reader.follow_progress(line.text);
         let next = after.first().map_or("", |next| next.text);
-        reader.signals.extend(signals::from_rebalance(line.text, next));
+        reader.signals.extend(evidence::from_rebalance(line.text, next));
         rest = &after[extra_lines..];
     }
     reader.finish(&lines)
@@ -305,7 +305,7 @@ impl ListingReader {
         let extra_lines = join_wrapped_lines(&mut words, last_start, after, &self.all_ids);
         let entry = entry::read(&words[last_start..], &self.all_ids);
         if entry.is_err() && starts.len() == 1 {
-            self.signals.extend(signals::from_damaged_entry(line.text));
+            self.signals.extend(evidence::from_damaged_entry(line.text));
         }
         self.record(entry, ListingKind::Nodes);
         extra_lines
@@ -384,9 +384,9 @@ impl ListingReader {
     /// Handles a line that is not part of a listing.
     fn read_other_line(&mut self, line: TextLine<'_>, words: &[TextWord<'_>]) {
         let class = noise::classify(line);
-        match signals::from_damaged_entry(line.text) {
+        match evidence::from_damaged_entry(line.text) {
             Some(evidence) => self.signals.push(evidence),
-            None => self.signals.extend(signals::from_line(line, &class)),
+            None => self.signals.extend(evidence::from_line(line, &class)),
         }
 
         // Outside a command or its output, a node ID suggests a broken entry.

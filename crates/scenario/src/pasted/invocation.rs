@@ -5,7 +5,7 @@ use crate::pasted::pipeline::Pipes;
 use crate::pasted::typography::plain_option;
 use crate::source::ByteSpan;
 use crate::words::{Line, Word, raw_words};
-use sim_engine::admin::layout::{self, Argument};
+use sim_engine::redis_cli::layout::{self, Argument};
 
 /// The options of redis-trib that `redis-cli --cluster` has with the prefix `--cluster-`.
 const TRIB_OPTIONS: &str = "slave replicas from to slots yes master-id use-empty-masters weight \

@@ -8,8 +8,8 @@
 use std::str::CharIndices;
 
 use crate::diagnostic::Diagnostic;
+use crate::filters::{FILE_OPERAND, Filter, FilterParseError, PROGRAMS};
 use crate::pasted::programs::{is_container_tool, is_redis_command};
-use crate::shell::{FILE_OPERAND, Filter, FilterParseError, PROGRAMS};
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::words::{Line, Word};

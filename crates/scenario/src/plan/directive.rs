@@ -3,7 +3,7 @@
 use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
 use crate::text::replacement_hint;
-use crate::{shape, suggest, units};
+use crate::{schema_check, suggest, units};
 use sim_node::config::{self, ConfigError};
 use sim_store::rules::Version;
 
@@ -73,7 +73,7 @@ pub fn bad_directive(directive: &Directive, error: &ConfigError, version: Versio
 
 /// Suggests the directive that an unknown `name` was probably meant to be.
 fn spelling_hint(name: &str) -> Option<String> {
-    let equivalent = shape::config_directive(name).filter(|directive| *directive != name);
+    let equivalent = schema_check::config_directive(name).filter(|directive| *directive != name);
     let others =
         config::directives().flat_map(|directive| directive.names()).filter(|other| *other != name);
     let suggestion = equivalent.or_else(|| suggest::nearest(name, others))?;

@@ -9,18 +9,18 @@ use std::net::SocketAddr;
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::{ScenarioFile, ScriptStep};
-use crate::inquiry::QueryTarget;
 use crate::located::Located;
+use crate::node_directory::NodeDirectory;
 use crate::plan::validate::{MISSING_ANSWER, expects_connection_error};
 use crate::plan::warnings::checks_output;
 use crate::plan::{InitialCluster, Plan, StepOrigin, unformed};
-use crate::roster::NodeDirectory;
+use crate::query::QueryTarget;
 use crate::source::Source;
 use crate::step::{CliRunMode, Command, PodStep, ProcessAction, RedisCli, Step};
 use crate::units::plural;
-use sim_engine::admin::initial_addresses;
-use sim_engine::admin::tools::resolve;
 use sim_engine::network::NodeNo;
+use sim_engine::redis_cli::initial_addresses;
+use sim_engine::redis_cli::processes::resolve;
 
 /// Writes the implied steps and `formed` into the file, so that later edits to the script cannot
 /// change them.

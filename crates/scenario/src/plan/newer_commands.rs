@@ -2,11 +2,11 @@
 //! and some of the commands are not modelled.
 
 use crate::diagnostic::Diagnostic;
-use crate::inquiry::QueryTarget;
-use crate::inquiry::not_modelled_error;
+use crate::node_directory::NodeDirectory;
 use crate::plan::warnings::checks_output;
 use crate::plan::{NodePlan, Plan, PlannedStep};
-use crate::roster::NodeDirectory;
+use crate::query::QueryTarget;
+use crate::query::not_modelled_error;
 use crate::step::{CliRunMode, Command, ProcessAction, Step};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
 use crate::step::{self, Entry, Step};
 use crate::suggest;
 use crate::template::{self, BoundValue, TemplatePiece};

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 use std::ops::Range;
 
-use crate::roster::DEFAULT_PORT;
+use crate::node_directory::DEFAULT_PORT;
 use crate::step::RedisCli;
-use sim_engine::admin::initial_addresses;
-use sim_engine::admin::layout::{Argument, arguments};
-use sim_engine::admin::tools::resolve;
+use sim_engine::redis_cli::initial_addresses;
+use sim_engine::redis_cli::layout::{Argument, arguments};
+use sim_engine::redis_cli::processes::resolve;
 
 /// Returns the indices of the values of the last `option`, or `None` if it is absent.
 pub(super) fn find_option(words: &[impl AsRef<str>], option: &str) -> Option<Range<usize>> {

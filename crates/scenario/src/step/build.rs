@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::condition::Condition;
-use crate::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
+use crate::query::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::step::{CliRunMode, Command, RedisCli, Step};
 use crate::units::SpanRange;
 use crate::words::ArgTemplate;

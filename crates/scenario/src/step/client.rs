@@ -2,13 +2,13 @@
 //! `listen on 7000 subscribe news`.
 
 use crate::diagnostic::Diagnostic;
-use crate::inquiry;
+use crate::query;
 use crate::step::Step;
 use crate::words::{Cursor, Word};
 
 /// Parses `send [N times] on NODE… COMMAND` or `send [N times] via NODE COMMAND`.
 pub(super) fn send(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    inquiry::parse_command(cursor).map(Step::Send)
+    query::parse_command(cursor).map(Step::Send)
 }
 
 /// Parses `listen on NODE… COMMAND`.
@@ -16,7 +16,7 @@ pub(super) fn listen(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnost
     if !cursor.peek_is("on") {
         cursor.keyword("on")?;
     }
-    inquiry::parse_subscription(cursor).map(Step::Subscribe)
+    query::parse_subscription(cursor).map(Step::Subscribe)
 }
 
 /// Parses `listeners heard TEXT` after `expect` or `wait until`. Returns `None` for any other

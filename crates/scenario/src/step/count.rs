@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::diagnostic::Diagnostic;
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
 use crate::step::{Selector, words_from_verb};
 use crate::units::{is_digits, plural};
 use crate::words::{Line, offset_in};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use crate::roster::{GroupKind, NodeDirectory};
+use crate::node_directory::{GroupKind, NodeDirectory};
 use crate::step::{self, Context, Entry};
 use crate::words::Line;
 use sim_store::time::{Span, Wall};

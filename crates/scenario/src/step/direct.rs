@@ -6,9 +6,9 @@
 use std::net::SocketAddr;
 
 use crate::diagnostic::Diagnostic;
-use crate::inquiry::QueryTarget;
+use crate::node_directory::DEFAULT_IP;
 use crate::pasted::programs::is_redis_command;
-use crate::roster::DEFAULT_IP;
+use crate::query::QueryTarget;
 use crate::step::{CliRunMode, Command, NamedHosts, RedisCli, Step, check_name};
 use crate::suggest;
 use crate::words::{Cursor, Word, expand};

@@ -8,14 +8,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::{DEFAULT_IP, DEFAULT_PORT, NodeDirectory};
+use crate::node_directory::{DEFAULT_IP, DEFAULT_PORT, NodeDirectory};
 use crate::source::ByteSpan;
 use crate::step::RedisCli;
 use crate::step::arguments::cluster_command;
 use crate::words::Remarks;
-use sim_engine::admin::layout::{Argument, arguments};
-use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
+use sim_engine::redis_cli::layout::{Argument, arguments};
+use sim_engine::redis_cli::split_args;
 use sim_node::clients::command::name_and_key;
 
 /// The nodes that a redis-cli step identifies by name rather than by address.

@@ -32,6 +32,7 @@ mod ambiguous;
 mod arguments;
 mod build;
 mod client;
+mod command;
 mod conjunction;
 mod count;
 pub mod detached;
@@ -40,7 +41,7 @@ mod faults;
 mod hosts;
 mod kind;
 mod launch;
-mod misread;
+mod likely_mistakes;
 mod name;
 mod network;
 mod pattern;
@@ -52,7 +53,6 @@ mod sequence;
 mod statement;
 mod text;
 mod timing;
-mod typed;
 mod wait;
 mod wording;
 mod workload;
@@ -60,12 +60,13 @@ mod workload;
 pub(crate) use ambiguous::AmbiguousComparison;
 pub use ambiguous::{AmbiguousWrite, reparse};
 pub use build::TimedStep;
+pub use command::{CatFile, CliRunMode, Command, InputLine, RedisCli};
 pub use count::NodeCount;
 pub(crate) use direct::is_routed;
 pub use hosts::NamedHosts;
 pub(crate) use hosts::{has_key, node_in_prompt};
 pub use kind::{Operation, StepKind};
-pub(crate) use misread::WrittenStep;
+pub(crate) use likely_mistakes::WrittenStep;
 pub use name::{LetValue, Selector, ShardRole, slot_or_key};
 pub use pattern::Pattern;
 pub use pods::{
@@ -78,7 +79,6 @@ pub(crate) use statement::Statement;
 pub use text::Renaming;
 pub use text::{UnwritableStep, quote_word, schedule_lines};
 pub(crate) use text::{format_input, time_prefixes};
-pub use typed::{CatFile, CliRunMode, Command, InputLine, RedisCli};
 pub(crate) use wording::{clean_line, clean_prompted_line, with_canonical_phrases};
 pub use wording::{normalise_line, normalise_with_names};
 pub use workload::{WorkloadAssertion, WorkloadOperand};
@@ -92,20 +92,20 @@ use std::net::SocketAddr;
 
 use crate::condition::Condition;
 use crate::diagnostic::Diagnostic;
-use crate::inquiry::ClientQuery;
+use crate::node_directory::NodeDirectory;
 use crate::pasted::hints::{hint_for, program_hint};
 use crate::pasted::pipeline::{CommentSyntax, Pipeline};
 use crate::pasted::programs::{
     TERMINAL_COMMANDS, has_no_cluster_effect, is_print_only, is_redis_command,
 };
-use crate::roster::NodeDirectory;
+use crate::query::ClientQuery;
 use crate::suggest;
 use crate::units::SpanRange;
 use crate::words::{Cursor, Line, Remarks, Word};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use sim_engine::world::points::DeathKind;
+use sim_engine::world::crash_points::DeathKind;
 use sim_store::rules::Version;
 use sim_store::time::{Span, Time, Wall};
 
@@ -277,12 +277,12 @@ const VERBS: [(&str, VerbParser); 54] = [
     ("abort", launch::reject),
     ("in", launch::reject),
     ("beside", launch::reject),
-    ("redis-server", typed::redis_server),
-    ("cat", typed::show_file),
-    ("vi", typed::show_file),
-    ("mkdir", typed::no_op),
-    ("cd", typed::no_op),
-    ("export", typed::export),
+    ("redis-server", command::redis_server),
+    ("cat", command::show_file),
+    ("vi", command::show_file),
+    ("mkdir", command::no_op),
+    ("cd", command::no_op),
+    ("export", command::export),
     ("start", process::parse),
     ("stop", process::parse),
     ("kill", process::parse),
@@ -407,7 +407,7 @@ fn parse_native(line: &Line, context: Context<'_>) -> Result<(Entry, Remarks), D
     let remarks = cursor.into_remarks();
 
     if let Some(pipeline) = &pipeline {
-        typed::attach_filters(&mut step, &pipeline.pipes)?;
+        command::attach_filters(&mut step, &pipeline.pipes)?;
     }
     Ok((Entry::Step { at, after, duration, start_offset, step }, remarks))
 }

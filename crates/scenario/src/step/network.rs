@@ -4,7 +4,7 @@ use sim_engine::network::graph::Delay;
 use std::collections::BTreeSet;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::{NodeDirectory, NodeLookupError};
+use crate::node_directory::{NodeDirectory, NodeLookupError};
 use crate::source::ByteSpan;
 use crate::step::{Step, faults};
 use crate::suggest;

@@ -4,18 +4,18 @@
 use std::net::SocketAddr;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::inquiry::not_modelled_error;
+use crate::node_directory::{self, DEFAULT_PORT, NodeDirectory, NodeLookupError};
 use crate::pasted::programs::ContainerTool;
 use crate::pasted::{Launcher, PastedInvocation};
-use crate::roster::{self, DEFAULT_PORT, NodeDirectory, NodeLookupError};
+use crate::query::not_modelled_error;
 use crate::source::ByteSpan;
 use crate::step::arguments::{cluster_command, find_called_command, find_command, find_value};
-use crate::step::typed::cannot_pipe_error;
+use crate::step::command::cannot_pipe_error;
 use crate::step::{CliRunMode, RedisCli, hosts};
 use crate::suggest;
 use crate::words::{Remarks, Word, expand, node};
-use sim_engine::admin::{is_simulated, unsimulated_mode};
 use sim_engine::network::NodeNo;
+use sim_engine::redis_cli::{is_simulated, unsimulated_mode};
 use sim_node::clients::command;
 
 pub(super) fn resolve(
@@ -233,7 +233,7 @@ fn unknown_address_error(word: &Word, directory: &NodeDirectory) -> Diagnostic {
     let address = word.text.parse::<SocketAddr>().ok();
     if let Some(by_name) = address.and_then(|address| directory.new_pod_hint(address)) {
         hint = by_name;
-    } else if let Some(declaration) = address.and_then(roster::declaration_hint) {
+    } else if let Some(declaration) = address.and_then(node_directory::declaration_hint) {
         hint = format!("{hint}\n{declaration}");
     } else if directory.addresses().all(|address| address.port() == DEFAULT_PORT) {
         hint.push_str("\nfor a container's published port, write `-h NAME` instead");

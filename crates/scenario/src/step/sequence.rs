@@ -6,8 +6,8 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
+use crate::node_directory::NodeDirectory;
 use crate::pasted::pipeline::{CommentSyntax, comment_start};
-use crate::roster::NodeDirectory;
 use crate::step::NodeCount;
 use crate::step::phrases::looks_like_node;
 use crate::step::{

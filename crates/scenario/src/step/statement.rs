@@ -1,15 +1,15 @@
 //! One step of a script, together with the shell command that it contains.
 
 use crate::diagnostic::Diagnostic;
+use crate::node_directory::NodeDirectory;
 use crate::pasted::programs::ContainerTool;
 use crate::pasted::{
     Launcher, LifecycleAction, LifecycleCommand, PasteContext, PastedInvocation, ShellCommand,
     ShellLine,
 };
-use crate::roster::NodeDirectory;
 use crate::step::{
-    CliRunMode, Command, ContainerRules, Context, Entry, InputLine, Step, launch, parse_native,
-    phrases, process, redis_cli, timing, typed, unsimulated_note, words_from_verb,
+    CliRunMode, Command, ContainerRules, Context, Entry, InputLine, Step, command, launch,
+    parse_native, phrases, process, redis_cli, timing, unsimulated_note, words_from_verb,
 };
 use crate::words::{Cursor, Line, Remarks, Word, offset_in};
 use sim_store::time::Span;
@@ -134,8 +134,8 @@ impl Statement {
             }
             ShellCommand::Cat { launcher, path, pipes } => {
                 let node = redis_cli::container_node(launcher, directory)?;
-                let mut step = typed::show_own_file(path, node, directory)?;
-                typed::attach_filters(&mut step, pipes)?;
+                let mut step = command::show_own_file(path, node, directory)?;
+                command::attach_filters(&mut step, pipes)?;
                 (step, None)
             }
             ShellCommand::Lifecycle(lifecycle) => lifecycle_step(lifecycle, &self.line, directory)?,
@@ -213,6 +213,6 @@ fn lifecycle_step(
         _ => process::parse(&mut cursor, &verb)?,
     };
     cursor.finish()?;
-    typed::attach_filters(&mut step, &lifecycle.pipes)?;
+    command::attach_filters(&mut step, &lifecycle.pipes)?;
     Ok((step, duration))
 }

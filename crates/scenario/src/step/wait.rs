@@ -2,7 +2,7 @@
 
 use crate::condition::{self, Condition};
 use crate::diagnostic::Diagnostic;
-use crate::inquiry;
+use crate::query;
 use crate::step::{Step, client, conjunction, workload};
 use crate::units;
 use crate::words::{Cursor, Word};
@@ -28,8 +28,8 @@ pub(super) fn wait(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
 
 /// Parses a single condition after `wait until`, with its optional timeout.
 fn parse_until(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
-    if inquiry::is_at_query(cursor) {
-        let (query, limit) = inquiry::parse_with_limit(cursor)?;
+    if query::is_at_query(cursor) {
+        let (query, limit) = query::parse_with_limit(cursor)?;
         return Ok(Step::WaitReply(query, limit));
     }
     if let Some(text) = client::parse_expected_message(cursor)? {
@@ -85,8 +85,8 @@ pub(super) fn expect(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnost
 
 /// Parses a single assertion after `expect`.
 fn expectation(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
-    if inquiry::is_at_query(cursor) {
-        return inquiry::parse(cursor).map(Step::ExpectReply);
+    if query::is_at_query(cursor) {
+        return query::parse(cursor).map(Step::ExpectReply);
     }
     if let Some(text) = client::parse_expected_message(cursor)? {
         return Ok(Step::ExpectMessage(text));

@@ -1,12 +1,12 @@
 //! Brings a line into the wording that the parsers of steps accept and that the transcript shows.
 
 use crate::diagnostic::Diagnostic;
+use crate::node_directory::NodeDirectory;
 use crate::pasted::pipeline::has_comment;
 use crate::pasted::programs::program_name;
 use crate::pasted::prompt::{self, ShellPrompt, Vocabulary, without_prompt};
 use crate::pasted::tool::without_kubectl_scope;
 use crate::pasted::typography::{straighten_quotes, with_hyphens};
-use crate::roster::NodeDirectory;
 use crate::step::{Statement, is_comment, is_verb, phrases, verbs, words_from_verb};
 use crate::words::{Line, Word};
 

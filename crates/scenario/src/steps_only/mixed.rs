@@ -8,7 +8,7 @@ use super::{has_fence, leading_key, sets_scenario_key, starts_with_verb};
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
 use crate::schema::SCHEMA;
-use crate::shape::{config_directive, table_has_key};
+use crate::schema_check::{config_directive, table_has_key};
 use crate::source::{ByteSpan, Source};
 use crate::step::redis_prompt;
 use crate::{step_lines, tree};

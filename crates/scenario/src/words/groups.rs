@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::{GroupKind, NodeDirectory};
+use crate::node_directory::{GroupKind, NodeDirectory};
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::words::{Cursor, Word, node};

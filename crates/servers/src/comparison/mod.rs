@@ -7,7 +7,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers use wall-clock time.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
-pub mod evidence;
+pub mod observations;
 mod rows;
 mod sample;
 mod selection;
@@ -147,6 +147,6 @@ impl ComparisonSetup<'_> {
     }
 }
 
-fn into_observations(runs: Vec<SampledRun>) -> Vec<evidence::RunObservations> {
+fn into_observations(runs: Vec<SampledRun>) -> Vec<observations::RunObservations> {
     runs.into_iter().map(|run| run.observations).collect()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::comparison::evidence::{ComparedOutput, RunObservations};
+use crate::comparison::observations::{ComparedOutput, RunObservations};
 use crate::comparison::significance::{self, Significance};
 use crate::comparison::{BackendKind, ComparisonSetup, Sample};
 use sim_runner::runner::record::Ending;

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::comparison::VerifyError;
-use crate::comparison::evidence::{FinalState, OutputCollector, RunObservations, log_message};
+use crate::comparison::observations::{FinalState, OutputCollector, RunObservations, log_message};
 use crate::process::RealServerError;
 use crate::process::program::ServerProgram;
 use crate::virtual_time::view::RealView;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::comparison::{BackendKind, RunBackend, unsupported_parts};
 use crate::process::RealServerError;
 use crate::process::program::ServerProgram;
-use crate::virtual_time::allowed::in_file_order;
+use crate::virtual_time::allowlist_check::in_file_order;
 use crate::virtual_time::{self, RunError, Servers};
 use crate::wall_clock::preflight::disallowed_input;
 use crate::wall_clock::workload::is_counter_supported;

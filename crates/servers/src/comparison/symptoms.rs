@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::comparison::evidence::{ComparedOutput, RunObservations};
+use crate::comparison::observations::{ComparedOutput, RunObservations};
 use sim_store::rules::majority;
 
 /// An estimate of how often real servers violate an invariant.

@@ -13,7 +13,7 @@
 #[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
 pub(crate) mod admission;
 #[cfg(all(feature = "servers", unix))]
-pub(crate) mod allowed;
+pub(crate) mod allowlist_check;
 mod debugging;
 mod events;
 mod extra_clients;

@@ -6,7 +6,7 @@ use crate::process::allowlist::Allowlist;
 use crate::process::lockstep::unsupported_reason;
 use crate::process::ports::BUS_OFFSET;
 use crate::virtual_time::Servers;
-use crate::virtual_time::allowed::{
+use crate::virtual_time::allowlist_check::{
     Untranslated, disallowed_input, in_file_order, too_many_nodes, unsupported_error,
 };
 use sim_engine::world::Fault;

@@ -12,8 +12,8 @@ use sim_engine::world::observe::{
     Fault, Observer, RecordPayload, ServiceUpdate, Subscription, WorldRecord,
 };
 use sim_node::effect::{LinkId, Notice};
-use sim_runner::story::EventKind;
-use sim_runner::story::observed::ObservedTrace;
+use sim_runner::trace::EventKind;
+use sim_runner::trace::observed::ObservedTrace;
 use sim_scenario::plan::Plan;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Span, Time, Wall};

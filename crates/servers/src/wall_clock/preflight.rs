@@ -4,8 +4,8 @@
 //! placeholder ports.
 
 use crate::process::allowlist::Allowlist;
-pub use crate::virtual_time::allowed::not_allowed_error;
-use crate::virtual_time::allowed::{self, AddressTranslation};
+pub use crate::virtual_time::allowlist_check::not_allowed_error;
+use crate::virtual_time::allowlist_check::{self, AddressTranslation};
 use crate::wall_clock::addresses::AddressMap;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{NodePlan, Plan};
@@ -20,7 +20,7 @@ const FIRST_PORT: u16 = 43_211;
 pub(crate) fn disallowed_input(plan: &Plan) -> Vec<Diagnostic> {
     let ports: Vec<u16> = (FIRST_PORT..=u16::MAX).take(plan.nodes.len()).collect();
     let addresses = AddressMap::new(&plan.roster, &ports);
-    allowed::disallowed_input(plan, &Allowlist::loopback(ports), &addresses)
+    allowlist_check::disallowed_input(plan, &Allowlist::loopback(ports), &addresses)
 }
 
 impl AddressTranslation for AddressMap {

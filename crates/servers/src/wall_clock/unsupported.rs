@@ -1,7 +1,7 @@
 //! Finds the parts of a scenario that cannot run on real servers. These are faults that only the
 //! simulator can inject, and input that the allowlist refuses.
 
-use crate::virtual_time::allowed::{in_file_order, too_many_nodes, unsupported_error};
+use crate::virtual_time::allowlist_check::{in_file_order, too_many_nodes, unsupported_error};
 use crate::wall_clock::preflight::disallowed_input;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;

@@ -17,7 +17,7 @@ use crate::wall_clock::cluster::RealCluster;
 use crate::wall_clock::poller::lock;
 use crate::wall_clock::sockets::Sockets;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::workload::{Counter, Transport, WorkloadDriver, WorkloadSummary, WriteCommand};
 use sim_store::resp::{Args, Reply};
 use sim_store::rng::Seed;

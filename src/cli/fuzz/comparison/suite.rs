@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::built_in::BuiltIn;
 use crate::cli::args::{ComparisonStage, SearchArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::load;
 use crate::cli::test::discover::{self, DiscoveredScenarios};
 use crate::cli::warnings::print_warnings;
-use crate::shipped::BuiltIn;
 use sim_fuzz::baseline::{Build, BuildPair, CaseId, ComparedCase, Suite};
 use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_scenario::plan::Plan;

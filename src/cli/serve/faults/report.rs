@@ -15,7 +15,7 @@ use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
 use sim_runner::report::write_json_line;
 use sim_scenario::durations::rounded_seconds;
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 use sim_store::time::Span;
 
 /// The number of leading columns that hold words: the fault and its verdict.

@@ -9,9 +9,9 @@ use crate::page::narration::series::participants;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::Coverage;
-use sim_runner::story::EventKind;
-use sim_runner::story::narrator::{Explanation, SummaryAction, milestones};
-use sim_runner::story::timeline::{MasterCount, RowContent};
+use sim_runner::trace::EventKind;
+use sim_runner::trace::formatter::{Explanation, SummaryAction, milestones};
+use sim_runner::trace::timeline::{MasterCount, RowContent};
 
 impl CaptionWriter<'_> {
     pub(super) fn describe_pfail(&mut self) {

@@ -15,9 +15,9 @@ use sim_engine::workload::WriteLossCause;
 use sim_engine::world::Fault;
 use sim_node::effect::Exit;
 use sim_runner::server_log;
-use sim_runner::story::EventKind;
-use sim_runner::story::narrator::{self, Explanation, Participants, StatusMessage, milestones};
-use sim_runner::story::timeline::{RowContent, StartKind, StopCause};
+use sim_runner::trace::EventKind;
+use sim_runner::trace::formatter::{self, Explanation, Participants, StatusMessage, milestones};
+use sim_runner::trace::timeline::{RowContent, StartKind, StopCause};
 use sim_store::time::Span;
 
 pub(super) fn write(context: &NarrationContext<'_>, steps: &mut [NarrationStep]) {
@@ -114,10 +114,10 @@ impl CaptionWriter<'_> {
                 self.explain(Explanation::WorkloadsBlockedFor(Span(self.first.at - since)));
             }
             Kind::Missing(_) => {
-                self.describe_losses(narrator::missing_writes, milestones::WRITES_MISSING)
+                self.describe_losses(formatter::missing_writes, milestones::WRITES_MISSING)
             }
             Kind::Lost { .. } => {
-                self.describe_losses(narrator::lost_writes, milestones::WRITES_LOST)
+                self.describe_losses(formatter::lost_writes, milestones::WRITES_LOST)
             }
 
             _ => self.describe_topology(),
@@ -160,7 +160,7 @@ impl CaptionWriter<'_> {
     }
 
     fn explain_rule(&mut self) {
-        if let Some(rule) = action_of(&self.first.what).and_then(narrator::SummaryAction::rule) {
+        if let Some(rule) = action_of(&self.first.what).and_then(formatter::SummaryAction::rule) {
             self.add_remark(rule);
         }
     }
@@ -247,7 +247,7 @@ impl CaptionWriter<'_> {
                     self.explain(Explanation::LossFoundLater(node))
                 }
                 cause => {
-                    let clause = narrator::describe_loss(&source.timeline.names, cause, pronoun);
+                    let clause = formatter::describe_loss(&source.timeline.names, cause, pronoun);
                     self.add_remark(&self.run.sentence(&clause));
                 }
             }

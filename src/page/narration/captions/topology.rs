@@ -7,9 +7,9 @@ use crate::page::narration::replay::ranges;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::wire::packet::Epoch;
-use sim_runner::story::EventKind;
-use sim_runner::story::narrator::Explanation;
-use sim_runner::story::timeline::RowContent;
+use sim_runner::trace::EventKind;
+use sim_runner::trace::formatter::Explanation;
+use sim_runner::trace::timeline::RowContent;
 use sim_store::slot::SlotSet;
 use sim_store::time::{Millis, Span};
 

@@ -20,8 +20,8 @@ use sim_runner::report::why::WhyReport;
 use sim_runner::report::width::Width;
 use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, LiveLogs, Options};
-use sim_runner::story::why::{self, Question};
-use sim_runner::story::{CausalGraph, EventKind, RecordingOptions, Timeline, Trace};
+use sim_runner::trace::why::{self, Question};
+use sim_runner::trace::{CausalGraph, EventKind, RecordingOptions, Timeline, Trace};
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Wall};
 

@@ -2,8 +2,8 @@
 
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::timeline::RowContent;
-use sim_runner::story::{Timeline, Trace};
+use sim_runner::trace::timeline::RowContent;
+use sim_runner::trace::{Timeline, Trace};
 
 use super::questions::plan;
 

@@ -2,8 +2,8 @@
 
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::why::{self, Question};
-use sim_runner::story::{Timeline, Trace};
+use sim_runner::trace::why::{self, Question};
+use sim_runner::trace::{Timeline, Trace};
 use sim_scenario::plan::Plan;
 
 use super::{plain, scenario as shipped, sim};
@@ -484,7 +484,7 @@ fn outages_have_the_figures_and_causes_of_the_timeline() {
     ) {
         let plan = plan(config, &[&["wait 2s"], steps, &["wait 6s"]].concat());
         let trace = Trace::of(&plan, &Options::default(), &mut Silence);
-        let heading = sim_runner::story::service_text::summary(&trace.service.clients);
+        let heading = sim_runner::trace::service_text::summary(&trace.service.clients);
         let heading = heading.trim_end_matches('.');
         for question in [
             "why was there an outage?",

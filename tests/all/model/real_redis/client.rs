@@ -1,6 +1,6 @@
 //! Compares redis-cli without `--cluster`: single commands, and commands piped to stdin.
 
-use sim_engine::admin::ShellEnvironment;
+use sim_engine::redis_cli::ShellEnvironment;
 
 use super::{Comparison, assert_same, three_masters};
 use crate::support::real::Binaries;

@@ -5,7 +5,7 @@ use std::fs;
 use super::{Comparison, comparable, three_masters};
 use crate::support::real::{Binaries, Servers};
 use crate::support::tcp_host::{run_ours, run_ours_in_second, unix_time};
-use sim_engine::admin::ShellEnvironment;
+use sim_engine::redis_cli::ShellEnvironment;
 
 #[test]
 #[ignore = "wall clock"]

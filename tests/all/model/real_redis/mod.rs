@@ -19,7 +19,7 @@ mod serving;
 use crate::support::masking;
 use crate::support::real::{Binaries, Servers};
 use crate::support::tcp_host::{CliOutput, run_ours};
-use sim_engine::admin::ShellEnvironment;
+use sim_engine::redis_cli::ShellEnvironment;
 
 /// Starts three masters, joined by the real redis-cli, and `spare` servers outside the cluster.
 fn three_masters(binaries: &Binaries, spare: usize) -> Servers {

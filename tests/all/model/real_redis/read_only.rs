@@ -1,7 +1,7 @@
 //! Compares read-only subcommands and command-line errors.
 
 use super::{Comparison, run_ours, three_masters};
-use sim_engine::admin::ShellEnvironment;
+use sim_engine::redis_cli::ShellEnvironment;
 use sim_servers::process::ports;
 
 use crate::support::masking::help_names;

@@ -1,7 +1,7 @@
 //! Recordings of redis-cli without `--cluster`, replayed against simulated nodes.
 
-use sim_engine::admin::tools::{CliStatus, Invocation};
 use sim_engine::network::NodeNo;
+use sim_engine::redis_cli::processes::{CliStatus, Invocation};
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 

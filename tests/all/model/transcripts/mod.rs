@@ -16,7 +16,7 @@ use crate::support::masking::help_names;
 use crate::support::size::sample;
 use crate::support::toy_cluster::ToyCluster;
 use crate::support::transcript::Transcript;
-use sim_engine::admin::{ExitCode, executor, run};
+use sim_engine::redis_cli::{ExitCode, executor, run};
 
 /// Runs the recorded command against the mock cluster and returns the exit code.
 fn replay(name: &str, transcript: &Transcript, toy: &mut ToyCluster) -> u8 {

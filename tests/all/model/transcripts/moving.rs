@@ -1,6 +1,6 @@
 //! Recordings of `--cluster reshard` and `--cluster rebalance`.
 
-use sim_engine::admin::{CliRunError, executor, run};
+use sim_engine::redis_cli::{CliRunError, executor, run};
 use sim_store::resp::Reply;
 use sim_store::slot::Slot;
 

@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use sim_engine::admin::tools::{CliStatus, Invocation};
-use sim_engine::admin::{ExitCode, ShellEnvironment, split_args};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Simulation;
+use sim_engine::redis_cli::processes::{CliStatus, Invocation};
+use sim_engine::redis_cli::{ExitCode, ShellEnvironment, split_args};
+use sim_engine::simulation::Simulation;
 use sim_engine::world::{NodeSetup, ProcessStatus, Setup, World};
 use sim_node::config::{Config, Mode};
 use sim_store::resp::args;

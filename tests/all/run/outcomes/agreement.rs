@@ -6,8 +6,8 @@ use sim_fuzz::profile::Profile;
 use sim_fuzz::trial;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::Trace;
-use sim_runner::story::narration::duration;
+use sim_runner::trace::Trace;
+use sim_runner::trace::format::duration;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 

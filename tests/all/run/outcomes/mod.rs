@@ -5,7 +5,7 @@ mod agreement;
 use sim_engine::service::{Downtime, ServiceRecord};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Ending, Silence};
-use sim_runner::story::Trace;
+use sim_runner::trace::Trace;
 
 use crate::support::project::{Finished, Project};
 

@@ -12,7 +12,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use std::rc::Rc;
 
 use sim_engine::service::{ServiceLog, ServiceRecord};
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_fuzz::profile::Profile;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options, Sampler};

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::workload::{ClientGroups, Pace, WorkloadDriver, WorkloadSettings, WorkloadSummary};
 use sim_engine::world::Setup;
 use sim_node::config::Config;

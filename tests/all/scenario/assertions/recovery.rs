@@ -7,8 +7,8 @@ use sim_engine::world::{ProcessStatus, World};
 use sim_runner::runner::interpreter::ClusterView as _;
 use sim_runner::runner::{WorldView, query_would_pass};
 use sim_scenario::hash_tag::hash_tag;
-use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_scenario::plan::Plan;
+use sim_scenario::query::{ClientQuery, QueryTarget};
 use sim_store::slot::{Slot, split_evenly};
 
 use crate::support::fault_steps::RandomFaults;

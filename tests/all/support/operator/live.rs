@@ -1,8 +1,8 @@
 //! Continues a simulation in place, which is much faster than a replay of its script.
 
-use sim_engine::admin::tools::{CliStatus, Invocation};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Simulation;
+use sim_engine::redis_cli::processes::{CliStatus, Invocation};
+use sim_engine::simulation::Simulation;
 use sim_engine::world::{Fault, World};
 use sim_runner::runner::WorldView;
 use sim_runner::runner::interpreter::{ClusterView, KeyValue};

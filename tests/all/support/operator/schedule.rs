@@ -3,8 +3,8 @@
 use sim_advice::diagnosis::Problem;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
+use sim_fuzz::real_server::FuzzedServer;
 use sim_scenario::file::ScriptStep;
 use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::Span;

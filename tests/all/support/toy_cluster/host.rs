@@ -1,6 +1,6 @@
 //! Implements the `Host` trait for the mock cluster.
 
-use sim_engine::admin::{Address, Connection, ConnectionLost, Echo, Host, OutputStream};
+use sim_engine::redis_cli::{Address, Connection, ConnectionLost, Echo, Host, OutputStream};
 use sim_store::resp::{Args, Reply};
 use sim_store::time::{Span, Wall};
 

@@ -7,7 +7,7 @@ use crate::report::diagnosis::recovery::WAIT;
 use crate::report::diagnosis::safeguards::withheld_restart;
 use crate::report::diagnosis::{DiagnosisReport, placement, words};
 use crate::report::words::access_reminder;
-use sim_runner::story::narration::capitalize;
+use sim_runner::trace::format::capitalize;
 use sim_store::id::NodeId;
 
 /// A paragraph, and the commands that follow it.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::diagnosis::{Concern, Diagnosis, MissingEvidence, Problem, Symptom};
 use crate::report::diagnosis::{symptoms, write_wrapped};
 use crate::report::words::join_names;
-use sim_runner::story::narration::slots_phrase;
+use sim_runner::trace::format::slots_phrase;
 use sim_scenario::listing::EvidenceKind;
 use sim_scenario::units::plural;
 use sim_store::id::NodeId;

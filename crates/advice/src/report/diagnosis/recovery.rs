@@ -7,7 +7,7 @@ use crate::diagnosis::{
 use crate::report::diagnosis::advice::{AdviceParagraph, IDENTIFY, paragraph};
 use crate::report::diagnosis::safeguards::unblock_instruction;
 use crate::report::diagnosis::{DiagnosisReport, words};
-use sim_runner::story::narration::capitalize;
+use sim_runner::trace::format::capitalize;
 use sim_scenario::units::plural;
 use sim_store::id::NodeId;
 use sim_store::shared_sort::SharedSort;

@@ -3,7 +3,7 @@
 use crate::diagnosis::{DiagnosisFinding, KeyLossEvidence, Safeguard, SafetyTest};
 use crate::report::diagnosis::advice::{AdviceParagraph, paragraph};
 use crate::report::diagnosis::{DiagnosisReport, words};
-use sim_runner::story::narration::capitalize;
+use sim_runner::trace::format::capitalize;
 use sim_scenario::listing::ListedNode;
 use sim_scenario::units::plural;
 use sim_store::id::NodeId;

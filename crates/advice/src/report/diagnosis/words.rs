@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use crate::diagnosis::{OpenSlotMove, Problem, union};
 use crate::report::diagnosis::{DiagnosisReport, placement};
 use crate::report::words::join_names;
-use sim_runner::story::narration::capitalize;
+use sim_runner::trace::format::capitalize;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::{SLOTS, SlotSet};

@@ -4,7 +4,7 @@ use crate::incident::{
     FailoverOutcome, FailureCause, LogAnalysis, LogSummary, LoggedIncident, LoggedNode,
 };
 use crate::report::words::join_names;
-use sim_runner::story::narration::capitalize;
+use sim_runner::trace::format::capitalize;
 use sim_scenario::durations;
 use sim_store::time::Span;
 

@@ -9,11 +9,11 @@ use crate::report::whatif::words::{
 use crate::report::whatif::{WhatifReport, display_names};
 use crate::report::words::{access_reminder, join_names};
 use crate::whatif::advice::Repair;
-use crate::whatif::answer::Instruction;
+use crate::whatif::prediction::Instruction;
 use crate::whatif::{self, Advice, FaultOutcome, Prediction, SortedSample, roles_at_end};
 use sim_engine::network::NodeNo;
-use sim_runner::story::narration::capitalize;
-use sim_runner::story::narration::count;
+use sim_runner::trace::format::capitalize;
+use sim_runner::trace::format::count;
 use sim_store::rules::Rule;
 use sim_store::time::Span;
 

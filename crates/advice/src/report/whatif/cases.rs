@@ -14,7 +14,7 @@ use crate::whatif::{FaultOutcome, NoRecoveryReason, Prediction, names, pods};
 use sim_engine::network::NodeNo;
 use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::width::Width;
-use sim_runner::story::narration::count;
+use sim_runner::trace::format::count;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 

@@ -4,6 +4,7 @@
 mod advice;
 mod assumptions;
 mod cases;
+mod explanation;
 mod losses;
 mod pods;
 mod records;
@@ -11,7 +12,6 @@ mod sides;
 mod start;
 mod stuck;
 mod varied;
-mod why;
 mod words;
 
 use std::io::{self, Write};
@@ -19,9 +19,9 @@ use std::io::{self, Write};
 use anstyle::Style;
 
 pub use crate::report::whatif::cases::{CaseTable, WhatifCaseResult, is_already_down};
+pub use crate::report::whatif::explanation::{write_already_down, write_possible_outage};
 pub use crate::report::whatif::records::{csv, json};
 pub use crate::report::whatif::varied::{NODE_TIMEOUT, RULES, VariedSettingTable};
-pub use crate::report::whatif::why::{write_already_down, write_possible_outage};
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, share_of_slots, slots_of, with_verb, write_paragraph,
 };
@@ -29,8 +29,8 @@ use crate::whatif::{self, FaultOutcome, Prediction, SortedSample, WhatifQuestion
 use sim_engine::network::NodeNo;
 use sim_runner::report::table::{Column, table};
 use sim_runner::report::width::Width;
-use sim_runner::story::narration::capitalize;
-use sim_runner::story::narration::count;
+use sim_runner::trace::format::capitalize;
+use sim_runner::trace::format::count;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::plural;
 use sim_store::time::Span;

@@ -11,7 +11,7 @@ use crate::whatif::pods::{self, PodSetting};
 use crate::whatif::{Prediction, names};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::PodChange;
-use sim_runner::story::narration::capitalize;
+use sim_runner::trace::format::capitalize;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{PodAction, PodOptions, PodStep, Readiness};
 use sim_scenario::units::plural;

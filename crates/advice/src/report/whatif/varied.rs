@@ -12,8 +12,8 @@ use crate::report::whatif::words::{
 use crate::whatif::{Prediction, SortedSample};
 use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::width::Width;
-use sim_runner::story::narration::capitalize;
-use sim_runner::story::narration::count;
+use sim_runner::trace::format::capitalize;
+use sim_runner::trace::format::count;
 use sim_store::time::Span;
 
 /// The scenario key for the node timeout. Varying this key adds a column for unnecessary failovers.

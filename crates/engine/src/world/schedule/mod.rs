@@ -1,5 +1,5 @@
 //! Fault schedules, which are generated before a run and executed by a
-//! [`Simulation`](crate::stage::Simulation).
+//! [`Simulation`](crate::simulation::Simulation).
 //!
 //! [`flap()`], [`swizzle()`] and [`RandomPartitions`] generate recurring partitions. They only
 //! restore paths that they cut themselves, so existing cuts are not affected. [`FaultPattern`]

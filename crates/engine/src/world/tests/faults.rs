@@ -1,8 +1,8 @@
 //! Tests for power failures, message interception, crash points and slow disks.
 
 use crate::network::{NodeNo, Site};
+use crate::world::crash_points::{Armed, DeathKind, Point};
 use crate::world::interception::{Interception, MessageFilter, MessageMatch};
-use crate::world::points::{Armed, DeathKind, Point};
 use crate::world::tests::harness::{Seen, WorldHarness};
 use crate::world::{Fault, FaultError};
 use sim_node::wire::packet::MessageType;

@@ -3,7 +3,7 @@
 use crate::base::BaseScenario;
 use crate::base::script::LineRole;
 use crate::campaign::exposure::ExposureResults;
-use crate::campaign::tally::CampaignStats;
+use crate::campaign::stats::CampaignStats;
 use crate::exhaustive::ScheduleSpace;
 use crate::exhaustive::survival::{KeylessShards, SurvivalFaultKind, SurvivalSearch};
 use crate::report::abbreviated_list;

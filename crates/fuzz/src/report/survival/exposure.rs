@@ -11,7 +11,7 @@ use crate::report::harm::format_rounded;
 use crate::report::layout::{COLUMNS, wrap, wrap_with_indents};
 use crate::report::survival::table::{RowResult, align_rows, has_table};
 use crate::report::survival::{ScriptReport, numbered_step};
-use sim_runner::story::narration::capitalize;
+use sim_runner::trace::format::capitalize;
 use sim_scenario::units::plural;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;

@@ -2,16 +2,16 @@
 
 mod bounds;
 mod exposure;
+mod fault_free;
 mod headline;
 mod json;
 mod script;
 mod table;
-mod written;
 
 pub(super) use bounds::SearchScope;
 pub(super) use script::ScriptReport;
 
-use crate::campaign::tally::SurvivalCaseResult;
+use crate::campaign::stats::SurvivalCaseResult;
 use crate::campaign::verdict::CampaignStatus;
 use crate::campaign::{Campaign, Finding};
 use crate::exhaustive::PartitionUnit;
@@ -20,7 +20,7 @@ use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind, SurvivalSear
 use crate::report::command::wider_search_lines;
 use crate::report::explanation::longest_outage_reason;
 use crate::report::layout::{COLUMNS, wrap, wrap_with_indents};
-use crate::report::{CampaignReport, abbreviated_list, entry, finding_id, remedy, shortage};
+use crate::report::{CampaignReport, abbreviated_list, entry, finding_id, outage_reason, remedy};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
@@ -222,7 +222,9 @@ impl<'a> SurvivalReport<'a> {
     fn counterexample(&self, finding: &Finding) -> Vec<String> {
         let fault = self.survival.loss(finding.seed);
         let mut sentences = match (self.survival.domain(fault), self.outage_reason(finding)) {
-            (Some(domain), Some(reason)) => vec![shortage::describe_domain_loss(domain, reason)],
+            (Some(domain), Some(reason)) => {
+                vec![outage_reason::describe_domain_loss(domain, reason)]
+            }
             _ => entry::describe_consequences(finding, self.report.replays),
         };
         if fault.kind.isolates_clients() || fault.kind.partial_shape().is_some() {

@@ -2,7 +2,7 @@
 
 use crate::base::promises::PromiseCoverage;
 use crate::campaign::script::ScriptResult;
-use crate::campaign::tally::SurvivalCaseResult;
+use crate::campaign::stats::SurvivalCaseResult;
 use crate::campaign::verdict::PromiseResult;
 use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};

@@ -171,7 +171,7 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
             let has_write_observer = ctx.out.wants_writes;
             propagate::propagate_atomically(node, ctx, None, writes);
             if is_write && has_write_observer {
-                super::observed::note_write(node, client, ctx);
+                super::traffic_audit::note_write(node, client, ctx);
             }
             node.count_slot_wait(client, key, &reply);
             end_wait(node, client, reply, ctx);

@@ -29,11 +29,10 @@ mod memory_demand;
 pub(crate) mod migrate;
 mod module;
 mod monitor;
-mod observed;
 mod outcome;
+mod prediction;
 pub(crate) mod propagate;
 mod publish;
-mod rehearsal;
 mod replicate;
 mod script;
 mod server;
@@ -46,6 +45,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod tracking;
+mod traffic_audit;
 pub(crate) mod transaction;
 mod unknown;
 mod wait;
@@ -64,15 +64,15 @@ pub use lookup::{
 };
 pub(crate) use maxmemory::MemoryLimit;
 pub use migrate::{REPORTS_CONNECT_TIMEOUT, handle_call_result};
-pub use observed::{
-    has_postponed_command, keys_of_write, may_block, may_write, migrates_atomically, name_and_key,
-    next_client_timeout, pauses_writes,
-};
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::{ScriptCache, script_declares_writes};
 pub(crate) use shard_channels::is_shard_channel_command;
 pub(crate) use shutdown::{ShutdownState, fail_blocked_shutdowns};
 pub(crate) use spec::{CommandFlags, Spec};
+pub use traffic_audit::{
+    has_postponed_command, keys_of_write, may_block, may_write, migrates_atomically, name_and_key,
+    next_client_timeout, pauses_writes,
+};
 pub(crate) use unknown::check_replicated;
 pub(crate) use wait::pause_flags;
 
@@ -146,7 +146,7 @@ pub fn client_disconnected(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
 /// that the command unblocked.
 fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
     if ctx.out.wants_writes && ctx.out.predictions.contains(args) {
-        rehearsal::report_prediction(node, client, args, ctx);
+        prediction::report_prediction(node, client, args, ctx);
     }
 
     let start = ctx.out.effects.len();
@@ -367,7 +367,7 @@ fn call(
         }
         let has_write_observer = ctx.out.wants_writes;
         if has_write_observer {
-            observed::note_write(node, client, ctx);
+            traffic_audit::note_write(node, client, ctx);
         }
     }
     let offset_after = node.replication.history.offset;

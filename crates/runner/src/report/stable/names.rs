@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::report::masking;
 use sim_engine::network::NodeNo;
-use sim_scenario::roster::NodeDirectory;
+use sim_scenario::node_directory::NodeDirectory;
 use sim_store::id::NodeId;
 
 /// The name for one node ID. Names are ordered by the node's initial address.

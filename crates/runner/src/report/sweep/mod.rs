@@ -17,7 +17,7 @@ use crate::report::write_json_line;
 use crate::runner::record::Ending;
 use crate::sweep::{Distribution, Measure, Results, Run, Seeds, Unit};
 use sim_scenario::durations::seconds;
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 

@@ -9,7 +9,7 @@ use crate::report::sweep::{
     write_csv_header, write_table,
 };
 use crate::sweep::{Results, Seeds};
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 
 /// One value of the setting and the sweep results for that value.
 pub type SettingSweep = (String, Results);

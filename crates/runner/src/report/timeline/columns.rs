@@ -3,7 +3,7 @@
 use anstyle::{AnsiColor, Style};
 
 use crate::report::width::Width;
-use crate::story::timeline::{Cell, CellLabel, NodeSymbol, Shard, Timeline, TimelineRow};
+use crate::trace::timeline::{Cell, CellLabel, NodeSymbol, Shard, Timeline, TimelineRow};
 use sim_engine::network::NodeNo;
 
 /// The maximum number of nodes that get their own column.

@@ -12,9 +12,9 @@ use crate::report::service_json::ServiceJson;
 use crate::report::stats::fingerprint;
 use crate::report::timeline::TimelineReport;
 use crate::report::write_json_line;
-use crate::story::CausalGraph;
-use crate::story::phases::Outage;
-use crate::story::timeline::{Cell, NodeSymbol, TimelineRow};
+use crate::trace::CausalGraph;
+use crate::trace::phases::Outage;
+use crate::trace::timeline::{Cell, NodeSymbol, TimelineRow};
 use sim_store::time::Span;
 
 #[derive(Serialize)]

@@ -12,14 +12,14 @@ use crate::report::phases;
 use crate::report::stats::fingerprint;
 use crate::report::timeline::columns::{TimelineColumn, columns, total_width};
 use crate::report::width::Width;
-use crate::story::account;
-use crate::story::narration::{count, duration};
-use crate::story::phases::Outage;
-use crate::story::timeline::{Cell, NodeSymbol, Timeline, TimelineRow, served_slots};
-use crate::story::{Trace, service_text};
+use crate::trace::format::{count, duration};
+use crate::trace::phases::Outage;
+use crate::trace::summary;
+use crate::trace::timeline::{Cell, NodeSymbol, Timeline, TimelineRow, served_slots};
+use crate::trace::{Trace, service_text};
 use sim_engine::workload;
 use sim_scenario::durations::offset as seconds;
-use sim_scenario::visible::Escaped;
+use sim_scenario::escape::Escaped;
 use sim_store::slot::SLOTS;
 use sim_store::time::{Span, Time, Wall};
 
@@ -81,7 +81,7 @@ impl TimelineReport<'_> {
         write!(
             out,
             "{}",
-            width.wrap_paragraph(&account::opening_sentences(self.trace, &outages, names))
+            width.wrap_paragraph(&summary::opening_sentences(self.trace, &outages, names))
         )?;
         if !self.trace.is_real() {
             let is_in_range = |outage: &Outage| self.overlaps(outage.from, outage.to);

@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 
 use sim_engine::network::graph::Delay;
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::world::Fault;
 use sim_engine::world::interception::{Interception, MessageFilter, MessageMatch};
 use sim_node::wire::packet::MessageType;

@@ -4,7 +4,7 @@ use crate::runner::interpreter::queries::PERIOD;
 use crate::runner::interpreter::{Backend, WatchedCondition};
 use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::{Halt, RunResult};
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::source::ByteSpan;

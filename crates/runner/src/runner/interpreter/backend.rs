@@ -12,8 +12,8 @@ use sim_engine::world::interception::MessageFilter;
 use sim_engine::world::schedule::{FaultPattern, NetworkBaseline};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::files::NodeFile;
-use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::query::ClientQuery;
 use sim_scenario::step::{RedisCli, Step};
 use sim_store::time::{Span, Time};
 

@@ -5,12 +5,12 @@ use crate::runner::interpreter::conditions::was_removed;
 use crate::runner::interpreter::output_check::{OutputSource, StoredOutput};
 use crate::runner::interpreter::{Backend, ScriptEvent};
 use crate::runner::record::{Channel, CliStart, Job, RecordEvent};
-use sim_engine::admin::ExitCode;
 use sim_engine::network::NodeNo;
+use sim_engine::redis_cli::ExitCode;
 use sim_engine::world::ProcessStatus;
 use sim_scenario::argv;
 use sim_scenario::files::NodeFile;
-use sim_scenario::shell::{Filter, FilterOutput};
+use sim_scenario::filters::{Filter, FilterOutput};
 use sim_scenario::step::{CatFile, CliRunMode, Command, RedisCli};
 
 impl dyn Backend<'_> + '_ {

@@ -9,7 +9,7 @@ use crate::runner::interpreter::active_faults::{FaultId, FaultSetting, FaultedPr
 use crate::runner::interpreter::{Backend, ScriptEvent, StepRemark};
 use crate::runner::record::{Ending, StepDuration};
 use crate::runner::{Halt, RunResult};
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::world::schedule::NetworkBaseline;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::plan::PlannedStep;

@@ -7,7 +7,7 @@ use crate::runner::interpreter::{Backend, StepRemark, replies};
 use crate::runner::record::RecordEvent;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ClientEvent, ClientNo};
-use sim_scenario::inquiry::ClientQuery;
+use sim_scenario::query::ClientQuery;
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 

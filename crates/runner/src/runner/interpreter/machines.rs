@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use crate::runner::RunResult;
 use crate::runner::interpreter::ScriptState;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::machines::{MachineActions, Machines};
+use sim_engine::simulation::machines::{MachineActions, Machines};
 use sim_engine::world::{Fault, FaultError};
 use sim_scenario::plan::Plan;
 use sim_store::time::Span;

@@ -8,7 +8,7 @@ use crate::runner::interpreter::Backend;
 use crate::runner::interpreter::active_faults::{FaultId, FaultSetting, FaultedProperty};
 use crate::runner::interpreter::faults::{ALREADY_CUT, NO_EFFECT};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::world::Fault;
 use sim_engine::world::schedule::{FaultPattern, Flap, swizzle};
 use sim_scenario::plan::PlannedStep;

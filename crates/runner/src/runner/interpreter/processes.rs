@@ -10,7 +10,7 @@ use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, status_name};
 use crate::runner::record::Ending;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;

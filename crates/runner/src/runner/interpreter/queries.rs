@@ -9,9 +9,9 @@ use crate::runner::interpreter::{Backend, StateAtFailure, StepRemark, status_nam
 use crate::runner::record::RecordEvent;
 use crate::runner::{Halt, RunResult};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::world::ProcessStatus;
-use sim_scenario::inquiry::{ClientQuery, QueryTarget};
+use sim_scenario::query::{ClientQuery, QueryTarget};
 use sim_scenario::units::human_readable;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::time::{Span, Time};

@@ -10,7 +10,7 @@ use crate::runner::interpreter::deadline::Deadline;
 use crate::runner::interpreter::{Backend, ScriptState};
 use crate::runner::record::{Ending, RecordEvent, StepDuration};
 use crate::runner::{Halt, RunResult};
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::recording::{Interruption, SESSION_END};
 use sim_scenario::plan::{Plan, PlannedStep};

@@ -7,8 +7,8 @@ use crate::runner::interpreter::error_match::{ErrorMatch, has_other_code, name_o
 use crate::runner::interpreter::queries::QueryVerdict;
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::warnings::PendingWarning;
-use sim_engine::admin::format;
-use sim_scenario::inquiry::{ClientQuery, ReplyCheck};
+use sim_engine::redis_cli::format;
+use sim_scenario::query::{ClientQuery, ReplyCheck};
 use sim_scenario::suggest;
 use sim_store::resp::Reply;
 use sim_store::text::glob;

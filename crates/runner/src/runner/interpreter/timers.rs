@@ -16,7 +16,7 @@ use crate::runner::interpreter::processes::ProcessJob;
 use crate::runner::interpreter::{ActionProgress, Backend, ScriptEvent, ScriptState};
 use crate::runner::record::{Channel, Job, RecordEvent, StepDuration, StepProgress};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::plan::recording::SESSION_END;

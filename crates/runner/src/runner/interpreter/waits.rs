@@ -5,7 +5,7 @@ use crate::runner::interpreter::{
 };
 use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::{Halt, RunResult};
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;

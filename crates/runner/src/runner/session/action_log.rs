@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use sim_engine::stage::external::{ClientAction, ExternalAction};
+use sim_engine::simulation::external::{ClientAction, ExternalAction};
 use sim_scenario::plan::recording;
 use sim_store::resp::Args;
 use sim_store::time::Time;

@@ -15,11 +15,11 @@ use crate::runner::session::{
     Actor, LiveSession, StepError, StepErrorKind, StepResult, affects_parsing,
 };
 use crate::runner::{Halt, Options, Pacer, RunCopy, RunResult, SuspendedRun};
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::world::Setup;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::query::ClientQuery;
 use sim_scenario::step::{AmbiguousWrite, CliRunMode, Command, ProcessAction, Step};
 use sim_scenario::units::human_readable;
 use sim_store::time::{Span, Time};

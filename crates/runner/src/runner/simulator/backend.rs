@@ -10,16 +10,16 @@ use crate::runner::simulator::changes::ChangeDetector;
 use crate::runner::simulator::faults::AffectedPaths;
 use crate::runner::simulator::view::WorldView;
 use crate::runner::{Halt, RunResult};
-use sim_engine::admin::tools::{CliId, CliProcesses, CliTransport};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
+use sim_engine::redis_cli::processes::{CliId, CliProcesses, CliTransport};
 use sim_engine::workload::{Transport, WorkloadSummary};
 use sim_engine::world::interception::{Interception, MessageFilter};
 use sim_engine::world::schedule::FaultPattern;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::files::NodeFile;
-use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::query::ClientQuery;
 use sim_scenario::step::{RedisCli, Step};
 use sim_store::time::{Span, Time};
 

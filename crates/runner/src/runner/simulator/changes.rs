@@ -9,7 +9,7 @@ use crate::runner::interpreter::{ClusterView, Truth, WatchedCondition};
 use crate::runner::simulator::service_cache::ServiceCache;
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::world::activity::{ActivityCounter, ChangeScope};
 use sim_engine::world::{ProcessStatus, World};
 use sim_node::clients::command::AdmissionCache;

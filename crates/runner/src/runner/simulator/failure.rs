@@ -11,10 +11,10 @@ use crate::runner::simulator::timing::assertions::{EarlyStep, TransientFailureLo
 use crate::runner::simulator::timing::{StepResults, WaitEdits};
 use crate::runner::{Halt, Options, WorldView};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_scenario::condition::{ClusterInfoState, Condition};
-use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::query::{ClientQuery, QueryTarget};
 use sim_scenario::step::Step;
 use sim_store::id::NodeId;
 use sim_store::rng::Seed;

@@ -14,7 +14,7 @@ use crate::runner::simulator::faults::TrackedFaults;
 use crate::runner::simulator::{Runner, early_exit, shows_a_log_file};
 use crate::runner::{Finished, Options, Sampler};
 use sim_engine::invariants::InvariantChecker;
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::world::Observer;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::recording::is_recorded_session;

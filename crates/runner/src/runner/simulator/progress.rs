@@ -2,8 +2,8 @@
 
 use crate::runner::interpreter::{AwaitedCli, CliProgress};
 use crate::runner::simulator::Runner;
-use sim_engine::admin::tools::{BlockedOn, CliStatus};
 use sim_engine::network::NodeNo;
+use sim_engine::redis_cli::processes::{BlockedOn, CliStatus};
 use sim_engine::world::ProcessStatus;
 use sim_node::clients::command::{migrates_atomically, next_client_timeout};
 use sim_store::time::Time;

@@ -4,10 +4,10 @@ use crate::runner::interpreter::{QueryVerdict, ReplyTimeout, ScriptState};
 use crate::runner::record::Silence;
 use crate::runner::simulator::Runner;
 use crate::runner::{Options, Pacer, RunResult};
-use sim_engine::stage::Simulation;
+use sim_engine::simulation::Simulation;
 use sim_engine::world::World;
-use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
+use sim_scenario::query::ClientQuery;
 use sim_store::time::Time;
 
 impl Runner<'_> {

@@ -4,9 +4,9 @@
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::changes::ChangeDetector;
 use crate::runner::{Halt, LiveLogs, RunResult};
-use sim_engine::admin::tools::CliProcesses;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::{NEVER, Simulation};
+use sim_engine::redis_cli::processes::CliProcesses;
+use sim_engine::simulation::{NEVER, Simulation};
 use sim_engine::world::ProcessStatus;
 use sim_store::time::{Span, Time};
 

@@ -7,7 +7,7 @@ use crate::runner::{self, Options};
 use sim_engine::network::NodeNo;
 use sim_engine::world::schedule::{NetworkBaseline, flap};
 use sim_scenario::load;
-use sim_scenario::roster::NodeDirectory;
+use sim_scenario::node_directory::NodeDirectory;
 use sim_scenario::step::schedule_lines;
 use sim_store::time::{Span, Time};
 

@@ -4,15 +4,15 @@
 //! are dropped. Directives that are not modelled or belong to other versions are also dropped, with
 //! a note. Likely misspellings of known directives are errors.
 
+mod ignored;
 mod include;
-mod others;
 
 use std::collections::BTreeSet;
 
 use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
 use crate::imports::Imports;
-use crate::imports::redis_conf::others::{CREDENTIALS, NODE_SPECIFIC};
+use crate::imports::redis_conf::ignored::{CREDENTIALS, NODE_SPECIFIC};
 use crate::located::Located;
 use crate::source::{ByteSpan, Source};
 use crate::text::replacement_hint;
@@ -80,7 +80,7 @@ fn may_be_valid_later(name: &str, value: &str) -> bool {
     let is_unchecked =
         config::newer_directive(name).is_some_and(|newer| newer.support != Support::Modelled);
     is_unchecked
-        || config::find(name).is_some_and(|known| others::needs_later_version(known, value))
+        || config::find(name).is_some_and(|known| ignored::needs_later_version(known, value))
 }
 
 struct ConfReader<'a, 'f> {
@@ -205,10 +205,10 @@ impl ConfReader<'_, '_> {
 
     /// Reports a malformed or misspelt name. Any other may belong to a module or a later version.
     fn handle_unknown(&mut self, name: &str, span: &ByteSpan) {
-        if !others::is_name(name) {
+        if !ignored::is_name(name) {
             let label = "expected the name of a directive";
             self.errors.push(Diagnostic::new("invalid line in redis.conf", span.clone(), label));
-        } else if let Some(near) = others::typo_of(name) {
+        } else if let Some(near) = ignored::typo_of(name) {
             let message = format!("unknown directive `{name}`");
             let error = Diagnostic::new(message, span.clone(), "not a redis.conf directive");
             self.errors.push(error.hint(format!("did you mean `{near}`?")));
@@ -227,7 +227,7 @@ impl ConfReader<'_, '_> {
             directive.to_owned()
         };
 
-        if !others::is_routine(directive) {
+        if !ignored::is_routine(directive) {
             self.unrecognised.push(entry.clone());
         }
         if self.not_modelled_set.insert(entry.clone()) {

@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use crate::listing::evidence::{Evidence, EvidenceKind};
 use crate::listing::info::{InfoReply, subfield};
-use crate::listing::signals::{Evidence, EvidenceKind};
 use crate::listing::{ListedNode, is_synthetic};
 use sim_store::id::NodeId;
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::diagnostic::Diagnostic;
+use crate::node_directory::NodeDirectory;
 use crate::pasted::pipeline::{CommentSyntax, Pipeline};
 use crate::pasted::programs::{is_container_tool, is_quit};
 use crate::pasted::prompt::ShellPrompt;
@@ -11,7 +12,6 @@ use crate::plan::script::session::{
     InputMark, InputReceiver, InterveningSteps, Session, is_in_foreground,
 };
 use crate::plan::{LineContext, PlannedStep};
-use crate::roster::NodeDirectory;
 use crate::step::{
     self, Command, InputLine, PodStep, ProcessAction, RedisCli, Statement, Step, is_routed,
     node_in_prompt,

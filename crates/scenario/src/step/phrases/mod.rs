@@ -39,8 +39,8 @@ use std::sync::LazyLock;
 
 use crate::condition::fields;
 use crate::diagnostic::{Diagnostic, Topic};
+use crate::node_directory::NodeDirectory;
 use crate::pasted::programs::is_redis_command;
-use crate::roster::NodeDirectory;
 use crate::step;
 use crate::step::count;
 use crate::step::phrases::pattern::PatternToken;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
 use crate::step::text::fault::{self, affected_paths, can_share_side, side};
 use crate::step::{Pattern, Step};
 use sim_engine::network::Site;

@@ -4,8 +4,8 @@ use crate::condition::{
     COMPARISONS, Comparison, Condition, FieldOperand, PEER_STATUSES, PREDICATES, PeerStatus,
     STATES, fields,
 };
-use crate::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
+use crate::query::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::step::text::{keyword_for, name, names, word};
 use crate::words::ArgTemplate;
 use sim_engine::network::NodeNo;

@@ -1,12 +1,12 @@
 //! Writes fault steps. Each step applies one kind of fault to a set of nodes or paths.
 
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
 use crate::step::faults::{MESSAGES, REPLICATION};
 use crate::step::text::{UnwritableStep, groups, keyword_for, name, names};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
+use sim_engine::world::crash_points::{Armed, DeathKind, Point};
 use sim_engine::world::interception::{Interception, MessageMatch};
-use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_store::time::Span;
 
 /// Formats a list of faults as one step, using the parameters of the first fault. The round-trip

@@ -22,7 +22,7 @@ pub use schedule::schedule_lines;
 pub use word::quote_word;
 
 use crate::diagnostic::Diagnostic;
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
 use crate::source::Source;
 use crate::step::{self, Command, Context, Entry, Pattern, RedisCli, Step, TimedStep};
 use crate::template;

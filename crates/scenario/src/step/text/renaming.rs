@@ -5,8 +5,8 @@
 use std::net::SocketAddr;
 use std::ops::Range;
 
-use crate::inquiry::QueryTarget;
-use crate::roster::{DEFAULT_IP, NodeDirectory};
+use crate::node_directory::{DEFAULT_IP, NodeDirectory};
+use crate::query::QueryTarget;
 use crate::step::arguments::{
     cluster_command, find_called_command, find_command, find_operands, find_value,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
 use crate::step::network::all_pairs;
 use crate::step::text::{UnwritableStep, lines};
 use crate::step::{ProcessAction, Step};

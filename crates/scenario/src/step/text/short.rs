@@ -1,7 +1,7 @@
 //! Writes the simple steps: process actions, waits, patterns, `let` and workload assertions.
 
 use crate::condition::COMPARISONS;
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
 use crate::step::text::{groups, keyword_for, name, names, names_or_all, word};
 use crate::step::{LetValue, Pattern, ProcessAction, Selector, WorkloadAssertion, WorkloadOperand};
 use sim_engine::network::NodeNo;

@@ -1,8 +1,8 @@
 //! Writes terminal commands, such as redis-cli and `cat`.
 
-use crate::inquiry::QueryTarget;
-use crate::roster::NodeDirectory;
-use crate::shell::Filter;
+use crate::filters::Filter;
+use crate::node_directory::NodeDirectory;
+use crate::query::QueryTarget;
 use crate::step::text::{name, names_or_all, word};
 use crate::step::{CliRunMode, Command, NamedHosts, RedisCli};
 use crate::units::is_digits;

@@ -6,7 +6,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole, VoteDenial};
 use sim_node::wire::packet::Epoch;
 use sim_runner::server_log::event::LogEvent;
-use sim_runner::story::{EventKind, Observation};
+use sim_runner::trace::{EventKind, Observation};
 use sim_store::id::NodeId;
 use sim_store::rules::{Rule, majority};
 use sim_store::time::{Millis, Time};

@@ -24,7 +24,7 @@ use sim_node::effect::admission::PauseReason;
 use sim_node::effect::notice::AdminCommand;
 use sim_node::wire::packet::Epoch;
 use sim_runner::server_log::event::LogEvent;
-use sim_runner::story::EventKind;
+use sim_runner::trace::EventKind;
 use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::resp::Args;

@@ -10,7 +10,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PfailReason, PromotionBasis};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
-use sim_runner::story::EventKind;
+use sim_runner::trace::EventKind;
 use sim_scenario::listing::NodeLine;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::majority;

@@ -3,9 +3,9 @@
 use crate::virtual_time::ServerTraceEvent;
 use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::view::{NodeSource as _, RealView};
-use sim_engine::admin::tools::{CliProcesses, CliTransport};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
+use sim_engine::redis_cli::processes::{CliProcesses, CliTransport};
 use sim_engine::workload::{Transport, WorkloadSummary};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{

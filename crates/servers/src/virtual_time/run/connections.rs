@@ -12,10 +12,10 @@ use crate::virtual_time::run::written_keys::{WrittenKeys, changes_subscriptions,
 use crate::virtual_time::servers::release;
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{ClientNetwork, ServerTraceEvent};
-use sim_engine::admin::tools::{CliId, CliTransport};
 use sim_engine::codec::ReplyDecoder;
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, ProbeOutcome, Site};
+use sim_engine::redis_cli::processes::{CliId, CliTransport};
 use sim_engine::workload::{Transport, WriteLossCause};
 use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, ClientOwner, WorkloadClient};
 use sim_store::resp::Args;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::process::audit::{count_command, parse_count};
 use crate::virtual_time::run::nodes::RealNodes;
-use crate::virtual_time::run::yielded_slots::ReleasedSlots;
+use crate::virtual_time::run::released_slots::ReleasedSlots;
 use crate::virtual_time::view::NodeSource as _;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{WorkloadDriver, WriteLoss, WriteLossCause, WriteLossEvent};

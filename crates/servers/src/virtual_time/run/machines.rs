@@ -6,7 +6,7 @@ use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::machines::Machines;
+use sim_engine::simulation::machines::Machines;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::RunResult;
 use sim_runner::runner::interpreter::MachineSteps;

@@ -14,17 +14,17 @@ mod polling;
 mod properties;
 mod read_back;
 mod recording;
+mod released_slots;
 mod replicas;
 mod service;
 mod startup;
 mod workloads;
 mod written_keys;
-mod yielded_slots;
 
 pub use recording::TurnRecording;
 
 use crate::process::lockstep::{Breakpoint, LockstepCluster, LockstepError, affinity};
-use crate::virtual_time::allowed::not_allowed_error;
+use crate::virtual_time::allowlist_check::not_allowed_error;
 use crate::virtual_time::{
     DebuggerStop, ExtraClients, RunError, ServerRun, ServerTraceEvent, Servers, preflight,
 };
@@ -32,8 +32,8 @@ use connections::Connections;
 use logs::LogCursors;
 use nodes::RealNodes;
 use properties::PropertyChecks;
-use sim_engine::admin::tools::CliProcesses;
-use sim_engine::stage::machines::MachineActions;
+use sim_engine::redis_cli::processes::CliProcesses;
+use sim_engine::simulation::machines::MachineActions;
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};

@@ -9,7 +9,7 @@ use crate::virtual_time::{ServerTrace, ServerTraceEvent};
 use sim_engine::invariants::{Invariant, PropertyChecker, Report};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_engine::world::{Fault, StartState};
 use sim_node::effect::Notice;

@@ -9,7 +9,7 @@ use crate::virtual_time::servers::nearest_model;
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{ServerTraceEvent, Servers};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::NEVER;
+use sim_engine::simulation::NEVER;
 use sim_engine::world::{Fault, ProcessStatus, Setup, StartState};
 use sim_node::config::Config;
 use sim_runner::runner::interpreter::{Backend as _, info_field};

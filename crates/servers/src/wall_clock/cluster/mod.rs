@@ -348,7 +348,7 @@ fn is_healthy_peer(line: &NodeLine) -> bool {
 fn initial_files(plan: &Plan, ports: &[u16], addresses: &AddressMap) -> Vec<InitialFiles> {
     let mut setup = setup::of(plan, plan.header.seed);
     for (node, &port) in setup.nodes.iter_mut().zip(ports) {
-        node.ip = sim_scenario::roster::DEFAULT_IP;
+        node.ip = sim_scenario::node_directory::DEFAULT_IP;
         node.config.port = port;
         node.config.announce_ip = None;
         let given = node.disk.nodes_conf.as_deref();

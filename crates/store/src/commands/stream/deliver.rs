@@ -2,7 +2,7 @@
 
 use crate::commands::Db;
 use crate::commands::blocking::GroupConsumer;
-use crate::commands::stream::quota::ReadReplyBuilder;
+use crate::commands::stream::read_reply::ReadReplyBuilder;
 use crate::commands::stream::{entry_reply, id_reply};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{PendingEntry, StreamGroup};

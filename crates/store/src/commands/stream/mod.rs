@@ -9,9 +9,9 @@ mod idempotent;
 mod info;
 mod nack;
 mod pending;
-mod quota;
 mod read;
 mod read_options;
+mod read_reply;
 
 pub use add::{xadd, xtrim};
 pub use claim::{xautoclaim, xclaim};

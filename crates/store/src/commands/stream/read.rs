@@ -6,8 +6,8 @@ use crate::commands::blocking::{
 use crate::commands::stream::deliver::{GroupRead, propagate_all};
 use crate::commands::stream::entry_reply;
 use crate::commands::stream::group::report_new_consumer;
-use crate::commands::stream::quota::ReadReplyBuilder;
 use crate::commands::stream::read_options::{id_before_last_entry, look_up, parse};
+use crate::commands::stream::read_reply::ReadReplyBuilder;
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::{Keyspace, Value};
 use crate::keys::stream::{Stream, StreamId};

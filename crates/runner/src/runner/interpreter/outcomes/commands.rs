@@ -6,7 +6,7 @@ use crate::runner::interpreter::containers::EXEC_REFUSED;
 use crate::runner::interpreter::outcomes::hints::UNKNOWN_OPTION;
 use crate::runner::interpreter::output_check::CheckedOutput;
 use crate::runner::interpreter::printed_errors::{code, message};
-use sim_scenario::inquiry::{ClientQuery, QueryTarget};
+use sim_scenario::query::{ClientQuery, QueryTarget};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, Operation, RedisCli, StepKind};
 

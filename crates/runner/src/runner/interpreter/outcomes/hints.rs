@@ -6,7 +6,7 @@ use crate::runner::interpreter::Backend;
 use crate::runner::interpreter::error_match::name_of_error;
 use crate::runner::interpreter::outcomes::{last_slot, pending_meets, unknown_ids};
 use crate::runner::interpreter::terminals::{PASSWORD_HINT, needless_password_hint};
-use sim_scenario::roster::DEFAULT_IP;
+use sim_scenario::node_directory::DEFAULT_IP;
 use sim_scenario::step::{RedisCli, trib_option_hint};
 use sim_store::time::Span;
 

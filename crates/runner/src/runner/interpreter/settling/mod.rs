@@ -8,7 +8,7 @@
 //! 2. No node has changed for the [quiet period](quiet_period), which outlasts every timer that may
 //!    be running.
 //!
-//! Sweeps and the fuzzer end their runs by the same timers (`sim_engine::stage`), but read the memory
+//! Sweeps and the fuzzer end their runs by the same timers (`sim_engine::simulation`), but read the memory
 //! of simulated nodes. This module only uses a [`ClusterView`], so it also works on real servers.
 
 mod agreement;

@@ -4,9 +4,9 @@ use crate::runner::RunResult;
 use crate::runner::interpreter::run_pipeline;
 use crate::runner::interpreter::terminals::{OutputPosition, Terminal, TerminalHost};
 use crate::runner::record::{Channel, Job, RecordEvent};
-use sim_engine::admin::ExitCode;
-use sim_engine::admin::tools::TextSource;
-use sim_scenario::shell::FilterOutput;
+use sim_engine::redis_cli::ExitCode;
+use sim_engine::redis_cli::processes::TextSource;
+use sim_scenario::filters::FilterOutput;
 
 impl dyn TerminalHost<'_> + '_ {
     /// Runs redis-cli's output through its pipeline and shows the result.

@@ -1,7 +1,7 @@
 //! Interprets the prompts of redis-cli.
 
 use crate::runner::interpreter::terminals::TerminalHost;
-use sim_engine::admin::Address;
+use sim_engine::redis_cli::Address;
 use sim_scenario::step::{InputLine, redis_prompt};
 
 /// Returns true for a yes/no question of `redis-cli --cluster`.

@@ -9,7 +9,7 @@ use crate::runner::interpreter::error_match::name_of_error;
 use crate::runner::interpreter::outcomes::{CliCommandError, CliCommandOutcome, suggested_check};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::inquiry::ReplyCheck;
+use sim_scenario::query::ReplyCheck;
 use sim_scenario::step::Step;
 
 const UNCHECKED_FAILURE: &str = "this command failed, and no step checks for that";

@@ -4,7 +4,7 @@ use crate::runner::interpreter::ScriptState;
 use crate::runner::interpreter::warnings::PendingWarning;
 use crate::runner::interpreter::warnings::notes::RunNote;
 use sim_engine::world::Fault;
-use sim_engine::world::points::DeathKind;
+use sim_engine::world::crash_points::DeathKind;
 use sim_node::effect::KnownDifference;
 use sim_scenario::plan::Plan;
 

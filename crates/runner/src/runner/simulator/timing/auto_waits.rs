@@ -10,8 +10,8 @@ use crate::runner::simulator::view::WorldView;
 use crate::runner::simulator::{Runner, SuspendedRun};
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
+use sim_scenario::node_directory::NodeDirectory;
 use sim_scenario::plan::auto_wait::WAIT;
-use sim_scenario::roster::NodeDirectory;
 use sim_scenario::units::human_readable;
 
 /// The number of steps that a risky part can have, which keeps the time for a long script linear.

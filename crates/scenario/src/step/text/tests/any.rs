@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
-use crate::roster::NodeDirectory;
+use crate::node_directory::NodeDirectory;
 use sim_engine::network::{NodeNo, Site};
 use sim_store::time::Span;
 

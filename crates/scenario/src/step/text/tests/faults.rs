@@ -9,8 +9,8 @@ use crate::step::text::tests::any::{groups, node, nodes, one_of, some_ways, span
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Delay;
 use sim_engine::world::Fault;
+use sim_engine::world::crash_points::{Armed, DeathKind, Point};
 use sim_engine::world::interception::{Interception, MessageMatch};
-use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_engine::world::schedule::RandomPartitions;
 use sim_node::Milestone;
 use sim_store::time::Time;

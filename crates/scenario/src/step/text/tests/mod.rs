@@ -13,7 +13,7 @@ use proptest::sample::select;
 
 use super::*;
 use crate::condition::Condition;
-use crate::inquiry::{ClientQuery, QueryTarget};
+use crate::query::{ClientQuery, QueryTarget};
 use crate::step::{LetValue, ProcessAction, Selector, WorkloadAssertion, WorkloadOperand};
 use crate::units::SpanRange;
 use crate::words::ArgTemplate;

@@ -7,7 +7,7 @@ use proptest::sample::select;
 use crate::condition::{
     COMPARISONS, Comparison, Condition, Field, FieldOperand, PEER_STATUSES, STATES,
 };
-use crate::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
+use crate::query::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::step::text::tests::any::{NODES, all, node, nodes, one_of, text};
 use crate::words::{ArgTemplate, Word};
 use sim_engine::network::NodeNo;

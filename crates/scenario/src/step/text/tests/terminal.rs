@@ -7,8 +7,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use crate::files::FILES;
-use crate::roster::NodeDirectory;
-use crate::shell::Filter;
+use crate::filters::Filter;
+use crate::node_directory::NodeDirectory;
 use crate::step::text::keyword_for;
 use crate::step::text::tests::any::{node, one_of, text};
 use crate::step::{CatFile, CliRunMode, Command, InputLine, RedisCli};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::comparison::SeedRuns;
 use crate::runner::interpreter::{LAST_SLOT_HINT, SETSLOT_ON_REPLICA};
-use sim_engine::admin::initial_addresses;
+use sim_engine::redis_cli::initial_addresses;
 use sim_scenario::step::{Command, RedisCli, Step};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,9 +8,9 @@ mod waits;
 
 pub use comparison::SnapshotFn;
 use comparison::{SeedComparison, SeedRuns};
+use sim_scenario::escape::Escaped;
 use sim_scenario::plan::auto_wait::{self, WAIT};
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::visible::Escaped;
 use sim_store::rng::Seed;
 use waits::WaitSearchResult;
 

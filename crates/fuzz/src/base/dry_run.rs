@@ -1,0 +1,291 @@
+//! Runs a procedure as written, and records the layouts through which it takes the cluster.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, RangeInclusive};
+use std::rc::Rc;
+
+use crate::base::layout::{Layout, LayoutSnapshot};
+use crate::base::topology::Topology;
+use crate::trial;
+use crate::trial::promise::failed_step;
+use sim_engine::network::NodeNo;
+use sim_engine::service::ServiceLog;
+use sim_engine::simulation::Simulation;
+use sim_engine::workload::WorkloadDriver;
+use sim_engine::world::World;
+use sim_engine::world::data::DataEvidence;
+use sim_engine::world::observe::{self, Observer, Subscription};
+use sim_node::config::Config;
+use sim_runner::runner::failed_step::FailedStep;
+use sim_runner::runner::interpreter::ClusterView;
+use sim_runner::runner::record::{Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary};
+use sim_runner::runner::{self, Options, Sampler, WorldView};
+use sim_scenario::node_directory::NodeDirectory;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_store::id::Ids;
+use sim_store::rng::Seed;
+use sim_store::slot::SlotSet;
+use sim_store::time::{Span, Time};
+
+/// The time between two samples. A layout counts if two of them show it.
+const SAMPLE_INTERVAL: Span = Span::millis(250);
+
+/// One run of a procedure without faults.
+#[derive(Debug)]
+pub(crate) struct ProcedureDryRun {
+    pub(crate) seed: u64,
+    /// The index of the step that has failed.
+    pub(crate) failed_step: Option<usize>,
+    pub(crate) layouts: Vec<StableLayout>,
+    pub(crate) final_cluster: FinalCluster,
+    pub(crate) harm: RunHarm,
+    pub(crate) unchecked_failures: Vec<FailedStep>,
+}
+
+/// The harm that one run does to its clients.
+#[derive(Debug)]
+pub(crate) struct RunHarm {
+    pub(crate) longest_outage: Span,
+    pub(crate) has_keys: bool,
+    pub(crate) lost_keys: usize,
+    /// The acknowledged writes that workloads have lost.
+    pub(crate) lost_writes: usize,
+}
+
+#[derive(Debug)]
+pub(crate) struct StableLayout {
+    /// The numbers of operations that had begun while the state lasted.
+    pub(crate) operations: RangeInclusive<usize>,
+    pub(crate) state: LayoutSnapshot,
+}
+
+/// The cluster that a procedure leaves.
+#[derive(Debug)]
+pub(crate) struct FinalCluster {
+    pub(crate) topology: Topology,
+    /// The settings of each running node, by node number.
+    pub(crate) configs: Vec<Option<Config>>,
+    pub(crate) has_open_slots: bool,
+    /// The slots that no running master has.
+    pub(crate) unowned_slots: SlotSet,
+    /// The running nodes that had these slots or a copy at the start, and are now masters without slots.
+    pub(crate) emptied_nodes: Vec<NodeNo>,
+}
+
+impl FinalCluster {
+    fn of(world: &World, plan: &Plan) -> FinalCluster {
+        let view = WorldView(world);
+        let topology =
+            Topology::from_running_cluster(&view, &plan.roster).with_chained_replicas(&view, plan);
+        let configs = plan.roster.all().map(|node| Some(world.node(node)?.config.clone()));
+
+        let mut owned = SlotSet::default();
+        for (first, last) in plan.roster.all().flat_map(|node| view.own_slots(node)) {
+            owned.insert_run(first, last);
+        }
+        let unowned_slots = SlotSet::full().without(&owned);
+
+        let mut emptied_nodes = Vec::new();
+        for shard in &plan.masters {
+            if !shard.slots.intersection(&unowned_slots).is_empty() {
+                emptied_nodes.extend(std::iter::once(&shard.node).chain(&shard.replicas));
+            }
+        }
+        emptied_nodes.retain(|&node| {
+            let myself = view.myself(node).filter(|_| view.is_up(node));
+            myself.is_some_and(|myself| myself.master.is_none() && myself.slot_count == 0)
+        });
+
+        FinalCluster {
+            topology,
+            configs: configs.collect(),
+            has_open_slots: plan.roster.all().any(|node| view.is_migrating(node)),
+            unowned_slots,
+            emptied_nodes,
+        }
+    }
+}
+
+impl ProcedureDryRun {
+    pub(crate) fn run(plan: &Plan, seed: u64) -> ProcedureDryRun {
+        let options = Options { seed: Some(Seed(seed)), without_logs: true, ..Options::default() };
+        let mut log = RunLog::default();
+        let service = Rc::new(RefCell::new(ServiceAndKeyObserver::default()));
+        let mut sampler =
+            StateSampler { roster: &plan.roster, next_sample_at: Time::ZERO, samples: Vec::new() };
+        let finished = runner::run_sampled(
+            plan,
+            &options,
+            &mut log,
+            Box::new(Rc::clone(&service)),
+            &mut sampler,
+        );
+        let RunLog { operations: clock, lost_writes, failed_steps } = log;
+        trial::count_events(&finished.summary);
+
+        let mut layouts = Vec::new();
+        for SampledLayout { from, to, state: snapshot } in sampler.samples {
+            if from < to {
+                let operations = clock.started_by(from).len()..=clock.started_by(to).len();
+                layouts.push(StableLayout { operations, state: snapshot });
+            }
+        }
+
+        let downtime = service.borrow().0.clients(finished.world.now()).downtime();
+        let outages = downtime.filter(|period| period.service.served_by.is_none()).intervals();
+        let data = finished.world.data_record();
+        let harm = RunHarm {
+            longest_outage: outages
+                .iter()
+                .map(|&(from, to)| to.since(from))
+                .max()
+                .unwrap_or_default(),
+            has_keys: data.evidence != DataEvidence::NoKeys,
+            lost_keys: data.lost().len(),
+            lost_writes: lost_writes.values().sum(),
+        };
+
+        ProcedureDryRun {
+            seed,
+            failed_step: failed_step_index(plan, &finished.summary),
+            layouts,
+            final_cluster: FinalCluster::of(&finished.world, plan),
+            harm,
+            unchecked_failures: failed_steps,
+        }
+    }
+}
+
+/// Returns the index of the step at which a run has failed. A limit counts against the last step.
+pub(crate) fn failed_step_index(plan: &Plan, summary: &Summary) -> Option<usize> {
+    summary.failure.as_ref()?;
+    let failed = failed_step(plan, summary).or(plan.steps.last())?;
+    plan.steps.iter().position(|planned| planned.span == failed.span)
+}
+
+/// A sink that records when each operation begins.
+#[derive(Default)]
+pub(crate) struct OperationStartLog(Vec<(Time, usize)>);
+
+impl OperationStartLog {
+    /// Returns the time and the index of each operation that had begun at `time`.
+    pub(crate) fn started_by(&self, time: Time) -> &[(Time, usize)] {
+        &self.0[..self.0.partition_point(|&(at, _)| at <= time)]
+    }
+}
+
+impl Sink for OperationStartLog {
+    fn record(&mut self, _: &Record) -> ControlFlow<()> {
+        ControlFlow::Continue(())
+    }
+
+    fn reads(&self) -> bool {
+        false
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for OperationStartLog {
+    fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        if let StepProgress::Started(index) = progress
+            && step.step.kind().changes_cluster()
+        {
+            self.0.push((at, index));
+        }
+    }
+}
+
+/// A sink that collects what the script of a rehearsal has done.
+#[derive(Default)]
+struct RunLog {
+    operations: OperationStartLog,
+    /// The number for each workload.
+    lost_writes: BTreeMap<String, usize>,
+    failed_steps: Vec<FailedStep>,
+}
+
+impl Sink for RunLog {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if let RecordEvent::Workload(outcome) = &record.what {
+            self.lost_writes.insert(outcome.summary.name.clone(), outcome.summary.losses.len());
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for RunLog {
+    fn inspect_unfinished_workload(&mut self, workload: &WorkloadDriver, world: &World) {
+        let summary = workload.summary(world);
+        self.lost_writes.insert(summary.name, summary.losses.len());
+    }
+
+    fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        self.operations.step_progress(at, step, progress);
+    }
+
+    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
+        Some(&mut self.failed_steps)
+    }
+}
+
+struct StateSampler<'a> {
+    roster: &'a NodeDirectory,
+    next_sample_at: Time,
+    samples: Vec<SampledLayout>,
+}
+
+struct SampledLayout {
+    from: Time,
+    to: Time,
+    state: LayoutSnapshot,
+}
+
+impl Sampler for StateSampler<'_> {
+    fn interval(&self) -> Span {
+        SAMPLE_INTERVAL
+    }
+
+    fn sample(&mut self, simulation: &mut Simulation, _: bool) -> ControlFlow<()> {
+        let now = simulation.now();
+        if now < self.next_sample_at {
+            return ControlFlow::Continue(());
+        }
+        self.next_sample_at = now + SAMPLE_INTERVAL;
+
+        let layout = Layout::of(&simulation.world, self.roster);
+        match self.samples.last_mut() {
+            Some(last) if last.state.layout == layout => last.to = now,
+            _ => {
+                let snapshot = LayoutSnapshot::of(&simulation.world, self.roster);
+                self.samples.push(SampledLayout { from: now, to: now, state: snapshot });
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// An observer of the service, which also makes the world follow the keys.
+#[derive(Default)]
+struct ServiceAndKeyObserver(ServiceLog);
+
+impl Observer for ServiceAndKeyObserver {
+    fn subscription(&self) -> Subscription {
+        self.0.subscription()
+    }
+
+    fn wants_data_record(&self) -> bool {
+        true
+    }
+
+    fn record(&mut self, record: &observe::WorldRecord<'_>, ids: &Ids) {
+        self.0.record(record, ids);
+    }
+}

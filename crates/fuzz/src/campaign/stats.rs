@@ -1,0 +1,278 @@
+//! Aggregates the results of many test cases.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::campaign::exposure::ExposureResults;
+use crate::campaign::failed_step::UncheckedFailure;
+use crate::campaign::fault_free_harm::FaultFreeLoss;
+use crate::campaign::procedure::FaultFreeRuns;
+pub use crate::causes::failing_cases::FailingCases;
+use crate::causes::triage::FailureIndex;
+use crate::faults::kind::{FaultKind, FaultKindSet};
+use crate::trial::coverage::{BlindSpots, CoveragePoint};
+use crate::trial::harm::{CaseHarm, HarmCount, HarmKind};
+use crate::trial::signature::Signature;
+use crate::trial::{ClientImpact, TrialResult};
+use sim_engine::invariants::{Exemption, Invariant, WriteTotals};
+use sim_store::rng::Seed;
+
+/// The combined results of a set of test cases. Merging is associative and commutative, so the
+/// result does not depend on how the seeds were split or ordered.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CampaignStats {
+    /// The number of test cases run.
+    #[serde(rename = "plans")]
+    pub case_count: u64,
+    /// The number of test cases that violated an invariant or broke a promise. Older campaigns lack it.
+    #[serde(default)]
+    #[serde(rename = "failing")]
+    pub failed_cases: u64,
+    /// The number of test cases that broke a promise.
+    #[serde(default)]
+    #[serde(rename = "breaking_promises")]
+    pub failed_expectations: u64,
+    /// The results for each `expect` step of the base scenario.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub promises: BTreeMap<String, PromiseCount>,
+    /// The number of test cases that used each fault kind.
+    #[serde(rename = "kinds")]
+    pub fault_kinds: BTreeMap<FaultKind, u64>,
+    /// Counts of acknowledged and lost writes.
+    #[serde(default)]
+    pub writes: WriteTotals,
+    #[serde(default)]
+    #[serde(rename = "served_twice")]
+    pub dual_masters: DualMasterStats,
+    /// How many times each protocol decision was made.
+    #[serde(default)]
+    #[serde(rename = "reached")]
+    pub coverage: BTreeMap<CoveragePoint, u64>,
+    /// `None` in older campaigns. See [`CampaignStats::blind_spots`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "unobserved")]
+    pub recorded_blind_spots: Option<BlindSpots>,
+    /// How many times each invariant was checked.
+    #[serde(rename = "examined")]
+    pub invariant_checks: BTreeMap<Invariant, u64>,
+    /// The number of test cases that exercised each of the four properties.
+    #[serde(default)]
+    #[serde(rename = "tested")]
+    pub property_cases: BTreeMap<Invariant, u64>,
+    /// The number of test cases in which each exemption applied.
+    #[serde(default)]
+    pub exemptions: BTreeMap<Exemption, u64>,
+    #[serde(default)]
+    pub harm: BTreeMap<HarmKind, HarmCount>,
+    /// The error for each seed whose run was aborted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(rename = "incomplete")]
+    pub incomplete_cases: BTreeMap<u64, String>,
+    #[serde(rename = "broken")]
+    pub violations: BTreeMap<Signature, FailingCases>,
+    /// The test cases in `broken`, grouped by their triggers.
+    #[serde(default)]
+    pub failures: FailureIndex,
+    /// The test cases in `broken` that seem to need a defect or a rule override.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(rename = "altered")]
+    pub needing_overrides: BTreeMap<Signature, FailingCases>,
+    /// The duration of the longest temporary fault, in microseconds. Older campaigns lack it.
+    #[serde(default)]
+    pub longest_fault_us: u64,
+    /// The result of each seed. Only a search of failure domains keeps these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(rename = "cases")]
+    pub case_results: BTreeMap<u64, SurvivalCaseResult>,
+    /// The results of the faults during the script, which follow all other test cases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exposure: Option<ExposureResults>,
+    /// The results of a procedure as written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "written")]
+    pub fault_free_runs: Option<FaultFreeRuns>,
+    /// The first step of the script that fails without a check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_step: Option<UncheckedFailure>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SurvivalCaseResult {
+    pub promises: BTreeMap<String, PromiseCount>,
+    /// `None` if no workload was audited.
+    pub clients: Option<ClientImpact>,
+    /// Whether some slot is not served at the end.
+    pub is_down: bool,
+    /// Whether no master serves some slot at the moment when a partial cut heals.
+    #[serde(default)]
+    #[serde(rename = "awaits_heal")]
+    pub is_down_at_heal: bool,
+    /// Whether the wait for a redis-cli in the background has timed out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "redis_cli_hangs")]
+    pub has_cli_hang: bool,
+    /// The longest time for which no master served some slot. Older campaigns lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub longest_downtime_ms: Option<u64>,
+    /// Whether the figures leave out an outage or a loss from before the fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "has_earlier_harm")]
+    pub has_harm_before_fault: bool,
+    /// Whether an outage was already in progress when the fault began.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "starts_down")]
+    pub was_down_before_fault: bool,
+}
+
+/// The numbers of test cases in which a promise held and failed. The others did not test it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PromiseCount {
+    #[serde(rename = "held")]
+    pub passed: u64,
+    pub failed: u64,
+}
+
+/// Statistics on test cases in which two masters served the same slots at once.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DualMasterStats {
+    #[serde(rename = "plans")]
+    pub cases: u64,
+    /// The longest overlap, in microseconds.
+    pub longest_us: u64,
+}
+
+impl DualMasterStats {
+    fn add(&mut self, other: DualMasterStats) {
+        self.cases += other.cases;
+        self.longest_us = self.longest_us.max(other.longest_us);
+    }
+}
+
+fn add_counts<K: Copy + Ord>(totals: &mut BTreeMap<K, u64>, counts: &BTreeMap<K, u64>) {
+    for (&key, count) in counts {
+        *totals.entry(key).or_default() += count;
+    }
+}
+
+impl CampaignStats {
+    /// Returns the data that a procedure loses without any fault.
+    pub(crate) fn fault_free_loss(&self) -> Option<&FaultFreeLoss> {
+        self.fault_free_runs.as_ref()?.harm.as_ref()?.loss.as_ref()
+    }
+
+    /// Records the result of one test case.
+    pub fn add(&mut self, seed: Seed, kinds: FaultKindSet, verdict: &TrialResult) {
+        let report = &verdict.report;
+        self.recorded_blind_spots = Some(self.blind_spots().union(BlindSpots::of(report)));
+        self.case_count += 1;
+        self.failed_cases += u64::from(!verdict.violations.is_empty());
+
+        // Coverage of faults, protocol decisions and checks.
+        for kind in kinds.iter() {
+            *self.fault_kinds.entry(kind).or_default() += 1;
+        }
+        add_counts(&mut self.coverage, &verdict.coverage.0);
+        for invariant in Invariant::ALL {
+            *self.invariant_checks.entry(invariant).or_default() += report.count(invariant);
+        }
+        for property in Invariant::PROPERTIES {
+            let was_tested = report.count(property) > 0;
+            *self.property_cases.entry(property).or_default() += u64::from(was_tested);
+        }
+        for exemption in report.exemptions() {
+            *self.exemptions.entry(exemption).or_default() += 1;
+        }
+
+        // Harm counts whether or not it violates an invariant.
+        self.writes.add(report.writes());
+        let longest_us = report.dual_master_time().0;
+        if longest_us > 0 {
+            self.dual_masters.add(DualMasterStats { cases: 1, longest_us });
+        }
+        for (kind, size) in HarmKind::of(report) {
+            self.count_harm(kind, HarmCount { cases: 1, max: size, worst_seed: seed.0 });
+        }
+
+        let case = CaseHarm { seed: seed.0, harm: report.harm() };
+        for signature in &verdict.violations {
+            let failing_cases = self.violations.entry(signature.clone()).or_default();
+            failing_cases.record_case(kinds, seed);
+            failing_cases.worst = CaseHarm::worse([failing_cases.worst, Some(case)]);
+        }
+    }
+
+    fn count_harm(&mut self, kind: HarmKind, count: HarmCount) {
+        self.harm.entry(kind).and_modify(|total| total.merge(count)).or_insert(count);
+    }
+
+    /// Records a test case that neither passed nor failed.
+    pub fn add_incomplete(&mut self, seed: Seed, error: String) {
+        self.case_count += 1;
+        self.incomplete_cases.insert(seed.0, error);
+        // An empty map would mean that the campaign predates the properties.
+        for property in Invariant::PROPERTIES {
+            self.property_cases.entry(property).or_default();
+        }
+    }
+
+    pub fn merge(&mut self, other: &CampaignStats) {
+        if self.recorded_blind_spots.is_some() || other.recorded_blind_spots.is_some() {
+            self.recorded_blind_spots = Some(self.blind_spots().union(other.blind_spots()));
+        }
+        self.case_count += other.case_count;
+        self.longest_fault_us = self.longest_fault_us.max(other.longest_fault_us);
+        self.case_results.extend(other.case_results.clone());
+        self.exposure = self.exposure.take().or_else(|| other.exposure.clone());
+        self.fault_free_runs =
+            self.fault_free_runs.take().or_else(|| other.fault_free_runs.clone());
+        self.failed_step = self.failed_step.take().or_else(|| other.failed_step.clone());
+        self.incomplete_cases.extend(other.incomplete_cases.clone());
+        self.failed_cases += other.failed_cases;
+        self.failed_expectations += other.failed_expectations;
+        for (promise, count) in &other.promises {
+            let total = self.promises.entry(promise.clone()).or_default();
+            total.passed += count.passed;
+            total.failed += count.failed;
+        }
+
+        add_counts(&mut self.fault_kinds, &other.fault_kinds);
+        add_counts(&mut self.coverage, &other.coverage);
+        add_counts(&mut self.invariant_checks, &other.invariant_checks);
+        add_counts(&mut self.property_cases, &other.property_cases);
+        add_counts(&mut self.exemptions, &other.exemptions);
+
+        self.writes.add(&other.writes);
+        self.dual_masters.add(other.dual_masters);
+        for (&kind, &count) in &other.harm {
+            self.count_harm(kind, count);
+        }
+
+        self.failures.merge(&other.failures);
+        for (signature, failing_cases) in &other.violations {
+            self.violations.entry(signature.clone()).or_default().merge(failing_cases);
+        }
+        for (signature, failing_cases) in &other.needing_overrides {
+            self.needing_overrides.entry(signature.clone()).or_default().merge(failing_cases);
+        }
+    }
+
+    /// Returns the parts of the protocol for which a count of zero proves nothing.
+    #[must_use]
+    pub fn blind_spots(&self) -> BlindSpots {
+        if let Some(spots) = &self.recorded_blind_spots {
+            return spots.clone();
+        }
+        // Older campaigns on real servers have results, but no decisions.
+        if self.coverage.is_empty() && !self.invariant_checks.is_empty() {
+            return BlindSpots::whole_protocol();
+        }
+        BlindSpots::default()
+    }
+
+    /// Returns the invariants that no test case exercised.
+    pub fn untested_invariants(&self) -> impl Iterator<Item = Invariant> {
+        let count = |invariant| self.invariant_checks.get(&invariant).copied().unwrap_or(0);
+        Invariant::ALL.into_iter().filter(move |&invariant| count(invariant) == 0)
+    }
+}
