@@ -6,6 +6,10 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use sim_core::id::{Endpoint, Ids, NodeId};
+use sim_core::rng::Seed;
+use sim_core::slot::{SLOTS, Slot};
+use sim_core::time::Wall;
 use sim_node::Node;
 use sim_node::bus::FormedCluster;
 use sim_node::bus::nodes_conf::NodesConfEntry;
@@ -15,10 +19,6 @@ use sim_node::process::{Boot, Disk, HostProperties};
 use sim_node::wire::link::{LinkEnd, LinkId};
 use sim_node::wire::names::PeerIx;
 use sim_node::wire::packet::{Epoch, Packet};
-use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::rng::Seed;
-use sim_store::slot::{SLOTS, Slot};
-use sim_store::time::Wall;
 
 #[derive(Clone, Copy)]
 struct Connection {

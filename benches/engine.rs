@@ -4,6 +4,9 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use divan::counter::ItemsCount;
+use sim_core::id::{Endpoint, NodeIx};
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_engine::world::program::Program;
@@ -15,10 +18,7 @@ use sim_node::process::Boot;
 use sim_node::wire::link::LinkId;
 use sim_node::wire::names::PeerIx;
 use sim_node::wire::packet::MessageType;
-use sim_store::id::{Endpoint, NodeIx};
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 fn main() {
     divan::main();

@@ -8,6 +8,8 @@
 //! `exhaustive` benchmark samples the test cases of `sim fuzz --exhaustive 1` and `2`.
 
 use divan::counter::ItemsCount;
+use sim_core::rng::{RngPurpose, RngStream, Seed};
+use sim_core::time::{Millis, Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::simulation::Simulation;
 use sim_engine::world::fault::Fault;
@@ -18,8 +20,6 @@ use sim_fuzz::campaign::Campaign;
 use sim_fuzz::exhaustive::SearchBounds;
 use sim_fuzz::profile::Profile;
 use sim_node::config::Config;
-use sim_store::rng::{RngPurpose, RngStream, Seed};
-use sim_store::time::{Millis, Span, Time};
 
 /// The same allocator as the `sim` executable.
 #[global_allocator]

@@ -16,8 +16,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use std::{env, fs, thread};
 
+use sim_core::resp::{Reply, args};
 use sim_engine::codec::{ReplyDecoder, write_command};
-use sim_store::resp::{Reply, args};
 use tempfile::TempDir;
 
 type BenchResult<T> = Result<T, Box<dyn Error>>;

@@ -4,9 +4,9 @@
 use std::num::NonZeroUsize;
 
 use divan::counter::ItemsCount;
-use sim_runner::sweep::{Measure, Seeds, Sweep};
+use sim_analysis::sweep::{Measure, Seeds, Sweep};
+use sim_core::rng::Seed;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
 
 const FAILOVER: &str = r#"
 [config]

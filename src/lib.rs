@@ -79,8 +79,9 @@
 //!
 //! # Features
 //!
-//! Set `default-features = false` to build without the command line and its dependencies. The whole
-//! API remains, but Lua then needs the feature `scripts`. WebAssembly builds have no [`Fuzzer`].
+//! Set `default-features = false` to build without the command line, its advice for operators and its
+//! web pages. The whole API remains, but Lua then needs the feature `scripts`. WebAssembly builds have
+//! no [`Fuzzer`].
 //!
 //! # Stability
 //!
@@ -92,16 +93,21 @@
 //!   `sim help changelog` lists the corrections.
 
 mod api;
+#[cfg(feature = "pages")]
 mod built_in;
 #[cfg(feature = "terminal")]
 mod catalogue;
+#[cfg(feature = "pages")]
 mod challenge;
 #[cfg(feature = "terminal")]
 mod cli;
 #[cfg(all(feature = "terminal", unix))]
 mod live;
+#[cfg(feature = "pages")]
 mod page;
+#[cfg(feature = "pages")]
 mod playground;
+#[cfg(feature = "pages")]
 mod tradeoff;
 
 pub use crate::api::builder::ClusterBuilder;
@@ -111,24 +117,25 @@ pub use crate::api::error::{ClusterError, Error, ErrorKind, Result};
 pub use crate::api::fuzz::{FuzzFinding, Fuzzer, FuzzerBuilder};
 pub use crate::api::scenario::transcript;
 pub use crate::api::workload::{Workload, WorkloadReport};
+pub use sim_analysis::sweep::{Distribution, Measure, Results, Run, Seeds, Sweep, Unit};
+pub use sim_core::resp::Reply;
+pub use sim_core::rng::Seed;
+pub use sim_core::time::{Span, Time};
 pub use sim_engine::network::{NodeNo, Site};
 pub use sim_engine::world::{Fault, FaultError, View};
 pub use sim_node::config::ConfigError;
-pub use sim_runner::runner::record::{Ending, Record, RecordEvent, Silence, Sink, Summary};
-pub use sim_runner::runner::{Finished, Options, run};
-pub use sim_runner::sweep::{Distribution, Measure, Results, Run, Seeds, Sweep, Unit};
+pub use sim_runner::execution::{Finished, run};
+pub use sim_runner::options::Options;
+pub use sim_runner::record::{Ending, Record, RecordEvent, Silence, Sink, Summary};
 pub use sim_scenario::diagnostic::Rejected;
 pub use sim_scenario::plan::Plan;
 pub use sim_scenario::{Files, load, load_with};
-pub use sim_store::resp::Reply;
-pub use sim_store::rng::Seed;
-pub use sim_store::time::{Span, Time};
 
 /// The less common errors, and the details inside errors.
 pub mod errors {
+    pub use sim_analysis::sweep::{BadMeasure, BadSeeds, NoThreads};
     pub use sim_engine::world::{BudgetSpent, ProcessStatus};
     pub use sim_node::config::setting::Mismatch;
-    pub use sim_runner::sweep::{BadMeasure, BadSeeds, NoThreads};
     pub use sim_scenario::diagnostic::Diagnostic;
     pub use sim_scenario::source::ByteSpan;
 }
@@ -143,24 +150,28 @@ pub mod faults {
 
 /// The contents of a [`Record`].
 pub mod records {
+    pub use sim_core::time::Wall;
     pub use sim_engine::world::Stats;
-    pub use sim_runner::runner::LiveLogs;
-    pub use sim_runner::runner::record::{Channel, Job, LogLine, StepDuration};
-    pub use sim_store::time::Wall;
+    pub use sim_runner::options::LiveLogs;
+    pub use sim_runner::record::{Channel, Job, LogLine, StepDuration};
 }
 
 /// The entry points of the `sim` program and the browser build, and the items that their tests need.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::api::cluster::world_of;
+    #[cfg(feature = "pages")]
     pub use crate::built_in::BuiltIn;
     #[cfg(feature = "terminal")]
     pub use crate::catalogue::{CatalogueFinding, FindingProbe, Measurement, ReproductionOutcome};
+    #[cfg(feature = "pages")]
     pub use crate::challenge::{AttemptResult, Challenge, ChallengeLink};
     #[cfg(feature = "terminal")]
     pub use crate::cli::main;
     #[cfg(all(feature = "terminal", unix))]
     pub use crate::live::free_port;
+    #[cfg(feature = "pages")]
     pub use crate::page::{PageRun, html};
+    #[cfg(feature = "pages")]
     pub use crate::playground::handle_request;
 }

@@ -2,13 +2,13 @@
 //! through the parser.
 
 use crate::api::error::ClusterError;
+use sim_core::id::Endpoint;
+use sim_core::time::Wall;
 use sim_engine::network::Site;
 use sim_engine::world::interception::Interception;
 use sim_engine::world::{Fault, FaultError, World};
 use sim_scenario::plan::continuation::TIME_MAX;
 use sim_scenario::units::is_supported_date;
-use sim_store::id::Endpoint;
-use sim_store::time::Wall;
 
 /// Checks that the nodes named by `fault` exist, and that its parameters are in range.
 pub(super) fn check_fault(fault: &Fault, world: &World) -> Result<(), ClusterError> {

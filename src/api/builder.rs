@@ -3,13 +3,13 @@
 use crate::api::cluster::{Cluster, TIME_LIMIT};
 use crate::api::error::ClusterError;
 use crate::api::workload::Workload;
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_engine::world::StartState;
 use sim_node::config::rewrite;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::Directive;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 /// The scenario that the builder's settings override. The loader requires at least one step.
 const DEFAULTS: &str = "start = 2020-09-13T12:26:40Z

@@ -2,15 +2,15 @@
 
 use std::fmt;
 
+use sim_analysis::sweep::{BadMeasure, BadSeeds, NoThreads};
+use sim_core::time::Span;
 use sim_engine::world::{BudgetSpent, FaultError};
 use sim_node::config::ConfigError;
 use sim_node::config::setting::Mismatch;
-use sim_runner::runner::Halt;
-use sim_runner::runner::record::Ending;
-use sim_runner::sweep::{BadMeasure, BadSeeds, NoThreads};
+use sim_runner::halt::Halt;
+use sim_runner::record::Ending;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
-use sim_store::time::Span;
 
 /// The return type for a test. `?` converts the error of any function in this crate to [`Error`].
 pub type Result<T = (), E = Error> = std::result::Result<T, E>;

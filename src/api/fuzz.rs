@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::api::error::{Error, ErrorKind, Result};
+use sim_core::rng::Seed;
+use sim_core::rules::Defect;
 use sim_fuzz::campaign::search;
 use sim_fuzz::campaign::{Campaign, Finding};
 use sim_fuzz::causes::known::KnownIssue;
@@ -16,8 +18,6 @@ use sim_fuzz::driver::{
 use sim_fuzz::profile::Profile;
 use sim_fuzz::{BaseScenario, InvalidBaseScenario};
 use sim_scenario::located::Located;
-use sim_store::rng::Seed;
-use sim_store::rules::Defect;
 
 /// A fuzz campaign, like `sim fuzz`: it generates fault schedules, checks the invariants and shrinks
 /// the failures. It uses all cores, but its results depend only on its settings and seeds.

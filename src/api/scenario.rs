@@ -1,9 +1,12 @@
 //! Runs a whole scenario as a test.
 
 use crate::api::error::{Error, ErrorKind, Result};
+use sim_analysis::report::cause;
+use sim_runner::halt::Halt;
+use sim_runner::options::Options;
 use sim_runner::report::snapshot;
-use sim_runner::runner::warnings::{self, CollectOptions, ScenarioWarnings};
-use sim_runner::runner::{self, Halt, Options};
+use sim_runner::report::width::Width;
+use sim_runner::warnings::{self, CollectOptions, ScenarioWarnings};
 use sim_scenario::diagnostic::{Diagnostic, one_line};
 use sim_scenario::plan::Plan;
 
@@ -17,7 +20,7 @@ use sim_scenario::plan::Plan;
 pub fn transcript(plan: &Plan) -> Result<String> {
     let run = snapshot::capture(plan, |sink| {
         let (summary, found) = warnings::collect(sink, CollectOptions::default(), |sink| {
-            runner::run(plan, &Options::default(), sink).summary
+            sim_runner::execution::run(plan, &Options::default(), sink).summary
         });
         if let Some(failure) = summary.failure {
             return Err(error_with_cause(plan, Halt::Failed(summary.ending, failure)));
@@ -44,24 +47,10 @@ pub fn transcript(plan: &Plan) -> Result<String> {
 pub(super) fn error_with_cause(plan: &Plan, halt: Halt) -> Error {
     let seed = plan.header.seed;
     let cause = match &halt {
-        Halt::Failed(_, failure) => cause_of(plan, failure),
+        Halt::Failed(_, failure) => cause::describe(plan, seed, failure, Width::default()),
         Halt::TimeLimit | Halt::Cancelled => String::new(),
     };
     Error::from_halt(halt, &plan.source).with_appended_lines(&format!("{cause}seed: {}", seed.0))
-}
-
-#[cfg(not(target_family = "wasm"))]
-fn cause_of(plan: &Plan, failure: &Diagnostic) -> String {
-    use sim_advice::traffic::audited_trace;
-    use sim_runner::report::{cause, width::Width};
-
-    cause::describe(plan, plan.header.seed, failure, audited_trace, Width::default())
-}
-
-/// The browser build lacks the audit of clients, which a cause may need.
-#[cfg(target_family = "wasm")]
-fn cause_of(_plan: &Plan, _failure: &Diagnostic) -> String {
-    String::new()
 }
 
 /// Fails if a plan denies warnings, and has some from loading or from its run.

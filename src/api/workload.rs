@@ -1,7 +1,7 @@
 //! Simulated clients and their results.
 
+use sim_core::time::Span;
 use sim_engine::workload::{Counter, WorkloadSummary};
-use sim_store::time::Span;
 
 /// Simulated clients that increment counters, and whose acknowledged writes are audited.
 ///

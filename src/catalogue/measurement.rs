@@ -6,8 +6,8 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use crate::catalogue::ReproductionOutcome;
-use sim_runner::sweep::Seeds;
-use sim_store::shared_sort::SharedSort;
+use sim_analysis::sweep::Seeds;
+use sim_core::shared_sort::SharedSort;
 
 /// The outcomes of a probe over a range of seeds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

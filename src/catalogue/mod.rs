@@ -12,8 +12,8 @@ use std::sync::LazyLock;
 use crate::built_in::BuiltIn;
 pub use measurement::Measurement;
 pub use probe::{FindingProbe, ReproductionOutcome};
+use sim_core::shared_sort::SharedSort;
 use sim_fuzz::causes::catalogue::{CauseScenario, RootCause};
-use sim_store::shared_sort::SharedSort;
 
 /// A scenario of the catalogue, together with the upstream reports of its root cause.
 #[derive(Debug)]

@@ -5,15 +5,15 @@ use std::ops::ControlFlow;
 use toml_edit::{Array, DocumentMut, Value};
 
 use crate::catalogue::CatalogueFinding;
-use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
-use sim_runner::runner::{self, Options};
+use sim_core::fnv::fnv1a_32;
+use sim_core::rng::Seed;
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 use sim_servers::virtual_time::{self, RunError, Servers};
-use sim_store::fnv::fnv1a_32;
-use sim_store::rng::Seed;
 
 /// A scenario that passes if a finding's symptom appears.
 ///
@@ -95,7 +95,7 @@ impl ReproductionOutcome {
     #[must_use]
     pub fn run_on_model(plan: &Plan, seed: Seed) -> ReproductionOutcome {
         let mut sink = UnknownCommands::default();
-        let summary = runner::run(plan, &options(seed), &mut sink).summary;
+        let summary = sim_runner::execution::run(plan, &options(seed), &mut sink).summary;
         ReproductionOutcome::of(plan, &summary, sink)
     }
 

@@ -7,16 +7,16 @@ use std::ops::ControlFlow;
 
 use crate::challenge::input::{PlayerStep, PlayerStepKind, classify, scenario_with_steps};
 use crate::challenge::{Challenge, format_step_count, outcome};
-use sim_runner::runner::Options;
-use sim_runner::runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks};
-use sim_runner::trace::Trace;
+use sim_analysis::trace::Trace;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::{Span, Time};
+use sim_runner::options::Options;
+use sim_runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
 use sim_scenario::step::Step;
 use sim_scenario::units::human_readable;
 use sim_scenario::{load, reject};
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::{Span, Time};
 
 /// The maximum number of steps in an attempt. Each step that fails costs another run.
 const ATTEMPT_STEPS_MAX: usize = 200;

@@ -1,8 +1,10 @@
 //! Reads a player's steps, and sorts them into moves, queries, typos and forbidden steps.
 
 use crate::challenge::Challenge;
+use sim_analysis::lesson::{line, to_toml};
+use sim_core::resp::args;
+use sim_core::time::Span;
 use sim_node::clients::command::is_query;
-use sim_runner::lesson::{line, to_toml};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::ScriptStep;
 use sim_scenario::plan::Plan;
@@ -11,8 +13,6 @@ use sim_scenario::step::detached::wait_duration;
 use sim_scenario::step::{Command, RedisCli, Step};
 use sim_scenario::units::{self, human_readable};
 use sim_scenario::{load, parse, reject};
-use sim_store::resp::args;
-use sim_store::time::Span;
 
 /// A step added by the player, with its location in the source for error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -28,13 +28,13 @@ use serde::Deserialize;
 use thiserror::Error;
 use toml_edit::DocumentMut;
 
+use sim_core::time::Span;
 use sim_engine::invariants::Invariant;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::load;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest::nearest;
 use sim_scenario::units;
-use sim_store::time::Span;
 
 /// The embedded `challenges` directory. Each file is a scenario with a `[challenge]` table.
 static CHALLENGES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/teaching/challenges");

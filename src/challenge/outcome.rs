@@ -2,16 +2,16 @@
 
 use crate::challenge::summary::describe_failure;
 use crate::challenge::{AttemptResult, Challenge, ChallengeSolution};
+use sim_analysis::trace::phases::Outage;
+use sim_analysis::trace::{EventKind, Timeline, Trace, captions, summary};
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::{Span, Time};
 use sim_engine::invariants::{Invariant, Violation};
 use sim_engine::workload::Counter;
 use sim_node::effect::Notice;
-use sim_runner::runner::record::Ending;
-use sim_runner::trace::phases::Outage;
-use sim_runner::trace::{EventKind, Timeline, Trace, captions, summary};
+use sim_runner::record::Ending;
 use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::{Span, Time};
 
 /// The maximum number of timeline events in the summary of a solution.
 const KEY_EVENTS_MAX: usize = 6;

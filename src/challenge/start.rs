@@ -2,14 +2,14 @@
 
 use crate::challenge::Challenge;
 use crate::challenge::summary::describe_node;
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
-use sim_runner::trace::Trace;
-use sim_runner::trace::format::DisplayNames;
-use sim_runner::trace::playback::{PeerHealth, Playback};
+use sim_analysis::trace::Trace;
+use sim_analysis::trace::format::DisplayNames;
+use sim_analysis::trace::playback::{PeerHealth, Playback};
+use sim_core::time::Time;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::load;
-use sim_store::time::Time;
 
 /// The starting state of a challenge.
 #[derive(Debug)]

@@ -1,10 +1,10 @@
 use super::*;
-use sim_runner::report::timeline::TimelineReport;
+use sim_analysis::report::timeline::TimelineReport;
+use sim_analysis::trace::{Timeline, Trace};
+use sim_core::time::Time;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_runner::report::width::Width;
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
-use sim_runner::trace::{Timeline, Trace};
-use sim_store::time::Time;
 
 /// Returns a built-in challenge with a shorter time limit, which keeps the tests fast.
 fn short(name: &str) -> Challenge {

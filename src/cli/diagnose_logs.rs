@@ -15,10 +15,10 @@ use crate::cli::load::name;
 use crate::cli::output::{OutputFile, OutputKind};
 use sim_advice::incident::{IncidentScenario, LogAnalysis, LogError, LogReader, REPLAY_HEADER};
 use sim_advice::report::incident::IncidentReport;
+use sim_core::rules::Version;
 use sim_runner::report::write_json_line;
 use sim_scenario::draft;
 use sim_scenario::listing::{self, ListedCluster, ListingErrorKind, NodeListing, Origin};
-use sim_store::rules::Version;
 
 const SCENARIO: OutputKind = OutputKind {
     name: "a scenario from `sim diagnose`",

@@ -6,13 +6,13 @@ use std::process::ExitCode;
 
 use anstyle::{AnsiColor, Style};
 
+use sim_core::time::Time;
 use sim_engine::invariants;
-use sim_runner::runner::record::Ending;
+use sim_runner::record::Ending;
 use sim_scenario::diagnostic::{Diagnostic, Rejected, render};
 use sim_scenario::escape::sanitised;
 use sim_scenario::plan::Plan;
 use sim_scenario::units;
-use sim_store::time::Time;
 
 /// The exit code of a command. A panic exits with 101.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

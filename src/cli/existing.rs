@@ -12,11 +12,11 @@ use sim_advice::report::diagnosis::PossibleOutage;
 use sim_advice::report::diagnosis::placement::caveats;
 use sim_advice::settings::{self, SettingsNotes};
 use sim_advice::start::Credentials;
+use sim_core::rules::Version;
 use sim_scenario::listing::{ListedCluster, Origin};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::PodOptions;
 use sim_scenario::{FileSource, draft};
-use sim_store::rules::Version;
 
 /// The name and the contents of an input file.
 type InputFile = (String, Vec<u8>);

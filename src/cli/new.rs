@@ -75,13 +75,13 @@ pub(super) fn write_new(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_runner::runner::record::{Ending, Silence};
-    use sim_runner::runner::{self, Options};
+    use sim_runner::options::Options;
+    use sim_runner::record::{Ending, Silence};
 
     #[test]
     fn template_runs_to_completion() {
         let plan = sim_scenario::load("new.toml", TEMPLATE.as_bytes(), &[]).unwrap();
-        let finished = runner::run(&plan, &Options::default(), &mut Silence);
+        let finished = sim_runner::execution::run(&plan, &Options::default(), &mut Silence);
         assert_eq!(finished.summary.ending, Ending::Done);
     }
 }

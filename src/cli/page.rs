@@ -13,7 +13,7 @@ use crate::cli::servers::{RealServers, reject_as_option};
 use crate::cli::timeline::record_real;
 use crate::page::{NODES_MAX, PageData, RecordedRun, write_page};
 use sim_engine::network::NodeNo;
-use sim_runner::runner::record::Silence;
+use sim_runner::record::Silence;
 use sim_scenario::plan::Plan;
 
 /// Pages are recognised by their title.

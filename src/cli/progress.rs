@@ -13,10 +13,10 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crate::cli::input::note;
-use sim_runner::runner::record::{CliStart, Record, Sink, SinkHooks, StepProgress};
-use sim_runner::runner::stopwatch::Stopwatch;
+use sim_core::time::Time;
+use sim_runner::record::{CliStart, Record, Sink, SinkHooks, StepProgress};
+use sim_runner::stopwatch::Stopwatch;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_store::time::Time;
 
 /// The time without output after which the progress line appears.
 const SHOW_DELAY: Duration = Duration::from_secs(1);

@@ -11,25 +11,25 @@ use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::{RealServers, run_error};
 use crate::cli::terminal::width;
 use crate::cli::warnings::print_run_notes;
-use sim_advice::traffic::audited_trace;
+use sim_analysis::report::cause;
+use sim_analysis::report::invariants::ViolationReport;
+use sim_core::time::Span;
 use sim_engine::invariants::Report;
-use sim_runner::report::cause;
-use sim_runner::report::invariants::ViolationReport;
+use sim_runner::execution::Finished;
+use sim_runner::options::{LiveLogs, Options};
+use sim_runner::record::{Ending, Silence, Sink};
 use sim_runner::report::json::JsonLines;
 use sim_runner::report::stats::{RealStatsTable, StatsTable};
 use sim_runner::report::transcript::Transcript;
-use sim_runner::runner::record::{Ending, Silence, Sink};
-use sim_runner::runner::stopwatch::Stopwatch;
-use sim_runner::runner::warnings::ScenarioWarnings;
-use sim_runner::runner::warnings::{self, CollectOptions};
-use sim_runner::runner::{self, Finished, LiveLogs, Options};
+use sim_runner::stopwatch::Stopwatch;
+use sim_runner::warnings::ScenarioWarnings;
+use sim_runner::warnings::{self, CollectOptions};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::human_readable;
 use sim_servers::virtual_time::{
     DebuggerStop, DeterminismCheck, ServerRun, run_with_debugger_stop,
 };
-use sim_store::time::Span;
 
 pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     if let Some(real) = args.servers.probe()? {
@@ -41,7 +41,9 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     let stopwatch = Stopwatch::start();
     let mut notes = Vec::new();
     let (Finished { summary, report, .. }, run_warnings) =
-        execute(args, &plan, &options, out, &mut notes, |sink| runner::run(&plan, &options, sink))?;
+        execute(args, &plan, &options, out, &mut notes, |sink| {
+            sim_runner::execution::run(&plan, &options, sink)
+        })?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;
     print_run_notes(&notes);
@@ -53,11 +55,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     // A write error on stderr must not replace the run's exit code.
     if let Some(failure) = &summary.failure {
         print_failure(err, &plan, failure);
-        let _ = write!(
-            err,
-            "{}",
-            cause::describe(&plan, plan.header.seed, failure, audited_trace, width())
-        );
+        let _ = write!(err, "{}", cause::describe(&plan, plan.header.seed, failure, width()));
     }
     let status = report_violations(args, &plan, summary.ending, report, err);
     if args.stats {

@@ -8,16 +8,16 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::input::note;
 use crate::cli::load::{load_quietly, name, print_notes, text};
 use crate::cli::warnings::print_warnings;
+use sim_core::rng::Seed;
+use sim_core::rules::Version;
+use sim_runner::options::Options;
+use sim_runner::record::Sink;
 use sim_runner::report::shell;
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Sink;
-use sim_runner::runner::warnings::ScenarioWarnings;
+use sim_runner::warnings::ScenarioWarnings;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::escape::sanitised;
 use sim_scenario::plan::{Plan, is_group_name};
 use sim_servers::virtual_time::{self, RunError, ServerRun, Servers};
-use sim_store::rng::Seed;
-use sim_store::rules::Version;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ServerArgs {

@@ -13,7 +13,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
 use crate::cli::error::{CliError, CliResult};
-use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::cancellation::CancellationToken;
 
 /// By shell convention, a process killed by signal N exits with 128 + N.
 const SIGNAL_EXIT_BASE: u8 = 128;

@@ -15,16 +15,16 @@ use crate::cli::signal::Signals;
 use crate::cli::vary::{parse_vary, without_each_rule};
 use crate::cli::versions::keep_only_invariant_checks;
 use crate::cli::warnings::print_run_notes;
-use sim_runner::report::sweep::{SettingSweep, SweepComparisonReport, SweepReport};
-use sim_runner::runner::failed_step::FailedStepStats;
-use sim_runner::runner::record::Ending;
-use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
-use sim_runner::trace::format::count;
+use sim_analysis::report::sweep::{SettingSweep, SweepComparisonReport, SweepReport};
+use sim_analysis::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
+use sim_core::rng::Seed;
+use sim_core::rules::Rule;
+use sim_runner::failed_step::FailedStepStats;
+use sim_runner::record::Ending;
+use sim_runner::report::number::count;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Operation, Step};
 use sim_servers::virtual_time::{self, RunError, SweepError, unobservable_reason};
-use sim_store::rng::Seed;
-use sim_store::rules::Rule;
 
 /// `--output` may overwrite the result of an earlier sweep, in any format.
 const SWEEP_FILES: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };

@@ -9,16 +9,16 @@ use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::RealServers;
 use crate::cli::terminal::width;
-use sim_advice::traffic::audited_trace;
-use sim_runner::report::timeline::{SVG_NODES_MAX, TimelineReport};
-use sim_runner::runner::Options;
-use sim_runner::runner::record::{Silence, Sink};
-use sim_runner::trace::observed::{ObservedTrace, ScriptLog};
-use sim_runner::trace::{RecordingOptions, Timeline, Trace};
+use sim_analysis::report::timeline::{SVG_NODES_MAX, TimelineReport};
+use sim_analysis::trace::observed::{ObservedTrace, ScriptLog};
+use sim_analysis::trace::{RecordingOptions, Timeline, Trace};
+use sim_analysis::traffic::audited_trace;
+use sim_core::time::{Span, Time};
+use sim_runner::options::Options;
+use sim_runner::record::{Silence, Sink};
 use sim_scenario::durations::offset;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::ServerRun;
-use sim_store::time::{Span, Time};
 
 /// `--output` may overwrite an earlier timeline, in any format.
 const TIMELINE_FILES: OutputKind = OutputKind {

@@ -10,6 +10,8 @@ use crate::cli::load::load_to_run;
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::servers::{replay_command, run_error, server_option};
 use crate::cli::{jobs, output};
+use sim_core::rng::Seed;
+use sim_core::rules::Version;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::node_directory::DEFAULT_IP;
 use sim_scenario::plan::Plan;
@@ -21,8 +23,6 @@ use sim_servers::comparison::{
 use sim_servers::process::RealServerError;
 use sim_servers::report::VerifyReport;
 use sim_servers::virtual_time::RunError;
-use sim_store::rng::Seed;
-use sim_store::rules::Version;
 
 /// The default number of runs on virtual time.
 const VIRTUAL_RUNS: usize = 20;

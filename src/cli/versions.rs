@@ -7,10 +7,10 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::print_notes;
 use crate::cli::terminal::width;
 use crate::cli::weaknesses;
+use sim_core::rules::{Rule, Version};
 use sim_runner::report::table::{Column, table};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::rules::{Rule, Version};
 
 pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
     if args.weaknesses {

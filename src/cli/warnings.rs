@@ -5,7 +5,7 @@ use std::io;
 use crate::cli::error::{ExitStatus, print_error};
 use crate::cli::input::print_once;
 use crate::cli::terminal::width;
-use sim_runner::runner::warnings::ScenarioWarnings;
+use sim_runner::warnings::ScenarioWarnings;
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 

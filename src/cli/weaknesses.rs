@@ -13,13 +13,13 @@ use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::note_slow_build_for;
 use crate::cli::servers::{program_error, run_error};
 use crate::cli::{input, jobs};
+use sim_analysis::sweep::Seeds;
+use sim_core::rng::Seed;
+use sim_core::rules::Version;
 use sim_fuzz::causes::catalogue::RootCause;
-use sim_runner::sweep::Seeds;
 use sim_scenario::escape::sanitised;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::Servers;
-use sim_store::rng::Seed;
-use sim_store::rules::Version;
 
 const NAME_WIDTH: usize = 36;
 

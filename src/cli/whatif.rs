@@ -22,12 +22,12 @@ use sim_advice::settings::SettingsNotes;
 use sim_advice::whatif::{
     Prediction, TargetKind, TrialRunner, WhatifQuestion, group_arguments, pods,
 };
+use sim_core::rules::Rule;
 use sim_runner::report::shell;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::read_files_for_analysis;
 use sim_scenario::step::is_kubectl_flag;
 use sim_scenario::{FileSource, draft};
-use sim_store::rules::Rule;
 
 /// The default number of runs.
 const RUNS: u32 = 100;

@@ -8,9 +8,9 @@ use socket2::SockRef;
 
 use crate::live::blackhole;
 use crate::live::stream::ClientStream;
+use sim_core::resp::{Args, Reply};
+use sim_core::resp3::Frame;
 use sim_engine::codec::{ProtocolError, RequestDecoder, write_frame, write_reply};
-use sim_store::resp::{Args, Reply};
-use sim_store::resp3::Frame;
 
 /// The server stops reading from a client that has more than this many bytes of unsent replies.
 const OUTPUT_MAX: usize = 1 << 20;

@@ -6,14 +6,14 @@ use serde::Serialize;
 
 use crate::page::script::ScriptTimes;
 use crate::page::terminals::{CliRun, PageTerminals};
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::Slot;
+use sim_core::text::split_args::split_args;
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
-use sim_runner::runner::record::{CliStart, Record, RecordEvent, StepProgress};
+use sim_runner::record::{CliStart, Record, RecordEvent, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::Slot;
-use sim_store::text::split_args::split_args;
-use sim_store::time::Time;
 
 /// Commands and replies are truncated to this many characters.
 const TEXT_MAX: usize = 80;

@@ -11,14 +11,14 @@ use crate::page::selection::ShownNodes;
 use crate::page::service::{self, PageOutcome, PageService};
 use crate::page::write_outages;
 use crate::page::{PageLogEntry, PageRun, stalls};
+use sim_analysis::trace::phases::Outage;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::workload;
 use sim_runner::report::json::format_timestamp;
 use sim_runner::report::stats::fingerprint;
-use sim_runner::trace::phases::Outage;
 use sim_scenario::node_directory::GroupKind;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 /// The top-level object. Nodes are identified by index, and times are in microseconds since the
 /// start of the run.

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::page::event::{PageEventKind, RoleCause};
+use sim_analysis::trace::quorum::Quorum;
+use sim_analysis::trace::{EventKind, Trace, TraceEvent};
+use sim_core::id::NodeIx;
+use sim_core::time::EventId;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, SwitchCause};
-use sim_runner::trace::quorum::Quorum;
-use sim_runner::trace::{EventKind, Trace, TraceEvent};
-use sim_store::id::NodeIx;
-use sim_store::time::EventId;
 
 /// The quorum in one node's view.
 #[derive(Serialize, Clone, Copy, PartialEq, Eq)]

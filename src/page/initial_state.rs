@@ -12,14 +12,14 @@ use crate::page::event::{FailBasis, PageEventKind};
 use crate::page::impairments;
 use crate::page::keys;
 use crate::page::selection::ShownNodes;
+use sim_analysis::trace::{Trace, TraceEvent};
+use sim_core::id::NodeIx;
+use sim_core::slot::owners::{OwnedRun, Owners};
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::trace::{Trace, TraceEvent};
-use sim_store::id::NodeIx;
-use sim_store::slot::owners::{OwnedRun, Owners};
-use sim_store::time::Time;
 
 #[derive(Serialize)]
 pub(super) struct InitialPageState {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
-use sim_runner::trace::Trace;
-use sim_runner::trace::key_samples::KeySample;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Time;
+use sim_analysis::trace::Trace;
+use sim_analysis::trace::key_samples::KeySample;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Time;
 
 fn kind(content: &KeySample) -> PageEventKind {
     let KeySample { node, key, value, .. } = content.clone();

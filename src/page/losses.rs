@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind, PageLoss};
+use sim_analysis::trace::{EventKind, Trace};
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_node::effect::Notice;
-use sim_runner::trace::{EventKind, Trace};
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Time;
 
 /// How long a promotion or startup may take, in microseconds. Lost writes are shown after the
 /// node's last change in this window.

@@ -36,11 +36,11 @@ pub(crate) use crate::page::script::ScriptRow;
 pub(crate) use crate::page::terminals::CliRun;
 
 use crate::page::clients::ClientActivity;
+use sim_analysis::trace::{Timeline, Trace};
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
+use sim_runner::record::LogLine;
 use sim_runner::report::write_json;
-use sim_runner::runner::record::LogLine;
-use sim_runner::trace::{Timeline, Trace};
-use sim_store::time::Time;
 
 /// The maximum number of nodes on a page. Every node has a view of every other node, so the data
 /// grows quadratically.

@@ -5,12 +5,12 @@ use std::ops::ControlFlow;
 
 use crate::page::clients::ClientActivity;
 use crate::page::{CliRun, PageData, PageLogEntry, PageRun, ScriptRow};
+use sim_analysis::trace::{Timeline, Trace};
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
-use sim_runner::runner::record::{CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress};
-use sim_runner::runner::{LiveLogs, Options};
-use sim_runner::trace::{Timeline, Trace};
+use sim_runner::options::{LiveLogs, Options};
+use sim_runner::record::{CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_store::time::Time;
 
 /// A completed run, ready to be rendered.
 #[derive(Debug)]

@@ -2,11 +2,11 @@
 
 use crate::page::PageRun;
 use crate::page::event::{PageEvent, PageEventKind};
+use sim_analysis::trace::EventKind;
+use sim_core::shared_sort::SharedSort;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_engine::world::interception::{Interception, MessageMatch};
-use sim_runner::trace::EventKind;
-use sim_store::shared_sort::SharedSort;
 
 /// A hold ends with its connection, and only the replica's log records a lost connection.
 const DISCONNECTED: [&str; 2] = ["Connection with master lost", "Connection with primary lost"];

@@ -2,9 +2,9 @@
 
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
-use sim_runner::trace::Trace;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Time;
+use sim_analysis::trace::Trace;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Time;
 
 /// Adds a start event and an end event for each unanswered ping.
 pub(super) fn add(

@@ -1,9 +1,9 @@
 //! The periods in which workloads could not write to some slots.
 
 use crate::page::event::{PageEvent, PageEventKind};
+use sim_analysis::trace::Trace;
+use sim_core::time::Time;
 use sim_engine::workload::WorkloadSummary;
-use sim_runner::trace::Trace;
-use sim_store::time::Time;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WriteOutage {

@@ -27,15 +27,15 @@ use crate::playground::error::PageError;
 use crate::playground::integer::JsInteger;
 use crate::playground::tradeoff::Disturbances;
 use crate::tradeoff::{RUNS_MAX, TradeoffSample};
+use sim_analysis::lesson::{self, GoalResult, prepare_statistic};
+use sim_analysis::sweep::{Seeds, Sweep};
+use sim_core::rng::Seed;
+use sim_core::rules::Version;
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
-use sim_runner::lesson::{self, GoalResult, prepare_statistic};
-use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::load;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::{Check, Lesson};
-use sim_store::rng::Seed;
-use sim_store::rules::Version;
-use sim_store::time::{Span, Time};
 
 const SANDBOX: &str = include_str!("../../teaching/sandbox.toml");
 

@@ -18,11 +18,11 @@ use serde::{Deserialize, Serialize};
 pub(crate) use crate::tradeoff::point::TradeoffPoint;
 pub(crate) use crate::tradeoff::scenario::{PAUSE_RUN_DURATION, TradeoffRun};
 
-use sim_runner::runner::record::Ending;
-use sim_runner::sweep::{Measure, Seeds, Sweep};
+use sim_analysis::sweep::{Measure, Seeds, Sweep};
+use sim_core::rng::Seed;
+use sim_core::time::Span;
+use sim_runner::record::Ending;
 use sim_scenario::units::human_readable;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 pub(crate) const DEFAULT_TIMEOUTS: [Span; 9] = [
     Span::millis(500),

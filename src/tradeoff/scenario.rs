@@ -2,9 +2,9 @@
 //! can be replayed.
 
 use crate::tradeoff::TradeoffCase;
+use sim_core::rng::{RngPurpose, Seed};
+use sim_core::time::Span;
 use sim_scenario::units::human_readable;
-use sim_store::rng::{RngPurpose, Seed};
-use sim_store::time::Span;
 
 /// The length of the pause run. Each master pauses once in this time.
 pub(crate) const PAUSE_RUN_DURATION: Span = Span::secs(60);

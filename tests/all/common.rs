@@ -2,10 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use sim_runner::record::{Ending, Summary};
 use sim_runner::report::transcript::Transcript;
 use sim_runner::report::width::Width;
-use sim_runner::runner;
-use sim_runner::runner::record::{Ending, Summary};
 use sim_scenario::plan::Plan;
 
 /// Resolves a path relative to the repository root.
@@ -49,7 +48,8 @@ fn try_run_with(
 ) -> (String, Summary) {
     let mut text = Vec::new();
     let mut sink = layout(Transcript::new(&mut text));
-    let finished = runner::run(plan, &runner::Options::default(), &mut sink);
+    let finished =
+        sim_runner::execution::run(plan, &sim_runner::options::Options::default(), &mut sink);
     sink.finish().unwrap();
     let text = String::from_utf8(text).unwrap();
     (anstream::adapter::strip_str(&text).to_string(), finished.summary)

@@ -17,8 +17,8 @@ use nexosim::simulation::Simulation;
 use rustix::time::{ClockId, clock_gettime};
 use sim_engine::world::{InitialTopology, Setup, World};
 use sim_node::config::Config;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 
 /// The allocator of the `sim` executable. Both simulators use it.
 #[global_allocator]

@@ -7,6 +7,5 @@ pub mod remedy;
 pub mod report;
 pub mod settings;
 pub mod start;
-pub mod traffic;
 pub mod trial;
 pub mod whatif;

@@ -14,14 +14,14 @@
 /// Logs a formatted line at the `notice` level.
 macro_rules! notice {
     ($node:expr, $ctx:expr, $($text:tt)+) => {
-        $node.log($ctx, sim_store::text::log::Level::Notice, format_args!($($text)+))
+        $node.log($ctx, sim_core::text::log::Level::Notice, format_args!($($text)+))
     };
 }
 
 /// Logs a formatted line at the `warning` level.
 macro_rules! warning {
     ($node:expr, $ctx:expr, $($text:tt)+) => {
-        $node.log($ctx, sim_store::text::log::Level::Warning, format_args!($($text)+))
+        $node.log($ctx, sim_core::text::log::Level::Warning, format_args!($($text)+))
     };
 }
 
@@ -63,10 +63,10 @@ use crate::process::{BootStage, ProcessInfo};
 use crate::replication::Replication;
 use crate::slot_migration::SlotMigrations;
 use crate::wire::packet::MessageType;
+use sim_core::rules::Rule;
+use sim_core::text::log::Level;
+use sim_core::time::{Millis, Span};
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rules::Rule;
-use sim_store::text::log::Level;
-use sim_store::time::{Millis, Span};
 
 /// The interval between runs of `clusterCron` (§1.1).
 const CLUSTER_CRON_PERIOD: Span = Span::millis(100);

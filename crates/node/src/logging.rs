@@ -7,8 +7,8 @@ use std::fmt;
 
 use crate::Node;
 use crate::effect::{Ctx, Effect};
-use sim_store::rules::{ByRelease, Since};
-use sim_store::text::log::{Level, Role};
+use sim_core::rules::{ByRelease, Since};
+use sim_core::text::log::{Level, Role};
 
 /// A word in each of the cases that log lines use.
 #[derive(Debug, Clone, Copy)]
@@ -74,7 +74,7 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use crate::lab::{Lab, endpoint};
-    use sim_store::rules::Version;
+    use sim_core::rules::Version;
 
     fn valkey_cluster() -> Lab {
         let mut lab = Lab::formed(3, 3, 15_000);

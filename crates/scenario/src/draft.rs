@@ -7,7 +7,7 @@ use crate::plan::listing_diagnostics;
 use crate::source::Source;
 use crate::units::plural;
 use crate::{reject, text};
-use sim_store::rules::majority;
+use sim_core::rules::majority;
 
 /// Parses the contents of a file as CLUSTER NODES output.
 ///

@@ -61,7 +61,7 @@ pub use crate::pasted::tool::is_same_kubectl_command;
 use crate::plan::Plan;
 use crate::source::Source;
 use crate::tree::TreeTable;
-use sim_store::shared_sort::SharedSort;
+use sim_core::shared_sort::SharedSort;
 
 /// Parses and validates a scenario.
 ///

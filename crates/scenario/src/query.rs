@@ -10,10 +10,10 @@ use crate::source::ByteSpan;
 use crate::suggest;
 use crate::units;
 use crate::words::{ArgTemplate, Cursor, Word, expand, unknown_word_error};
+use sim_core::resp::args;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
-use sim_store::resp::args;
-use sim_store::time::Span;
 
 /// The maximum repeat count. A larger one is probably a typo.
 const TIMES_MAX: u64 = 1_000_000;

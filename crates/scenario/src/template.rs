@@ -5,8 +5,8 @@
 //! repeat counter. Doubled braces, as in `{{tag}}`, are always literal.
 
 use crate::node_directory::NodeDirectory;
+use sim_core::id::NodeId;
 use sim_engine::network::NodeNo;
-use sim_store::id::NodeId;
 
 /// The value of a name defined by `let`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,9 +10,9 @@ use jiff::tz::TimeZone;
 
 use crate::characters::is_dash;
 pub use crate::durations::human_readable;
+use sim_core::time::{Span, Time, Wall};
 use sim_engine::network::kernel::Kernel;
 use sim_engine::world::disk::DurationModel;
-use sim_store::time::{Span, Time, Wall};
 
 /// The spellings of each unit of time, and its length in microseconds.
 const UNITS: [(&[&str], u64); 5] = [

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use crate::comparison::observations::ComparedOutput;
 use crate::comparison::significance::Significance;
 use crate::comparison::{BackendKind, LineDifference, RunComparison, TextRow, TimeRow};
+use sim_analysis::sweep::Distribution;
+use sim_core::time::Span;
 use sim_runner::report::table::{Column, padded_row, table};
-use sim_runner::sweep::Distribution;
 use sim_scenario::durations::{rounded_seconds, seconds};
 use sim_scenario::escape::Escaped;
-use sim_store::time::Span;
 
 /// The maximum number of differing lines to show per topic.
 const LINES_MAX: usize = 12;

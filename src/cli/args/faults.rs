@@ -6,8 +6,8 @@ use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::cli::args::tradeoff::duration;
-use sim_advice::traffic::FaultName;
-use sim_store::time::Span;
+use sim_analysis::traffic::FaultName;
+use sim_core::time::Span;
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Verdict options")]

@@ -272,7 +272,7 @@ pub(super) struct WeaknessArgs {
         allow_hyphen_values = true,
         requires = "weaknesses"
     )]
-    pub(super) seeds: sim_runner::sweep::Seeds,
+    pub(super) seeds: sim_analysis::sweep::Seeds,
 
     /// Test only these causes or scenarios, for example `clock-jumps,late_vote_counts`.
     #[arg(long, value_name = "FINDING", value_delimiter = ',', requires = "weaknesses")]
@@ -351,7 +351,7 @@ fn scenario_path() -> impl TypedValueParser<Value = PathBuf> {
 mod tests {
     use clap::CommandFactory as _;
 
-    use sim_store::rules::Version;
+    use sim_core::rules::Version;
 
     #[test]
     fn arguments_are_well_formed() {

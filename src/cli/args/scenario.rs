@@ -89,7 +89,7 @@ pub(in crate::cli) struct TestArgs {
     /// Check each snapshot with this inclusive range of seeds, for example `0..99`. Requires
     /// `stable = true` in `[test]`.
     #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
-    pub(in crate::cli) seeds: Option<sim_runner::sweep::Seeds>,
+    pub(in crate::cli) seeds: Option<sim_analysis::sweep::Seeds>,
 
     /// Also run scenarios marked with `ignore` in `[test]`.
     #[arg(long)]

@@ -7,11 +7,11 @@ use clap::{ArgMatches, Subcommand, ValueEnum};
 use crate::cli::args::scenario_path;
 use crate::cli::args::{JobsArgs, format_of_file};
 use crate::cli::servers::ServerArgs;
+use sim_analysis::sweep::Seeds;
 use sim_fuzz::campaign::verdict::FailOn;
 use sim_fuzz::exhaustive::{
     PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
 };
-use sim_runner::sweep::Seeds;
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SweepArgs {

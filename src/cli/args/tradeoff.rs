@@ -4,8 +4,8 @@ use clap::ValueEnum;
 
 use crate::cli::args::JobsArgs;
 use crate::tradeoff::{DEFAULT_RUNS, FIRST_SEED, RUNS_MAX, TradeoffRun};
+use sim_core::time::Span;
 use sim_scenario::units;
-use sim_store::time::Span;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 
 use crate::cli::args::ScenarioArgs;
-use sim_runner::sweep::Seeds;
+use sim_analysis::sweep::Seeds;
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct VerifyArgs {

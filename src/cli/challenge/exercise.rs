@@ -4,13 +4,13 @@ use crate::challenge::{AttemptResult, AttemptReview, Challenge};
 use crate::cli::challenge::print_verdict;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::prompt::{Exercise, STOP_MARKER, StepRejection, current_attempt};
-use sim_runner::lesson::{line, to_toml};
-use sim_runner::report::lesson::LessonWriter;
+use sim_analysis::lesson::{line, to_toml};
+use sim_analysis::report::lesson::LessonWriter;
+use sim_core::time::Span;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::detached::wait_duration;
 use sim_scenario::{load, parse};
-use sim_store::time::Span;
 
 /// The time that passes after each step. A challenge does not wait for a command, so this lets the
 /// reply arrive.

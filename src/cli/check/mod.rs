@@ -11,7 +11,7 @@ use crate::cli::error::{CliResult, ExitStatus};
 use crate::cli::input::note;
 use crate::cli::load::{load, name};
 use crate::cli::test::discover;
-use sim_runner::runner::warnings::ScenarioWarnings;
+use sim_runner::warnings::ScenarioWarnings;
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::{human_readable, plural};

@@ -5,15 +5,17 @@ use std::cell::Cell;
 use std::ops::ControlFlow;
 
 use crate::cli::error::ExitStatus;
+use sim_core::id::Ids;
+use sim_core::time::{Span, Time};
 use sim_engine::simulation::Simulation;
 use sim_engine::world::{self, Observer, Subscription};
-use sim_runner::runner::record::{Ending, Record, Sink};
-use sim_runner::runner::warnings::{CollectOptions, RunDiagnostics};
-use sim_runner::runner::{self, Finished, Options, Sampler, warnings};
+use sim_runner::execution::Finished;
+use sim_runner::options::{Options, Sampler};
+use sim_runner::record::{Ending, Record, Sink};
+use sim_runner::warnings;
+use sim_runner::warnings::{CollectOptions, RunDiagnostics};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_store::id::Ids;
-use sim_store::time::{Span, Time};
 
 /// The budget, in events. An optimised build needs about a second for it.
 pub(super) const WORK_MAX: u64 = 1_500_000;
@@ -54,7 +56,7 @@ pub(super) fn run(plan: &Plan, work_max: u64) -> (Option<EarlyStop>, Vec<Diagnos
     };
     let (Finished { summary, world, .. }, RunDiagnostics { warnings, .. }) =
         warnings::collect(&mut &budget, CollectOptions::default(), |sink| {
-            runner::run_sampled(
+            sim_runner::execution::run_sampled(
                 &limited,
                 &Options::default(),
                 sink,

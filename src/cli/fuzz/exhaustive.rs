@@ -10,13 +10,13 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::status;
 use crate::cli::jobs;
 use crate::cli::progress::Progress;
+use sim_core::time::Span;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::driver::CampaignRun;
 use sim_fuzz::exhaustive::{InvalidSearch, PartitionUnit, SearchBounds, SurvivalOptions};
 use sim_fuzz::trial::PhaseProgress;
 use sim_scenario::durations::approx_duration;
 use sim_scenario::units::plural;
-use sim_store::time::Span;
 
 /// Turns `campaign` into an exhaustive search if `--survive` or `--exhaustive` is given.
 pub(super) fn apply(search: &SearchArgs, campaign: Campaign) -> CliResult<Campaign> {

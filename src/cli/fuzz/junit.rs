@@ -10,7 +10,7 @@ use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
 use crate::cli::test::junit_file;
 use sim_fuzz::campaign::verdict::{CampaignStatus, PromiseResult};
 use sim_fuzz::report::CampaignReport;
-use sim_runner::runner::stopwatch::Stopwatch;
+use sim_runner::stopwatch::Stopwatch;
 
 pub(super) struct JunitReport {
     file: OutputFile,

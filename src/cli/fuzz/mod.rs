@@ -30,6 +30,8 @@ use crate::cli::progress::note_slow_build;
 use crate::cli::signal::Signals;
 use crate::cli::versions;
 use crate::cli::{input, jobs};
+use sim_core::rng::Seed;
+use sim_core::rules::Version;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::campaign::verdict::FailOn;
 use sim_fuzz::causes::RuleChange;
@@ -44,10 +46,8 @@ use sim_fuzz::real_server::FuzzedServer;
 use sim_fuzz::report::{effects, replay};
 use sim_fuzz::shrink::Effort;
 use sim_fuzz::{BaseScenario, embed_files, shrink, trial};
-use sim_runner::runner::stopwatch::Stopwatch;
+use sim_runner::stopwatch::Stopwatch;
 use sim_scenario::units;
-use sim_store::rng::Seed;
-use sim_store::rules::Version;
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 10_000;

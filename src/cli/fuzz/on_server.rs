@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::INCOMPLETE_EXIT_CODE;
 use crate::cli::servers::{program_error, run_error};
+use sim_core::rng::Seed;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::campaign::stats::CampaignStats;
 use sim_fuzz::driver::ABORTED_SEEDS_MAX;
@@ -14,7 +15,6 @@ use sim_fuzz::real_server::FuzzedServer;
 use sim_fuzz::trial;
 use sim_scenario::units::plural;
 use sim_servers::virtual_time::{RunError, preflight};
-use sim_store::rng::Seed;
 
 pub(super) fn probe(path: Option<&PathBuf>) -> CliResult<Option<FuzzedServer>> {
     path.map(|path| probe_program(path)).transpose()

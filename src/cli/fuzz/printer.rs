@@ -10,7 +10,7 @@ use sim_fuzz::campaign::Finding;
 use sim_fuzz::driver::{ActivityGuard, CampaignActivity, CampaignObserver};
 use sim_fuzz::remedy::{PartialRemedy, RemedyReport};
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReplayCommand, entry, json, remedy};
-use sim_runner::runner::stopwatch::Stopwatch;
+use sim_runner::stopwatch::Stopwatch;
 
 pub(super) struct ResultPrinter<'a> {
     pub(super) out: &'a mut dyn io::Write,

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::progress::Progress;
+use sim_core::rng::Seed;
 use sim_fuzz::campaign::Finding;
 use sim_fuzz::driver::directory::CampaignDir;
 use sim_fuzz::real_server::FuzzedServer;
@@ -17,7 +18,6 @@ use sim_servers::comparison::{
     BackendKind, ComparisonSetup, RealReproduction, RealServer, RunBackend, Sample,
     skip_model_only_parts,
 };
-use sim_store::rng::Seed;
 
 /// The number of findings to replay concurrently. Servers on the wall clock are mostly idle.
 const CONCURRENCY: usize = 6;

@@ -12,6 +12,7 @@ use crate::cli::fuzz::{INCOMPLETE_EXIT_CODE, show};
 use crate::cli::input;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::signal::Signals;
+use sim_core::time::Span;
 use sim_fuzz::campaign::verdict::{CampaignStatus, FailOn};
 use sim_fuzz::campaign::{Campaign, Finding};
 use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
@@ -19,7 +20,6 @@ use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, migrate};
 use sim_fuzz::report::verdict::describe_random_search;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
 use sim_scenario::units::human_readable;
-use sim_store::time::Span;
 
 const REPORT_FILES: OutputKind = OutputKind {
     name: "a `sim fuzz` report",

@@ -8,6 +8,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::exhaustive;
 use crate::cli::signal::Signals;
 use crate::cli::{input, jobs, load};
+use sim_core::rng::Seed;
 use sim_fuzz::campaign::exposure::ScriptCaseId;
 use sim_fuzz::campaign::script::{SCRIPT_SEED, script_failure};
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
@@ -17,7 +18,6 @@ use sim_fuzz::profile::{GENERATOR_REVISION, Profile};
 use sim_fuzz::real_server::FuzzedServer;
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
 use sim_scenario::escape::Escaped;
-use sim_store::rng::Seed;
 
 /// Prints the test case of a seed, or the shrunk scenario of a finding ID.
 pub(super) fn run(

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::cli::error::CliError;
 use crate::cli::fuzz::INCOMPLETE_EXIT_CODE;
 use crate::cli::signal::Signal;
+use sim_core::time::Span;
 use sim_fuzz::BaseScenario;
 use sim_fuzz::campaign::ShrinkProgress;
 use sim_fuzz::driver::{
@@ -14,7 +15,6 @@ use sim_fuzz::driver::{
 use sim_fuzz::trial::PhaseProgress;
 use sim_scenario::durations::approx_duration;
 use sim_scenario::units::{human_readable, plural};
-use sim_store::time::Span;
 
 /// Where a campaign keeps its state. Only one with a directory can be resumed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

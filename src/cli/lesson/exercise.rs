@@ -9,11 +9,11 @@ use crate::cli::lesson::instructions::{
 use crate::cli::lesson::{LoadedLesson, loader};
 use crate::cli::load::name;
 use crate::cli::prompt::{Exercise, STOP_MARKER, StepRejection, current_attempt};
-use sim_runner::lesson::{
+use sim_analysis::lesson::{
     FINAL_WAIT_STEP, GoalResult, check_goal_with, demo_scenario, forbidden_step, line,
     starting_scenario, to_toml,
 };
-use sim_runner::report::lesson::LessonWriter;
+use sim_analysis::report::lesson::LessonWriter;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::parse;
 use sim_scenario::plan::Plan;

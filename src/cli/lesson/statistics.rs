@@ -8,10 +8,10 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::lesson::{LoadedLesson, loader};
 use crate::cli::load::name;
 use crate::cli::progress::{Progress, note_slow_build_for};
-use sim_runner::lesson::{StatisticError, prepare_statistic_with};
-use sim_runner::report::lesson::LessonWriter;
-use sim_runner::sweep::{Seeds, Sweep};
-use sim_store::rng::Seed;
+use sim_analysis::lesson::{StatisticError, prepare_statistic_with};
+use sim_analysis::report::lesson::LessonWriter;
+use sim_analysis::sweep::{Seeds, Sweep};
+use sim_core::rng::Seed;
 
 const DEFAULT_RUNS: u32 = 1_000;
 

@@ -6,7 +6,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crate::playground;
-use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::cancellation::CancellationToken;
 
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 /// A page sends one request at a time, so this is the number of tabs that can compute at once.

@@ -10,11 +10,11 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::prompt::replay::ExerciseReplay;
 pub(super) use crate::cli::prompt::replay::{STOP_MARKER, StepRejection};
-use sim_runner::report::lesson::LessonWriter;
+use sim_analysis::report::lesson::LessonWriter;
+use sim_core::time::{Span, Time};
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 use sim_scenario::text;
-use sim_store::time::{Span, Time};
 
 pub(super) const RESTART_COMMAND: &str = "start over";
 /// Ends the prompt if redirected input is endless, as that of `yes` is.

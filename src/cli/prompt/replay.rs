@@ -7,20 +7,20 @@ use crate::challenge::describe_nodes;
 use crate::cli::lesson::abridge;
 use crate::cli::prompt::LINE_DURATION_MAX;
 use crate::cli::watch::visible_moments;
-use sim_runner::report::lesson::LessonWriter;
+use sim_analysis::report::lesson::LessonWriter;
+use sim_analysis::trace::Trace;
+use sim_analysis::trace::format::DisplayNames;
+use sim_analysis::trace::playback::Playback;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Time;
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Record, RecordEvent, Sink};
 use sim_runner::report::transcript::Transcript;
-use sim_runner::runner::Options;
-use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
-use sim_runner::trace::Trace;
-use sim_runner::trace::format::DisplayNames;
-use sim_runner::trace::playback::Playback;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::durations::{human_readable, seconds};
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::plural;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Time;
 
 /// The text of the comment at which a replay stops. The end of the script would not do, because it
 /// stops the workloads and rejects the faults that have had no effect yet.

@@ -25,7 +25,7 @@ use crate::cli::serve::origin::ScenarioOrigin;
 use crate::cli::serve::supervisor::Supervisor;
 use crate::cli::serve::tls::CaCertFile;
 use crate::live::{LiveCluster, ServerError, Speed, free_port};
-use sim_runner::runner::session::LiveSession;
+use sim_runner::session::LiveSession;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;

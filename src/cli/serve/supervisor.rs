@@ -12,7 +12,7 @@ use signal_hook::flag;
 
 use crate::cli::signal::{GRACE_PERIOD, Signal};
 use crate::live::ServeControl;
-use sim_runner::runner::stopwatch::Stopwatch;
+use sim_runner::stopwatch::Stopwatch;
 use sim_servers::process::RealServerError;
 use sim_servers::process::child::{SupervisedCommand, is_ignored};
 

@@ -18,17 +18,18 @@ use crate::cli::test::seeds;
 use crate::cli::test::snap_file::{self, StoredSnapshot};
 use crate::cli::test::update::UpdateMode;
 use crate::cli::warnings::WarningArgs;
+use sim_analysis::sweep::Seeds;
+use sim_core::rng::Seed;
+use sim_runner::failed_step::FailedStepStats;
+use sim_runner::options::Options;
 use sim_runner::report::snapshot::{self, SnapshotRun};
-use sim_runner::runner::failed_step::FailedStepStats;
-use sim_runner::runner::stopwatch::Stopwatch;
-use sim_runner::runner::warnings::{CollectOptions, ScenarioWarnings};
-use sim_runner::runner::{self, Options, warnings};
-use sim_runner::sweep::Seeds;
+use sim_runner::stopwatch::Stopwatch;
+use sim_runner::warnings;
+use sim_runner::warnings::{CollectOptions, ScenarioWarnings};
 use sim_scenario::diagnostic::{Rejected, render};
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 use sim_scenario::revision::{self, MODEL_REVISION};
-use sim_store::rng::Seed;
 
 /// The options that apply to every case.
 #[derive(Debug, Clone, Copy)]
@@ -236,7 +237,7 @@ impl<'a> ScenarioTest<'a> {
             let (summary, found) =
                 warnings::collect(sink, wanted, |sink| match self.mode.real_servers {
                     Some(servers) => real::run(servers, plan, &options, sink),
-                    None => Ok(runner::run(plan, &options, sink).summary),
+                    None => Ok(sim_runner::execution::run(plan, &options, sink).summary),
                 });
             ready.warnings().add_run(seed, found.warnings);
             notes = found.notes;

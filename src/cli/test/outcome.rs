@@ -5,12 +5,12 @@ use std::time::Duration;
 use crate::cli::error::{CliError, ExitStatus};
 use crate::cli::terminal::width;
 use crate::cli::test::seeds::FailedSeeds;
-use sim_advice::traffic::audited_trace;
-use sim_runner::report::{cause, snapshot};
-use sim_runner::runner::SeedDifference;
-use sim_runner::sweep::Seeds;
+use sim_analysis::report::cause;
+use sim_analysis::sweep::Seeds;
+use sim_core::rng::Seed;
+use sim_runner::report::snapshot;
+use sim_runner::simulator::timing::seeds::SeedDifference;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
 
 /// The number of seeds with which the model is tried after a mismatch on real servers.
 const MODEL_SEEDS: u64 = 20;
@@ -71,7 +71,7 @@ impl CaseOutcome {
         match self {
             CaseOutcome::SeedsFailed(failed) => failed.first.add_cause(plan, failed.seeds[0]),
             CaseOutcome::WrongExitCode { error: Some(error), .. } => {
-                for line in cause::describe_run(plan, seed, audited_trace, width()).lines() {
+                for line in cause::describe_run(plan, seed, width()).lines() {
                     error.push('\n');
                     error.push_str(line);
                 }

@@ -3,8 +3,8 @@
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 
 use crate::cli::test::outcome::CaseOutcome;
-use sim_runner::sweep::Seeds;
-use sim_store::rng::Seed;
+use sim_analysis::sweep::Seeds;
+use sim_core::rng::Seed;
 
 /// The seeds with which a scenario failed.
 #[derive(Debug, Clone)]

@@ -13,10 +13,10 @@ use crate::cli::{jobs, versions};
 use crate::tradeoff::{
     DEFAULT_TIMEOUTS, TradeoffCase, TradeoffError, TradeoffPoint, TradeoffSample,
 };
-use sim_runner::sweep::{NoThreads, run_in_parallel};
-use sim_store::rng::Seed;
-use sim_store::rules::Version;
-use sim_store::time::Span;
+use sim_analysis::sweep::{NoThreads, run_in_parallel};
+use sim_core::rng::Seed;
+use sim_core::rules::Version;
+use sim_core::time::Span;
 
 const TIMEOUTS_MAX: usize = 30;
 

@@ -1,8 +1,8 @@
 //! The time axis of the lanes. Every column covers the same duration.
 
 use crate::cli::watch::line::{FAINT, StyledLine};
+use sim_core::time::{Span, Time};
 use sim_scenario::durations::human_readable;
-use sim_store::time::{Span, Time};
 
 /// The number of columns between two ticks.
 const TICK_COLUMNS: usize = 10;

@@ -2,15 +2,15 @@
 
 use crate::cli::watch::frame::{FrameSize, Viewport, WatchedRun};
 use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
-use sim_runner::report::phases;
+use sim_analysis::report::phases;
+use sim_analysis::trace::format::duration;
+use sim_analysis::trace::formatter::{self, EventFormatter, StatusMessage};
+use sim_analysis::trace::phases::Outage;
+use sim_analysis::trace::playback::Playback;
+use sim_analysis::trace::summary;
+use sim_core::time::{Span, Time};
 use sim_runner::report::width::Width;
-use sim_runner::trace::format::duration;
-use sim_runner::trace::formatter::{self, EventFormatter, StatusMessage};
-use sim_runner::trace::phases::Outage;
-use sim_runner::trace::playback::Playback;
-use sim_runner::trace::summary;
 use sim_scenario::escape::Escaped;
-use sim_store::time::{Span, Time};
 
 /// The number of lines reserved for each of the two captions (the event and its cause).
 const SENTENCE_LINES: usize = 2;

@@ -10,17 +10,17 @@ use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
 use crate::cli::watch::pace::{PlaybackPace, PlaybackPosition};
 use crate::cli::watch::service::majority_record;
 use crate::cli::watch::timing::visible_moments;
+use sim_analysis::trace::phases::Outage;
+use sim_analysis::trace::playback::Playback;
+use sim_analysis::trace::service_snapshot::ServiceSnapshot;
+use sim_analysis::trace::timeline::{Shard, Timeline};
+use sim_analysis::trace::{PlaybackCaption, Trace};
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
 use sim_engine::service::ServiceRecord;
-use sim_runner::trace::phases::Outage;
-use sim_runner::trace::playback::Playback;
-use sim_runner::trace::service_snapshot::ServiceSnapshot;
-use sim_runner::trace::timeline::{Shard, Timeline};
-use sim_runner::trace::{PlaybackCaption, Trace};
 use sim_scenario::durations::offset;
 use sim_scenario::escape::Escaped;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Time;
 
 /// The minimum terminal size.
 pub(super) const COLUMNS_MIN: usize = 60;

@@ -7,9 +7,9 @@ use crate::cli::watch::frame::{COLUMNS_MIN, FrameSize, Viewport, WatchedRun, leg
 use crate::cli::watch::lanes::Lanes;
 use crate::cli::watch::line::StyledLine;
 use crate::cli::watch::timing::NEW_MASTER;
-use sim_runner::trace::playback::Playback;
-use sim_runner::trace::timeline::RowContent;
-use sim_store::time::{Span, Time};
+use sim_analysis::trace::playback::Playback;
+use sim_analysis::trace::timeline::RowContent;
+use sim_core::time::{Span, Time};
 
 /// The maximum number of frames in a summary.
 const KEY_FRAMES: usize = 3;

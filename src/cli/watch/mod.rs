@@ -36,11 +36,11 @@ use crate::cli::watch::lanes::Lanes;
 use crate::cli::watch::line::{StyledLine, truncate};
 use crate::cli::watch::player::Player;
 use crate::cli::watch::screen::Screen;
+use sim_analysis::trace::playback::Playback;
+use sim_core::time::Time;
 use sim_runner::report::shell;
-use sim_runner::runner::stopwatch::Stopwatch;
-use sim_runner::trace::playback::Playback;
+use sim_runner::stopwatch::Stopwatch;
 use sim_scenario::units;
-use sim_store::time::Time;
 
 /// The frame interval during playback.
 const FRAME_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,8 +1,8 @@
 //! Maps virtual time to playback time. Idle periods are compressed, and each event stays on screen
 //! long enough to read.
 
-use sim_runner::trace::PlaybackCaption;
-use sim_store::time::{Span, Time};
+use sim_analysis::trace::PlaybackCaption;
+use sim_core::time::{Span, Time};
 
 /// The base reading time of a caption, in milliseconds. `CAPTION_MS_PER_CHAR` is added for each character.
 const CAPTION_BASE_MS: u64 = 900;

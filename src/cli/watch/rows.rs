@@ -9,16 +9,16 @@ use crate::cli::watch::line::{
 };
 use crate::cli::watch::service::{shard_service, shard_state};
 use crate::cli::watch::timing::loss_times;
+use sim_analysis::trace::format::{duration, slots_phrase};
+use sim_analysis::trace::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
+use sim_analysis::trace::service_snapshot::ServiceSnapshot;
+use sim_analysis::trace::timeline::Shard;
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WorkloadSummary;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::trace::format::{duration, slots_phrase};
-use sim_runner::trace::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
-use sim_runner::trace::service_snapshot::ServiceSnapshot;
-use sim_runner::trace::timeline::Shard;
 use sim_scenario::escape::Escaped;
 use sim_scenario::units::plural;
-use sim_store::time::{Span, Time};
 
 /// The minimum and maximum width of the node name column.
 const NAME_WIDTH_MIN: usize = 4;
@@ -322,7 +322,7 @@ impl WatchedRun<'_> {
         let losses = loss_times(self.trace, workload).filter(|(time, _)| *time <= now);
         let lost: u64 = losses.map(|(_, event)| event.lost).sum();
         if lost > 0 {
-            let number = sim_runner::trace::format::count(lost);
+            let number = sim_runner::report::number::count(lost);
             line.push(", ", PLAIN);
             line.push(&format!("{number} acknowledged writes lost"), FAIL_STYLE);
         }

@@ -1,11 +1,11 @@
 //! Delays the captions that would otherwise appear before the picture can show their event.
 
+use sim_analysis::trace::{EventKind, PlaybackCaption, Trace, captions};
+use sim_core::time::Time;
 use sim_engine::workload::{WorkloadSummary, WriteLossEvent};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::trace::format::count;
-use sim_runner::trace::{EventKind, PlaybackCaption, Trace, captions};
-use sim_store::time::Time;
+use sim_runner::report::number::count;
 
 /// The labels that [`captions`] gives to a promotion and to lost writes.
 pub(super) const NEW_MASTER: &str = "new master";

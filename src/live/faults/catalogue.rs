@@ -3,15 +3,15 @@
 use std::net::SocketAddr;
 
 use crate::live::free_port;
-use sim_advice::traffic::{FaultName, ShardLayout};
+use sim_analysis::traffic::{FaultName, ShardLayout};
+use sim_core::resp::{Args, args};
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::Slot;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ProcessStatus, World};
 use sim_node::clients::command::pauses_writes;
-use sim_runner::runner::session::LiveSession;
-use sim_store::resp::{Args, args};
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::Slot;
-use sim_store::time::Span;
+use sim_runner::session::LiveSession;
 
 /// How long a replaced master stays frozen or isolated. Clients get this long to find its successor.
 const REPLACED_MASTER_DOWNTIME: Span = Span::millis(1_500);

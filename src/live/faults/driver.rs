@@ -8,18 +8,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::live::faults::catalogue::{self, FaultAction, FaultTarget};
-use sim_advice::traffic::{
+use sim_analysis::traffic::{
     FaultMeasurement, FaultName, FaultStage, MeasuredWrites, OPERATOR_NAME, ShardLayout,
     TrafficAudit, WorkWindow,
 };
+use sim_core::resp::{Args, args};
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::Slot;
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::simulation::external::ClientAction;
 use sim_engine::world::ProcessStatus;
-use sim_runner::runner::session::LiveSession;
-use sim_store::resp::{Args, args};
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::Slot;
-use sim_store::time::{Span, Time};
+use sim_runner::session::LiveSession;
 
 /// The time from the first served command to the fault, which shows which masters are in use.
 const WARM_UP: Span = Span::secs(1);

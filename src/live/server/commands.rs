@@ -7,15 +7,15 @@ use mio::Token;
 use crate::live::analysis;
 use crate::live::control::{self, ControlCommand};
 use crate::live::server::{LiveCluster, ServerError};
+use sim_core::resp::Reply;
+use sim_core::resp3::{self, Frame};
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
-use sim_runner::runner::interpreter::STEP_TIMEOUT;
-use sim_runner::runner::session::{StepError, StepErrorKind, StepResult};
+use sim_runner::interpreter::STEP_TIMEOUT;
+use sim_runner::session::{StepError, StepErrorKind, StepResult};
 use sim_scenario::durations::seconds;
 use sim_scenario::plan::Plan;
-use sim_store::resp::Reply;
-use sim_store::resp3::{self, Frame};
-use sim_store::time::Span;
 
 pub(super) const FAST_FORWARD_NOTE: &str =
     "this step fast-forwards time, which a real server cannot follow; run a real client instead";

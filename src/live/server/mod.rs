@@ -27,12 +27,12 @@ use crate::live::server::requests::ControlQueue;
 use crate::live::server::watches::PendingWatch;
 #[cfg(feature = "tls")]
 use crate::live::tls::CertificateAuthority;
+use sim_core::connection_map::ConnectionMap;
+use sim_core::resp::Args;
+use sim_core::time::Time;
 use sim_node::effect::UnmodelledRequests;
 use sim_scenario::diagnostic::Rejected;
 use sim_servers::process::allowlist::NotAllowed;
-use sim_store::connection_map::ConnectionMap;
-use sim_store::resp::Args;
-use sim_store::time::Time;
 
 const CONTROL_TOKEN: Token = Token(0);
 

@@ -9,11 +9,11 @@ use crate::live::clock::{Speed, VirtualClock};
 use crate::live::control::ControlCommand;
 use crate::live::server::commands::{FAST_FORWARD_NOTE, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
-use sim_runner::runner::session::{ResolvedStep, StepError, StepResult};
+use sim_core::resp::Reply;
+use sim_core::time::Span;
+use sim_runner::session::{ResolvedStep, StepError, StepResult};
 use sim_scenario::escape::Escaped;
 use sim_scenario::step::{Command, Step};
-use sim_store::resp::Reply;
-use sim_store::time::Span;
 
 /// How long a step runs before sockets are polled. Most steps finish sooner, so they appear atomic
 /// to clients.

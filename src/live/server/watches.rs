@@ -6,10 +6,10 @@ use mio::Token;
 
 use crate::live::server::LiveCluster;
 use crate::live::server::commands::elapsed_reply;
-use sim_runner::runner::session::{PendingWait, SessionWait, WaitProgress};
+use sim_core::resp::Reply;
+use sim_core::time::Span;
+use sim_runner::session::{PendingWait, SessionWait, WaitProgress};
 use sim_scenario::units;
-use sim_store::resp::Reply;
-use sim_store::time::Span;
 
 /// A client that closes its side sooner than this after its request still expects the reply, as `nc`
 /// does. A client that closes it later has given up.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::page::event::PageEventKind as Kind;
 use crate::page::narration::NarrationContext;
 use crate::page::narration::steps::NarrationStep;
-use sim_runner::trace::formatter::milestones::{
+use sim_analysis::trace::formatter::milestones::{
     ALL_SERVED, FIRST_SUSPICION, MARKED_FAIL, SLOTS_MOVE,
 };
 

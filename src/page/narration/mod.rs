@@ -25,13 +25,13 @@ use crate::page::narration::steps::NarrationStep;
 use crate::page::selection::ShownNodes;
 use crate::page::service::PageService;
 use crate::page::write_outages::WriteOutage;
+use sim_analysis::trace::formatter::{self, EventFormatter};
+use sim_analysis::trace::phases::Outage;
+use sim_analysis::trace::timeline::{RowContent, TimelineRow};
+use sim_analysis::trace::{EventKind, Timeline, Trace};
+use sim_core::time::Millis;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_runner::trace::formatter::{self, EventFormatter};
-use sim_runner::trace::phases::Outage;
-use sim_runner::trace::timeline::{RowContent, TimelineRow};
-use sim_runner::trace::{EventKind, Timeline, Trace};
-use sim_store::time::Millis;
 
 /// Above this many nodes, votes, reports and other similar events are merged into one step.
 const UNGROUPED_MAX: usize = 15;

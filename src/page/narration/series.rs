@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::page::event::{PageEvent, PageEventKind as Kind};
 use crate::page::narration::NarrationContext;
 use crate::page::narration::steps::{NarrationStep, StepCaption};
+use sim_analysis::trace::formatter::{Explanation, Participants, SummaryAction};
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
-use sim_runner::trace::formatter::{Explanation, Participants, SummaryAction};
-use sim_store::time::Span;
 
 const SERIES_MIN: usize = 4;
 /// A pause of more than this many microseconds ends a series.

@@ -1,17 +1,17 @@
 //! Describes what a bus message has changed on its receiver.
 
 use crate::playground::messages::PeerNames;
+use sim_analysis::trace::format::{duration, slots_phrase};
+use sim_analysis::trace::formatter::EventFormatter;
+use sim_analysis::trace::quorum::Quorum;
+use sim_core::id::NodeIx;
+use sim_core::rules::Defects;
+use sim_core::slot::SlotSet;
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
-use sim_runner::trace::format::{duration, slots_phrase};
-use sim_runner::trace::formatter::EventFormatter;
-use sim_runner::trace::quorum::Quorum;
 use sim_scenario::units::plural;
-use sim_store::id::NodeIx;
-use sim_store::rules::Defects;
-use sim_store::slot::SlotSet;
 
 /// In a mass failure, one heartbeat carries many reports.
 const SENTENCES_MAX: usize = 12;

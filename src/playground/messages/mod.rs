@@ -13,16 +13,17 @@ use serde::Serialize;
 
 use crate::playground::messages::recorder::{BusMessage, DeliveryStatus, MessageRecorder};
 use crate::playground::{PageErrors, load_to_run};
+use sim_analysis::trace::format::{DisplayNames, slots_phrase};
+use sim_core::id::{Ids, NodeIx};
+use sim_core::slot::SlotSet;
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, MessageType};
-use sim_runner::runner::record::Silence;
-use sim_runner::runner::{self, Finished, Options};
-use sim_runner::trace::format::{DisplayNames, slots_phrase};
+use sim_runner::execution::Finished;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::plan::Plan;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::slot::SlotSet;
-use sim_store::time::{Span, Time};
 
 /// The minimum and maximum length of a window, measured from the requested time.
 const PERIOD_MIN: Span = Span::secs(1);
@@ -108,7 +109,7 @@ fn record(
     let recorder = Rc::new(RefCell::new(MessageRecorder::new(plan, times.start, only)));
     let options = Options { until: Some(times.end), without_logs: true, ..Options::default() };
     let observer = Box::new(Rc::clone(&recorder));
-    let finished = runner::run_watched(plan, &options, &mut Silence, Some(observer));
+    let finished = sim_runner::execution::run_watched(plan, &options, &mut Silence, Some(observer));
     (recorder, finished)
 }
 

@@ -5,22 +5,22 @@ use std::sync::Arc;
 
 use crate::playground::messages::PeerNames;
 use crate::playground::messages::changes::ReceivedMessage;
+use sim_analysis::trace::format::DisplayNames;
+use sim_analysis::trace::formatter::EventFormatter;
+use sim_analysis::trace::in_flight::InFlight;
+use sim_core::id::{Ids, NodeIx};
+use sim_core::rules::Defects;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::SlotSet;
+use sim_core::time::{EventId, Time};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, MessageType, Packet};
 use sim_node::wire::section::Gossip;
-use sim_runner::trace::format::DisplayNames;
-use sim_runner::trace::formatter::EventFormatter;
-use sim_runner::trace::in_flight::InFlight;
 use sim_scenario::node_directory::NodeDirectory;
 use sim_scenario::plan::Plan;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::rules::Defects;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::SlotSet;
-use sim_store::time::{EventId, Time};
 
 /// The number of messages that each node has sent, and has read, that are kept from before the window.
 const RECENT_MESSAGES: usize = 5;

@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
+use sim_core::resp::Reply;
 use sim_engine::network::ClientNo;
 use sim_engine::world::{ClientEvent, RecordPayload, WorldRecord};
-use sim_store::resp::Reply;
 
 #[derive(Debug, Serialize)]
 pub(super) struct TourCall {

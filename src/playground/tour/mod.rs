@@ -13,6 +13,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::playground::{PageErrors, error};
 use calls::{CallRecorder, TourCall};
+use sim_analysis::trace::quorum::Quorum;
+use sim_core::id::{Ids, NodeIx};
+use sim_core::rules::Defects;
+use sim_core::slot::Slot;
+use sim_core::time::EventId;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::observe::ServiceUpdate;
 use sim_engine::world::{Fault, Observer, RecordPayload, Subscription, View, WorldRecord};
@@ -20,13 +25,8 @@ use sim_node::effect::admission::SlotRoute;
 use sim_node::effect::notice::NodeRole;
 use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{Body, Packet};
-use sim_runner::runner::{self, Options};
-use sim_runner::trace::quorum::Quorum;
+use sim_runner::options::Options;
 use sim_scenario::load;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::rules::Defects;
-use sim_store::slot::Slot;
-use sim_store::time::EventId;
 use values::{TourValue, ValueRecorder};
 
 /// A scenario in `web/tour/scenarios`.
@@ -300,7 +300,12 @@ pub(super) fn run(scenario: TourScenario, timeout: Option<u16>) -> Result<TourRu
     }));
     let options = Options { without_logs: true, ..Options::default() };
     let mut values = ValueRecorder { key: scenario.key(), changes: Vec::new() };
-    runner::run_watched(&plan, &options, &mut values, Some(Box::new(Rc::clone(&recorder))));
+    sim_runner::execution::run_watched(
+        &plan,
+        &options,
+        &mut values,
+        Some(Box::new(Rc::clone(&recorder))),
+    );
 
     let TourRecorder { run, clients, .. } = recorder.take();
     Ok(TourRun { calls: clients.calls, key: values.key, values: values.changes, ..run })

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
-use sim_runner::runner::record::{Record, Sink, SinkHooks};
+use sim_runner::record::{Record, Sink, SinkHooks};
 use sim_store::keys::value::Value;
 
 /// A change of the key on one node.

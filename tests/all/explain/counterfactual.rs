@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sim_analysis::trace::{CausalGraph, EventKind, Trace};
 use sim_engine::world::{Fault, NodeNo};
 use sim_node::effect::Notice;
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
-use sim_runner::trace::{CausalGraph, EventKind, Trace};
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 
 use crate::common;
 

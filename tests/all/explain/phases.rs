@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
-use sim_runner::trace::phases::{Outage, OutagePhase};
-use sim_runner::trace::timeline::RowContent;
-use sim_runner::trace::{Timeline, Trace};
+use sim_analysis::trace::phases::{Outage, OutagePhase};
+use sim_analysis::trace::timeline::RowContent;
+use sim_analysis::trace::{Timeline, Trace};
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::plan::Plan;
 
 use crate::common;

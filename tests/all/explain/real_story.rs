@@ -7,17 +7,17 @@ use std::sync::Arc;
 
 use redis_cluster_sim::internal::{PageRun, html};
 use serde_json::{Value, json};
+use sim_analysis::report::timeline::TimelineReport;
+use sim_analysis::trace::observed::ObservedTrace;
+use sim_analysis::trace::{Timeline, Trace};
+use sim_core::time::{Span, Time, Wall};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{Access, PauseReason, UnavailableCause};
 use sim_engine::world::{Fault, Stats};
-use sim_runner::report::timeline::TimelineReport;
-use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Summary};
-use sim_runner::trace::observed::ObservedTrace;
-use sim_runner::trace::{Timeline, Trace};
+use sim_runner::record::{Ending, Job, Record, RecordEvent, Summary};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{NodeSnapshot, ObservedService, ServerTrace, ServerTraceEvent};
-use sim_store::time::{Span, Time, Wall};
 
 use crate::common;
 
@@ -351,7 +351,7 @@ fn untested_server_is_not_reported_as_serving() {
     run.add(ServerTraceEvent::ServiceChanged(NodeNo(0), ObservedService::Unknown))
         .kill(3)
         .wait(1_000);
-    let text = sim_runner::trace::service_text::summary(&run.story().service.clients);
+    let text = sim_analysis::trace::service_text::summary(&run.story().service.clients);
     assert_eq!(text, "The downtime is not known.");
 }
 

@@ -5,12 +5,12 @@ use std::process::Output;
 
 use redis_cluster_sim::internal::BuiltIn;
 use redis_cluster_sim::{Options, Silence, Time, load};
+use sim_analysis::trace::format::slots_phrase;
+use sim_analysis::trace::timeline::TimelineRow;
+use sim_analysis::trace::{EventKind, Timeline, Trace, TraceEvent};
+use sim_core::slot::SLOTS;
 use sim_engine::service::Access;
 use sim_node::effect::notice::NodeRole;
-use sim_runner::trace::format::slots_phrase;
-use sim_runner::trace::timeline::TimelineRow;
-use sim_runner::trace::{EventKind, Timeline, Trace, TraceEvent};
-use sim_store::slot::SLOTS;
 
 #[cfg(unix)]
 use crate::support::process::clean_command;

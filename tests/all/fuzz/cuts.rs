@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_engine::invariants::settling_bound;
 use sim_engine::world::Fault;
 use sim_fuzz::campaign::Campaign;
@@ -9,8 +11,6 @@ use sim_fuzz::profile::Profile;
 use sim_fuzz::trial;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 const CLUSTER: &str = "masters = 3\nreplicas-per-master = 2\nnode-timeouts = ['1s']";
 

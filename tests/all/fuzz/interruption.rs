@@ -9,7 +9,7 @@ use sim_fuzz::driver::{
 };
 use sim_fuzz::exhaustive::{PartitionUnit, SurvivalOptions};
 use sim_fuzz::profile::Profile;
-use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::cancellation::CancellationToken;
 
 use crate::support::project::Project;
 

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::profile::Profile;
@@ -11,8 +13,6 @@ use sim_fuzz::{BaseScenario, Signature, shrink, trial};
 use sim_scenario::draft;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::source::Source;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 use crate::support::process::sim_command;
 use crate::support::size::sample;

@@ -5,14 +5,14 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::support::project::Project;
+use sim_core::rng::Seed;
 use sim_fuzz::BaseScenario;
 use sim_fuzz::campaign::{Campaign, Finding};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::remedy::RemedyVerdict;
 use sim_fuzz::report::remedy;
 use sim_fuzz::trial::PhaseProgress;
-use sim_runner::runner::cancellation::CancellationToken;
-use sim_store::rng::Seed;
+use sim_runner::cancellation::CancellationToken;
 
 const SEARCH: &str = "fuzz a.toml --exhaustive 1 --shapes two-way --durations 5T --runs 1";
 const NO_LOSS: &str = "expect workload shop lost = 0";

@@ -1,5 +1,7 @@
 //! Tests the fuzzer's report: its size, its order, its replay commands and the time limit.
 
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_engine::invariants::{Exemption, Harm, Invariant};
 use sim_fuzz::campaign::Finding;
 use sim_fuzz::campaign::stats::{CampaignStats, FailingCases};
@@ -13,8 +15,6 @@ use sim_fuzz::shrink::ShrunkCase;
 use sim_fuzz::trial::harm::{CaseHarm, HarmCount, HarmKind};
 use sim_fuzz::{Signature, SignatureKind, trial};
 use sim_scenario::file::ScenarioFile;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 use textwrap::core::display_width;
 
 use crate::common;

@@ -1,5 +1,6 @@
 //! Tests that a shrunk scenario has the stated cause and harm.
 
+use sim_core::time::Span;
 use sim_fuzz::campaign::ShrinkCache;
 use sim_fuzz::causes::{FixEffect, RuleChange, ViolationCause, ViolationOrigin, fix_effect};
 use sim_fuzz::report::replay;
@@ -7,7 +8,6 @@ use sim_fuzz::shrink::{self, ShrunkCase};
 use sim_fuzz::{Signature, trial};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::step::Step;
-use sim_store::time::Span;
 
 use super::causes::parse;
 use crate::support::size::{extended, sample};

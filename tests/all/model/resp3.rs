@@ -6,7 +6,7 @@
 use std::{io::Write as _, net::Shutdown};
 
 #[cfg(unix)]
-use sim_store::resp::Reply;
+use sim_core::resp::Reply;
 
 use crate::common;
 #[cfg(unix)]

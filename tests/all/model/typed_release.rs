@@ -1,8 +1,8 @@
 //! Nodes run the series that a scenario names, or the scenario gets a note.
 
+use sim_core::rules::Version;
 use sim_scenario::listing::Origin;
 use sim_scenario::plan::Plan;
-use sim_store::rules::Version;
 
 use crate::support::project::Project;
 use crate::support::size::sample;

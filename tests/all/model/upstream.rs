@@ -12,10 +12,10 @@
 //! step such as `restart` must be impossible. A file without these lines runs once, as written, and
 //! must pass.
 
-use sim_runner::runner::record::{Ending, Summary};
+use sim_core::rules::Version;
+use sim_runner::record::{Ending, Summary};
 use sim_scenario::diagnostic;
 use sim_scenario::plan::Plan;
-use sim_store::rules::Version;
 
 use crate::common;
 use crate::support::size::sample;

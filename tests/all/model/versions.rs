@@ -1,9 +1,9 @@
 //! Tests for version rules. Each test enables a single rule on Redis 6.2.3 and checks that the rule
 //! has its documented effect.
 
+use sim_core::rules::{Rule, Version};
 use sim_fuzz::trial;
-use sim_runner::runner::record::Ending;
-use sim_store::rules::{Rule, Version};
+use sim_runner::record::Ending;
 
 use crate::common;
 use crate::support::process::sim_command;

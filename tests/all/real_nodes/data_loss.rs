@@ -2,14 +2,14 @@
 
 use std::net::SocketAddr;
 
+use sim_core::resp::{Args, Reply};
 use sim_engine::network::NodeNo;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::real_server::FuzzedServer;
-use sim_runner::runner::Options;
-use sim_runner::runner::interpreter::ClusterView as _;
-use sim_runner::runner::record::Ending;
+use sim_runner::interpreter::ClusterView as _;
+use sim_runner::options::Options;
+use sim_runner::record::Ending;
 use sim_servers::virtual_time::{self, ServerRun};
-use sim_store::resp::{Args, Reply};
 
 use crate::real_nodes::run::{scenario, with_real_servers};
 use crate::real_nodes::servers;

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::Value;
+use sim_analysis::sweep::{Measure, RunMeasurements, WorkloadSummaries};
+use sim_core::resp::{Reply, args};
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, Stats};
-use sim_runner::sweep::{Measure, RunMeasurements, WorkloadSummaries};
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent, unobservable_reason};
-use sim_store::resp::{Reply, args};
-use sim_store::time::{Span, Time};
 
 use crate::real_nodes::servers;
 use crate::support::project::{Finished, Project};

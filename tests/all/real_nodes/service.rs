@@ -3,8 +3,8 @@
 use sim_engine::service::{ServiceLog, ServiceRecord};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::real_server::FuzzedServer;
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_servers::virtual_time::{Servers, run_with_clients};
 
 use crate::real_nodes::servers;

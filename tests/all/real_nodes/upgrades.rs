@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use sim_core::rules::Version;
 use sim_servers::virtual_time::Servers;
-use sim_store::rules::Version;
 
 use crate::model::upgrades::{PATHS, outcomes};
 use crate::real_nodes::servers;

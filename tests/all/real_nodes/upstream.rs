@@ -1,11 +1,11 @@
 //! Runs the scenarios in `tests/data/version_rules` on real servers, which confirms that they describe
 //! the real behaviour.
 
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
+use sim_core::rules::Version;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::step::Step;
 use sim_servers::virtual_time::{self, Servers};
-use sim_store::rules::Version;
 
 use crate::model::upstream::{Case, cases};
 use crate::real_nodes::servers;

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use sim_analysis::sweep;
+use sim_core::rules::{Defect, Rule, Version};
 use sim_engine::invariants::{Exemption, Invariant};
 use sim_fuzz::faults::kind::FaultKind;
-use sim_runner::sweep;
-use sim_store::rules::{Defect, Rule, Version};
 
 use crate::common;
 use crate::fuzz::catalogue;

@@ -1,8 +1,8 @@
 //! Tests of the work budget for Lua scripts and the memory budget for a run.
 
-use sim_runner::runner::record::Ending;
 #[cfg(unix)]
-use sim_store::resp::Reply;
+use sim_core::resp::Reply;
+use sim_runner::record::Ending;
 
 use crate::common::{run, try_run};
 #[cfg(target_os = "linux")]

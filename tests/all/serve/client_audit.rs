@@ -5,18 +5,18 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use sim_advice::traffic::{
+use sim_analysis::traffic::{
     ClientRecovery, FaultWindow, ShardLayout, TrafficAudit, WorkProfile, WorkRecovery, WorkWindow,
     WriteFindings,
 };
+use sim_core::resp::args;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::simulation::external::ClientAction;
 use sim_engine::workload::WriteLossCause;
-use sim_runner::runner::session::LiveSession;
+use sim_runner::session::LiveSession;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_store::resp::args;
-use sim_store::time::Span;
 
 use crate::common;
 use crate::support::process::sim_command;

@@ -2,12 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use sim_runner::runner::record::{Ending, Silence};
-use sim_runner::runner::session::{LiveSession, StepErrorKind};
-use sim_runner::runner::{self, Options};
+use sim_core::time::Span;
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Silence};
+use sim_runner::session::{LiveSession, StepErrorKind};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_store::time::Span;
 
 use crate::common;
 use crate::support::served::{assert_error, assert_ok, assert_replays, serve};
@@ -44,7 +44,8 @@ fn plan_of(session: &LiveSession<'_>) -> Plan {
 
 /// Returns the ending and the fingerprint of a session's replay.
 pub(super) fn replay(session: &LiveSession<'_>) -> (Ending, u64) {
-    let summary = runner::run(&plan_of(session), &Options::default(), &mut Silence).summary;
+    let summary =
+        sim_runner::execution::run(&plan_of(session), &Options::default(), &mut Silence).summary;
     (summary.ending, summary.fingerprint)
 }
 
@@ -191,7 +192,8 @@ fn the_replay_of_a_session_that_ends_during_a_step_ends_there_too() {
         });
         session.finish_step(finished).unwrap_err();
 
-        let replayed = runner::run(&plan_of(&session), &Options::default(), &mut Silence);
+        let replayed =
+            sim_runner::execution::run(&plan_of(&session), &Options::default(), &mut Silence);
         let actual = (replayed.summary.ending, replayed.world.now());
         assert_eq!(actual, (Ending::Done, session.now()), "{line}");
     }

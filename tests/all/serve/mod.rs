@@ -18,9 +18,9 @@ use std::io::{ErrorKind, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use sim_core::resp::{Reply, args};
 use sim_engine::codec::write_command;
 use sim_servers::process::ports;
-use sim_store::resp::{Reply, args};
 
 use crate::support::process::sim_command;
 use crate::support::served::{Client, serve, serve_at};

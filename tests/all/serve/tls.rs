@@ -28,8 +28,8 @@ mod enabled {
 
     use rustls::pki_types::{CertificateDer, pem::PemObject as _};
     use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+    use sim_core::resp::args;
     use sim_engine::codec::write_command;
-    use sim_store::resp::args;
 
     use super::run;
     use crate::support::served::{Client, HANG_GUARD, assert_ok, serve};

@@ -1,11 +1,11 @@
 //! Sends every kind of step to a node that is paused, dead or cut off.
 
-use sim_runner::runner::record::Ending;
-use sim_runner::runner::session::StepErrorKind;
+use sim_core::time::Span;
+use sim_runner::record::Ending;
+use sim_runner::session::StepErrorKind;
 use sim_scenario::step::{
     CliRunMode, Command, Pattern, PodAction, PodStep, ProcessAction, RedisCli, Step,
 };
-use sim_store::time::Span;
 
 use super::deadlines::{begin, replay};
 use crate::support::size::scaled;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_engine::world::Fault;
 use sim_scenario::step::{Pattern, ProcessAction, Step};
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 
 /// Steps are separated by `; `. `N` and `M` are two nodes, `R` is a replica if there is one, and `P`
 /// is its master. `D` is a duration around the node timeout, and `[…]` is present half of the time.

@@ -5,12 +5,12 @@
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use sim_core::resp::{Args, Reply};
+use sim_core::time::{Span, Wall};
 use sim_engine::redis_cli::{
     Address, Connection, ConnectionLost, Echo, ExitCode, Host, OutputStream, ShellEnvironment,
     executor, run,
 };
-use sim_store::resp::{Args, Reply};
-use sim_store::time::{Span, Wall};
 
 use super::glibc_rand::GlibcRand;
 use sim_servers::process::client::RespClient;

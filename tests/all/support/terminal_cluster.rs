@@ -2,16 +2,16 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use sim_core::resp::{Args, Reply, args};
+use sim_core::rng::Seed;
+use sim_core::slot::{SLOTS, Slot, SlotSet};
+use sim_core::time::{Millis, Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::redis_cli::ShellEnvironment;
 use sim_engine::redis_cli::processes::{CliId, CliStatus, Invocation};
 use sim_engine::simulation::Simulation;
 use sim_engine::world::{ClientEvent, FaultError, NodeSetup, Setup, World};
 use sim_node::config::Config;
-use sim_store::resp::{Args, Reply, args};
-use sim_store::rng::Seed;
-use sim_store::slot::{SLOTS, Slot, SlotSet};
-use sim_store::time::{Millis, Span, Time};
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};
 

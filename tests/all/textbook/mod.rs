@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 
 use redis_cluster_sim::{Cluster, ErrorKind, Plan, Seed, Span};
 use serde_json::Value;
-use sim_runner::runner::record::{Ending, Summary};
-use sim_store::rng::RngPurpose;
+use sim_core::rng::RngPurpose;
+use sim_runner::record::{Ending, Summary};
 
 use crate::scenario::assertions::run_on_model;
 use crate::support::project::{Finished, Project, unwrapped};

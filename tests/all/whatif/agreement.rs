@@ -6,13 +6,13 @@ use std::ops::ControlFlow;
 
 use rayon::prelude::*;
 use sim_advice::whatif::{TrialRunner, WhatifQuestion};
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::time::{Span, Time};
 use sim_engine::workload::ClientOutage;
-use sim_runner::runner::record::{Record, RecordEvent, Sink};
-use sim_runner::runner::{self, Options};
+use sim_runner::options::Options;
+use sim_runner::record::{Record, RecordEvent, Sink};
 use sim_scenario::draft;
 use sim_scenario::plan::Plan;
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_store::time::{Span, Time};
 
 use super::{no_files, pool};
 use crate::support::size::extended;
@@ -132,7 +132,7 @@ impl RunObservations {
 fn run_scenario(plan: &Plan) -> RunObservations {
     let mut observed = RunObservations::default();
     let options = Options { seed: Some(Seed(0)), without_logs: true, ..Options::default() };
-    runner::run(plan, &options, &mut observed);
+    sim_runner::execution::run(plan, &options, &mut observed);
     observed
 }
 

@@ -9,8 +9,8 @@ use sim_advice::trial;
 use sim_advice::whatif::{
     Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, TrialRunner,
 };
+use sim_core::rng::Seed;
 use sim_scenario::file::{Directive, Directives};
-use sim_store::rng::Seed;
 
 use super::pool;
 use super::state::{SHORT_TIMEOUT, SIX_HOSTS, ask, assert_contains, report};

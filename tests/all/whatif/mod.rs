@@ -13,10 +13,10 @@ use sim_advice::report::whatif::WhatifReport;
 use sim_advice::whatif::{
     Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, TrialRunner, WhatifQuestion,
 };
-use sim_runner::sweep::{Measure, Sweep};
+use sim_analysis::sweep::{Measure, Sweep};
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_scenario::draft;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 use crate::support::size::{extended, sample, scaled};
 

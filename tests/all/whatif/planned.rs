@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use sim_advice::whatif::{Advice, FaultOutcome, NoRecoveryReason, WhatifQuestion};
+use sim_core::time::Span;
 use sim_scenario::draft;
-use sim_store::time::Span;
 
 use super::{A_DEAD_PROCESS, THREE_HOSTS, answer, hit, question, render};
 use crate::support::process::sim_command;

@@ -7,8 +7,8 @@ use sim_advice::whatif::{
     Advice, CredentialError, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, TrialRunner,
     WhatifQuestion,
 };
+use sim_core::time::Span;
 use sim_scenario::draft;
-use sim_store::time::Span;
 
 use super::{NODES, THREE_HOSTS, answer, pool, question, render};
 use crate::support::process::sim_command;

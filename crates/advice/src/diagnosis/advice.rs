@@ -1,9 +1,9 @@
 //! The advice that a diagnosis gives.
 
 use crate::diagnosis::Problem;
+use sim_core::id::NodeId;
+use sim_core::slot::SlotSet;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_store::id::NodeId;
-use sim_store::slot::SlotSet;
 
 /// A problem and its part of the plan. The remedies of all findings are meant to be applied in
 /// order.

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::diagnosis::evidence::queried_node;
 use crate::diagnosis::symptoms::name;
-use sim_runner::trace::format::slots_phrase;
+use sim_analysis::trace::format::slots_phrase;
+use sim_core::id::NodeId;
 use sim_scenario::listing::{ListedEntry, ListedHealth, NodeListing};
-use sim_store::id::NodeId;
 
 /// Returns true if both listings are CLUSTER NODES replies from the same node.
 pub(super) fn is_repeat(first: &NodeListing, second: &NodeListing) -> bool {

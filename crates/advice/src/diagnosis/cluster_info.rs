@@ -1,8 +1,8 @@
 //! Interprets the counters of CLUSTER INFO, reply by reply.
 
 use crate::diagnosis::Symptom;
+use sim_core::slot::SLOTS;
 use sim_scenario::listing::{Evidence, EvidenceKind};
-use sim_store::slot::SLOTS;
 
 /// Returns the symptoms in all replies, each with the fields that show it.
 pub(super) fn symptoms(evidences: &[Evidence]) -> Vec<(Symptom, String)> {

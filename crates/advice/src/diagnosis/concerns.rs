@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::diagnosis::evidence::host_text;
 use crate::diagnosis::{Diagnosis, Problem, Symptom, symptoms, union};
 use crate::start::CredentialError;
+use sim_core::id::NodeId;
+use sim_core::slot::{SLOTS, SlotSet};
 use sim_scenario::listing::{Evidence, EvidenceKind, ListedHost, NodeListing};
-use sim_store::id::NodeId;
-use sim_store::slot::{SLOTS, SlotSet};
 
 /// Evidence that rules out an all-clear, but is not enough to plan a repair.
 #[derive(Debug, Clone, PartialEq, Eq)]

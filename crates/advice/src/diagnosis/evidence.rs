@@ -6,13 +6,13 @@ use std::net::SocketAddr;
 use crate::diagnosis::advice::append_new;
 use crate::diagnosis::{Diagnosis, Problem};
 use crate::remedy::NodeAccess;
+use sim_core::id::NodeId;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::{SLOTS, SlotSet};
 use sim_scenario::listing::{
     Evidence, EvidenceKind, ListedEntry, ListedHost, ListedNode, ListedRole, MergedListings,
     NodeListing, is_synthetic,
 };
-use sim_store::id::NodeId;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::{SLOTS, SlotSet};
 
 /// A master is reported if it owns more than this many times the average of the other masters.
 const SKEW_FACTOR: usize = 4;

@@ -9,11 +9,11 @@ use crate::diagnosis::setup::{CopyState, HistorySetup, STATES};
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom, ShardRepair};
 use crate::diagnosis::{Diagnosis, Staleness};
 use crate::trial;
+use sim_core::id::NodeId;
 use sim_engine::world::Fault;
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
 use sim_scenario::step::ProcessAction;
-use sim_store::id::NodeId;
 
 /// With more copies than this, all but one are in the same state.
 const INDEPENDENT_COPIES: usize = 3;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::push_if_nonempty;
 use crate::diagnosis::{Diagnosis, Problem, is_slotless_master};
+use sim_core::id::NodeId;
+use sim_core::rules::majority;
 use sim_scenario::listing::ListedNode;
-use sim_store::id::NodeId;
-use sim_store::rules::majority;
 
 /// The minimum number of masters needed to keep a quorum when one master fails.
 pub(super) const MIN_MASTERS: usize = 3;

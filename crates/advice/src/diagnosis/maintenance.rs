@@ -10,9 +10,9 @@ use crate::diagnosis::{
     TestedRemedy, is_slotless_master,
 };
 use crate::remedy::Action;
+use sim_core::id::NodeId;
+use sim_core::slot::SlotSet;
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
-use sim_store::id::NodeId;
-use sim_store::slot::SlotSet;
 
 /// The remedies that have been accepted so far.
 struct MaintenancePlan {

@@ -9,9 +9,9 @@ use crate::diagnosis::setup::HistorySetup;
 use crate::diagnosis::{Diagnosis, OpenSlotMove};
 use crate::remedy::{Action, OPEN_SLOT_KEYS};
 use crate::trial;
+use sim_core::id::NodeId;
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
-use sim_store::id::NodeId;
 
 impl Diagnosis {
     /// Returns the masters other than the owner that may have keys of the slot.

@@ -54,13 +54,13 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::start::CredentialError;
+use sim_core::id::NodeId;
+use sim_core::rules::Version;
+use sim_core::slot::{Slot, SlotSet};
 use sim_scenario::file::Directives;
 use sim_scenario::listing::{
     Evidence, ListedCluster, ListedNode, ListingError, MergedListings, NodeListing, Origin,
 };
-use sim_store::id::NodeId;
-use sim_store::rules::Version;
-use sim_store::slot::{Slot, SlotSet};
 
 /// The node listings collected from a cluster, and the combined view derived from them.
 #[derive(Debug)]

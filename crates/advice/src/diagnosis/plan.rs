@@ -9,7 +9,7 @@ use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
 use crate::diagnosis::{
     AdviceBranch, Deferral, Diagnosis, DiagnosisFinding, Problem, RemedyError, TestedRemedy,
 };
-use sim_store::shared_sort::SharedSort;
+use sim_core::shared_sort::SharedSort;
 
 impl DiagnosisFinding {
     /// Creates a finding that is left for the next round unless it is settled.

@@ -11,12 +11,12 @@ use crate::diagnosis::setup::{HistorySetup, PlaceholderAddress};
 use crate::diagnosis::shards::GOSSIP_SECS;
 use crate::diagnosis::{Diagnosis, RemedyError, RemedyKind, TestedRemedy};
 use crate::remedy::{Action, FailoverOption};
+use sim_core::id::NodeId;
+use sim_core::rng::Seed;
 use sim_engine::world::Fault;
 use sim_scenario::argv;
 use sim_scenario::listing::{ListedNode, is_synthetic};
 use sim_scenario::step::ProcessAction;
-use sim_store::id::NodeId;
-use sim_store::rng::Seed;
 
 /// The data that the moved replicas loaded. A check rules out a master that is behind its replica.
 const HISTORIES: [(&str, CopyState); 3] = [

@@ -17,10 +17,10 @@ use crate::diagnosis::{
 };
 use crate::remedy::{Action, Score, is_replication_working};
 use crate::trial::{ShardOutcome, TrialRun};
+use sim_core::rng::Seed;
+use sim_core::shared_sort::SharedSort;
 use sim_engine::world::World;
 use sim_scenario::argv;
-use sim_store::rng::Seed;
-use sim_store::shared_sort::SharedSort;
 
 /// The tested advice for all broken shards.
 #[derive(Debug)]

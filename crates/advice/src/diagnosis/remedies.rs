@@ -11,11 +11,11 @@ use crate::diagnosis::setup::PlaceholderAddress;
 use crate::diagnosis::shards::GOSSIP_SECS;
 use crate::diagnosis::{Diagnosis, Problem, RemedyKind, spread, stopped_addresses};
 use crate::remedy::{Action, FailoverOption};
+use sim_core::id::NodeId;
+use sim_core::rules::majority;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::{Slot, SlotSet};
 use sim_scenario::listing::{ListedNode, ListedRole};
-use sim_store::id::NodeId;
-use sim_store::rules::majority;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::{Slot, SlotSet};
 
 type ProposedRemedy = Option<(RemedyKind, Vec<Action>)>;
 

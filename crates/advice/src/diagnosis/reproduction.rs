@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use crate::diagnosis::setup::{CopyState, HistorySetup, STATES, absent_node};
 use crate::diagnosis::{Diagnosis, Problem, RemedyError, stopped_addresses};
 use crate::remedy::{Action, OPEN_SLOT_KEYS};
+use sim_core::id::NodeId;
+use sim_core::rng::Seed;
+use sim_core::slot::SlotSet;
 use sim_scenario::argv;
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
 use sim_scenario::step::ProcessAction;
-use sim_store::id::NodeId;
-use sim_store::rng::Seed;
-use sim_store::slot::SlotSet;
 
 /// The seconds after which a forgotten node can be added again.
 pub(super) const BLACKLIST_SECS: u64 = 61;

@@ -5,10 +5,10 @@ use crate::diagnosis::setup::PlaceholderAddress;
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
 use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind};
 use crate::remedy::NodeAccess;
+use sim_core::id::NodeId;
+use sim_core::slot::SLOTS;
 use sim_scenario::argv;
 use sim_scenario::listing::{EvidenceKind, ListedHealth, ListedNode};
-use sim_store::id::NodeId;
-use sim_store::slot::SLOTS;
 
 impl Diagnosis {
     /// Returns a request if any repair would rest on guessed roles, slots or states.

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::{push_if_nonempty, queried_node};
 use crate::diagnosis::{Concern, Diagnosis, OpenSlotMove, Problem};
+use sim_core::id::NodeId;
+use sim_core::rules::majority;
+use sim_core::slot::SlotSet;
 use sim_scenario::listing::{EvidenceKind, ListedNode};
-use sim_store::id::NodeId;
-use sim_store::rules::majority;
-use sim_store::slot::SlotSet;
 
 /// The state of the slots, as far as the input shows it.
 pub(crate) enum Availability {

@@ -8,6 +8,10 @@ use crate::diagnosis::{Diagnosis, RemedyError, union};
 use crate::remedy::{self, Action, CommandFormatter, NodeAccess, Score};
 use crate::start::StartingState;
 use crate::trial::{self, TrialRun};
+use sim_core::id::NodeId;
+use sim_core::rng::Seed;
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, World};
 use sim_scenario::argv;
@@ -16,10 +20,6 @@ use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole, NodeFacts};
 use sim_scenario::located::Located;
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
-use sim_store::id::NodeId;
-use sim_store::rng::Seed;
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::time::Span;
 
 /// The longest time that the cluster is given to settle after a remedy.
 const HORIZON: Span = Span::secs(180);

@@ -8,12 +8,12 @@ use crate::diagnosis::reproduction::BLACKLIST_SECS;
 use crate::diagnosis::setup::{PlaceholderAddress, absent_node};
 use crate::diagnosis::{Diagnosis, RemedyKind, is_slotless_master};
 use crate::remedy::{Action, FailoverOption};
+use sim_core::id::NodeId;
+use sim_core::rng::{RngPurpose, Seed};
+use sim_core::rules::majority;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::{SLOTS, SlotSet};
 use sim_scenario::listing::{ListedCluster, ListedEntry, ListedNode, ListedRole};
-use sim_store::id::NodeId;
-use sim_store::rng::{RngPurpose, Seed};
-use sim_store::rules::majority;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::{SLOTS, SlotSet};
 
 /// The seconds that a change needs to reach all nodes through gossip.
 pub(super) const GOSSIP_SECS: u64 = 10;

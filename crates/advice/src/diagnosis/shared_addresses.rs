@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::diagnosis::symptoms::name;
+use sim_core::id::NodeId;
 use sim_scenario::listing::{ListedEntry, NodeListing};
-use sim_store::id::NodeId;
 
 /// Describes each address that several nodes share, with the IDs of those nodes.
 pub(super) fn describe_shared_addresses(listings: &[NodeListing]) -> Vec<String> {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::diagnosis::cluster_info;
+use sim_core::slot::SLOTS;
 use sim_scenario::listing::{
     Evidence, EvidenceKind, ListedEntry, ListedFlags, ListedHealth, ListedHost, NodeListing,
 };
-use sim_store::slot::SLOTS;
 
 /// What the input shows about the majority of the masters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

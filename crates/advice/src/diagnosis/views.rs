@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::queried_node;
 use crate::diagnosis::{Diagnosis, Problem};
+use sim_core::id::NodeId;
+use sim_core::slot::{SLOTS, SlotSet};
 use sim_scenario::listing::{EvidenceKind, NodeListing};
-use sim_store::id::NodeId;
-use sim_store::slot::{SLOTS, SlotSet};
 
 impl Diagnosis {
     /// Finds nodes with missing peers, and slots whose owner differs between listings.

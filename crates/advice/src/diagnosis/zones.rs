@@ -2,9 +2,9 @@
 
 use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::{Diagnosis, Problem};
+use sim_core::id::NodeId;
+use sim_core::rules::majority;
 use sim_scenario::listing::ListedNode;
-use sim_store::id::NodeId;
-use sim_store::rules::majority;
 
 /// A zone whose loss would make slots unavailable.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use std::sync::LazyLock;
 
 use serde::Deserialize;
 
-use crate::incident::line::LogLevel;
-use sim_store::shared_sort::SharedSort;
+use crate::incident::log_line::LogLevel;
+use sim_core::shared_sort::SharedSort;
 
 /// Patterns are indexed by this many leading bytes.
 const KEY_BYTES: usize = 3;

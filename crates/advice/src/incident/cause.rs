@@ -2,8 +2,8 @@
 
 use crate::incident::episode::{DETECTION_MAX, EntryRef, Episode};
 use crate::incident::fact::LogFact;
-use crate::incident::line::LogRole;
 use crate::incident::log::{NodeLog, ProcessEnd};
+use crate::incident::log_line::LogRole;
 use crate::incident::reader::LogEntry;
 use crate::incident::unresponsive;
 

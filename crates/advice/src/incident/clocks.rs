@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::incident::fact::LogFact;
 use crate::incident::log::{NodeLog, UNKNOWN_SKEW};
 use crate::incident::reader::LogEntry;
-use sim_store::id::NodeId;
+use sim_core::id::NodeId;
 
 /// Offsets that differ by less than this many milliseconds confirm each other.
 const TOLERANCE: i64 = 400;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::incident::LogError;
 use crate::incident::fact::{self, LogFact};
-use crate::incident::line::LogRole;
 use crate::incident::log::NodeLog;
+use crate::incident::log_line::LogRole;
+use sim_core::id::NodeId;
 use sim_scenario::listing::ListedCluster;
-use sim_store::id::NodeId;
 
 /// Rejects input that does not come from one cluster. Otherwise, returns the indices of the logs
 /// that show no connection to the failure, which may still belong to the cluster.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::incident::line::LogLevel;
-use sim_store::shared_sort::SharedSort;
+use crate::incident::log_line::LogLevel;
+use sim_core::shared_sort::SharedSort;
 
 /// Further kinds of lines are only counted. Warnings have as many places again.
 const GROUPS_MAX: usize = 100;

@@ -6,7 +6,7 @@ use crate::incident::episode::{
 };
 use crate::incident::fact::LogFact;
 use crate::incident::identity::NodeKey;
-use sim_store::id::NodeId;
+use sim_core::id::NodeId;
 
 /// An election may seem to precede the FAIL flag by this many milliseconds.
 const CLOCK_ERROR: i64 = 200;

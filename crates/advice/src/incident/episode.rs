@@ -5,8 +5,8 @@ use crate::incident::identity::{Identities, NodeKey};
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::single;
-use sim_store::id::NodeId;
-use sim_store::shared_sort::SharedSort;
+use sim_core::id::NodeId;
+use sim_core::shared_sort::SharedSort;
 
 /// Only this many of the latest signs of each kind are examined.
 pub(super) const ENTRIES_PER_KIND_MAX: usize = 300;

@@ -9,8 +9,8 @@ use crate::incident::fact::{self, LogFact};
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::single;
+use sim_core::id::NodeId;
 use sim_scenario::listing::ListedCluster;
-use sim_store::id::NodeId;
 
 const ID_LENGTH: usize = 40;
 /// The number of addresses that are looked for in the names of the logs.

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::incident::fact::LogFact;
-use crate::incident::line::LogRole;
+use crate::incident::log_line::LogRole;
 use crate::incident::reader::{LogEntry, LogSource};
-use sim_store::id::NodeId;
-use sim_store::shared_sort::SharedSort;
+use sim_core::id::NodeId;
+use sim_core::shared_sort::SharedSort;
 
 /// Containers reuse the pids below this one, so these do not identify a process.
 const CONTAINER_PIDS: u32 = 100;

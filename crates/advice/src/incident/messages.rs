@@ -7,8 +7,8 @@ use crate::incident::catalogue::{self, LogSeverity, LogTopic, TopicEndCondition,
 use crate::incident::counts::{LineCounts, LineGroup};
 use crate::incident::episode::DETECTION_MAX;
 use crate::incident::fact::{self, LogFact};
-use crate::incident::line::LogLevel;
 use crate::incident::log::NodeLog;
+use crate::incident::log_line::LogLevel;
 use crate::incident::reader::LogEntry;
 use crate::incident::sequences;
 use crate::incident::symptoms::{self, EndedProblem};

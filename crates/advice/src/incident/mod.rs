@@ -38,8 +38,8 @@ mod unresponsive;
 pub use crate::incident::catalogue::{LogSeverity, LogTopic, TopicEndCondition};
 pub use crate::incident::cause::FailureCause;
 pub use crate::incident::counts::{LineCounts, LineGroup};
-pub use crate::incident::line::LogLevel;
-pub(crate) use crate::incident::line::has_year;
+pub use crate::incident::log_line::LogLevel;
+pub(crate) use crate::incident::log_line::has_year;
 pub use crate::incident::messages::ExplainedLines;
 pub use crate::incident::outcome::FailoverOutcome;
 pub use crate::incident::reader::{LogReader, NonLogText, is_log};
@@ -51,10 +51,11 @@ use crate::incident::fact::LogFact;
 use crate::incident::identity::{Identities, NodeKey};
 use crate::incident::log::NodeLog;
 use crate::incident::outcome::OutcomeFinder;
-use sim_runner::server_log::{fact, line};
+use sim_analysis::server_log::fact;
+use sim_core::id::NodeId;
+use sim_core::shared_sort::SharedSort;
+use sim_runner::log_line;
 use sim_scenario::listing::{ListedCluster, NodeListing, Origin};
-use sim_store::id::NodeId;
-use sim_store::shared_sort::SharedSort;
 
 /// Only the latest incidents are reported.
 const INCIDENTS_MAX: usize = 50;

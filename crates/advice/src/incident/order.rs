@@ -5,7 +5,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
 use crate::incident::fact::LogFact;
-use crate::incident::line::has_year;
+use crate::incident::log_line::has_year;
 use crate::incident::reader::LogSource;
 
 pub(super) fn normalise(sources: &mut [LogSource]) {

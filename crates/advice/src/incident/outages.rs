@@ -6,10 +6,10 @@ use crate::incident::episode::{
 };
 use crate::incident::fact::LogFact;
 use crate::incident::identity::NodeKey;
-use crate::incident::line::LogRole;
 use crate::incident::log::NodeLog;
+use crate::incident::log_line::LogRole;
 use crate::incident::reader::LogEntry;
-use sim_store::shared_sort::SharedSort;
+use sim_core::shared_sort::SharedSort;
 
 /// The lines that different nodes log for one exit are less than this many milliseconds apart.
 const EXIT_TOLERANCE_MS: i64 = 1_000;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::incident::cause::{CauseFinding, FailureCause};
 use crate::incident::episode::{DETECTION_MAX, ELECTION_DELAY_MAX, EPISODE_MAX, EntryRef, Episode};
 use crate::incident::fact::LogFact;
-use crate::incident::line::LogRole;
 use crate::incident::log::NodeLog;
+use crate::incident::log_line::LogRole;
 use crate::incident::reader::LogEntry;
 use sim_scenario::listing::ListedCluster;
 

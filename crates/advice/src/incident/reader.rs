@@ -8,7 +8,7 @@ use encoding_rs_io::DecodeReaderBytes;
 use crate::incident::catalogue::{self, LogSeverity, LogTopic, MessageClass};
 use crate::incident::counts::{LineCounts, LineGroup};
 use crate::incident::fact::LogFact;
-use crate::incident::line::{self, LogLevel, LogRole, ServerLine};
+use crate::incident::log_line::{self, LogLevel, LogRole, ServerLine};
 use crate::incident::scan::FileScan;
 use crate::incident::stack::StackTrace;
 use sim_scenario::draft;
@@ -119,7 +119,7 @@ impl LogSource {
     fn track_direction(&mut self, at: i64) {
         let step = at - self.last_time.unwrap_or(at);
         // Without a year, New Year looks like a long step in the other direction.
-        if line::has_year(at) || step.abs() < HALF_YEAR {
+        if log_line::has_year(at) || step.abs() < HALF_YEAR {
             self.direction += step.signum();
         }
         self.last_time = Some(at);
@@ -201,7 +201,7 @@ pub struct NonLogText {
 #[must_use]
 pub fn is_log(text: &[u8]) -> bool {
     let start = draft::decode(&text[..text.len().min(1 << 16)]);
-    start.lines().any(|text| line::parse(&line::without_colours(text)).is_some())
+    start.lines().any(|text| log_line::parse(&log_line::without_colours(text)).is_some())
 }
 
 impl LogReader {

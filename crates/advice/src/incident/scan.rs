@@ -8,7 +8,7 @@ use crate::incident::chunks::{ChunkKind, LineChunks};
 use crate::incident::counts::{LineCounts, LineGroup};
 use crate::incident::creation::{self, CreationScan};
 use crate::incident::fact::LogFact;
-use crate::incident::line::{self, LogLevel, ServerLine};
+use crate::incident::log_line::{self, LogLevel, ServerLine};
 use crate::incident::other_lines::{self, OtherLine};
 use crate::incident::reader::{LogReader, NonLogText, printable};
 use crate::incident::stack::StackScan;
@@ -110,9 +110,9 @@ impl FileScan {
     /// Accounts for a line. Returns false if it may belong to a listing.
     fn consume_line(&mut self, reader: &mut LogReader, text: &str) -> bool {
         self.line_number += 1;
-        let text = line::without_colours(text.trim_end());
-        let Some(mut record) = line::parse(&text) else {
-            return self.consume_other_line(reader, &line::unwrap_json(&text));
+        let text = log_line::without_colours(text.trim_end());
+        let Some(mut record) = log_line::parse(&text) else {
+            return self.consume_other_line(reader, &log_line::unwrap_json(&text));
         };
         while let Some(next) = record.split_off_next() {
             self.record(reader, &record);

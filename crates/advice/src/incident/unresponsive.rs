@@ -6,8 +6,8 @@
 use crate::incident::cause::{CauseFinding, FailureCause};
 use crate::incident::episode::{DETECTION_MAX, Episode};
 use crate::incident::fact::LogFact;
-use crate::incident::line::LogRole;
 use crate::incident::log::NodeLog;
+use crate::incident::log_line::LogRole;
 use crate::incident::reader::LogEntry;
 
 /// With the default node timeout, a partitioned master notices at most this long after its peers.

@@ -5,18 +5,18 @@ use std::net::SocketAddr;
 use crate::remedy::shell::CliArgument;
 use crate::remedy::{AssumedValue, CommandFormatter};
 use crate::trial::{key_in, running_nodes};
+use sim_core::id::NodeId;
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_node::bus::Bus;
 use sim_node::wire::flags::Flags;
-use sim_runner::runner::WorldView;
-use sim_runner::runner::interpreter::ClusterView;
+use sim_runner::interpreter::ClusterView;
+use sim_runner::simulator::view::WorldView;
 use sim_scenario::argv;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{InputLine, ProcessAction, RedisCli, Step};
-use sim_store::id::NodeId;
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::time::Span;
 
 /// The suffixes of the keys that a trial has in an open slot.
 pub(crate) const OPEN_SLOT_KEYS: [&str; 3] = ["", "b", "c"];

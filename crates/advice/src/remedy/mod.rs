@@ -14,10 +14,10 @@ pub use score::Score;
 pub use shell::{AssumedValue, CommandFormatter, NodeAccess};
 
 use crate::trial;
+use sim_core::time::Span;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::Step;
-use sim_store::time::Span;
 
 /// Appends `actions` to a history, and then up to `horizon` for the cluster to settle.
 ///

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use sim_core::id::NodeId;
+use sim_core::slot::Slot;
 use sim_runner::report::shell;
 use sim_scenario::argv;
 use sim_scenario::listing::{Deployment, ListedCluster, ListedNode, is_synthetic};
-use sim_store::id::NodeId;
-use sim_store::slot::Slot;
 
 /// The port that redis-cli uses without `-p`.
 const DEFAULT_PORT: u16 = 6_379;

@@ -18,6 +18,9 @@ use std::cmp::Reverse;
 use std::net::SocketAddr;
 
 use crate::trial;
+use sim_core::rng::Seed;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::config::Config;
@@ -26,9 +29,6 @@ use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::ListedCluster;
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::{RedisCli, Step};
-use sim_store::rng::Seed;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 /// A `masterauth` that the simulated masters reject. It keeps a replication link down without
 /// affecting the cluster bus.

@@ -1,11 +1,11 @@
 //! Reads the outages of each shard from the record of service.
 
 use crate::trial::{OutageDetails, ShardOutage, ShardOutcome};
+use sim_core::slot::SlotSet;
+use sim_core::time::{Span, Time};
 use sim_engine::service::{Downtime, OutagePeriod, ServiceHistory, ServiceRecord};
 use sim_engine::world::InitialMaster;
 use sim_engine::world::observe::LONG_STALL;
-use sim_store::slot::SlotSet;
-use sim_store::time::{Span, Time};
 
 /// The outages of a run from its fault on.
 pub(super) struct TrialDowntime<'a> {

@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 
 use crate::trial::{ShardOutcome, TrialRun};
+use sim_core::time::{Span, Time};
 use sim_engine::network::graph::{Path, Paths};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::World;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::time::{Span, Time};
 
 /// The packet loss from which TCP's retransmissions back off beyond any node timeout.
 const SEVERE_LOSS_PER_MILLE: u16 = 500;

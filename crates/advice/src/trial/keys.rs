@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use sim_core::resp::args;
+use sim_core::slot::{Slot, SlotSet};
 use sim_engine::network::NodeNo;
 use sim_engine::world::data::KeyName;
 use sim_engine::world::{ClientNo, InitialMaster, World};
 use sim_scenario::hash_tag::hash_tag;
 use sim_scenario::plan::Plan;
-use sim_store::resp::args;
-use sim_store::slot::{Slot, SlotSet};
 
 const PREFIX: &str = "trial:";
 /// The number of keys per shard. They are spread evenly from its first slot to its last.

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 
 use crate::trial::KeyCount;
 use crate::trial::healing::Heal;
+use sim_core::id::NodeId;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_engine::world::World;
-use sim_runner::runner::WorldView;
-use sim_runner::runner::interpreter::ClusterView as _;
+use sim_runner::interpreter::ClusterView as _;
+use sim_runner::simulator::view::WorldView;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_store::id::NodeId;
-use sim_store::time::Span;
 
 /// The result of one run.
 #[derive(Debug, Clone)]
@@ -30,7 +30,7 @@ pub struct TrialRun {
     /// The times at which severed paths were restored, in order.
     pub heals: Vec<Heal>,
     /// The events of the pod steps, in order.
-    pub pods: Vec<sim_runner::runner::record::PodEvent>,
+    pub pods: Vec<sim_runner::record::PodEvent>,
     /// Whether all slots were available before the fault.
     pub started_healthy: bool,
     /// Whether a fault cut the clients off from a node.

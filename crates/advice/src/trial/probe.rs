@@ -11,15 +11,15 @@ use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
 use crate::trial::settling::ActivityMonitor;
 use crate::trial::{FinalNodeState, ShardOutcome, TrialRun};
+use sim_core::id::NodeId;
+use sim_core::rng::Seed;
+use sim_core::time::{Span, Time};
 use sim_engine::simulation::Simulation;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::{ClientNo, ProcessStatus, World};
-use sim_runner::runner::{self, Options, Sampler};
+use sim_runner::options::{Options, Sampler};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::id::NodeId;
-use sim_store::rng::Seed;
-use sim_store::time::{Span, Time};
 
 /// The interval at which roles are sampled.
 const INTERVAL: Span = Span::millis(20);
@@ -86,7 +86,8 @@ pub fn run(plan: &Plan, seed: Seed) -> (TrialRun, World) {
     let observer = Box::new(Rc::clone(&probe.activity));
     // The runner's output sets the phase times, which the probe reads during the run.
     let mut sink = &marks;
-    let finished = runner::run_sampled(plan, &options, &mut sink, observer, &mut probe);
+    let finished =
+        sim_runner::execution::run_sampled(plan, &options, &mut sink, observer, &mut probe);
     let run = TrialRun { failure: finished.summary.failure, ..probe.result(&finished.world) };
     (run, finished.world)
 }

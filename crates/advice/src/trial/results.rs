@@ -3,12 +3,12 @@
 use rayon::prelude::*;
 
 use crate::trial::{self, ShardOutage, ShardOutcome, TrialRun};
+use sim_analysis::sweep::nearest_rank;
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
-use sim_runner::sweep::nearest_rank;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 /// Give up after this many runs if the cluster has not recovered in any of them.
 const STUCK_RUNS_MAX: u32 = 20;

@@ -3,11 +3,11 @@
 use std::cell::Cell;
 use std::ops::ControlFlow;
 
-use sim_runner::runner::record::{Record, RecordEvent, Sink};
+use sim_core::time::{Span, Time};
+use sim_runner::record::{Record, RecordEvent, Sink};
 use sim_scenario::plan::ScriptBuilder;
 use sim_scenario::step::Step;
 use sim_scenario::units::SpanRange;
-use sim_store::time::{Span, Time};
 
 /// The warm-up time before the fault. It is randomised so that the fault can occur at any point in
 /// the nodes' cron cycles.
@@ -48,7 +48,7 @@ pub(super) struct PhaseTimes {
     pub(super) fault: Cell<Option<Time>>,
     pub(super) remedy: Cell<Option<Time>>,
     pub(super) finish: Cell<Option<Time>>,
-    pub(super) pods: std::cell::RefCell<Vec<sim_runner::runner::record::PodEvent>>,
+    pub(super) pods: std::cell::RefCell<Vec<sim_runner::record::PodEvent>>,
 }
 
 impl Sink for &PhaseTimes {

@@ -1,10 +1,10 @@
 //! Inspects the fault steps of a what-if scenario to find their targets and duration.
 
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{self, Pattern, ProcessAction, Step};
-use sim_store::time::Span;
 
 /// The source name shown in error messages for a fault.
 pub(super) const FAULT_SOURCE_NAME: &str = "the fault";

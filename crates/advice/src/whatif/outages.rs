@@ -2,8 +2,8 @@
 
 use crate::trial::{ShardOutage, SortedSample, TrialRun};
 use crate::whatif::Prediction;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 
 /// Times within this tolerance are treated as equal.
 pub(super) const OUTAGE_TOLERANCE: Span = Span::secs(1);

@@ -2,10 +2,10 @@
 
 use crate::trial::{Trial, TrialRunner};
 use crate::whatif::Prediction;
-use sim_runner::runner::record::PodChange;
+use sim_core::time::Span;
+use sim_runner::record::PodChange;
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::{Budget, PodOptions, PodStep, Readiness, Step};
-use sim_store::time::Span;
 
 /// The number of runs for each combination of settings.
 const RUNS: u32 = 10;

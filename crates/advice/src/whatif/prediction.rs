@@ -12,12 +12,12 @@ use crate::whatif::symmetry::CanonicalForm;
 use crate::whatif::{
     Advice, Case, FaultOutcome, Trial, TrialRunner, WhatifQuestion, advice, names,
 };
+use sim_core::rules::majority;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::ListedCluster;
 use sim_scenario::plan::Plan;
-use sim_store::rules::majority;
-use sim_store::time::Span;
 
 /// The result of a what-if analysis.
 #[derive(Debug)]

@@ -7,6 +7,7 @@ use crate::start::{CredentialError, Credentials, Link, StartingState};
 use crate::trial;
 use crate::whatif::faults::{FAULT_SOURCE_NAME, FaultTimes, has_unhealed_partition};
 use crate::whatif::{hints, simultaneous};
+use sim_core::time::Span;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::listing::{ListedCluster, ListedNode};
@@ -14,7 +15,6 @@ use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
 use sim_scenario::source::Source;
 use sim_scenario::step::{NodeCount, ProcessAction, Step, TimedStep};
 use sim_scenario::{FileSource, Files};
-use sim_store::time::Span;
 
 const SETTINGS: &str = "the settings";
 /// The virtual time limit, which is generous because a fault may last for days.
@@ -318,8 +318,8 @@ fn ceil_secs(span: Span) -> Span {
 mod tests {
     use super::*;
     use crate::remedy::FailoverOption;
-    use sim_runner::runner::record::{Ending, Silence};
-    use sim_runner::runner::{self, Options};
+    use sim_runner::options::Options;
+    use sim_runner::record::{Ending, Silence};
     use sim_scenario::{argv, draft};
 
     #[test]
@@ -358,8 +358,9 @@ mod tests {
         file.script.value = typed.steps.iter().flat_map(|step| step.lines()).collect();
         let saved = sim_scenario::load("", file.to_toml().unwrap().as_bytes(), &[]).unwrap();
 
-        let [typed, saved] = [typed, saved]
-            .map(|plan| runner::run(&plan, &Options::default(), &mut Silence).summary);
+        let [typed, saved] = [typed, saved].map(|plan| {
+            sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary
+        });
         assert_eq!((typed.ending, typed.fingerprint), (Ending::Done, saved.fingerprint));
     }
 }

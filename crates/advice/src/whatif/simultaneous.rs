@@ -4,10 +4,10 @@
 //! A node that restarts in that way is back before its peers go down, which hides the worst effects.
 
 use crate::whatif::faults::FAULT_SOURCE_NAME;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Pattern, ProcessAction, Step};
-use sim_store::time::Span;
 
 /// The downtime of nodes that move at the same time. It ensures that all of them have exited before
 /// the first one announces its new address.

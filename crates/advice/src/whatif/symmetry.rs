@@ -9,11 +9,11 @@
 use crate::start::{Disconnection, StartingState};
 use crate::trial::{FinalNodeState, Trial, TrialRun};
 use crate::whatif::faults;
+use sim_core::shared_sort::SharedSort;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::shared_sort::SharedSort;
 
 /// Everything that distinguishes one node from another in a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

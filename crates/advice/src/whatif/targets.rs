@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::whatif::question::Mitigation;
 use crate::whatif::{TrialRunner, WhatifQuestion};
+use sim_core::time::Span;
 use sim_scenario::listing::ListedNode;
 use sim_scenario::step::{ProcessAction, Step};
-use sim_store::time::Span;
 
 /// The kind of target that `each` iterates over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

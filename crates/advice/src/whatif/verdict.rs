@@ -1,10 +1,10 @@
 //! Classifies whether a cluster recovers from a fault on its own.
 
 use crate::trial::{Trial, TrialRun};
+use sim_core::rules::majority;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
-use sim_store::rules::majority;
-use sim_store::time::Span;
 
 /// The overall outcome of a fault across all runs.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,4 +14,4 @@ mod requests;
 
 pub use replies::{ReplyDecodeError, ReplyDecoder, write_frame, write_reply, write_resp3};
 pub use requests::{ProtocolError, RequestDecoder, write_command};
-pub use sim_store::text::split_args::split_args;
+pub use sim_core::text::split_args::split_args;

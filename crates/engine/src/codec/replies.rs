@@ -2,9 +2,9 @@
 
 use crate::codec::incoming::{ByteQueue, LINE_END};
 use crate::codec::requests::write_string;
-use sim_store::resp::Reply;
-use sim_store::resp3::{self, Frame};
-use sim_store::text::number;
+use sim_core::resp::Reply;
+use sim_core::resp3::{self, Frame};
+use sim_core::text::number;
 
 /// The maximum nesting depth of arrays. Replies to cluster commands stay well below this limit.
 const DEPTH_MAX: usize = 9;
@@ -102,7 +102,7 @@ pub(super) fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
 ///
 /// ```
 /// use crate::codec::Replies;
-/// use sim_store::resp::Reply;
+/// use sim_core::resp::Reply;
 ///
 /// let mut replies = Replies::default();
 /// replies.push(b"+OK\r\n*2\r\n:1\r\n$3\r\nf");

@@ -3,8 +3,8 @@
 use crate::codec::incoming::{ByteQueue, LINE_END};
 use crate::codec::replies::write_number;
 use crate::codec::split_args;
-use sim_store::resp::Args;
-use sim_store::text::number;
+use sim_core::resp::Args;
+use sim_core::text::number;
 
 /// The maximum length of an unterminated line (`PROTO_INLINE_MAX_SIZE`).
 const LINE_BYTES_MAX: usize = 64 * 1024;
@@ -51,7 +51,7 @@ pub(super) fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
 ///
 /// ```
 /// use crate::codec::Requests;
-/// use sim_store::resp::args;
+/// use sim_core::resp::args;
 ///
 /// let mut requests = Requests::default();
 /// requests.push(b"*2\r\n$3\r\nGET\r\n$3\r\nfo");
@@ -175,8 +175,8 @@ impl RequestDecoder {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use sim_core::resp::args;
     use sim_node::wire::replication::StreamCommand;
-    use sim_store::resp::args;
 
     /// Decodes all commands in `bytes`, stopping at the first error.
     fn read(bytes: &[u8]) -> (Vec<Args>, Option<ProtocolError>) {

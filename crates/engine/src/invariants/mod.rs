@@ -38,8 +38,8 @@ use crate::world::RecordPayload;
 use crate::world::data::{DataRecord, KeyName};
 use crate::world::observe::{Observer, Subscription, WorldRecord};
 use crate::world::{ProcessStatus, Program, View, World};
-use sim_store::id::Ids;
-use sim_store::time::{Span, Time};
+use sim_core::id::Ids;
+use sim_core::time::{Span, Time};
 
 /// The last result of an expensive computation, with the key for which it is valid.
 #[derive(Debug, Clone)]

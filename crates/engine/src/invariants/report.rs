@@ -11,8 +11,8 @@ use crate::network::NodeNo;
 use crate::service::{Downtime, OutagePeriod, ServiceLog, ServiceRecord, UnavailableCause};
 use crate::world::data::DataRecord;
 use crate::world::observe::WorldRecord;
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::time::{EventId, Span, Time};
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::time::{EventId, Span, Time};
 
 /// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,9 +11,9 @@ use crate::network::nagle::{LoopIteration, Nagle};
 use crate::network::ports::PortIx;
 use crate::network::send_buffers::SendBuffer;
 use crate::network::{NodeNo, Site};
+use sim_core::rng::{SmallRngStream, SmoothNoise};
+use sim_core::time::{Span, Time};
 use sim_node::effect::LinkId;
-use sim_store::rng::{SmallRngStream, SmoothNoise};
-use sim_store::time::{Span, Time};
 
 /// The start of Linux's default ephemeral port range.
 const EPHEMERAL_FIRST: u16 = 32_768;

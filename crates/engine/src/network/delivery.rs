@@ -4,8 +4,8 @@
 use crate::network::NetworkConfig;
 use crate::network::graph::Path;
 use crate::network::kernel::{RTO_MAX, RetransmitSchedule};
-use sim_store::rng::{SmallRngStream, SmoothNoise};
-use sim_store::time::{Span, Time};
+use sim_core::rng::{SmallRngStream, SmoothNoise};
+use sim_core::time::{Span, Time};
 
 /// The delivery decision for a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
     use crate::network::graph::Delay;
     use crate::network::kernel::{Segmentation, TimerWheel};
-    use sim_store::rng::{RngPurpose, Seed};
+    use sim_core::rng::{RngPurpose, Seed};
 
     fn rule(path: Path) -> SendContext {
         SendContext {

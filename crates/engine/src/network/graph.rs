@@ -14,7 +14,7 @@ use petgraph::graphmap::GraphMap;
 use petgraph::visit::EdgeRef as _;
 
 use crate::network::{NodeNo, Site};
-use sim_store::time::Span;
+use sim_core::time::Span;
 
 /// The impairments on the path from one site to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

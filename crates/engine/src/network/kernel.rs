@@ -3,7 +3,7 @@
 //! The values were measured on Linux 6.18 with HZ=250. Linux's timer wheel gets coarser for longer
 //! timeouts, so every timer fires slightly late.
 
-use sim_store::time::{Span, Time};
+use sim_core::time::{Span, Time};
 
 /// The Linux kernel version. Versions with the same TCP timing share a variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

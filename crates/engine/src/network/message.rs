@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use crate::network::ClientNo;
+use sim_core::resp::{Args, Reply};
+use sim_core::resp3::Frame;
 use sim_node::table::PeerIx;
 use sim_node::wire::packet::Packet;
 use sim_node::wire::replication::ReplMessage;
-use sim_store::resp::{Args, Reply};
-use sim_store::resp3::Frame;
 
 /// A message sent over a connection.
 ///

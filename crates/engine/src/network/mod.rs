@@ -33,8 +33,8 @@ pub use crate::network::transport::Network;
 
 use crate::network::kernel::{Kernel, Segmentation};
 use crate::network::message::{LinkKind, Message};
+use sim_core::time::{Span, Time};
 use sim_node::effect::LinkId;
-use sim_store::time::{Span, Time};
 
 /// Identifies a node by its index in the simulation's setup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

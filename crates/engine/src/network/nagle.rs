@@ -2,7 +2,7 @@
 //! side (§3.9.3).
 
 use crate::network::kernel::{DELAYED_ACK, TimerWheel};
-use sim_store::time::{Span, Time};
+use sim_core::time::{Span, Time};
 
 /// One iteration of a process's event loop. Writes to a socket within one iteration are sent
 /// together.

@@ -10,7 +10,7 @@ use crate::network::NodeNo;
 use crate::network::addresses::address_bits;
 use crate::network::graph::SiteHasher;
 use crate::network::message::LinkKind;
-use sim_store::time::Time;
+use sim_core::time::Time;
 
 /// An index into `Ports`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -5,9 +5,9 @@
 
 use std::net::SocketAddr;
 
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 use sim_node::config::Config;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
 
 const PROTECTS_DEBUG: Since = Since::redis(7, 0);
 

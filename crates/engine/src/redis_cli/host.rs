@@ -6,10 +6,10 @@
 
 use std::fmt;
 
-use sim_store::resp::{Args, Reply};
-use sim_store::resp3;
-use sim_store::rules::version::Release;
-use sim_store::time::{Span, Wall};
+use sim_core::resp::{Args, Reply};
+use sim_core::resp3;
+use sim_core::rules::version::Release;
+use sim_core::time::{Span, Wall};
 
 /// A server address as given on the command line or in a reply.
 ///

@@ -1,8 +1,8 @@
 //! Differences between releases of redis-cli and valkey-cli. The baseline is redis-cli 6.2.3.
 
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
 use sim_node::help;
-use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
 
 /// valkey-cli prints "primary" and "replica" instead of "master" and "slave". Its options accept
 /// both the old and the new terms.

@@ -7,10 +7,10 @@ use crate::network::NodeNo;
 use crate::service::SlotService;
 use crate::service::cluster::ServingNodes;
 use crate::service::log::NodeServiceChange;
+use sim_core::id::NodeIx;
+use sim_core::slot::Slot;
 use sim_node::effect::admission::Admission;
 use sim_node::wire::packet::Epoch;
-use sim_store::id::NodeIx;
-use sim_store::slot::Slot;
 
 /// The state of a running node, as far as it matters to clients.
 #[derive(Debug, Clone)]

@@ -1,11 +1,11 @@
 //! The state of every slot over time, for the clients at one place in the network.
 
 use crate::network::NodeNo;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::owners::{OwnedRun, Owners};
+use sim_core::slot::{SLOTS, Slot, SlotSet};
+use sim_core::time::{Span, Time};
 use sim_node::effect::admission::{Access, UnavailableCause};
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::owners::{OwnedRun, Owners};
-use sim_store::slot::{SLOTS, Slot, SlotSet};
-use sim_store::time::{Span, Time};
 
 /// The state of a slot for a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

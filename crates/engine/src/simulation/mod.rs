@@ -18,8 +18,8 @@ use crate::simulation::machines::MachineActions;
 use crate::workload::ClientGroups;
 use crate::world::schedule::{FaultPattern, Schedule};
 use crate::world::{BudgetSpent, ClientOwner, Fault, FaultError, Setup, World};
-use sim_store::rng::Seed;
-use sim_store::time::{Span, Time};
+use sim_core::rng::Seed;
+use sim_core::time::{Span, Time};
 
 /// A time later than any event.
 pub const NEVER: Time = Time(u64::MAX);

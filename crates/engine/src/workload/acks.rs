@@ -9,8 +9,8 @@ use crate::network::NodeNo;
 use crate::workload::event::{WriteLossCause, WriteLossEvent};
 use crate::workload::history::WriteLoss;
 use crate::workload::summary::WorkloadSummary;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Time;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Time;
 
 /// The acknowledged writes of a workload.
 #[derive(Debug, Clone, Default)]

@@ -5,10 +5,10 @@ use std::rc::Rc;
 
 use crate::network::NodeNo;
 use crate::world::{Observer, RecordPayload, Subscription, WorldRecord};
+use sim_core::id::{Ids, NodeIx};
+use sim_core::slot::Slot;
+use sim_core::time::Time;
 use sim_node::effect::Notice;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::slot::Slot;
-use sim_store::time::Time;
 
 /// An event that replaces some or all of a node's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

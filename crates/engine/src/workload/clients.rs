@@ -17,8 +17,8 @@ use crate::workload::summary::{AuditedWrites, ClientStats, WorkloadSummary};
 use crate::workload::timers::ClientTimers;
 use crate::workload::transport::Transport;
 use crate::world::{ClientNotification, WorkloadClient, World};
-use sim_store::rng::{RngPurpose, Seed};
-use sim_store::time::Time;
+use sim_core::rng::{RngPurpose, Seed};
+use sim_core::time::Time;
 
 /// A client is considered livelocked if it wakes up more than this many times at the same instant.
 /// Most clients wake up at most twice.

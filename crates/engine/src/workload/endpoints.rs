@@ -10,8 +10,8 @@ use std::net::SocketAddr;
 use crate::network::NodeNo;
 use crate::workload::transport::Transport;
 use crate::world::World;
+use sim_core::resp::Reply;
 use sim_node::Node;
-use sim_store::resp::Reply;
 
 /// An index into [`EndpointTable`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

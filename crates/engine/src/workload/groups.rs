@@ -6,7 +6,7 @@ use std::rc::Rc;
 use crate::workload::WorkloadDriver;
 use crate::workload::change_log::{MasterLinkObserver, SharedChangeLog};
 use crate::world::{ClientNotification, WorkloadClient, World};
-use sim_store::time::Time;
+use sim_core::time::Time;
 
 /// The workloads of a simulation.
 #[derive(Debug, Default)]

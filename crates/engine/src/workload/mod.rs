@@ -14,7 +14,7 @@
 //!
 //! *Architecture invariant:* a workload may inspect nodes but only affects them through
 //! connections, and it does not depend on scenarios. All of its randomness comes from the
-//! [`WorkloadDriver`](sim_store::rng::RngPurpose::Workload) stream.
+//! [`WorkloadDriver`](sim_core::rng::RngPurpose::Workload) stream.
 
 mod acks;
 mod change_log;

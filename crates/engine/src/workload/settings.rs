@@ -1,7 +1,7 @@
 //! Workload configuration.
 
 use crate::network::Site;
-use sim_store::time::Span;
+use sim_core::time::Span;
 
 /// The configuration of a workload.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::workload::endpoints::{EndpointNo, EndpointTable};
-use sim_store::resp::Reply;
-use sim_store::slot::{SLOTS, Slot};
+use sim_core::resp::Reply;
+use sim_core::slot::{SLOTS, Slot};
 
 /// A mapping from slots to server endpoints.
 #[derive(Debug, Clone, Default)]

@@ -182,13 +182,13 @@ mod tests {
     use crate::network::connection::EndState;
     use crate::network::message::Message;
     use crate::world::Setup;
+    use sim_core::rng::Seed;
+    use sim_core::slot::Slot;
+    use sim_core::time::{Span, Time};
     use sim_node::config::Config;
     use sim_node::effect::Input;
     use sim_node::table::{PeerIx, Table};
     use sim_node::wire::packet::Epoch;
-    use sim_store::rng::Seed;
-    use sim_store::slot::Slot;
-    use sim_store::time::{Span, Time};
 
     /// A bus link of the test cluster.
     const LINK: LinkId = LinkId(0);

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use crate::network::NodeNo;
 use crate::world::activity::{ActivityCounter, ChangeScope};
 use crate::world::{Program, World};
+use sim_core::id::{NodeId, NodeIx};
+use sim_core::slot::SlotSet;
+use sim_core::slot::owners::Owners;
 use sim_node::Node;
 use sim_node::bus::Bus;
-use sim_store::id::{NodeId, NodeIx};
-use sim_store::slot::SlotSet;
-use sim_store::slot::owners::Owners;
 
 /// The strength of a master's slot claims. The higher config epoch wins. In a tie, the smaller ID
 /// wins, because that node resolves the collision by taking a new epoch (§5.11).

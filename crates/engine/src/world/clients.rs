@@ -17,12 +17,12 @@ use crate::network::{ConnectRequest, NodeNo, ProbeOutcome, Site, TcpReachability
 use crate::world::fingerprint::{EventTag, ExternalTag};
 use crate::world::traffic::TrafficRecord;
 use crate::world::{BudgetSpent, Program, RecordPayload, World};
+use sim_core::connection_map::ConnectionMap;
+use sim_core::resp::{Args, Reply};
+use sim_core::resp3::Frame;
+use sim_core::time::{EventId, Time};
 use sim_node::effect::LinkId;
-use sim_store::connection_map::ConnectionMap;
 use sim_store::keys::footprint::Footprint;
-use sim_store::resp::{Args, Reply};
-use sim_store::resp3::Frame;
-use sim_store::time::{EventId, Time};
 
 /// An event on a client connection.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -210,9 +210,9 @@ impl<P: Program> World<P> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sim_core::id::NodeIx;
+    use sim_core::text::log::{Level, Role};
     use sim_node::effect::{LinkId, Outbox};
-    use sim_store::id::NodeIx;
-    use sim_store::text::log::{Level, Role};
 
     fn send(kind: MessageType) -> Effect {
         Effect::Send(LinkId(0), Outbox::default().packets.take(kind, NodeIx(0)))
@@ -297,7 +297,7 @@ mod tests {
     #[test]
     fn writes_are_not_moved_before_a_sleep() {
         let mut effects =
-            vec![send(MessageType::Ping), Effect::Sleep(sim_store::time::Span(1)), save(true)];
+            vec![send(MessageType::Ping), Effect::Sleep(sim_core::time::Span(1)), save(true)];
         write_before_sending(&mut effects, true);
         assert!(matches!(effects[2], Effect::SaveConfig { .. }));
     }

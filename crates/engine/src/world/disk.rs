@@ -1,11 +1,11 @@
 //! A node's simulated disk, which persists across restarts.
 
+use sim_core::rng::SmallRngStream;
+use sim_core::text::file::FileText;
+use sim_core::time::{Span, Time, Wall};
 use sim_node::persistence::append_only::WRITE_BACK_AGE;
 use sim_node::process::{Disk, Termination};
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::SmallRngStream;
-use sim_store::text::file::FileText;
-use sim_store::time::{Span, Time, Wall};
 
 /// The distribution of an operation's duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

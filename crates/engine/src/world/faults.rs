@@ -7,8 +7,8 @@ use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::{BusyState, ProcessInput, RunningProcess};
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, RecordPayload, World};
-use sim_store::rules::Rule;
-use sim_store::time::Time;
+use sim_core::rules::Rule;
+use sim_core::time::Time;
 
 impl<P: Program> World<P> {
     /// Starts a node's process.

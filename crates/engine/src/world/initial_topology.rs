@@ -8,15 +8,15 @@ use std::sync::Arc;
 
 use crate::network::NodeNo;
 use crate::world::setup::NodeSetup;
+use sim_core::id::{Endpoint, Ids, NodeId};
+use sim_core::rng::{RngPurpose, Seed};
+use sim_core::slot::{Slot, SlotSet, split_evenly};
+use sim_core::time::Span;
 use sim_node::bus::FormedCluster;
 use sim_node::bus::nodes_conf::NodesConfEntry;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
 use sim_node::wire::section::AnnouncedNames;
-use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::rng::{RngPurpose, Seed};
-use sim_store::slot::{Slot, SlotSet, split_evenly};
-use sim_store::time::Span;
 
 /// The membership and slot assignment of a preformed cluster.
 #[derive(Debug, Clone)]
@@ -189,8 +189,8 @@ fn entry(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sim_core::slot::SLOTS;
     use sim_node::config::Config;
-    use sim_store::slot::SLOTS;
 
     #[test]
     fn even_cluster_covers_every_slot_once() {

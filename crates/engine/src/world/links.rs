@@ -13,9 +13,9 @@ use crate::world::event::LinkEvent;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::ProcessInput;
 use crate::world::{ClientEvent, Program, RecordPayload, World};
+use sim_core::id::Endpoint;
+use sim_core::time::{EventId, Time};
 use sim_node::effect::{CallError, LinkId, LinkLoss};
-use sim_store::id::Endpoint;
-use sim_store::time::{EventId, Time};
 
 impl<P: Program> World<P> {
     /// Starts opening a connection.

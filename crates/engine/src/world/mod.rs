@@ -93,15 +93,15 @@ use crate::world::refusals::Refusals;
 use crate::world::remote::RemoteServers;
 use crate::world::storage::{SlowDisk, Snapshot};
 use crate::world::tick_queue::TickQueue;
+use sim_core::id::{Ids, NodeId};
+use sim_core::resp::Reply;
+use sim_core::rng::{RngPurpose, Seed};
+use sim_core::time::{Span, Time, Wall};
 use sim_node::Node;
 use sim_node::effect::memory::MemoryLedger;
 use sim_node::effect::{LinkId, Outbox};
 use sim_node::process::Disk;
 use sim_node::wire::replication::ReplMessage;
-use sim_store::id::{Ids, NodeId};
-use sim_store::resp::Reply;
-use sim_store::rng::{RngPurpose, Seed};
-use sim_store::time::{Span, Time, Wall};
 
 /// The complete state of a simulation.
 #[derive(Debug, Clone)]

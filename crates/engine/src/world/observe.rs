@@ -22,14 +22,14 @@ pub use crate::world::fault::Fault;
 use crate::world::interception::{Interception, MessageFilter};
 use crate::world::queue::EventId;
 use crate::world::traffic::TrafficRecord;
+use sim_core::id::Ids;
+use sim_core::resp::{Args, Reply};
+use sim_core::text::log::{Level, Role};
+use sim_core::time::{Span, Time, Wall};
 use sim_node::config::Mode;
 use sim_node::effect::admission::Admission;
 use sim_node::effect::{Exit, LinkId, LinkLoss, Notice};
 use sim_node::wire::packet::Packet;
-use sim_store::id::Ids;
-use sim_store::resp::{Args, Reply};
-use sim_store::text::log::{Level, Role};
-use sim_store::time::{Span, Time, Wall};
 
 /// A subscriber to simulation records.
 pub trait Observer {

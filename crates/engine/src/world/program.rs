@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use sim_core::rng::{RngPurpose, RngStream};
+use sim_core::time::{Span, Wall};
 use sim_node::Node;
 use sim_node::config::Config;
 use sim_node::effect::{Ctx, Input, LinkEnd, LinkId};
@@ -14,8 +16,6 @@ use sim_node::wire::capabilities::Capabilities;
 use sim_store::keys::dump::Dump;
 use sim_store::keys::footprint::MemoryUsage;
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::{RngPurpose, RngStream};
-use sim_store::time::{Span, Wall};
 
 /// A server process, modelled as a state machine with no I/O of its own.
 pub trait Program: Sized {

@@ -10,8 +10,8 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
-pub use sim_store::time::EventId;
-use sim_store::time::Time;
+pub use sim_core::time::EventId;
+use sim_core::time::Time;
 
 /// The sort key of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

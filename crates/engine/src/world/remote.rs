@@ -17,9 +17,9 @@ use crate::world::event::LinkEvent;
 use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::ProcessInput;
 use crate::world::{Program, World};
+use sim_core::id::NodeIx;
 use sim_node::effect::LinkId;
 use sim_node::table::PeerIx;
-use sim_store::id::NodeIx;
 
 /// The ID of a connection to or from a real server.
 pub type RemoteLink = u32;

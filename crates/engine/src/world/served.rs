@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use crate::network::NodeNo;
 use crate::world::view::NodeView;
 use crate::world::{Fault, RecordPayload, View};
+use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::time::Time;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
-use sim_store::slot::{SLOTS, SlotSet};
-use sim_store::time::Time;
 
 /// The masters that have paused writes for a manual failover, with the start time of each pause.
 pub type PausedMasters = BTreeMap<NodeNo, Time>;

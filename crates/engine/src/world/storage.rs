@@ -6,11 +6,11 @@ use crate::world::disk::{DurationModel, VirtualDisk};
 use crate::world::machine::BusyState;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, World};
+use sim_core::id::NodeId;
+use sim_core::rng::{RngPurpose, SmallRngStream};
+use sim_core::time::Span;
 use sim_node::process::Termination;
-use sim_store::id::NodeId;
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::{RngPurpose, SmallRngStream};
-use sim_store::time::Span;
 
 /// The state of a slow disk fault.
 #[derive(Debug, Clone, Copy)]

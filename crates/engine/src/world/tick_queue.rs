@@ -67,7 +67,7 @@ mod tests {
     use super::*;
     use crate::world::queue::{EventId, Queue};
     use proptest::prelude::*;
-    use sim_store::time::Time;
+    use sim_core::time::Time;
 
     proptest! {
         #[test]

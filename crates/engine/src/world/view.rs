@@ -12,8 +12,8 @@
 //!
 //! use sim_node::config::Config;
 //! use sim_node::effect::notice::NodeRole;
-//! use sim_store::rng::Seed;
-//! use sim_store::time::{Span, Time};
+//! use sim_core::rng::Seed;
+//! use sim_core::time::{Span, Time};
 //! use crate::world::{Formation, NodeNo, NodeSetup, Setup, View, World};
 //!
 //! let nodes = (7000..7006).map(|port| {
@@ -44,13 +44,13 @@ use crate::network::NodeNo;
 use crate::world::id_map::IdMap;
 use crate::world::observe::ServiceUpdate;
 use crate::world::observe::{Fault, Observer, RecordPayload, Subscription, WorldRecord};
+use sim_core::id::{Ids, NodeIx};
+use sim_core::rules::Timing;
+use sim_core::slot::owners::Owners;
+use sim_core::time::Millis;
 use sim_node::config::Mode;
 use sim_node::effect::notice::{ClusterSettings, NodeRole, Notice};
 use sim_node::wire::packet::Epoch;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::rules::Timing;
-use sim_store::slot::owners::Owners;
-use sim_store::time::Millis;
 
 /// The state of every node, reconstructed from the records of a run.
 #[derive(Debug, Clone, Default)]

@@ -9,6 +9,10 @@ use crate::base::layout::{Layout, LayoutSnapshot};
 use crate::base::topology::Topology;
 use crate::trial;
 use crate::trial::promise::failed_step;
+use sim_core::id::Ids;
+use sim_core::rng::Seed;
+use sim_core::slot::SlotSet;
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::service::ServiceLog;
 use sim_engine::simulation::Simulation;
@@ -17,16 +21,13 @@ use sim_engine::world::World;
 use sim_engine::world::data::DataEvidence;
 use sim_engine::world::observe::{self, Observer, Subscription};
 use sim_node::config::Config;
-use sim_runner::runner::failed_step::FailedStep;
-use sim_runner::runner::interpreter::ClusterView;
-use sim_runner::runner::record::{Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary};
-use sim_runner::runner::{self, Options, Sampler, WorldView};
+use sim_runner::failed_step::FailedStep;
+use sim_runner::interpreter::ClusterView;
+use sim_runner::options::{Options, Sampler};
+use sim_runner::record::{Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary};
+use sim_runner::simulator::view::WorldView;
 use sim_scenario::node_directory::NodeDirectory;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_store::id::Ids;
-use sim_store::rng::Seed;
-use sim_store::slot::SlotSet;
-use sim_store::time::{Span, Time};
 
 /// The time between two samples. A layout counts if two of them show it.
 const SAMPLE_INTERVAL: Span = Span::millis(250);
@@ -114,7 +115,7 @@ impl ProcedureDryRun {
         let service = Rc::new(RefCell::new(ServiceAndKeyObserver::default()));
         let mut sampler =
             StateSampler { roster: &plan.roster, next_sample_at: Time::ZERO, samples: Vec::new() };
-        let finished = runner::run_sampled(
+        let finished = sim_runner::execution::run_sampled(
             plan,
             &options,
             &mut log,

@@ -17,11 +17,11 @@ use crate::base::procedure::ProcedureDryRuns;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::base::topology::Topology;
 use crate::trial::signature::Signature;
+use sim_core::rules::Version;
+use sim_core::time::Span;
 use sim_engine::invariants::settling_bound;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::source::Source;
-use sim_store::rules::Version;
-use sim_store::time::Span;
 
 pub(crate) const FIRST_PORT: u32 = 7000;
 

@@ -4,11 +4,11 @@ use crate::base::script::LineRole;
 use crate::base::{BaseScenario, max_recovery_time};
 use crate::trial::TrialResult;
 use crate::trial::signature::Signature;
+use sim_core::time::Span;
 use sim_engine::invariants::{Invariant, settling_bound};
 use sim_engine::workload::Counter;
 use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
-use sim_store::time::Span;
 
 /// The promise that a search of failure domains adds if it needs one.
 pub(crate) const AVAILABILITY_PROMISE: &str = "expect slots are served";

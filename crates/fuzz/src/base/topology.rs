@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 
 use crate::base::FIRST_PORT;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::SlotSet;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{InitialMaster, InitialTopology};
-use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
+use sim_runner::interpreter::{ClusterView, PeerEntry};
 use sim_scenario::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory};
 use sim_scenario::plan::Plan;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::SlotSet;
 
 /// The running members of a cluster, grouped by shard, host and zone.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,9 +7,9 @@ use crate::real_server::{CaseEnd, FuzzedServer, IncompleteRun};
 use crate::trial;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::{Invariant, Report};
-use sim_runner::runner::cancellation::CancellationToken;
-use sim_runner::runner::record::{Silence, Sink, Summary};
-use sim_runner::runner::{self, Options};
+use sim_runner::cancellation::CancellationToken;
+use sim_runner::options::Options;
+use sim_runner::record::{Silence, Sink, Summary};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 
@@ -184,7 +184,11 @@ impl Build {
         sink: &mut dyn Sink,
     ) -> Result<RunOutcome, IncompleteRun> {
         let Some(server) = self.server() else {
-            let run = runner::run(plan, &Options { judged: true, ..Options::default() }, sink);
+            let run = sim_runner::execution::run(
+                plan,
+                &Options { judged: true, ..Options::default() },
+                sink,
+            );
             return Ok(RunOutcome::of_script(
                 plan,
                 run.summary,

@@ -10,13 +10,13 @@ use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::probes;
 use crate::trial;
 use crate::trial::change::with_version;
-use sim_runner::runner::cancellation::CancellationToken;
+use sim_core::rng::Seed;
+use sim_core::time::Span;
+use sim_runner::cancellation::CancellationToken;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 /// The most seeds of one scenario to run at once. A test rarely needs more.
 const PARALLEL_SEEDS: usize = 8;

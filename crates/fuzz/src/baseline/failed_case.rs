@@ -4,8 +4,8 @@ use crate::baseline::build::{BuildPair, Cancelled};
 use crate::baseline::case::ComparedCase;
 use crate::baseline::sequential::{self, TestEffort};
 use crate::baseline::symptom::FailureSymptom;
-use sim_runner::runner::cancellation::CancellationToken;
-use sim_store::rng::Seed;
+use sim_core::rng::Seed;
+use sim_runner::cancellation::CancellationToken;
 
 /// The number of fresh seeds that the baseline must survive for a rare crash to count as new.
 const SEEDS_FOR_RARE_CRASH: usize = 24;

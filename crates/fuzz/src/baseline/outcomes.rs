@@ -10,7 +10,7 @@ use crate::baseline::observation::ObservedDifference;
 use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::{ScriptPoint, expectation, probes, timing};
 use crate::trial;
-use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::cancellation::CancellationToken;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;

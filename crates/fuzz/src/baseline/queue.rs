@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 use crate::baseline::{BuildPair, CaseId, ComparedCase};
 use crate::campaign::Campaign;
 use crate::model_check::{Breadth, generate};
+use sim_core::rng::Seed;
+use sim_core::shared_sort::SharedSort;
 use sim_scenario::diagnostic::Rejected;
-use sim_store::rng::Seed;
-use sim_store::shared_sort::SharedSort;
 
 /// The batches of random scenarios for each batch of test cases, which cost several times as much.
 const RANDOM_BATCHES: usize = 12;

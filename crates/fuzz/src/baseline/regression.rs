@@ -10,7 +10,7 @@ use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::probes;
 use crate::shrink::{ShrinkScope, focused_on, shrink_while};
 use crate::trial;
-use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::cancellation::CancellationToken;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;

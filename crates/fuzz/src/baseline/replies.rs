@@ -13,16 +13,14 @@ use crate::baseline::failed_case::SymptomTest;
 use crate::baseline::outcomes::REQUIRED_MARGINS;
 use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::outcome::{self, MASK};
+use sim_core::resp::Reply;
+use sim_core::time::Time;
 use sim_engine::redis_cli::format;
+use sim_runner::cancellation::CancellationToken;
+use sim_runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks, StepProgress};
 use sim_runner::report::masking::split_token;
-use sim_runner::runner::cancellation::CancellationToken;
-use sim_runner::runner::record::{
-    CliStart, Job, Record, RecordEvent, Sink, SinkHooks, StepProgress,
-};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{CliRunMode, Command, Step};
-use sim_store::resp::Reply;
-use sim_store::time::Time;
 
 /// The commands whose replies describe the build or the host, or measure time or traffic. A harmless
 /// patch can change them with every seed.
@@ -305,13 +303,13 @@ impl SinkHooks for ReplyRecorder {
 mod tests {
     use super::*;
     use crate::trial;
-    use sim_runner::runner::{self, Options};
+    use sim_runner::options::Options;
 
     fn replies(steps: &str) -> RecordedReplies {
         let cluster = "cluster = { masters = 1, formed = true }";
         let plan = trial::read(&format!("{cluster}\nscript.steps = [{steps}]")).unwrap();
         let mut recorder = ReplyRecorder::default();
-        let run = runner::run(&plan, &Options::default(), &mut recorder);
+        let run = sim_runner::execution::run(&plan, &Options::default(), &mut recorder);
         assert!(run.summary.failure.is_none(), "{:?}", run.summary.failure);
         recorder.into_replies()
     }

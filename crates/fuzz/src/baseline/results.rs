@@ -10,7 +10,7 @@ use crate::baseline::regression::Regression;
 use crate::baseline::sequential;
 use crate::baseline::symptom::FailureSymptom;
 use sim_engine::invariants::Invariant;
-use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::cancellation::CancellationToken;
 
 #[derive(Debug)]
 pub enum CaseStatus {
@@ -294,7 +294,7 @@ mod tests {
     use super::*;
     use crate::trial;
     use crate::trial::signature::Signature;
-    use sim_store::rng::Seed;
+    use sim_core::rng::Seed;
 
     /// Returns the verdict of a search that ended before it had examined its only failure.
     fn verdict_with_pending(symptom: FailureSymptom, passes: u64) -> ComparisonVerdict {

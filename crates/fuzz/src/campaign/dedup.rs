@@ -6,8 +6,8 @@ use crate::campaign::stats::CampaignStats;
 use crate::campaign::{FailingCase, Finding, ShrinkCache, ShrinkProgress, selection};
 use crate::shrink::ShrunkCase;
 use crate::trial::signature::Signature;
-use sim_runner::runner::cancellation;
-use sim_store::rng::Seed;
+use sim_core::rng::Seed;
+use sim_runner::cancellation;
 
 /// The number of test cases per additional thread that are shrunk together. Larger batches keep
 /// the threads busier, but delay the next call of `should_continue`.

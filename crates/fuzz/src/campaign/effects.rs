@@ -7,9 +7,9 @@ use rayon::prelude::*;
 use crate::campaign::Campaign;
 use crate::trial;
 use crate::trial::change::{RuleChange, with_change};
+use sim_core::rng::Seed;
+use sim_core::shared_sort::SharedSort;
 use sim_scenario::diagnostic::Rejected;
-use sim_store::rng::Seed;
-use sim_store::shared_sort::SharedSort;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RuleEffect {

@@ -7,9 +7,9 @@ use crate::base::BaseScenario;
 use crate::base::script::LineRole;
 use crate::campaign::Campaign;
 use crate::trial;
-use sim_runner::runner::failed_step::FailedStep;
-use sim_runner::runner::record::{Silence, Sink};
-use sim_runner::runner::warnings::{self, CollectOptions};
+use sim_runner::failed_step::FailedStep;
+use sim_runner::record::{Silence, Sink};
+use sim_runner::warnings::{self, CollectOptions};
 use sim_scenario::plan::Plan;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

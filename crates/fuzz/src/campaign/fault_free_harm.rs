@@ -5,12 +5,12 @@ use serde::{Deserialize, Serialize};
 use crate::base::dry_run::{OperationStartLog, ProcedureDryRun};
 use crate::campaign::procedure::FailedLine;
 use crate::trial;
-use sim_runner::runner::Options;
-use sim_runner::trace::format::DisplayNames;
-use sim_runner::trace::formatter::sentence;
-use sim_runner::trace::{Trace, data_loss};
+use sim_analysis::trace::format::DisplayNames;
+use sim_analysis::trace::formatter::sentence;
+use sim_analysis::trace::{Trace, data_loss};
+use sim_core::rng::Seed;
+use sim_runner::options::Options;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
 
 /// The worst results of a procedure's runs as written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -43,7 +43,7 @@ use crate::trial::{self, LoggedTrial, PhaseProgress, TrialResult};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 
-use sim_store::rng::Seed;
+use sim_core::rng::Seed;
 
 /// Generates and runs test cases, and shrinks the ones that fail.
 #[derive(Debug, Clone)]

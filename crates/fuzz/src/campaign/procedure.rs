@@ -8,7 +8,6 @@ use crate::campaign::Campaign;
 use crate::campaign::fault_free_harm::FaultFreeHarm;
 use crate::trial;
 use crate::trial::promise::is_promise;
-use sim_runner::runner;
 
 /// The results of a procedure without any fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +85,7 @@ impl Campaign {
 
         // Run it again with the checker, which records the outages.
         let mut log = OperationStartLog::default();
-        let finished = runner::run(&plan, &trial::full_run_options(), &mut log);
+        let finished = sim_runner::execution::run(&plan, &trial::full_run_options(), &mut log);
         let index = failed_step_index(&plan, &finished.summary)?;
         let failed = &plan.steps[index];
         let downtime = finished.report.as_ref()?.downtime();

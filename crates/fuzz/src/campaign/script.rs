@@ -8,12 +8,12 @@ use crate::shrink::ShrunkCase;
 use crate::trial::promise::failed_step;
 use crate::trial::signature::Signature;
 use crate::trial::{self, LoggedTrial};
+use sim_core::rng::Seed;
 use sim_engine::invariants::Report;
-use sim_runner::runner::record::Summary;
+use sim_runner::record::Summary;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::rng::Seed;
 
 /// The seed that stands for the script in a [`Finding`]. The script runs with its own seed.
 pub const SCRIPT_SEED: Seed = Seed(u64::MAX);

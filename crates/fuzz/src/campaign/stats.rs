@@ -15,8 +15,8 @@ use crate::trial::coverage::{BlindSpots, CoveragePoint};
 use crate::trial::harm::{CaseHarm, HarmCount, HarmKind};
 use crate::trial::signature::Signature;
 use crate::trial::{ClientImpact, TrialResult};
+use sim_core::rng::Seed;
 use sim_engine::invariants::{Exemption, Invariant, WriteTotals};
-use sim_store::rng::Seed;
 
 /// The combined results of a set of test cases. Merging is associative and commutative, so the
 /// result does not depend on how the seeds were split or ordered.

@@ -13,11 +13,11 @@ use crate::generate::SHARD_WRITE_INTERVAL;
 use crate::shrink::ShrunkCase;
 use crate::trial::signature::Signature;
 use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress, promise};
+use sim_core::rng::Seed;
+use sim_core::time::Time;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
-use sim_store::rng::Seed;
-use sim_store::time::Time;
 
 impl Campaign {
     /// Turns the campaign into a search of failure domains, and adds the promise that it needs if the

@@ -7,8 +7,8 @@ use crate::campaign::stats::{CampaignStats, PromiseCount};
 use crate::campaign::{Campaign, Finding};
 use crate::faults::kind::FaultKind;
 use crate::trial::signature::Signature;
+use sim_core::time::Span;
 use sim_engine::invariants::InvariantKind;
-use sim_store::time::Span;
 
 /// The results that make a campaign fail. Each level includes the one before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use crate::trial;
 use crate::trial::change::with_version;
 use crate::trial::experiment::{Experiment, FailureCount};
 use crate::trial::signature::Signature;
+use sim_core::rules::Version;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::step::Step;
-use sim_store::rules::Version;
 
 /// Selects the experiments to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::faults::kind::FaultKindSet;
 use crate::trial::harm::CaseHarm;
-use sim_store::rng::Seed;
-use sim_store::shared_sort::SharedSort;
+use sim_core::rng::Seed;
+use sim_core::shared_sort::SharedSort;
 
 /// The test cases that triggered a given signature.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use crate::causes::known::release_of;
 use crate::trial;
 use crate::trial::change::{RuleChange, seeds_starting_with, with_changes, with_seed};
 use crate::trial::signature::Signature;
+use sim_core::rules::{Defect, Defects};
 use sim_scenario::plan::Plan;
-use sim_store::rules::{Defect, Defects};
 
 /// The number of other seeds with which a failing test case is screened.
 const SCREENING_SEEDS: u64 = 3;

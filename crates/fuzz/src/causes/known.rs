@@ -6,10 +6,10 @@ use crate::causes::catalogue::{CauseVariant, RootCause, RootCauseKind};
 use crate::trial::change::{RuleChange, with_changes};
 use crate::trial::signature::{Signature, property};
 use crate::trigger::Triggers;
+use sim_core::rules::Version;
+use sim_core::shared_sort::SharedSort;
 use sim_engine::invariants::Invariant;
 use sim_scenario::plan::Plan;
-use sim_store::rules::Version;
-use sim_store::shared_sort::SharedSort;
 
 /// A variant of a [`RootCause`]: the events by which the fuzzer recognises it, and at most one fix.
 #[derive(Debug, PartialEq, Eq)]
@@ -220,7 +220,7 @@ mod tests {
     use crate::campaign::Campaign;
     use crate::profile::Profile;
     use crate::trial;
-    use sim_store::rng::Seed;
+    use sim_core::rng::Seed;
 
     fn plan_with(version: &'static str, rules: Vec<RuleChange>) -> Plan {
         let mut profile = Profile::default();

@@ -5,14 +5,15 @@ use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::domains::{FailureDomain, OutageReason};
 use crate::trial::promise::{failed_step, is_promise};
 use crate::trial::{self, LoggedTrial};
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::SLOTS;
+use sim_core::time::Time;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{ProcessStatus, World};
-use sim_runner::runner::{Options, WorldView};
+use sim_runner::options::Options;
+use sim_runner::simulator::view::WorldView;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::SLOTS;
-use sim_store::time::Time;
 
 /// Nodes that are down or cut off, and without which the others cannot serve all slots.
 #[derive(Debug, Clone, PartialEq, Eq)]

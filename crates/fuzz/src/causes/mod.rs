@@ -23,8 +23,8 @@ use crate::causes::known::KnownIssue;
 pub use crate::trial::change::RuleChange;
 use crate::trial::names::serde_by_name;
 use crate::trial::signature::Signature;
+use sim_core::rules::Defect;
 use sim_scenario::file::ScenarioFile;
-use sim_store::rules::Defect;
 
 /// The root cause of a violation.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,9 +12,9 @@ use crate::causes::known::KnownIssue;
 use crate::faults::kind::FaultKindSet;
 use crate::trial::signature::{Signature, property};
 use crate::trigger::{EventLog, Triggers};
+use sim_core::rng::Seed;
 use sim_engine::invariants::{Invariant, Report};
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
 
 /// The features by which failures with the same signature are told apart.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -22,7 +22,7 @@ use crate::driver::state::CampaignState;
 use crate::profile::{GENERATOR_REVISION, Profile};
 use crate::report::replay::{self, FindingFiles};
 use crate::report::{ReplayCache, directory_name_in};
-use sim_store::shared_sort::SharedSort;
+use sim_core::shared_sort::SharedSort;
 
 const STATE_FILE: &str = "campaign.json";
 pub const PROFILE_FILE: &str = "profile.toml";

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::driver::error::CampaignResult;
 use crate::driver::search::CampaignRun;
-use sim_runner::runner::stopwatch::Stopwatch;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
+use sim_core::rng::Seed;
+use sim_core::time::Span;
+use sim_runner::stopwatch::Stopwatch;
 
 /// How long to run sample test cases for the time estimate.
 const SAMPLE_TIME: Duration = Duration::from_millis(250);

@@ -13,7 +13,7 @@ use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
 use crate::report;
 use crate::trial::PhaseProgress;
-use sim_runner::runner::cancellation;
+use sim_runner::cancellation;
 
 impl CampaignRun {
     /// Gathers the evidence that `findings` lack, starting with those on the screen. Only the full

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use sim_store::time::Span;
+use sim_core::time::Span;
 
 /// The maximum number of partitions in a schedule.
 pub const PARTITIONS_MAX: u8 = 4;

@@ -5,13 +5,13 @@ use crate::base::promises::{concerns_data, is_zero_check};
 use crate::base::script::LineRole;
 use crate::exhaustive::partial_cuts::NodeClass;
 use crate::exhaustive::symmetry::first_occurrence_indices;
+use sim_core::slot::{SLOTS, Slot, SlotSet};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{ClientLibrary, WorkloadSettings};
 use sim_node::config::Config;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep};
 use sim_scenario::step::Step;
-use sim_store::slot::{SLOTS, Slot, SlotSet};
 
 /// The number of keys per workload that are examined to find the shards that it writes to.
 const KEYS_MAX: usize = 1_000_000;

@@ -40,11 +40,11 @@ use crate::exhaustive::risk::RiskModel;
 use crate::exhaustive::splits::{SplitSequences, UnitSplit};
 use crate::exhaustive::survival::SurvivalSearch;
 use crate::exhaustive::timing::Timings;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::TimedStep;
-use sim_store::time::Span;
 
 /// The maximum number of test cases. They would keep a hundred cores busy for days.
 const CASES_MAX: u64 = 1_000_000_000;

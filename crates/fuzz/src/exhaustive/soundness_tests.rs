@@ -6,8 +6,8 @@ use super::*;
 use crate::generate::{self, TestCase};
 use crate::profile::Profile;
 use crate::{Signature, trial};
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_engine::world::Fault;
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 
 const NODES: u32 = 6;
 const RUNS: u32 = 3;

@@ -11,12 +11,12 @@ use crate::exhaustive::{
     SearchBounds, equivalence, partial_cuts,
 };
 use crate::faults::cut::{paths, two_way_cut};
+use sim_core::rng::{RngPurpose, Seed};
+use sim_core::time::Span;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{ProcessAction, Step, TimedStep};
-use sim_store::rng::{RngPurpose, Seed};
-use sim_store::time::Span;
 
 /// Two-way partitions are sampled in a cluster that has more nodes or more distinct partitions.
 pub(crate) const SMALL_CLUSTER_NODES_MAX: usize = 12;

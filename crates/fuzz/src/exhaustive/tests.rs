@@ -4,11 +4,11 @@ use super::*;
 use crate::campaign::Campaign;
 use crate::profile::Profile;
 use crate::trial;
+use sim_core::rng::Seed;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::Fault;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Step, TimedStep};
-use sim_store::rng::Seed;
 
 const THREE_PAIRS: &str = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n";
 

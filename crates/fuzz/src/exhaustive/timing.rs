@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::exhaustive::bounds::{PartitionDuration, PartitionGap};
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_engine::world::Fault;
 use sim_scenario::step::{Step, TimedStep};
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 /// The start of the first partition. By then, the workloads have written some data.
 const FIRST_PARTITION_AT: Span = Span::secs(1);

@@ -25,7 +25,7 @@ use crate::campaign::stats::CampaignStats;
 use crate::trial::PhaseProgress;
 use procedure::Procedure;
 use search::ExposureSearch;
-use sim_runner::runner::cancellation;
+use sim_runner::cancellation;
 use sim_scenario::file::ScenarioFile;
 
 impl Campaign {

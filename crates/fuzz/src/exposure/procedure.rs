@@ -14,12 +14,12 @@ use crate::exhaustive::survival::{SurvivalFault, SurvivalSearch};
 use crate::exposure::points::{InjectionPoint, ScriptPrefix};
 use crate::generate::{quiet_period, time_limit};
 use crate::trial;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_scenario::file::{ScenarioFile, ScriptTable};
 use sim_scenario::located::Located;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Step, TimedStep, UnwritableStep};
-use sim_store::time::Span;
 
 pub(super) struct Procedure<'a> {
     pub(super) campaign: &'a Campaign,

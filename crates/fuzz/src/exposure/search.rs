@@ -18,11 +18,11 @@ use crate::exposure::procedure::{Procedure, ScriptLoss};
 use crate::trial::checkpoint::Checkpoint;
 use crate::trial::signature::Signature;
 use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress};
+use sim_core::rng::Seed;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
-use sim_runner::runner::cancellation;
-use sim_store::rng::Seed;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Time;
+use sim_runner::cancellation;
 
 /// The result of one loss at one point.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

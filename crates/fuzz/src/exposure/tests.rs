@@ -4,10 +4,10 @@ use crate::exhaustive::{PartitionUnit, SurvivalOptions};
 use crate::profile::Profile;
 use crate::trial::checkpoint::Checkpoint;
 use crate::trial::{self, LoggedTrial};
-use sim_runner::runner::record::Silence;
-use sim_runner::runner::{self, Options};
+use sim_core::rng::Seed;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::plan::{Plan, auto_wait};
-use sim_store::rng::Seed;
 
 const RESHARD: &str = "redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id} \
                        --cluster-to {7001.id} --cluster-slots 3 --cluster-yes";
@@ -108,7 +108,8 @@ fn the_run_without_faults_is_that_of_sim_run() {
                   { repeat = 2, steps = ['redis-cli -a x -c -p 7001 set k{round} v'] }, \
                   'expect slots are served']";
     let options = Options { without_logs: true, ..Options::default() };
-    let fingerprint = |plan: &Plan| runner::run(plan, &options, &mut Silence).summary.fingerprint;
+    let fingerprint =
+        |plan: &Plan| sim_runner::execution::run(plan, &options, &mut Silence).summary.fingerprint;
     let expected = fingerprint(&trial::read(text).unwrap());
 
     let campaign = search_of(text);

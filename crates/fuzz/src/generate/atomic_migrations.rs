@@ -2,12 +2,12 @@
 
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{choose, one_in};
+use sim_core::rules::{ByRelease, Since, Version};
+use sim_core::time::Span;
 use sim_engine::world::Fault;
 use sim_engine::world::crash_points::{Armed, DeathKind, Point};
 use sim_node::Milestone;
 use sim_scenario::argv;
-use sim_store::rules::{ByRelease, Since, Version};
-use sim_store::time::Span;
 
 const MIGRATION_COMMAND: ByRelease<Option<MigrationCommand>> = ByRelease(
     None,

@@ -14,8 +14,12 @@ use crate::trial;
 use crate::trial::change::with_version;
 use crate::trial::promise;
 use crate::trial::signature::Signature;
-use sim_runner::runner::record::{Record, RecordEvent, Sink};
-use sim_runner::runner::{self, Options, WorldView};
+use sim_core::rng::{Seed, SmallRngStream};
+use sim_core::rules::Version;
+use sim_core::time::Span;
+use sim_runner::options::Options;
+use sim_runner::record::{Record, RecordEvent, Sink};
+use sim_runner::simulator::view::WorldView;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{
     ClusterTable, Directive, Directives, NetworkTable, ScenarioFile, ScriptStep,
@@ -23,9 +27,6 @@ use sim_scenario::file::{
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Step, StepKind};
-use sim_store::rng::{Seed, SmallRngStream};
-use sim_store::rules::Version;
-use sim_store::time::Span;
 
 /// The largest supported cluster. Beyond this size a single test case takes hours.
 const NODES_MAX: usize = 1_000;
@@ -173,7 +174,7 @@ impl BaseScenario {
         file.script.value.steps = setup;
         let plan = trial::load(&file).ok()?;
         let options = Options { without_logs: true, ..Options::default() };
-        let world = runner::run(&plan, &options, sink).world;
+        let world = sim_runner::execution::run(&plan, &options, sink).world;
         Some(Topology::from_running_cluster(&WorldView(&world), &plan.roster))
     }
 

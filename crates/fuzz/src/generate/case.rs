@@ -11,6 +11,8 @@ use crate::generate::{GeneratorStream, default_workload};
 use crate::profile::Profile;
 use crate::trial;
 use crate::trial::change::with_version;
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_engine::invariants::{Invariant, settling_bound};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{ClusterTable, ScenarioFile, ScriptTable};
@@ -18,8 +20,6 @@ use sim_scenario::located::Located;
 use sim_scenario::plan::{LIMIT, Plan, ScriptBuilder};
 use sim_scenario::step::{Command, Step, TimedStep, UnwritableStep};
 use sim_scenario::units;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 /// How long a forgotten node may take to reappear: the 60 s ban, plus a handshake.
 const FORGET_BLACKLIST_TIME: Span = Span::secs(62);

@@ -4,9 +4,9 @@ use std::num::NonZeroU32;
 
 use crate::generate::schedule::{ACTION_GAP, ScheduleBuilder};
 use crate::generate::{choose, one_in};
+use sim_core::time::Span;
 use sim_scenario::argv;
 use sim_scenario::step::{CliRunMode, RedisCli};
-use sim_store::time::Span;
 
 /// Returns the number of requests that `redis-cli` sends before a reshard opens its first slot: one
 /// INFO to the entry node, and two CLUSTER NODES to every node.

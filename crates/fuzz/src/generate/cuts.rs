@@ -6,12 +6,12 @@ use crate::faults::cut::{paths, two_way_cut};
 use crate::generate::schedule::{ACTION_GAP, ScheduleBuilder};
 use crate::generate::{chance, one_in, pick};
 use crate::profile::NORMAL_FAULT_TIMEOUTS_MAX;
+use sim_core::rng::SmallRngStream;
+use sim_core::rules::majority;
+use sim_core::time::Span;
 use sim_engine::world::Fault;
 use sim_scenario::argv;
 use sim_scenario::step::{Step, TimedStep};
-use sim_store::rng::SmallRngStream;
-use sim_store::rules::majority;
-use sim_store::time::Span;
 
 /// Returns the only fault of a step.
 pub(super) fn single_fault(timed: &mut TimedStep) -> Option<&mut Fault> {

@@ -3,12 +3,12 @@
 use crate::generate::cuts::single_fault;
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{chance, choose};
+use sim_core::rng::SmallRngStream;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::step::ProcessAction::{Kill, PowerOff};
 use sim_scenario::step::{Step, TimedStep};
-use sim_store::rng::SmallRngStream;
-use sim_store::time::Span;
 
 impl ScheduleBuilder<'_> {
     /// Extends `percent` of the kills, power failures and partitions to a host or zone of

@@ -2,12 +2,12 @@
 
 use crate::generate::schedule::{ACTION_GAP, PermanentKill, ScheduleBuilder};
 use crate::generate::{choose, one_in};
+use sim_core::rules::majority;
+use sim_core::time::Span;
 use sim_engine::world::Fault;
 use sim_engine::world::crash_points::{Armed, DeathKind, Point};
 use sim_node::wire::packet::MessageType::{AuthAck, AuthRequest, Fail};
 use sim_scenario::step::ProcessAction::{Kill, PowerOff, Restart, Start};
-use sim_store::rules::majority;
-use sim_store::time::Span;
 
 impl ScheduleBuilder<'_> {
     pub(super) fn slow_disk(&mut self, node: u32, duration: Span) {

@@ -2,9 +2,9 @@
 
 use crate::generate::choose;
 use crate::generate::schedule::ScheduleBuilder;
+use sim_core::time::Span;
 use sim_scenario::argv;
 use sim_scenario::step::{ProcessAction, RedisCli};
-use sim_store::time::Span;
 
 /// An upper bound on the time until a new server accepts connections.
 const STARTUP_TIME: Span = Span::millis(100);

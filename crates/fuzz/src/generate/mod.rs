@@ -39,12 +39,12 @@ use crate::generate::nodes::CaseNodes;
 use crate::generate::restarts::Upgrade;
 use crate::generate::schedule::ScheduleBuilder;
 use crate::profile::Profile;
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::rules::Version;
+use sim_core::shared_sort::SharedSort;
 use sim_scenario::file::WorkloadTable;
 use sim_scenario::located::Located;
 use sim_scenario::step::Step;
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_store::rules::Version;
-use sim_store::shared_sort::SharedSort;
 
 pub(crate) const NODE_TIMEOUT_DIRECTIVE: &str = "cluster-node-timeout";
 

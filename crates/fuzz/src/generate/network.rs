@@ -3,6 +3,7 @@
 use crate::faults::cut::paths;
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{choose, one_in, pick};
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Delay;
 use sim_engine::world::Fault;
@@ -11,7 +12,6 @@ use sim_node::wire::packet::MessageType::{
     self, AuthAck, AuthRequest, Fail, MfStart, Ping, Pong, Update,
 };
 use sim_scenario::step::{Pattern, Step};
-use sim_store::time::Span;
 
 /// The message types that can be dropped or held. PONG is listed twice because it matters most.
 const INTERCEPTED_MESSAGE_TYPES: [MessageType; 8] =

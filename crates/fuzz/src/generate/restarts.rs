@@ -2,11 +2,11 @@
 
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{choose, one_in, pick};
+use sim_core::rules::{Since, Version};
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_scenario::argv;
 use sim_scenario::step::ProcessAction;
-use sim_store::rules::{Since, Version};
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 /// A cluster-wide upgrade from one version to another, using the version names from scenarios.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,10 +12,10 @@ use crate::model_check::outcome::{Aspect, ObservedOutcome, RunProperty, ScriptPo
 use crate::model_check::scenario_pair::{ReferenceFailure, ScenarioPair};
 use crate::model_check::timing::TimedEvent;
 use crate::trial::statistics::fisher_p_value;
+use sim_core::rng::Seed;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_scenario::units::human_readable;
-use sim_store::rng::Seed;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 /// The sample sizes and the significance level of a comparison.
 pub(super) struct SequentialTest {

@@ -37,10 +37,10 @@ pub use timing::TimedEvent;
 
 use crate::model_check::compare::{FULL_TEST, compare};
 use crate::model_check::scenario_pair::ScenarioPair;
+use sim_core::rng::Seed;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_servers::virtual_time::RunError;
-use sim_store::rng::Seed;
 
 /// The parameters of a differential test.
 #[derive(Debug, Clone, Copy)]

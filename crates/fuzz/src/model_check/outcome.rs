@@ -12,16 +12,16 @@ use std::rc::Rc;
 
 use crate::model_check::timing::{EventTimeRecorder, TimedEvent};
 use crate::model_check::{probes, slot_maps};
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::{Span, Time};
 use sim_node::wire::flags::Flags;
+use sim_runner::interpreter::info_field;
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_runner::report::masking::{is_reply_time, replace_ids};
-use sim_runner::runner::interpreter::info_field;
-use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
-use sim_runner::runner::{self, Options};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, RunError, ServerRun, Servers};
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::{Span, Time};
 
 /// Replaces a node ID or an epoch in a reply.
 pub(crate) const MASK: &str = "<*>";
@@ -163,8 +163,12 @@ impl ObservedOutcome {
     pub(crate) fn of_model(plan: &Plan, options: &Options) -> ObservedOutcome {
         let mut recorder = OutputRecorder::default();
         let clock = Rc::new(RefCell::new(EventTimeRecorder::default()));
-        let finished =
-            runner::run_watched(plan, options, &mut recorder, Some(Box::new(Rc::clone(&clock))));
+        let finished = sim_runner::execution::run_watched(
+            plan,
+            options,
+            &mut recorder,
+            Some(Box::new(Rc::clone(&clock))),
+        );
         recorder.into_outcome(finished.summary.ending, &clock.borrow())
     }
 

@@ -1,10 +1,10 @@
 //! Adds the settings and steps that a generated scenario needs in order to be compared.
 
 use crate::model_check::outcome::{RunProperty, ScriptPoint};
+use sim_core::rules::Since;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{DiskTable, ScenarioFile, ScriptStep, ScriptTable, SessionTable};
 use sim_scenario::located::Located;
-use sim_store::rules::Since;
 
 pub(super) const NODES_COMMAND: &str = "cluster nodes";
 pub(super) const CLUSTER_INFO_COMMAND: &str = "cluster info";

@@ -10,10 +10,10 @@ use crate::model_check::outcome::RunProperty;
 use crate::model_check::scenario_pair::{Reference, ReferenceFailure, ScenarioPair};
 use crate::model_check::{expectation, probes};
 use crate::shrink::{ShrinkScope, shrink_while};
-use sim_runner::runner::record::{Ending, Silence};
+use sim_core::rng::Seed;
+use sim_runner::record::{Ending, Silence};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
-use sim_store::rng::Seed;
 
 /// The number of differences that a file's header lists, and that may supply its expectation.
 const DIFFERENCES_MAX: usize = 4;

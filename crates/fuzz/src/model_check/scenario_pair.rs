@@ -3,16 +3,16 @@
 use crate::model_check::outcome::ObservedOutcome;
 use crate::model_check::{probes, timing};
 use crate::trial;
-use sim_runner::runner::record::{Ending, Silence, Sink};
-use sim_runner::runner::{self, Options};
-use sim_runner::server_log::line::{self, LogLevel};
+use sim_core::rng::Seed;
+use sim_core::time::Span;
+use sim_runner::log_line::{self, LogLevel};
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Silence, Sink};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, RunError, ServerRun, ServerTraceEvent, Servers};
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 /// The implementation that the model is compared with.
 #[derive(Debug, Clone, Copy)]
@@ -127,7 +127,7 @@ impl<'a> ScenarioPair<'a> {
     }
 
     pub(super) fn run_model(&self, seed: Seed, sink: &mut dyn Sink) -> Ending {
-        runner::run(&self.model_plan, &options(seed), sink).summary.ending
+        sim_runner::execution::run(&self.model_plan, &options(seed), sink).summary.ending
     }
 
     pub(super) fn run_reference(
@@ -137,7 +137,9 @@ impl<'a> ScenarioPair<'a> {
     ) -> Result<Ending, ReferenceFailure> {
         let plan = &self.reference_plan;
         let Reference::Binary(servers) = self.reference else {
-            return Ok(runner::run(plan, &options(Seed(!seed.0)), sink).summary.ending);
+            return Ok(sim_runner::execution::run(plan, &options(Seed(!seed.0)), sink)
+                .summary
+                .ending);
         };
         let run = if self.is_replayable { virtual_time::run } else { virtual_time::run_unchecked };
         let finished = run(plan, servers, &options(seed), sink).map_err(ReferenceFailure::Error)?;
@@ -174,7 +176,7 @@ fn crash_cause(text: &str) -> Option<String> {
         return None;
     }
 
-    let record = line::parse(text).filter(|record| record.level == LogLevel::Warning)?;
+    let record = log_line::parse(text).filter(|record| record.level == LogLevel::Warning)?;
     Some(record.message.trim_start_matches("==> ").to_owned())
 }
 

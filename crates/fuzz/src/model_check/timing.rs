@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use sim_core::id::Ids;
+use sim_core::time::{Span, Time};
 use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_node::effect::Notice;
 use sim_scenario::plan::Plan;
-use sim_store::id::Ids;
-use sim_store::time::{Span, Time};
 
 /// Real servers act on a cron tick, so a smaller difference says nothing.
 const TOLERANCE_MIN: Span = Span::millis(200);

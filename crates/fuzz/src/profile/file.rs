@@ -8,6 +8,8 @@ use crate::faults::kind::FaultKind;
 use crate::profile::settings::{self, SettingTable};
 use crate::profile::{GENERATOR_REVISION, NORMAL_FAULT_TIMEOUTS_MAX, Profile};
 use crate::trial::change::RuleChange;
+use sim_core::rules::Version;
+use sim_core::time::Span;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{Directive, Directives};
 use sim_scenario::located::Located;
@@ -15,8 +17,6 @@ use sim_scenario::plan::{defects, versions};
 use sim_scenario::source::{ByteSpan, Source};
 use sim_scenario::units::{self, InvalidValue, SpanRange};
 use sim_scenario::{FileKind, suggest};
-use sim_store::rules::Version;
-use sim_store::time::Span;
 
 /// Larger clusters are slow to simulate and do not find additional bugs.
 const MASTERS_MAX: u64 = 50;
@@ -443,7 +443,7 @@ impl ProfileReader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rules::Defect;
+    use sim_core::rules::Defect;
 
     #[test]
     fn a_list_of_faults_excludes_all_others() {

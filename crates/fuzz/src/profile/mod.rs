@@ -11,9 +11,9 @@ use crate::exhaustive::ScheduleSpace;
 use crate::exhaustive::survival::SurvivalSearch;
 use crate::faults::kind::{FaultKind, FaultSource};
 use crate::trial::change::RuleChange;
+use sim_core::rules::Defect;
+use sim_core::time::Span;
 use sim_scenario::diagnostic::Rejected;
-use sim_store::rules::Defect;
-use sim_store::time::Span;
 
 /// The revision of the generator. Raise it with any change to the test case that a number stands
 /// for, and keep no branch for the previous one: campaigns store the revision, and `driver::migrate`

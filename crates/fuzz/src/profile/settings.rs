@@ -6,13 +6,13 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
+use sim_core::rules::Version;
+use sim_core::shared_sort::SharedSort;
 use sim_node::config::Config;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::file::Directive;
 use sim_scenario::located::Located;
 use sim_scenario::plan::directive::bad_directive;
-use sim_store::rules::Version;
-use sim_store::shared_sort::SharedSort;
 
 /// A redis.conf directive and the values to choose from for each test case.
 #[derive(Debug, Clone, PartialEq, Eq)]

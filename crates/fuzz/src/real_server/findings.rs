@@ -14,11 +14,12 @@ use crate::shrink::{self, Effort, ShrinkScope, ShrunkCase, focused_on, shrink_wh
 
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
-use sim_runner::report::timeline::TimelineReport;
-use sim_runner::runner::record::Silence;
-use sim_runner::runner::{Options, cancellation};
-use sim_runner::trace::Timeline;
-use sim_runner::trace::observed::{ObservedTrace, ScriptLog};
+use sim_analysis::report::timeline::TimelineReport;
+use sim_analysis::trace::Timeline;
+use sim_analysis::trace::observed::{ObservedTrace, ScriptLog};
+use sim_runner::cancellation;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_servers::virtual_time::{self, ServerRun};

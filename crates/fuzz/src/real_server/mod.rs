@@ -20,13 +20,14 @@ use crate::trial::coverage::CoverageCounter;
 use crate::trial::promise::PromiseLog;
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
+use sim_core::rng::Seed;
 use sim_engine::world::Stats;
-use sim_runner::runner::record::{Ending, Sink, Summary};
-use sim_runner::runner::{Options, cancellation};
+use sim_runner::cancellation;
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Sink, Summary};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, RunError, ServerRun, Servers};
-use sim_store::rng::Seed;
 
 /// When the run of a test case ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,10 +5,10 @@ use std::mem::discriminant;
 
 use crate::base::{BaseScenario, TIMEOUT_MAX};
 use crate::generate::NODE_TIMEOUT_DIRECTIVE;
+use sim_core::time::Span;
 use sim_scenario::file::{Directive, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
-use sim_store::time::Span;
 
 /// Shorter node timeouts are not proposed, because ordinary stalls would then cause failovers.
 const TIMEOUT_MIN: Span = Span::millis(500);

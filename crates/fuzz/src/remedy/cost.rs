@@ -3,9 +3,9 @@
 use crate::base::BaseScenario;
 use crate::trial;
 
-use sim_runner::runner::record::Ending;
+use sim_core::time::Span;
+use sim_runner::record::Ending;
 use sim_scenario::plan::Plan;
-use sim_store::time::Span;
 
 /// Sums over the test cases that ran on one cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use crate::campaign::{FailingCase, Finding};
 use crate::remedy::change::Remedy;
 use crate::trial;
 use crate::trial::experiment::{Experiment, PairedFailures, SEEDS_TO_CONFIRM_FIX};
-use sim_runner::runner::record::Ending;
+use sim_runner::record::Ending;
 use sim_scenario::plan::Plan;
 
 /// The effect of a remedy on one counterexample.

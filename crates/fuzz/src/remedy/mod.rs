@@ -26,14 +26,14 @@ use crate::remedy::counterexamples::Counterexample;
 use crate::trial;
 use crate::trial::PhaseProgress;
 use crate::trial::experiment::PairedFailures;
-use sim_runner::runner::Options;
-use sim_runner::runner::cancellation::CancellationToken;
-use sim_runner::runner::record::Silence;
-use sim_runner::trace::Trace;
+use sim_analysis::trace::Trace;
+use sim_core::rng::Seed;
+use sim_core::time::Span;
+use sim_runner::cancellation::CancellationToken;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
 
 /// The most failing test cases of the campaign with which a candidate is screened.
 const SCREENED_CASES: usize = 32;

@@ -4,9 +4,9 @@ use textwrap::core::display_width;
 
 use crate::Signature;
 use crate::campaign::script::SCRIPT_SEED;
+use sim_core::fnv::fnv1a_32;
+use sim_core::rng::Seed;
 use sim_runner::report::shell;
-use sim_store::fnv::fnv1a_32;
-use sim_store::rng::Seed;
 
 /// Identifies a finding within its campaign. One test case can have several violations, so the seed
 /// is followed by a hash of the signature.

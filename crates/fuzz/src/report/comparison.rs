@@ -13,10 +13,10 @@ use crate::real_server::FuzzedServer;
 use crate::report::json::VERSION;
 use crate::report::layout::{escape_control_chars, wrap};
 use crate::report::{ReplayCommand, comma_separated, replay};
+use sim_core::rng::Seed;
 use sim_engine::invariants::Invariant;
 use sim_runner::report::shell;
 use sim_scenario::units::plural;
-use sim_store::rng::Seed;
 
 /// The number of cases that a list names, unless the report is full.
 const LISTED_CASES_MAX: usize = 5;

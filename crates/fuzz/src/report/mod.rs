@@ -42,9 +42,9 @@ use crate::causes::ViolationCause;
 use crate::remedy::RemedyReport;
 use crate::trial::legacy;
 use crate::trial::replay_result::ReplayResult;
+use sim_core::rng::Seed;
 use sim_engine::invariants;
 use sim_scenario::units::plural;
-use sim_store::rng::Seed;
 
 #[derive(Debug)]
 pub struct FuzzReport<'a> {

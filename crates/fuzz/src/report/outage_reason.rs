@@ -5,7 +5,7 @@ use crate::causes::layout::{LostNodes, PlacementProblem};
 use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::domains::{FailureDomain, OutageReason};
 use crate::report::{ReplayCache, abbreviated_list};
-use sim_runner::trace::format::{capitalize, slots_phrase};
+use sim_analysis::trace::format::{capitalize, slots_phrase};
 use sim_scenario::units::plural;
 
 /// Returns a sentence on what the cluster lacks without `domain`.

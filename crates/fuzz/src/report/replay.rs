@@ -10,8 +10,8 @@ use crate::report::layout::escape_control_chars;
 use crate::report::origin::describe_origin;
 use crate::shrink::ShrunkCase;
 
+use sim_core::rng::Seed;
 use sim_scenario::file::ScenarioFile;
-use sim_store::rng::Seed;
 
 /// The contents of the files in a finding's directory.
 #[derive(Debug)]

@@ -11,8 +11,8 @@ use crate::causes::known::KnownIssue;
 use crate::causes::layout::PlacementProblem;
 use crate::trial;
 use crate::trial::replay_result::ReplayResult;
+use sim_core::rng::Seed;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_store::rng::Seed;
 
 /// A cache that all reports of one campaign share.
 #[derive(Debug, Default)]

@@ -8,10 +8,10 @@ use crate::report::harm::{describe_permanent_faults, format_rounded};
 use crate::report::{CampaignReport, comma_separated};
 use crate::trial::coverage::CoveragePoint;
 use crate::trial::harm::{HarmCount, HarmKind};
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_engine::invariants::{Exemption, Invariant};
 use sim_scenario::units::plural;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 /// Returns a line for each kind of harm that occurred, with the seed of its worst test case.
 pub(super) fn harm_lines(report: &CampaignReport<'_>) -> Vec<String> {

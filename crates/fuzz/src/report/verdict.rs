@@ -11,7 +11,7 @@ use crate::report::layout::wrap_with_indents;
 use crate::report::survival::{ScriptReport, SurvivalReport, numbered_step};
 use crate::report::{CampaignReport, comma_separated, entry};
 use crate::trial::signature::Signature;
-use sim_runner::runner::interpreter::ALWAYS_PERIOD;
+use sim_runner::interpreter::ALWAYS_PERIOD;
 use sim_scenario::units::{human_readable, plural};
 
 /// The most kinds of faults that are listed by name.

@@ -7,6 +7,7 @@ use crate::trial;
 use crate::trial::change::seeds_starting_with;
 use crate::trial::promise::is_promise;
 use crate::trial::signature::Signature;
+use sim_core::time::{Span, Wall};
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
 use sim_scenario::node_directory::NodeDirectory;
@@ -15,7 +16,6 @@ use sim_scenario::source::Source;
 use sim_scenario::step::{self, Context, Entry, Step};
 use sim_scenario::template;
 use sim_scenario::words::Line;
-use sim_store::time::{Span, Wall};
 
 /// The number of extra seeds to try before giving up on a test case.
 const EXTRA_SEEDS: u64 = 6;

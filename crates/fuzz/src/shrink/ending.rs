@@ -8,10 +8,10 @@ use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::trial;
 use crate::trial::promise::{self, is_fault, is_promise};
 use crate::trial::signature::Signature;
+use sim_core::time::Span;
 use sim_engine::invariants::{Harm, Invariant};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Pattern, Step};
-use sim_store::time::Span;
 
 /// A position in a script, counting only fixed waits.
 #[derive(Default)]

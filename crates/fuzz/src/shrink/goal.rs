@@ -6,12 +6,12 @@ use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::promise::PromiseGuard;
 use crate::trial;
 use crate::trial::signature::Signature;
+use sim_core::time::{Span, Time};
 use sim_engine::invariants::Invariant;
-use sim_runner::runner::Options;
+use sim_runner::options::Options;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::time::{Span, Time};
 
 /// How long a candidate may run past the time of the violation. Most candidates pass, so stopping
 /// them early saves a lot of time.

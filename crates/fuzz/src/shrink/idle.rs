@@ -2,8 +2,8 @@
 
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::ending;
+use sim_core::time::Span;
 use sim_scenario::step::{Entry, Step};
-use sim_store::time::Span;
 
 const SECOND: Span = Span::secs(1);
 

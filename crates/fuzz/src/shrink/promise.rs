@@ -9,13 +9,14 @@ use crate::trial::signature::Signature;
 use sim_engine::invariants::settling_bound;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Counter;
-use sim_runner::runner::interpreter::ClusterView;
+use sim_runner::interpreter::ClusterView;
 
-use sim_runner::runner::{Options, WorldView};
+use sim_core::time::Span;
+use sim_runner::options::Options;
+use sim_runner::simulator::view::WorldView;
 use sim_scenario::condition::Comparison;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{ProcessAction, Step, WorkloadAssertion, WorkloadOperand};
-use sim_store::time::Span;
 
 /// The circumstances of the original failure, which every candidate must preserve.
 pub(super) struct PromiseGuard<'a> {

@@ -10,7 +10,7 @@ use crate::shrink::goal::{PredicateGoal, RunLength, ShrinkCondition, ShrinkGoal,
 use crate::shrink::{added_nodes, ending, idle, nodes, settings, targets, times};
 use crate::trial;
 use crate::trial::find_first::find_first;
-use sim_runner::runner::cancellation;
+use sim_runner::cancellation;
 
 /// A test case with more steps than this, apart from waits and the ending, probably has some that
 /// only shift the timing.

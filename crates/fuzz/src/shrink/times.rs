@@ -1,8 +1,8 @@
 //! The shrinking pass that rounds and shortens durations.
 
 use crate::shrink::candidate::ParsedCase;
+use sim_core::time::Span;
 use sim_scenario::step::{Entry, Pattern, Step};
-use sim_store::time::Span;
 
 /// Returns candidates in which all durations before index `end` are rounded, the coarsest first.
 pub(super) fn rounded_candidates(case: &ParsedCase, end: usize) -> Vec<ParsedCase> {

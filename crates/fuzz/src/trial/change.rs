@@ -3,12 +3,12 @@
 use std::fmt;
 
 use crate::trial::names::serde_by_name;
+use sim_core::rng::Seed;
+use sim_core::rules::{Rule, Version};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::rng::Seed;
-use sim_store::rules::{Rule, Version};
 
 /// An override that enables or disables one version rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use sim_core::time::Time;
 use sim_engine::workload::{WorkloadSummary, WriteLossCause};
 use sim_scenario::plan::Plan;
-use sim_store::time::Time;
 
 /// The results of all workloads of a run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,11 +6,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use sim_core::id::Ids;
 use sim_engine::invariants::{Invariant, Report};
 use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, PfailReason, PromotionBasis, VoteDenial};
-use sim_store::id::Ids;
 
 /// Declares [`CoveragePoint`], the list of its variants and their descriptions.
 macro_rules! rule_hits {

@@ -184,7 +184,7 @@ fn count(indices: Range<u32>, fails: impl Fn(u32) -> bool + Sync) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{RngPurpose, Seed};
+    use sim_core::rng::{RngPurpose, Seed};
 
     #[test]
     fn only_a_large_and_significant_drop_helps() {

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::trial;
 use crate::trial::signature::Signature;
+use sim_core::time::Span;
 use sim_engine::invariants::{Harm, Invariant, Report};
 use sim_scenario::file::ScenarioFile;
-use sim_store::time::Span;
 
 /// Returns the harm of running `file` on the model to the end of its script, as `sim run` does.
 #[must_use]

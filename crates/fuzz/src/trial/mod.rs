@@ -28,17 +28,19 @@ pub use crate::trial::promise::broken_promises;
 use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
+use sim_core::id::Ids;
+use sim_core::time::Time;
 use sim_engine::invariants::{Invariant, Report};
 use sim_engine::workload;
 use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_runner::runner::record::{Ending, Summary};
-use sim_runner::runner::{self, Finished, Options, cancellation};
+use sim_runner::cancellation;
+use sim_runner::execution::Finished;
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Summary};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::id::Ids;
-use sim_store::time::Time;
 
 /// A measure of the fuzzer's work that does not depend on the machine. It never affects a result.
 static SIMULATED_EVENTS: AtomicU64 = AtomicU64::new(0);
@@ -255,7 +257,7 @@ pub(crate) fn run_until(
     options: &Options,
     should_stop: &dyn Fn(&Report) -> bool,
 ) -> Finished {
-    let finished = runner::run_until_violation(plan, options, None, should_stop);
+    let finished = sim_runner::execution::run_until_violation(plan, options, None, should_stop);
     count_events(&finished.summary);
     finished
 }
@@ -302,8 +304,12 @@ pub(crate) fn run_and_audit(plan: &Plan, options: &Options) -> LoggedTrial {
 
 fn run_with(plan: &Plan, options: &Options, mut promises: PromiseLog<'_>) -> LoggedTrial {
     let observer = Rc::new(RefCell::new(TrialObserver::default()));
-    let finished =
-        runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&observer))));
+    let finished = sim_runner::execution::run_watched(
+        plan,
+        options,
+        &mut promises,
+        Some(Box::new(Rc::clone(&observer))),
+    );
     count_events(&finished.summary);
     build_logged_trial(finished, observer.take(), promises)
 }
@@ -340,8 +346,8 @@ mod tests {
     use super::*;
     use crate::campaign::Campaign;
     use crate::profile::Profile;
-    use sim_runner::runner::record::Silence;
-    use sim_store::rng::Seed;
+    use sim_core::rng::Seed;
+    use sim_runner::record::Silence;
 
     fn compare_with_text(seeds: u64) {
         for (version, seed) in
@@ -350,7 +356,8 @@ mod tests {
             let mut profile = Profile::default();
             profile.version = Some(version);
             let case = crate::generate::case(Seed(seed), &profile, None);
-            let run = |plan: Plan| runner::run(&plan, &early_exit_options(), &mut Silence);
+            let run =
+                |plan: Plan| sim_runner::execution::run(&plan, &early_exit_options(), &mut Silence);
             let direct = run(case.plan().unwrap());
             let written = run(load(&case.into_file()).unwrap());
             assert_eq!(direct.summary.fingerprint, written.summary.fingerprint, "{seed}");

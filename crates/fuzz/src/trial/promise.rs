@@ -5,16 +5,18 @@ use std::ops::ControlFlow;
 
 use crate::trial;
 use crate::trial::signature::Signature;
+use sim_core::time::Time;
 use sim_engine::workload::{self, WorkloadDriver};
 use sim_engine::world::World;
-use sim_runner::runner::record::{
+use sim_runner::cancellation;
+use sim_runner::execution::Finished;
+use sim_runner::options::Options;
+use sim_runner::record::{
     Ending, Record, RecordEvent, Silence, Sink, SinkHooks, StepProgress, Summary,
 };
-use sim_runner::runner::{self, Finished, Options, cancellation};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Operation, ProcessAction, Step, StepKind};
-use sim_store::time::Time;
 
 /// Returns true for every `expect` step except `expect invariants`.
 pub(crate) fn is_promise(step: &Step) -> bool {
@@ -114,7 +116,7 @@ pub(crate) fn find_failing_run(
 /// Returns the promises that `plan` breaks in the simulator.
 pub(crate) fn broken_promises_in_model(plan: &Plan) -> BTreeSet<Signature> {
     let options = Options { without_logs: true, ..Options::default() };
-    broken_promises(plan, |plan| runner::run(plan, &options, &mut Silence).summary)
+    broken_promises(plan, |plan| sim_runner::execution::run(plan, &options, &mut Silence).summary)
 }
 
 /// Returns a copy of `plan` that does not stop at a violated invariant.

@@ -8,8 +8,8 @@ use crate::trial;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::Harm;
 use sim_engine::world::{ProcessStatus, View};
-use sim_runner::runner::record::Silence;
-use sim_runner::runner::{self, Options};
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::file::ScenarioFile;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,8 +33,12 @@ impl ReplayResult {
         let Ok(plan) = trial::load(file) else { return ReplayResult::default() };
         let options = Options { judged: true, without_logs: true, ..Options::default() };
         let view = Rc::new(RefCell::new(View::default()));
-        let finished =
-            runner::run_watched(&plan, &options, &mut Silence, Some(Box::new(Rc::clone(&view))));
+        let finished = sim_runner::execution::run_watched(
+            &plan,
+            &options,
+            &mut Silence,
+            Some(Box::new(Rc::clone(&view))),
+        );
 
         trial::count_events(&finished.summary);
         let world = &finished.world;

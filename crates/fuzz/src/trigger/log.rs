@@ -2,12 +2,12 @@
 
 use crate::trigger::Triggers;
 use crate::trigger::history::ClusterHistory;
+use sim_core::id::Ids;
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_engine::world::record_log::RecordLog;
-use sim_store::id::Ids;
-use sim_store::time::Time;
 
 /// The faults, process events and notices of a run, in order.
 ///

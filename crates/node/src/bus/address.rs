@@ -9,7 +9,7 @@ use crate::effect::LinkEnd;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
-use sim_store::id::{Endpoint, EndpointIx, Ids};
+use sim_core::id::{Endpoint, EndpointIx, Ids};
 
 /// The announced endpoint and its interned index, cached to avoid a lookup for every header
 /// (§1.2.2).

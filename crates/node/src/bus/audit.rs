@@ -2,7 +2,7 @@
 
 use crate::bus::Bus;
 use crate::wire::flags::Flags;
-use sim_store::id::Ids;
+use sim_core::id::Ids;
 
 impl Bus {
     pub(crate) fn audit(&self, ids: &Ids) {

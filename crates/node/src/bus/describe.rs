@@ -7,9 +7,9 @@ use crate::bus::bytes::COUNTS_BYTES;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{COUNTERS, Epoch};
-use sim_store::id::{Ids, NodeId};
-use sim_store::rules::Since;
-use sim_store::text::format_with;
+use sim_core::id::{Ids, NodeId};
+use sim_core::rules::Since;
+use sim_core::text::format_with;
 
 const SHOWS_FAILED_NODES: Since = Since::valkey(9, 0);
 const SHOWS_BUFFER_LIMIT: Since = Since::redis(7, 0);
@@ -159,7 +159,7 @@ fn write_counters(
 mod tests {
     use super::*;
     use crate::lab::{Lab, id, slot};
-    use sim_store::time::Millis;
+    use sim_core::time::Millis;
 
     #[test]
     fn node_line_has_all_fields_10_2() {

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
     use crate::lab::{Lab, id};
     use crate::wire::packet::MessageType;
-    use sim_store::rules::{Defect, Rule, Version};
+    use sim_core::rules::{Defect, Rule, Version};
 
     #[test]
     fn max_epoch_covers_all_nodes_2_8_1() {

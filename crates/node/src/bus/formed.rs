@@ -13,9 +13,9 @@ use crate::table::{PeerIx, PeerNameTable};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use crate::wire::section::AnnouncedNames;
-use sim_store::id::{Ids, NodeId};
-use sim_store::rules::Version;
-use sim_store::time::{Millis, Span};
+use sim_core::id::{Ids, NodeId};
+use sim_core::rules::Version;
+use sim_core::time::{Millis, Span};
 
 /// The initial `nodes.conf` contents shared by all nodes of a pre-formed cluster.
 #[derive(Debug)]

@@ -6,8 +6,8 @@ use crate::effect::{Ctx, LinkEnd, LinkId, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
-use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::time::Millis;
+use sim_core::id::{Endpoint, Ids, NodeId};
+use sim_core::time::Millis;
 
 /// The minimum handshake timeout, which applies if the node timeout is shorter (§1.1).
 const MIN_HANDSHAKE_TIMEOUT: Millis = Millis(1_000);
@@ -195,7 +195,7 @@ mod tests {
     use crate::lab::{Lab, endpoint, id};
     use crate::wire::flags::Flags;
     use crate::wire::packet::{Epoch, MessageType};
-    use sim_store::id::Endpoint;
+    use sim_core::id::Endpoint;
 
     fn meet(lab: &mut Lab, from: usize, to: usize) {
         lab.act(from, |node, ctx| node.bus.start_handshake(ctx, endpoint(to)));
@@ -262,7 +262,7 @@ mod tests {
         let mut lab = Lab::alone(1);
         let nowhere = Endpoint { cport: 9, ..endpoint(7) };
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, nowhere));
-        lab.node(0).config.node_timeout = sim_store::time::Millis(300);
+        lab.node(0).config.node_timeout = sim_core::time::Millis(300);
         lab.run(1_000);
         assert_eq!(lab.node(0).bus.table.len(), 2, "the timeout should be at least one second");
         lab.run(200);
@@ -303,7 +303,7 @@ mod tests {
     /// Returns the first message on each of two successive links to a node that never answers.
     fn first_messages(version: &str) -> Vec<MessageType> {
         let mut lab = Lab::alone(2);
-        lab.set_version(sim_store::rules::Version::named(version).unwrap());
+        lab.set_version(sim_core::rules::Version::named(version).unwrap());
         lab.isolate(0);
         meet(&mut lab, 0, 1);
         let mut kinds = Vec::new();

@@ -15,7 +15,7 @@ use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
-use sim_store::time::Millis;
+use sim_core::time::Millis;
 
 /// The longest time between two scans for missing links. It does not exceed the handshake timeout,
 /// so a link that is lost after one scan is noticed in time by the next.
@@ -202,7 +202,7 @@ mod tests {
     use crate::effect::{Input, LinkEnd, LinkId};
     use crate::lab::{Lab, id, ip};
     use crate::wire::packet::MessageType;
-    use sim_store::rules::Version;
+    use sim_core::rules::Version;
 
     #[test]
     fn new_inbound_link_closes_the_old_one() {

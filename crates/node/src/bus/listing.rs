@@ -16,9 +16,9 @@ use crate::table::{NodeEntry, PeerIx, TableSnapshot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use crate::wire::section::AnnouncedNames;
-use sim_store::id::{Ids, NodeId};
-use sim_store::slot::Slot;
-use sim_store::text::push_number;
+use sim_core::id::{Ids, NodeId};
+use sim_core::slot::Slot;
+use sim_core::text::push_number;
 
 /// The number of bytes reserved for each `CLUSTER NODES` line. Most lines are shorter.
 const LINE_BYTES: usize = 160;
@@ -236,7 +236,7 @@ fn write_ip(out: &mut String, ip: IpAddr) -> fmt::Result {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::text::format_with;
+    use sim_core::text::format_with;
 
     #[test]
     fn write_ip_matches_display_10_2() {

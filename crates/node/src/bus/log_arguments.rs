@@ -8,11 +8,11 @@ use crate::bus::{Bus, ShardId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, Packet};
-use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
-use sim_store::slot::Slot;
-use sim_store::time::Millis;
+use sim_core::id::{Endpoint, Ids, NodeId};
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::slot::Slot;
+use sim_core::time::Millis;
 
 const NAME_DEFAULTS_TO_ADDRESS: Since = Since::valkey(9, 1);
 

@@ -16,13 +16,13 @@ use crate::logging::{DEMOTED_LEVEL, MASTER_TERM};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, Packet};
-use sim_store::id::{Endpoint, NodeId};
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
-use sim_store::slot::Slot;
-use sim_store::text::format_with;
-use sim_store::text::log::{Level, Role};
-use sim_store::time::Millis;
+use sim_core::id::{Endpoint, NodeId};
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::slot::Slot;
+use sim_core::text::format_with;
+use sim_core::text::log::{Level, Role};
+use sim_core::time::Millis;
 
 // Release ranges for the `only` and `in` clauses below. The first matching `in` clause wins.
 const VALKEY: Since = Since::VALKEY;
@@ -444,8 +444,8 @@ impl fmt::Display for FakePointer {
 mod tests {
     use super::*;
     use crate::lab::{Lab, id};
-    use sim_store::rules::Version;
-    use sim_store::rules::version::Release::{Redis, Valkey};
+    use sim_core::rules::Version;
+    use sim_core::rules::version::Release::{Redis, Valkey};
 
     #[test]
     fn wording_depends_on_release() {

@@ -6,7 +6,7 @@ use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
-use sim_store::id::NodeIx;
+use sim_core::id::NodeIx;
 
 impl Bus {
     /// Removes a node and every reference to it (`clusterDelNode`, §2.5).
@@ -127,7 +127,7 @@ mod tests {
     use crate::effect::Effect;
     use crate::lab::{Lab, slot};
     use crate::wire::flags::Flags;
-    use sim_store::rules::Defect;
+    use sim_core::rules::Defect;
 
     #[test]
     fn nothing_points_to_a_deleted_node_2_5() {

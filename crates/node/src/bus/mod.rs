@@ -107,11 +107,11 @@ use crate::effect::admission::DownReason;
 use crate::table::{PeerIx, Table};
 use crate::wire::capabilities::PeerCapabilities;
 use crate::wire::packet::{COUNTERS, Epoch};
-use sim_store::id::NodeIx;
-use sim_store::rng::RngStream;
-use sim_store::rules::Rules;
-use sim_store::slot::SlotSet;
-use sim_store::time::Millis;
+use sim_core::id::NodeIx;
+use sim_core::rng::RngStream;
+use sim_core::rules::Rules;
+use sim_core::slot::SlotSet;
+use sim_core::time::Millis;
 
 pub use crate::table::GossipScratch;
 pub use address::AnnouncedEndpoint;

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use crate::effect::end::CrashCause;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
-use sim_store::id::{Endpoint, NodeId};
-use sim_store::slot::{SLOTS, Slot, SlotSet};
-pub use sim_store::text::file::FileText;
-use sim_store::text::format_with;
-use sim_store::time::Millis;
+use sim_core::id::{Endpoint, NodeId};
+use sim_core::slot::{SLOTS, Slot, SlotSet};
+pub use sim_core::text::file::FileText;
+use sim_core::text::format_with;
+use sim_core::time::Millis;
 
 /// A parsed `nodes.conf`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -9,10 +9,10 @@ use crate::effect::{Ctx, Effect};
 use crate::table::{PeerIx, TableSnapshot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
-use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::slot::Slot;
-use sim_store::text::format_with;
-use sim_store::time::Millis;
+use sim_core::id::{Endpoint, Ids, NodeId};
+use sim_core::slot::Slot;
+use sim_core::text::format_with;
+use sim_core::time::Millis;
 
 impl Bus {
     /// Returns the current contents of `nodes.conf` (§12.1).
@@ -230,7 +230,7 @@ mod tests {
     use crate::lab::{Lab, id, slot};
     use crate::process::Disk;
     use crate::wire::packet::Epoch;
-    use sim_store::rules::Version;
+    use sim_core::rules::Version;
 
     fn restarted(text: &str) -> Lab {
         let disk = |_| Disk { nodes_conf: Some(text.into()), ..Disk::default() };

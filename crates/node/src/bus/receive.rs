@@ -229,10 +229,10 @@ mod tests {
     use crate::wire::flags::Flags;
     use crate::wire::packet::{Body, Epoch, MessageType};
     use crate::wire::section::Gossip;
-    use sim_store::id::Endpoint;
-    use sim_store::resp::args;
-    use sim_store::rules::{Defect, Rule, Version};
-    use sim_store::time::Millis;
+    use sim_core::id::Endpoint;
+    use sim_core::resp::args;
+    use sim_core::rules::{Defect, Rule, Version};
+    use sim_core::time::Millis;
 
     #[test]
     fn higher_current_epoch_is_adopted_without_save_5_1_5() {

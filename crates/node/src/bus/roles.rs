@@ -180,8 +180,8 @@ mod tests {
     use crate::effect::{Exit, Input};
     use crate::lab::{CLIENT, Lab, endpoint, id, slot};
     use crate::wire::packet::MessageType;
-    use sim_store::resp::{Reply, args};
-    use sim_store::text::log::Role;
+    use sim_core::resp::{Reply, args};
+    use sim_core::text::log::Role;
 
     #[test]
     fn replicas_keep_insertion_order_2_4() {

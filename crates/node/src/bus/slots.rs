@@ -11,8 +11,8 @@ use smallvec::SmallVec;
 use crate::bus::{Bus, later};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::slot::owners::Owners;
-use sim_store::slot::{Slot, SlotSet};
+use sim_core::slot::owners::Owners;
+use sim_core::slot::{Slot, SlotSet};
 
 /// The owner of each slot, plus the migrating and importing slots.
 #[derive(Debug, Clone, Default)]
@@ -247,7 +247,7 @@ impl Bus {
 mod tests {
     use super::*;
     use crate::lab::{Lab, share, slot};
-    use sim_store::slot::SLOTS;
+    use sim_core::slot::SLOTS;
 
     #[test]
     fn add_slot_fails_if_assigned_2_7() {

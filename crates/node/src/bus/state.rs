@@ -11,9 +11,9 @@ use crate::effect::admission::DownReason;
 use crate::effect::notice::Coverage;
 use crate::table::OwnerCounts;
 use crate::wire::flags::Flags;
-use sim_store::rules::majority;
-use sim_store::slot::SLOTS;
-use sim_store::time::Millis;
+use sim_core::rules::majority;
+use sim_core::slot::SLOTS;
+use sim_core::time::Millis;
 
 /// The counts of slot owners at the last state update, if there has been one.
 #[derive(Debug, Clone, Default)]
@@ -152,7 +152,7 @@ mod tests {
     use crate::lab::{Lab, slot};
     use crate::table::PeerIx;
     use crate::wire::packet::MessageType;
-    use sim_store::rules::Defect;
+    use sim_core::rules::Defect;
 
     #[test]
     fn restarted_master_waits_two_seconds_6_6() {
@@ -239,10 +239,10 @@ mod tests {
             lab.node(0).config.node_timeout = Millis(timeout);
             let minority = lab.node(0).bus.among_minority_time;
             let check = |lab: &mut Lab| lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
-            lab.now = sim_store::time::Wall((minority.0 as u64 + delay - 1) * 1_000);
+            lab.now = sim_core::time::Wall((minority.0 as u64 + delay - 1) * 1_000);
             check(&mut lab);
             assert!(!lab.node(0).bus.state_ok, "{timeout}");
-            lab.now = sim_store::time::Wall((minority.0 as u64 + delay) * 1_000);
+            lab.now = sim_core::time::Wall((minority.0 as u64 + delay) * 1_000);
             check(&mut lab);
             assert!(lab.node(0).bus.state_ok, "{timeout}");
         }

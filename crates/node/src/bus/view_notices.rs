@@ -11,8 +11,8 @@ use crate::config::Config;
 use crate::effect::notice::{ClusterSettings, NodeRole};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
-use sim_store::id::{EndpointIx, NodeIx};
-use sim_store::slot::owners::{OwnedRun, Owners};
+use sim_core::id::{EndpointIx, NodeIx};
+use sim_core::slot::owners::{OwnedRun, Owners};
 
 /// Whether publishing a view ends the current batch of notices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

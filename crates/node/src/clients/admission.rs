@@ -9,8 +9,8 @@ use crate::clients::command;
 use crate::clients::output::ReplyKind;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
 use crate::wire::replication::ReplMessage;
-use sim_store::resp3::Reply;
-use sim_store::text::log::Level;
+use sim_core::resp3::Reply;
+use sim_core::text::log::Level;
 
 /// The error sent to a client that exceeds `maxclients` in cluster mode.
 const MAXCLIENTS_CLUSTER_ERROR: &str = "ERR max number of clients + cluster connections reached";
@@ -109,8 +109,8 @@ mod tests {
     use super::MAXCLIENTS_CLUSTER_ERROR;
     use crate::effect::{Input, LinkId};
     use crate::lab::{CLIENT, Lab};
-    use sim_store::resp::Reply;
-    use sim_store::text::log::Level;
+    use sim_core::resp::Reply;
+    use sim_core::text::log::Level;
 
     const OTHER: LinkId = LinkId(1_000_011);
 

@@ -10,13 +10,13 @@ use crate::clients::slot_traffic::TrafficBySlot;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
 use crate::effect::admission::PauseReason;
+use sim_core::connection_map::ConnectionMap;
+use sim_core::resp::Args;
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
+use sim_core::time::Millis;
 use sim_store::commands::blocking::{BlockedOnType, ListPop, SortedSetPop, StreamReadRequest};
-use sim_store::connection_map::ConnectionMap;
 use sim_store::keys::footprint::{Footprint, MemoryUsage};
-use sim_store::resp::Args;
-use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
-use sim_store::time::Millis;
 
 /// The number of clients that a server creates for itself at startup.
 const INTERNAL_CLIENTS: ByRelease<u64> =

@@ -9,9 +9,9 @@ use crate::Node;
 use crate::clients::client::Client;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
-use sim_store::resp3::Reply;
-use sim_store::slot::Slot;
-use sim_store::text::glob;
+use sim_core::resp3::Reply;
+use sim_core::slot::Slot;
+use sim_core::text::glob;
 
 pub(crate) type Subscribers = BTreeMap<Vec<u8>, Vec<LinkId>>;
 

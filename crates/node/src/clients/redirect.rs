@@ -14,11 +14,11 @@ use crate::clients::command::{
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
+use sim_core::resp::Args;
+use sim_core::rules::{Rule, Since};
+use sim_core::slot::Slot;
 use sim_store::commands::error::parse_database;
 use sim_store::keys::keyspace::Key;
-use sim_store::resp::Args;
-use sim_store::rules::{Rule, Since};
-use sim_store::slot::Slot;
 
 /// Before Redis 7.0, checking whether a key of an open slot is present counts as a read: it expires
 /// the key, and reports a hit or a miss.
@@ -401,7 +401,7 @@ fn is_write(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::lab::{CLIENT, Lab, slot};
-    use sim_store::resp::Reply;
+    use sim_core::resp::Reply;
 
     const OK: &str = "OK";
 

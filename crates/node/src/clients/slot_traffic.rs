@@ -7,10 +7,10 @@ use crate::clients::command::{CommandOutcome, Spec};
 use crate::clients::traffic::reply_bytes;
 use crate::effect::{Effect, LinkId};
 use crate::wire::replication::command_bytes;
-use sim_store::resp::{Args, args};
-use sim_store::resp3::Reply;
-use sim_store::slot::Slot;
-use sim_store::time::Span;
+use sim_core::resp::{Args, args};
+use sim_core::resp3::Reply;
+use sim_core::slot::Slot;
+use sim_core::time::Span;
 
 /// Traffic counters for a slot, accumulated since this node took ownership of the slot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::clients::command::{self, Spec};
 use crate::clients::traffic::Traffic;
-use sim_store::rules::version::Release;
-use sim_store::time::Millis;
+use sim_core::rules::version::Release;
+use sim_core::time::Millis;
 
 /// The counters reported by INFO.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use crate::Node;
 use crate::effect::{Ctx, Effect, Input, LinkId};
 use crate::wire::replication::{ReplMessage, command_bytes, digits, line_bytes};
-use sim_store::resp3::Reply;
-use sim_store::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::time::Millis;
 
 /// The number of samples that the rates are averaged over.
 const SAMPLES: usize = 16;

@@ -3,8 +3,8 @@
 use crate::config::releases::{self, Mutability, SELECTS_SLOT_STATS};
 use crate::config::setting::{self, Mismatch, SettingKind};
 use crate::config::{Config, ConfigError, find};
-use sim_store::rules::Since;
-use sim_store::text::number;
+use sim_core::rules::Since;
+use sim_core::text::number;
 
 /// Before Redis 7.0, CONFIG SET does not distinguish immutable directives from unknown ones, and
 /// gives no reason for rejecting the value of a directive that has its own parser.
@@ -324,7 +324,7 @@ fn invalid_limits(value: &str) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rules::Version;
+    use sim_core::rules::Version;
 
     fn config_of(version: &str) -> Config {
         Config::for_version(Version::named(version).unwrap())

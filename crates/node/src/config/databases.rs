@@ -1,8 +1,8 @@
 //! The number of databases, which depends on the mode and the release.
 
 use crate::config::{Config, Mode};
+use sim_core::rules::Since;
 use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
-use sim_store::rules::Since;
 
 const CLUSTER_RESETS_DATABASES: Since = Since::redis(7, 2);
 

@@ -30,11 +30,11 @@ pub use crate::config::newer_directives::{NewerDirective, all_newer_directives, 
 pub(crate) use crate::config::persistence::ShutdownFlags;
 use crate::config::setting::{AppendFsync, Mismatch, SavePoint};
 pub use crate::config::support::Support;
+use sim_core::rules::{ByRelease, Defects, Rule, Rules, Since, Timing, Version};
+use sim_core::text::glob;
+use sim_core::text::log::Level;
+use sim_core::time::Millis;
 use sim_store::commands::EventClass;
-use sim_store::rules::{ByRelease, Defects, Rule, Rules, Since, Timing, Version};
-use sim_store::text::glob;
-use sim_store::text::log::Level;
-use sim_store::time::Millis;
 
 const DEFAULT_BACKLOG_SIZE: ByRelease<u64> = ByRelease(1 << 20, &[(Since::valkey(8, 0), 10 << 20)]);
 const DROPS_GOPHER: Since = Since::redis(7, 0);

@@ -10,8 +10,8 @@ use crate::config::support::{
     CONFIG_SAVES, EXPIRY, HEARTBEATS, LOADING, LOG_LIMITS, LUA_API, MIGRATION_LIMITS,
     REDIS_COMPATIBILITY, REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
 };
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 const LOGS_JSON: Since = Since::valkey(9, 1);
 
@@ -368,7 +368,7 @@ mod tests {
     use super::*;
     use crate::config::{Config, ConfigDirective, directives, find, releases};
     use crate::lab::series::names_by_release;
-    use sim_store::rules::Version;
+    use sim_core::rules::Version;
 
     #[test]
     fn later_directives_are_new_and_accept_their_defaults() {

@@ -1,10 +1,10 @@
 //! Accessors for the directives about saving, syncing and shutting down that are stored as text.
 
 use crate::config::Config;
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
+use sim_core::time::Millis;
 use sim_store::keys::rdb::{RdbFormat, RdbLoader};
-use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
-use sim_store::time::Millis;
 
 /// The words that `shutdown-on-sigterm` accepts. All except `default` are also options of SHUTDOWN.
 pub(super) const SHUTDOWN_WORDS: ByRelease<&[&str]> = ByRelease(

@@ -2,8 +2,8 @@
 //! the CONFIG command.
 
 use crate::config::setting::SettingKind;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 const V7: Since = Since::redis(7, 0);
 

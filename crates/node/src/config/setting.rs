@@ -3,10 +3,10 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
+use sim_core::text::number;
 use sim_store::commands::EventClass;
-use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
-use sim_store::text::number;
 
 /// The client classes that `client-output-buffer-limit` accepts.
 pub(super) const CLIENT_CLASSES: [&str; 4] = ["normal", "replica", "slave", "pubsub"];

@@ -100,7 +100,7 @@ fn is_simulated(name: &str, value: &str, default: &str) -> bool {
 mod tests {
     use super::*;
     use crate::config::ConfigError;
-    use sim_store::rules::Version;
+    use sim_core::rules::Version;
 
     /// One line for each directive of the real servers, with the names of the versions that have it
     /// and its default in each. The lists come from `CONFIG GET *`, plus the hidden directives.

@@ -13,8 +13,8 @@ use crate::config::support::{
     LOG_LIMITS, SCRIPT_EFFECTS, TCP_OPTIONS, TRACKING,
 };
 use crate::config::{Config, DisklessLoad, Mode};
+use sim_core::text::log::Level;
 use sim_store::commands::EventClass;
-use sim_store::text::log::Level;
 
 const MAX: i64 = i64::MAX;
 const INT_MAX: i64 = i32::MAX as i64;

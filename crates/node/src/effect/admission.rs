@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use sim_store::id::NodeIx;
-use sim_store::slot::Slot;
+use sim_core::id::NodeIx;
+use sim_core::slot::Slot;
 
 /// The treatment of single-key commands by one node.
 #[derive(Debug, Clone, PartialEq, Eq)]

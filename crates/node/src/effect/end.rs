@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use sim_store::time::Wall;
+use sim_core::time::Wall;
 
 /// A termination initiated by the process itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

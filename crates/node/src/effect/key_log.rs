@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use sim_core::slot::Slot;
+use sim_core::time::Millis;
 use sim_store::keys::keyspace::{Key, Keyspace};
-use sim_store::slot::Slot;
-use sim_store::time::Millis;
 
 /// The identity of a key across nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -23,12 +23,12 @@ use crate::table::GossipScratch;
 use crate::table::PeerIx;
 use crate::wire::packet::{Packet, PacketPool};
 use crate::wire::replication::ReplMessage;
-use sim_store::id::{Endpoint, Ids};
-use sim_store::resp::{Args, Reply};
-use sim_store::resp3::Frame;
-use sim_store::text::file::FileText;
-use sim_store::text::log::{Level, Role};
-use sim_store::time::{Span, Wall};
+use sim_core::id::{Endpoint, Ids};
+use sim_core::resp::{Args, Reply};
+use sim_core::resp3::Frame;
+use sim_core::text::file::FileText;
+use sim_core::text::log::{Level, Role};
+use sim_core::time::{Span, Wall};
 
 pub use crate::wire::link::{LinkEnd, LinkId, LinkLoss};
 pub use differences::{KnownDifference, ReachedDifferences};

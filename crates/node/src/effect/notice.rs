@@ -11,11 +11,11 @@
 
 use crate::config::Config;
 use crate::wire::packet::Epoch;
-use sim_store::id::{GroupIx, NodeId, NodeIx};
-use sim_store::rules::{Timing, Version};
-use sim_store::slot::Slot;
-use sim_store::text::number;
-use sim_store::time::{Millis, Span};
+use sim_core::id::{GroupIx, NodeId, NodeIx};
+use sim_core::rules::{Timing, Version};
+use sim_core::slot::Slot;
+use sim_core::text::number;
+use sim_core::time::{Millis, Span};
 
 /// A notification that a node has made a decision or changed its view of the cluster. Each variant
 /// is described from the perspective of the node that emits it.

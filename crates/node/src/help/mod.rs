@@ -5,8 +5,8 @@
 
 mod table;
 
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 /// A subcommand or an option, as of the release that added or last changed it.
 #[derive(Debug)]

@@ -22,13 +22,13 @@ use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, MessageType, Packet};
 use crate::wire::section::Gossip;
-use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::resp::{Args, Reply, args};
-use sim_store::rng::Seed;
-use sim_store::rules::{Defect, Version};
-use sim_store::slot::{SLOTS, Slot, SlotSet};
-use sim_store::text::log::{Level, Role};
-use sim_store::time::{Millis, Wall};
+use sim_core::id::{Endpoint, Ids, NodeId};
+use sim_core::resp::{Args, Reply, args};
+use sim_core::rng::Seed;
+use sim_core::rules::{Defect, Version};
+use sim_core::slot::{SLOTS, Slot, SlotSet};
+use sim_core::text::log::{Level, Role};
+use sim_core::time::{Millis, Wall};
 
 /// A log line that a node wrote.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,11 +10,11 @@ use crate::Node;
 use crate::effect::{Ctx, Effect, KnownDifference};
 use crate::persistence::loading::key_delay;
 use crate::persistence::storage::{AOF_IS_MULTI_PART, dump_summary};
+use sim_core::rules::{ByRelease, Since};
+use sim_core::text::log::{Level, Role};
+use sim_core::time::Span;
 use sim_store::keys::dump::{self, Dump};
 use sim_store::keys::rdb::RdbFormat;
-use sim_store::rules::{ByRelease, Since};
-use sim_store::text::log::{Level, Role};
-use sim_store::time::Span;
 
 pub(super) const LOGS_DUMP_SUMMARY: Since = Since::redis(8, 4);
 const STREAM_TARGET: ByRelease<&str> = ByRelease(

@@ -14,12 +14,12 @@ use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, KnownDifference, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
+use sim_core::rules::{ByRelease, Since};
+use sim_core::text::number::percentage;
+use sim_core::time::{Span, Wall};
 use sim_store::keys::dump::{self, Dump, DumpOffset, MIN_SCHEDULED_DURATION, USED_MEM_AT_CREATION};
 use sim_store::keys::footprint::Footprint;
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rules::{ByRelease, Since};
-use sim_store::text::number::percentage;
-use sim_store::time::{Span, Wall};
 
 const SERVES_DURING_SWAP: Since = Since::redis(7, 0);
 const FORGETS_STREAM_DATABASE: Since = Since::valkey(9, 1);
@@ -489,8 +489,8 @@ mod tests {
     use crate::effect::Exit;
     use crate::lab::Lab;
     use crate::process::{Disk, Termination};
+    use sim_core::resp::Reply;
     use sim_store::keys::keyspace::Value;
-    use sim_store::resp::Reply;
 
     /// Starts a node that has 10 MB of keys to load.
     fn starting(appendonly: bool) -> Lab {
@@ -550,7 +550,7 @@ mod tests {
         assert_eq!(lab.exits, [(0, Exit::Shutdown)]);
         let mut lab = starting(false);
         lab.replies.clear();
-        let words = sim_store::resp::args(["SHUTDOWN", "SAVE"]);
+        let words = sim_core::resp::args(["SHUTDOWN", "SAVE"]);
         lab.input(0, crate::effect::Input::Command(LinkId(1_001), words.into()));
         assert!(!lab.logged(0, "Saving the final RDB snapshot before exiting."));
         assert_eq!(lab.exits, [(0, Exit::Shutdown)]);

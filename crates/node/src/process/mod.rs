@@ -18,11 +18,11 @@ use std::sync::Arc;
 use crate::bus::FormedCluster;
 use crate::config::Config;
 use crate::process::idle_cron::IdleCron;
-use sim_store::id::NodeId;
+use sim_core::id::NodeId;
+use sim_core::rng::{RngPurpose, RngStream, Seed};
+use sim_core::text::file::FileText;
+use sim_core::time::{Millis, Span};
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::{RngPurpose, RngStream, Seed};
-use sim_store::text::file::FileText;
-use sim_store::time::{Millis, Span};
 
 pub use crate::effect::end::Termination;
 

@@ -6,8 +6,8 @@ use crate::config::Config;
 use crate::persistence::storage::Storage;
 use crate::process::Boot;
 use crate::process::shutdown::PendingShutdown;
-use sim_store::id::NodeId;
-use sim_store::rng::{RngPurpose, RngStream};
+use sim_core::id::NodeId;
+use sim_core::rng::{RngPurpose, RngStream};
 
 /// The server state that is independent of the cluster and of replication.
 #[derive(Debug, Clone)]

@@ -8,10 +8,10 @@ use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
 use crate::replication::upstream::link_error_text;
 use crate::wire::replication::ReplicationPosition;
-use sim_store::resp3::Reply;
-use sim_store::rules::{Rule, Since};
-use sim_store::text::log::Level;
-use sim_store::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::rules::{Rule, Since};
+use sim_core::text::log::Level;
+use sim_core::time::Millis;
 
 const REDIRECTS_BLOCKED_CLIENTS: Since = Since::valkey(9, 0);
 

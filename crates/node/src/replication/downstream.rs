@@ -17,12 +17,12 @@ use crate::replication::Replication;
 use crate::replication::history::FullResyncReason;
 use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::{ReplMessage, ReplicationPosition, StreamCommand, Write};
-use sim_store::id::NodeIx;
+use sim_core::id::NodeIx;
+use sim_core::resp::Args;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::slot::Slot;
 use sim_store::keys::dump::Dump;
-use sim_store::resp::Args;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
-use sim_store::slot::Slot;
 
 const COUNTS_WRITES_WITHOUT_BACKLOG: Since = Since::redis(7, 2);
 
@@ -497,7 +497,7 @@ impl Node {
     fn propagate_multi(&mut self, ctx: &mut Ctx<'_>) {
         if self.replication.multi_state == MultiState::Begun {
             self.replication.multi_state = MultiState::Propagated;
-            self.propagate(ctx, sim_store::resp::args(["MULTI"]));
+            self.propagate(ctx, sim_core::resp::args(["MULTI"]));
         }
     }
 

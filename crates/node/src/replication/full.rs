@@ -8,9 +8,9 @@ use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
 use crate::wire::replication::{ReplMessage, ReplicationPosition, StreamCommand};
+use sim_core::rules::{ByRelease, Since};
 use sim_store::keys::dump::{self, Dump, MIN_SCHEDULED_DURATION};
 use sim_store::keys::rdb::RdbFormat;
-use sim_store::rules::{ByRelease, Since};
 
 /// A replica with offset 0 counts as empty, so the master does not wait for its periodic PING.
 const PINGS_AT_OFFSET_ZERO: Since = Since::valkey(9, 1);

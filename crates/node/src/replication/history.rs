@@ -6,8 +6,8 @@
 
 use crate::replication::backlog::Backlog;
 use crate::wire::replication::{ReplicationPosition, StreamCommand};
+use sim_core::rng::RngStream;
 use sim_store::keys::position::ReplicationId;
-use sim_store::rng::RngStream;
 
 /// A server's replication IDs, offset and backlog.
 #[derive(Debug, Clone)]
@@ -166,7 +166,7 @@ impl ReplicationHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{RngPurpose, Seed};
+    use sim_core::rng::{RngPurpose, Seed};
 
     fn rng() -> RngStream {
         Seed(1).stream(RngPurpose::Replication, 0, 0)

@@ -51,9 +51,9 @@ use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::stream::DisklessSync;
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::ReplicationPosition;
-use sim_store::id::Endpoint;
+use sim_core::id::Endpoint;
+use sim_core::rng::RngStream;
 use sim_store::keys::footprint::{Footprint, MemoryUsage};
-use sim_store::rng::RngStream;
 
 /// A node's replication state.
 #[derive(Debug, Clone)]

@@ -12,7 +12,7 @@ use crate::clients::command::DEFAULT_USER;
 use crate::effect::{Ctx, LinkEnd, LinkId};
 use crate::replication::Replication;
 use crate::wire::replication::ReplMessage;
-use sim_store::rules::version::Release;
+use sim_core::rules::version::Release;
 
 /// A connection from a replica that has not sent PSYNC yet.
 #[derive(Debug, Clone)]

@@ -12,9 +12,9 @@ use crate::persistence::child::ChildTask;
 use crate::persistence::loading::key_delay;
 use crate::replication::downstream::ReplicaStage;
 use crate::wire::replication::ReplMessage;
+use sim_core::rules::{ByRelease, Since};
+use sim_core::time::Span;
 use sim_store::keys::dump::{self, Dump, DumpOffset};
-use sim_store::rules::{ByRelease, Since};
-use sim_store::time::Span;
 
 const ACK_REPLICA_TERM: ByRelease<&str> = ByRelease("slave", &[(Since::redis(7, 2), "replica")]);
 

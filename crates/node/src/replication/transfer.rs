@@ -10,9 +10,9 @@ use crate::effect::{Ctx, LinkId, Notice};
 use crate::persistence::storage::CLEANING_LOG_LINE;
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
+use sim_core::rules::{ByRelease, Since};
 use sim_store::keys::dump::Dump;
 use sim_store::keys::rdb::LoadError;
-use sim_store::rules::{ByRelease, Since};
 
 const ALWAYS_ACKNOWLEDGES_LOAD: Since = Since::valkey(8, 0);
 const REUSES_RDB_AS_AOF_BASE: Since = Since::valkey(9, 1);

@@ -5,7 +5,7 @@ use crate::Node;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
 use crate::persistence::loading::DeferredLinkEvent;
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
-use sim_store::id::Endpoint;
+use sim_core::id::Endpoint;
 use sim_store::keys::position::ReplicationId;
 
 /// What a node does with its replication history when it leaves a master.

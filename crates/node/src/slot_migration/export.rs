@@ -7,9 +7,9 @@ use crate::effect::{Ctx, LinkId};
 use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, format_ranges};
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
-use sim_store::id::NodeIx;
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::time::Millis;
+use sim_core::id::NodeIx;
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::time::Millis;
 
 impl Node {
     /// Handles a message from the destination.

@@ -10,8 +10,8 @@ use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, format_ranges};
 use crate::slot_migration::{MigrationEvent, report_milestone};
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
-use sim_store::rules::Rule;
-use sim_store::slot::SlotSet;
+use sim_core::rules::Rule;
+use sim_core::slot::SlotSet;
 
 /// The number of cron runs between retries.
 const RETRY_INTERVAL_TICKS: u64 = 10;

@@ -7,10 +7,10 @@ use crate::slot_migration::task::{format_ranges, named_states};
 use crate::slot_migration::{MigrationEvent, report_milestone};
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
-use sim_store::id::NodeIx;
-use sim_store::resp3::Reply;
-use sim_store::slot::SlotSet;
-use sim_store::time::Millis;
+use sim_core::id::NodeIx;
+use sim_core::resp3::Reply;
+use sim_core::slot::SlotSet;
+use sim_core::time::Millis;
 
 /// A node's role in a migration job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

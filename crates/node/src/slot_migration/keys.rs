@@ -12,12 +12,12 @@ use crate::slot_migration::MIGRATES_WITH_JOBS;
 use crate::slot_migration::job::JobState;
 use crate::wire::migration::{KeyBatch, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
+use sim_core::resp::{Args, args};
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::time::Span;
 use sim_store::keys::dump::{self, Dump};
 use sim_store::keys::keyspace::{StoredValue, Value};
 use sim_store::keys::rdb;
-use sim_store::resp::{Args, args};
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::time::Span;
 
 /// The maximum size of one batch of keys, in bytes. A batch is also limited to `BATCH_TIME`.
 const BATCH_BYTES: u64 = 1 << 20;

@@ -34,9 +34,9 @@ use crate::slot_migration::task::{SlotTask, TaskSide, TaskState};
 use crate::slot_migration::trim::MasterTask;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::ReplMessage;
+use sim_core::rules::Since;
+use sim_core::slot::{Slot, SlotSet};
 use sim_store::keys::footprint::{Footprint, MemoryUsage};
-use sim_store::rules::Since;
-use sim_store::slot::{Slot, SlotSet};
 
 /// The releases that use Valkey-style migration jobs instead of Redis-style tasks.
 const MIGRATES_WITH_JOBS: Since = Since::valkey(9, 0);
@@ -144,7 +144,7 @@ impl SlotMigrations {
     }
 
     /// Returns true if the keys of this slot are waiting to be deleted.
-    pub(crate) fn is_trimming(&self, slot: sim_store::slot::Slot) -> bool {
+    pub(crate) fn is_trimming(&self, slot: sim_core::slot::Slot) -> bool {
         self.pending_trims.iter().any(|slots| slots.contains(slot))
     }
 

@@ -5,10 +5,10 @@ use crate::slot_migration::report_milestone;
 use crate::slot_migration::{MigrationEvent, SlotMigrations};
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
-use sim_store::id::NodeIx;
-use sim_store::resp3::Reply;
-use sim_store::slot::SlotSet;
-use sim_store::time::Millis;
+use sim_core::id::NodeIx;
+use sim_core::resp3::Reply;
+use sim_core::slot::SlotSet;
+use sim_core::time::Millis;
 
 /// A node's role in a migration task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

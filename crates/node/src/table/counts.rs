@@ -8,8 +8,8 @@ use crate::table::reports::FailReport;
 use crate::table::{PeerIx, Table, whole_seconds};
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
-use sim_store::slot::SlotSet;
-use sim_store::time::Millis;
+use sim_core::slot::SlotSet;
+use sim_core::time::Millis;
 
 /// Node counts that let the cron check for pending work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -2,7 +2,7 @@
 
 use crate::table::marks::NEEDS_LINK;
 use crate::table::{PeerIx, Table, whole_seconds};
-use sim_store::time::Millis;
+use sim_core::time::Millis;
 
 /// Up to this many nodes, an ordered scan is cheaper than sorting the results.
 pub(super) const SMALL_TABLE: usize = 64;

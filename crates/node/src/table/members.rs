@@ -8,9 +8,9 @@ use crate::table::marks::PeerMarks;
 use crate::table::peer::{Peer, PeerHistories};
 use crate::table::{PeerIx, PeerNameTable, Table};
 use crate::wire::flags::Flags;
-use sim_store::id::{Endpoint, EndpointIx, Ids, NodeId, NodeIx};
-use sim_store::slot::SlotSet;
-use sim_store::time::Millis;
+use sim_core::id::{Endpoint, EndpointIx, Ids, NodeId, NodeIx};
+use sim_core::slot::SlotSet;
+use sim_core::time::Millis;
 
 /// A node's index, ID and address.
 #[derive(Debug, Clone, Copy)]

@@ -56,10 +56,10 @@ use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
 use crate::wire::packet::Epoch;
 use crate::wire::section::{Gossip, GossipSection};
-use sim_store::id::{EndpointIx, Ids, NodeId, NodeIx};
-use sim_store::rng::RngStream;
-use sim_store::slot::SlotSet;
-use sim_store::time::Millis;
+use sim_core::id::{EndpointIx, Ids, NodeId, NodeIx};
+use sim_core::rng::RngStream;
+use sim_core::slot::SlotSet;
+use sim_core::time::Millis;
 
 pub use crate::wire::names::{PeerIx, PeerNameTable};
 pub(crate) use counts::OwnerCounts;
@@ -499,7 +499,7 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{RngPurpose, Seed};
+    use sim_core::rng::{RngPurpose, Seed};
     use std::collections::BTreeSet;
 
     pub(super) fn filled(count: u64, seed: u64) -> (Table, Ids, Vec<PeerIx>) {
@@ -586,7 +586,7 @@ mod tests {
         }
         assert!(Arc::ptr_eq(&copies[0].names, &copies[1].names));
         let elsewhere =
-            ids.intern_endpoint(sim_store::id::Endpoint { port: 7, ..Default::default() });
+            ids.intern_endpoint(sim_core::id::Endpoint { port: 7, ..Default::default() });
         copies[0].set_endpoint(peers[1], elsewhere);
         assert_eq!(copies[0].endpoint(peers[1]), elsewhere);
         assert_eq!(copies[1].endpoint(peers[1]), Ids::EMPTY_ENDPOINT);

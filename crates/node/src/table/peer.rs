@@ -6,8 +6,8 @@ use crate::table::PeerIx;
 use crate::table::peer_map::PeerMap;
 use crate::wire::link::LinkId;
 use crate::wire::packet::Epoch;
-use sim_store::slot::SlotSet;
-use sim_store::time::Millis;
+use sim_core::slot::SlotSet;
+use sim_core::time::Millis;
 
 /// The fields of a node that are used on every packet. They fit in one cache line.
 #[derive(Debug, Clone)]

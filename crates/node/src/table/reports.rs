@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use crate::table::PeerIx;
 use crate::table::peer_map::PeerMap;
-use sim_store::time::Millis;
+use sim_core::time::Millis;
 
 /// Rows grow by this many cells, because doubling would waste gigabytes in a large cluster.
 const ROW_STEP: usize = 32;
@@ -293,7 +293,7 @@ fn sort_by_arrival(mut reports: Vec<(PeerIx, ReportStamp)>) -> Vec<FailReport> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{RngPurpose, Seed};
+    use sim_core::rng::{RngPurpose, Seed};
 
     #[test]
     fn the_matrix_behaves_like_a_list_for_each_suspect() {

@@ -11,7 +11,7 @@ use crate::table::hot_state::HotState;
 use crate::table::peer_bits::{BUCKET_MAX, PeerBits};
 use crate::table::probabilities::Probability;
 use crate::wire::section::{ABSENT, CompactGossip, NEVER_SEEN};
-use sim_store::rng::{SimdRng, SmallRngStream};
+use sim_core::rng::{SimdRng, SmallRngStream};
 
 /// The maximum number of samples generated per batch.
 const MAX_BATCH_SIZE: usize = 64;
@@ -281,7 +281,7 @@ mod tests {
     use super::*;
     use crate::wire::flags::Flags;
     use crate::wire::names::PeerNameTable;
-    use sim_store::id::{EndpointIx, NodeIx};
+    use sim_core::id::{EndpointIx, NodeIx};
     use std::sync::Arc;
 
     /// Builds a set of test peers. Every third peer has a bucket length of 2, and every seventh
@@ -307,7 +307,7 @@ mod tests {
     }
 
     fn burst(seed: u64) -> SmallRngStream {
-        sim_store::rng::Seed(seed).small_stream(sim_store::rng::RngPurpose::Gossip, 0, 0)
+        sim_core::rng::Seed(seed).small_stream(sim_core::rng::RngPurpose::Gossip, 0, 0)
     }
 
     /// The sampling method under test.

@@ -94,8 +94,8 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::id::Ids;
-    use sim_store::time::Millis;
+    use sim_core::id::Ids;
+    use sim_core::time::Millis;
 
     #[test]
     fn sections_keep_the_suspects_of_their_time_4_4() {

@@ -8,10 +8,10 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::wire::replication::{Write, command_bytes, digits, line_bytes};
-use sim_store::id::{NodeId, NodeIx, ParseNodeIdError};
+use sim_core::id::{NodeId, NodeIx, ParseNodeIdError};
+use sim_core::rng::RngStream;
+use sim_core::slot::SlotSet;
 use sim_store::keys::dump::Dump;
-use sim_store::rng::RngStream;
-use sim_store::slot::SlotSet;
 
 /// The ID of a migration, which is 40 hex digits and the same on both sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -177,8 +177,8 @@ impl SlotMessage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{RngPurpose, Seed};
-    use sim_store::slot::Slot;
+    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::slot::Slot;
 
     #[test]
     fn messages_have_the_length_of_their_commands() {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::wire::flags::Flags;
-use sim_store::id::{EndpointIx, NodeIx};
+use sim_core::id::{EndpointIx, NodeIx};
 
 /// A node's index in one process's table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use crate::wire::flags::Flags;
 use crate::wire::section::GossipSection;
-use sim_store::id::{EndpointIx, Ids, NodeIx};
+use sim_core::id::{EndpointIx, Ids, NodeIx};
+use sim_core::slot::SlotSet;
 use sim_store::keys::footprint::{Footprint, MemoryUsage};
-use sim_store::slot::SlotSet;
 
 /// A config epoch or `currentEpoch` value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]

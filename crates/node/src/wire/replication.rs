@@ -7,13 +7,13 @@
 use std::sync::Arc;
 
 use crate::wire::migration::SlotMessage;
-use sim_store::id::NodeIx;
+use sim_core::id::NodeIx;
+use sim_core::resp::Args;
+use sim_core::rules::version::Release;
+use sim_core::slot::Slot;
 use sim_store::keys::dump::Dump;
 use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::keys::position::ReplicationId;
-use sim_store::resp::Args;
-use sim_store::rules::version::Release;
-use sim_store::slot::Slot;
 
 pub use sim_store::keys::position::ReplicationPosition;
 
@@ -306,8 +306,8 @@ impl Footprint for ReplMessage {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use sim_store::resp::args;
-    use sim_store::rng::{RngPurpose, Seed};
+    use sim_core::resp::args;
+    use sim_core::rng::{RngPurpose, Seed};
 
     /// Encodes a command as RESP, as a reference for the computed lengths.
     fn encoded(words: &[Vec<u8>]) -> Vec<u8> {

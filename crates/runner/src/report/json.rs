@@ -8,14 +8,14 @@ use std::ops::ControlFlow;
 
 use serde::Serialize;
 
+use crate::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
 use crate::report::stats::fingerprint;
 use crate::report::workload_json::{self, LostWriteJson, WorkloadRecord};
 use crate::report::{store_error, write_json_line};
-use crate::runner::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
+use sim_core::time::Wall;
 use sim_engine::world::Stats;
 use sim_node::wire::packet::MessageType;
 use sim_scenario::plan::Plan;
-use sim_store::time::Wall;
 
 /// The version of the JSON format.
 pub const VERSION: u32 = 1;

@@ -2,24 +2,16 @@
 //!
 //! *Architecture invariant:* reports only read records and plans.
 
-pub mod cause;
 pub mod csv;
-pub mod data_loss;
-pub mod invariants;
 pub mod json;
-pub mod lesson;
 pub mod masking;
-pub mod phases;
-mod service_json;
+pub mod number;
 pub mod shell;
 pub mod snapshot;
 mod stable;
 pub mod stats;
-pub mod sweep;
 pub mod table;
-pub mod timeline;
 pub mod transcript;
-pub mod why;
 pub mod width;
 mod workload;
 mod workload_json;

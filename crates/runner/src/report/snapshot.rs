@@ -6,18 +6,16 @@
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
+use crate::options::Options;
+use crate::record::{Channel, CliStart, Job, Record, RecordEvent, Sink, SinkHooks, Summary};
 use crate::report::stable::{self, EpochMode, StableNames, StableRecords};
 use crate::report::transcript::Transcript;
-use crate::runner::record::{
-    Channel, CliStart, Job, Record, RecordEvent, Sink, SinkHooks, Summary,
-};
-use crate::runner::{self, Options};
+use sim_core::id::NodeId;
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::escape::Escaped;
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
-use sim_store::id::NodeId;
 
 /// The result of running a scenario for a snapshot test.
 #[derive(Debug)]
@@ -34,7 +32,7 @@ pub struct SnapshotRun {
 #[must_use]
 pub fn run(plan: &Plan) -> SnapshotRun {
     let Ok(run) = capture(plan, |sink| {
-        Ok::<_, Infallible>(runner::run(plan, &Options::default(), sink).summary)
+        Ok::<_, Infallible>(crate::execution::run(plan, &Options::default(), sink).summary)
     });
     run
 }

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::record::Summary;
+use crate::report::number::count;
 use crate::report::table::{Column, table};
-use crate::runner::record::Summary;
-use crate::trace::format::count;
+use sim_core::time::Span;
 use sim_scenario::durations;
-use sim_store::time::Span;
 
 /// A human-readable table of a run's counters and speed.
 #[derive(Debug)]

@@ -10,13 +10,13 @@ use std::ops::ControlFlow;
 
 use anstyle::Style;
 
+use crate::record::{Job, LogLine, Record, RecordEvent, Sink, StepDuration};
 use crate::report::width::Width;
 use crate::report::{store_error, workload};
-use crate::runner::record::{Job, LogLine, Record, RecordEvent, Sink, StepDuration};
+use sim_core::text::log::LogDate;
+use sim_core::time::{Span, Wall};
 use sim_scenario::escape::Escaped;
 use sim_scenario::units::human_readable;
-use sim_store::text::log::LogDate;
-use sim_store::time::{Span, Wall};
 
 const COMMAND: Style = Style::new().bold();
 const COMMENT: Style = Style::new().dimmed();

@@ -1,11 +1,11 @@
 //! The human-readable summary of a workload's results.
 
-use crate::runner::record::WorkloadOutcome;
+use crate::record::WorkloadOutcome;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Counter, WorkloadSummary, WriteLossCause, WriteLossEvent};
 use sim_scenario::units::{human_readable, plural};
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 /// The maximum number of loss events or outages to list individually.
 const LISTED_MAX: usize = 12;

@@ -2,9 +2,9 @@
 
 use std::num::NonZeroUsize;
 
-use sim_runner::runner::record::Ending;
-use sim_runner::sweep::{Distribution, Measure, Results, Sweep};
-use sim_store::time::Span;
+use sim_analysis::sweep::{Distribution, Measure, Results, Sweep};
+use sim_core::time::Span;
+use sim_runner::record::Ending;
 
 /// How far a real minimum or maximum may lie outside the simulated range, to allow for scheduling
 /// jitter.

@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
+use sim_core::id::{Ids, NodeIx};
+use sim_core::rng::Seed;
+use sim_core::text::log::Level;
+use sim_core::time::{EventId, Millis, Span};
 use sim_engine::redis_cli::processes::Invocation;
 use sim_engine::simulation::Simulation;
 use sim_engine::workload::{ClientGroups, Pace, WorkloadDriver, WorkloadSettings};
@@ -14,10 +18,6 @@ use sim_engine::world::{
 };
 use sim_node::config::Config;
 use sim_node::effect::notice::{Coverage, FailEvidence, Notice, PfailReason, PromotionBasis};
-use sim_store::id::{Ids, NodeIx};
-use sim_store::rng::Seed;
-use sim_store::text::log::Level;
-use sim_store::time::{EventId, Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 

@@ -6,6 +6,11 @@ use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
+use sim_core::id::Ids;
+use sim_core::resp::args;
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::text::log::Level;
+use sim_core::time::{Millis, Span};
 use sim_engine::world::crash_points::{Armed, DeathKind, Point};
 use sim_engine::world::interception::Interception;
 use sim_engine::world::{
@@ -13,11 +18,6 @@ use sim_engine::world::{
 };
 use sim_node::config::Config;
 use sim_node::wire::packet::MessageType;
-use sim_store::id::Ids;
-use sim_store::resp::args;
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_store::text::log::Level;
-use sim_store::time::{Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NODES: u32 = 6;

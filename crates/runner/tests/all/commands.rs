@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use crate::virtual_cluster::{Cluster, Plan};
+use sim_core::resp::Reply;
+use sim_core::time::Span;
 use sim_engine::world::{ClientEvent, NodeNo};
 use sim_node::config::Config;
-use sim_store::resp::Reply;
-use sim_store::time::Span;
 
 /// Returns a converged cluster of three masters with one replica each. Node 0 owns the key `{b}`,
 /// node 1 owns `k`, and node 2 owns `{a}`.

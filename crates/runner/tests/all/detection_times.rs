@@ -2,7 +2,7 @@
 //! three masters crashes with DEBUG SEGFAULT and is restarted after a short, medium or long delay.
 
 use crate::bands::{Real, describe, mismatches, on_one_host, sweep};
-use sim_runner::sweep::{Distribution, Results};
+use sim_analysis::sweep::{Distribution, Results};
 
 /// Measurements of real clusters, by node timeout and quantity.
 const REAL: &str = include_str!("../data/detection.csv");

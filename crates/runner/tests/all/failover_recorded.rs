@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::virtual_cluster::{Cluster, Plan};
+use sim_core::id::NodeId;
+use sim_core::resp::Reply;
+use sim_core::time::Span;
 use sim_engine::world::NodeNo;
 use sim_node::config::Config;
-use sim_store::id::NodeId;
-use sim_store::resp::Reply;
-use sim_store::time::Span;
 
 /// The log of one node, as pairs of role letter and message.
 type Log = Vec<(char, String)>;

@@ -2,8 +2,8 @@
 //! one of three masters with SIGKILL; the others vary the cluster and the fault.
 
 use crate::bands::{Real, describe, mismatches, on_one_host, sweep};
-use sim_runner::sweep::Distribution;
-use sim_store::time::Span;
+use sim_analysis::sweep::Distribution;
+use sim_core::time::Span;
 
 /// The number of seeds for each of the six combinations of killed master and observer. This gives
 /// about 1,000 runs in total.

@@ -2,8 +2,8 @@
 //! same node, and compares the result with real clusters.
 
 use crate::bands::{on_one_host, sweep};
-use sim_runner::sweep::Distribution;
-use sim_store::time::Span;
+use sim_analysis::sweep::Distribution;
+use sim_core::time::Span;
 
 /// Builds a scenario that starts the nodes one by one and then has each of them meet the first
 /// node, as in the real runs.

@@ -1,11 +1,11 @@
 //! Tests that an idle cluster sends PINGs at the same rate as a real one (§4.8). The expected rates
 //! were measured on loopback.
 
+use sim_core::rng::Seed;
+use sim_core::time::{Millis, Span};
 use sim_engine::world::{Setup, World};
 use sim_node::config::Config;
 use sim_node::wire::packet::MessageType;
-use sim_store::rng::Seed;
-use sim_store::time::{Millis, Span};
 
 const WARM_UP: Span = Span::secs(60);
 const MEASURED: Span = Span::secs(120);

@@ -5,13 +5,13 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::panic::catch_unwind;
 
 use crate::virtual_cluster::next_event;
+use sim_core::resp::{Reply, args};
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::time::{Millis, Span};
 use sim_engine::world::{ClientEvent, NodeNo, Setup, World};
 use sim_node::bus::nodes_conf::FileText;
 use sim_node::config::{Config, Mode};
 use sim_node::process::Disk;
-use sim_store::resp::{Reply, args};
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_store::time::{Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// Five cluster nodes and one standalone server.

@@ -4,17 +4,17 @@ use std::cell::RefCell;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
+use sim_core::id::{Ids, NodeId};
+use sim_core::resp::{Reply, args};
+use sim_core::rng::Seed;
+use sim_core::text::log::Level;
+use sim_core::time::{Millis, Span, Time};
 use sim_engine::world::{
     BudgetSpent, ClientEvent, ClientNo, InitialTopology, NodeNo, Observer, RecordPayload, Setup,
     Site, Subscription, World, WorldRecord,
 };
 use sim_node::config::Config;
 use sim_node::effect::Notice;
-use sim_store::id::{Ids, NodeId};
-use sim_store::resp::{Reply, args};
-use sim_store::rng::Seed;
-use sim_store::text::log::Level;
-use sim_store::time::{Millis, Span, Time};
 
 #[derive(Debug, Clone)]
 pub struct Line {

@@ -7,7 +7,7 @@ use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Error as _, Serialize, SerializeMap as _, Serializer};
 
 use crate::located::Located;
-use sim_store::shared_sort::SharedSort;
+use sim_core::shared_sort::SharedSort;
 
 /// A list of redis.conf directives, in source order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::located::Located;
-use sim_store::rules::version::Release;
-use sim_store::rules::{ResolvedVersion, Version};
+use sim_core::rules::version::Release;
+use sim_core::rules::{ResolvedVersion, Version};
 
 /// Settings for `sim test`. Other commands ignore them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]

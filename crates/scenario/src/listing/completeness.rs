@@ -7,8 +7,8 @@ use crate::listing::{
     EvidenceKind, ListedCluster, ListingError, ListingErrorKind, MergedListings, NodeListing,
     TextRange,
 };
-use sim_store::id::NodeId;
-use sim_store::slot::{SLOTS, SlotSet};
+use sim_core::id::NodeId;
+use sim_core::slot::{SLOTS, SlotSet};
 
 /// Rejects a listing that lacks slots, nodes or replicas if its command may have dropped them.
 pub(super) fn reject_filtered(

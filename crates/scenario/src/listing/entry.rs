@@ -4,8 +4,8 @@ use crate::listing::host::{self, ListedHost};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextWord;
 use crate::listing::{ListingErrorKind, TextRange};
-use sim_store::id::NodeId;
-use sim_store::slot::{Slot, SlotSet};
+use sim_core::id::NodeId;
+use sim_core::slot::{Slot, SlotSet};
 
 /// A node as it appears in one listing.
 #[derive(Debug, Clone)]

@@ -1,8 +1,8 @@
 //! Errors in a listing.
 
 use crate::listing::TextRange;
-use sim_store::id::NodeId;
-use sim_store::slot::SlotSet;
+use sim_core::id::NodeId;
+use sim_core::slot::SlotSet;
 
 /// An error in a listing, with its location.
 #[derive(Debug, Clone, PartialEq, Eq)]

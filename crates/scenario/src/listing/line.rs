@@ -7,9 +7,9 @@ use crate::listing::entry;
 use crate::listing::host::ListedHost;
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::TextLine;
+use sim_core::id::NodeId;
+use sim_core::slot::SlotSet;
 use sim_node::wire::flags::Flags;
-use sim_store::id::NodeId;
-use sim_store::slot::SlotSet;
 
 /// A line of CLUSTER NODES.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -59,8 +59,8 @@ pub use crate::listing::session::PastedSession;
 pub use crate::listing::views::NodeListing;
 
 use crate::listing::sources::Sources;
-use sim_store::id::NodeId;
-use sim_store::slot::SlotSet;
+use sim_core::id::NodeId;
+use sim_core::slot::SlotSet;
 
 /// What a listing will be used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
+use sim_core::rules::Version;
+use sim_core::rules::version::Release;
 use sim_node::config;
-use sim_store::rules::Version;
-use sim_store::rules::version::Release;
 
 /// The server that produced a text, and its version if known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::listing::{Evidence, EvidenceKind, ListedCluster, ListedHealth, NodeListing};
-use sim_store::id::NodeId;
-use sim_store::rules::majority;
-use sim_store::slot::{SLOTS, SlotSet};
+use sim_core::id::NodeId;
+use sim_core::rules::majority;
+use sim_core::slot::{SLOTS, SlotSet};
 
 impl NodeListing {
     /// Returns the ID of the queried node, if the listing has a `myself` entry.

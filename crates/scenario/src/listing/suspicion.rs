@@ -3,8 +3,8 @@
 use crate::listing::ListedNode;
 use crate::listing::entry::{ListedEntry, ListedHealth};
 use crate::listing::views::NodeListing;
-use sim_store::id::NodeId;
-use sim_store::rules::majority;
+use sim_core::id::NodeId;
+use sim_core::rules::majority;
 
 /// Marks nodes that are only flagged PFAIL as running, and returns their IDs.
 ///

@@ -1,7 +1,7 @@
 //! The names of the programs that a pasted line can run.
 
+use sim_core::resp::args;
 use sim_node::clients::command;
-use sim_store::resp::args;
 
 /// A program that manages containers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,9 +5,9 @@
 use crate::file::ScenarioFile;
 use crate::plan::{Plan, PlannedStep};
 use crate::step::{Operation, Step};
+use sim_core::rules::version::Release;
+use sim_core::rules::{Since, Version};
 use sim_node::config::{Config, Mode};
-use sim_store::rules::version::Release;
-use sim_store::rules::{Since, Version};
 
 /// The entry of `test.unmodelled` that accepts an approximated release.
 const ACCEPTED: &str = "version";

@@ -4,8 +4,8 @@ use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
 use crate::text::replacement_hint;
 use crate::{schema_check, suggest, units};
+use sim_core::rules::Version;
 use sim_node::config::{self, ConfigError};
-use sim_store::rules::Version;
 
 /// Directives whose value is a duration, grouped by unit. Each entry holds the unit's name, the
 /// unit's length in microseconds, and the directive names.

@@ -50,6 +50,10 @@ use crate::source::{ByteSpan, Source};
 use crate::step::{self, Command, ContainerRules, Step};
 use crate::units::InvalidValue;
 use crate::words::bad_value;
+use sim_core::id::NodeId;
+use sim_core::rng::Seed;
+use sim_core::rules::Version;
+use sim_core::time::{Span, Time, Wall};
 use sim_engine::network::{NetworkConfig, NodeNo};
 use sim_engine::simulation::external::RecordedAction;
 use sim_engine::workload::WorkloadSettings;
@@ -58,10 +62,6 @@ use sim_engine::world::{InitialMaster, StartState};
 use sim_node::config::Config;
 use sim_node::process::HostProperties;
 use sim_node::wire::packet::Epoch;
-use sim_store::id::NodeId;
-use sim_store::rng::Seed;
-use sim_store::rules::Version;
-use sim_store::time::{Span, Time, Wall};
 
 /// A validated scenario that is ready to run. Created by [`load`](crate::load).
 #[derive(Debug, Clone)]

@@ -8,8 +8,8 @@ use crate::plan::newer_commands::sent_commands;
 use crate::plan::warnings::in_source_order;
 use crate::source::ByteSpan;
 use crate::step::{Command, Step};
+use sim_core::rules::Rule;
 use sim_node::config::Config;
-use sim_store::rules::Rule;
 
 /// A directive that the file or a CONFIG SET step sets.
 struct ConfiguredDirective<'a> {

@@ -4,7 +4,7 @@ mod budget;
 
 pub use budget::{Budget, PodCount};
 
-use sim_store::time::Span;
+use sim_core::time::Span;
 
 /// The condition that a pod's readiness probe checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,8 +8,8 @@ use crate::diagnostic::Diagnostic;
 use crate::pasted::programs::is_redis_command;
 use crate::step::{self, Context, Entry, Step, is_comment, words_from_verb};
 use crate::words::{Line, Word};
+use sim_core::resp::args;
 use sim_node::clients::command;
-use sim_store::resp::args;
 
 /// The commands whose arguments include the whole value that they store.
 const STORING_COMMANDS: [&str; 7] = ["set", "setnx", "setex", "psetex", "getset", "mset", "msetnx"];

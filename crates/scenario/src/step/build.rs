@@ -7,9 +7,9 @@ use crate::query::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::step::{CliRunMode, Command, RedisCli, Step};
 use crate::units::SpanRange;
 use crate::words::ArgTemplate;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use sim_store::time::Span;
 
 /// Builds the arguments of a command from any `Display` values: `argv!["cluster", "forget", id]`.
 #[macro_export]

@@ -14,10 +14,10 @@ use crate::source::ByteSpan;
 use crate::step::{NamedHosts, Step};
 use crate::suggest;
 use crate::words::{Cursor, Word, node};
+use sim_core::id::NodeIx;
 use sim_engine::network::NodeNo;
 use sim_engine::redis_cli::split_args;
 use sim_node::effect::notice::AdminCommand;
-use sim_store::id::NodeIx;
 
 /// A command that runs in the simulated terminal.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,8 +12,8 @@ use crate::query::QueryTarget;
 use crate::step::{CliRunMode, Command, NamedHosts, RedisCli, Step, check_name};
 use crate::suggest;
 use crate::words::{Cursor, Word, expand};
+use sim_core::resp::args;
 use sim_node::clients::command;
-use sim_store::resp::args;
 
 /// Commands without fixed key positions that can still be sent to any node.
 const ROUTED_COMMANDS: [&str; 5] = ["eval", "evalsha", "fcall", "publish", "xread"];

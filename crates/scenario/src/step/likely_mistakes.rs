@@ -15,8 +15,8 @@ use crate::step::{
 };
 use crate::units;
 use crate::words::{Line, Word};
+use sim_core::resp::args;
 use sim_node::clients::command;
-use sim_store::resp::args;
 
 const QUOTE_DATA_HINT: &str = "quote the argument if it is data";
 

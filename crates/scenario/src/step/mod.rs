@@ -12,7 +12,7 @@
 //!    Tools use the writer to save generated scenarios.
 //! 3. **Validation.** In `ScriptCheck::check_immediate` (`plan/validate.rs`), reject uses of the step
 //!    that are certain to fail.
-//! 4. **Interpreter.** Execute the step in `crates/runner/src/runner/interpreter`.
+//! 4. **Interpreter.** Execute the step in `crates/runner/src/interpreter`.
 //! 5. **Tools.** If the step names nodes, renumber them in `crates/fuzz/src/shrink/renumber.rs`.
 //!    If real servers cannot run it, refuse it in `virtual_time/preflight.rs` and
 //!    `wall_clock/unsupported.rs` in `crates/servers/src`.
@@ -102,12 +102,12 @@ use crate::query::ClientQuery;
 use crate::suggest;
 use crate::units::SpanRange;
 use crate::words::{Cursor, Line, Remarks, Word};
+use sim_core::rules::Version;
+use sim_core::time::{Span, Time, Wall};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_engine::world::crash_points::DeathKind;
-use sim_store::rules::Version;
-use sim_store::time::{Span, Time, Wall};
 
 /// A step of a script.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,9 +6,9 @@ use crate::diagnostic::Diagnostic;
 use crate::step::Step;
 use crate::units;
 use crate::words::{Cursor, Word};
+use sim_core::id::NodeId;
+use sim_core::slot::{SLOTS, Slot};
 use sim_engine::network::NodeNo;
-use sim_store::id::NodeId;
-use sim_store::slot::{SLOTS, Slot};
 
 /// The value that a `let` step binds.
 #[derive(Debug, Clone, PartialEq, Eq)]

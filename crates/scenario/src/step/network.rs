@@ -470,7 +470,7 @@ mod tests {
     use super::*;
     use crate::step::{self, Context, Entry};
     use crate::words::Line;
-    use sim_store::time::{Span, Wall};
+    use sim_core::time::{Span, Wall};
 
     /// Parses a step for `node_count` nodes from port 7000 on. Also returns its `for` duration.
     fn parse(text: &str, node_count: u16) -> Result<(Step, Option<Span>), Diagnostic> {

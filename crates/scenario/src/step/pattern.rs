@@ -5,9 +5,9 @@ use crate::diagnostic::Diagnostic;
 use crate::step::Step;
 use crate::units;
 use crate::words::{Cursor, Word};
+use sim_core::time::{Span, Time};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::schedule::RandomPartitions;
-use sim_store::time::{Span, Time};
 
 /// A sequence of partitions that a single step generates.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,10 +4,10 @@ use crate::diagnostic::Diagnostic;
 use crate::pasted::DEFAULT_GRACE;
 use crate::step::{Step, faults, workload};
 use crate::words::{Cursor, Word, unknown_word_error};
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_engine::world::crash_points::DeathKind;
-use sim_store::time::Span;
 
 /// An action on a server process or its machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

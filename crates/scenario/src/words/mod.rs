@@ -18,9 +18,9 @@ use crate::node_directory::{NodeDirectory, NodeLookupError};
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::units::InvalidValue;
+use sim_core::rules::UnknownVersion;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
-use sim_store::rules::UnknownVersion;
 
 /// A cursor over the words of a line. All of its errors have a source span.
 #[derive(Debug, Clone)]

@@ -4,7 +4,7 @@ use crate::diagnostic::Diagnostic;
 use crate::source::ByteSpan;
 use crate::units::is_digits;
 use crate::words::{Line, Word};
-use sim_store::slot::SLOTS;
+use sim_core::slot::SLOTS;
 
 const EXAMPLES: &str =
     "write a range such as `{0..99}` or `{0..16383..5}`, or quote it to use it literally";

@@ -29,11 +29,11 @@ use crate::comparison::significance::SEEDS_MIN;
 use crate::comparison::symptoms::Symptoms;
 use crate::process::RealServerError;
 use crate::virtual_time::{RunError, unobservable_reason};
+use sim_analysis::sweep::event::MeasuredAction;
+use sim_analysis::sweep::{Event, Measure, NoThreads, Quantity};
+use sim_core::rng::Seed;
 use sim_engine::invariants::Invariant;
-use sim_runner::sweep::event::MeasuredAction;
-use sim_runner::sweep::{Event, Measure, NoThreads, Quantity};
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
 
 /// An error that prevents a comparison.
 #[derive(Debug, thiserror::Error)]

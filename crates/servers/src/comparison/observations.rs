@@ -5,18 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::ControlFlow;
 
+use sim_core::id::NodeId;
+use sim_core::slot::SlotSet;
+use sim_core::time::{Time, Wall};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WorkloadSummary;
 use sim_node::wire::flags::Flags;
+use sim_runner::interpreter::{ClusterView, PeerEntry};
+use sim_runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_runner::report::masking::{ID_DIGITS, is_reply_time, replace_ids, split_token};
-use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
-use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
-use sim_runner::server_log;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
-use sim_store::id::NodeId;
-use sim_store::slot::SlotSet;
-use sim_store::time::{Time, Wall};
 
 /// A source of output to compare between runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -247,7 +246,7 @@ fn is_host_specific(line: &str) -> bool {
 /// Returns the time and the message of a log line. Returns `None` for lines without a timestamp, as
 /// in crash reports.
 pub(super) fn log_message(line: &str) -> Option<(Wall, String)> {
-    let record = server_log::line::parse(line)?;
+    let record = sim_runner::log_line::parse(line)?;
     let millis = u64::try_from(record.at?).ok()?;
     Some((Wall(millis * 1_000), record.message.into_owned()))
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use crate::comparison::observations::{ComparedOutput, RunObservations};
 use crate::comparison::significance::{self, Significance};
 use crate::comparison::{BackendKind, ComparisonSetup, Sample};
-use sim_runner::runner::record::Ending;
-use sim_runner::sweep::{Distribution, Measure};
-use sim_store::rng::Seed;
-use sim_store::time::Span;
+use sim_analysis::sweep::{Distribution, Measure};
+use sim_core::rng::Seed;
+use sim_core::time::Span;
+use sim_runner::record::Ending;
 
 /// The result of comparing real and simulated runs of a scenario.
 #[derive(Debug, Clone)]

@@ -1,7 +1,7 @@
 //! Statistical tests for comparing a few real runs with many simulated runs.
 
-use sim_runner::sweep::Distribution;
-use sim_store::time::Span;
+use sim_analysis::sweep::Distribution;
+use sim_core::time::Span;
 
 /// The result of a significance test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,7 +118,7 @@ fn fraction_up_to(sample: &Distribution, micros: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{RngPurpose, Seed};
+    use sim_core::rng::{RngPurpose, Seed};
 
     fn uniform_sample(seed: u64, count: u64, low: u64, high: u64) -> Distribution {
         let draw = |number| {

@@ -18,8 +18,8 @@ use crate::process::group::ProcessGroup;
 use crate::process::server::Server;
 use crate::process::terminal::TerminalProgram;
 use crate::process::{RealServerError, command_in_directory};
+use sim_core::resp::{Args, Reply};
 use sim_engine::codec::{ReplyDecoder, write_command};
-use sim_store::resp::{Args, Reply};
 
 /// The connection timeout. It can be short, because a loopback connection is only delayed if the
 /// server is paused and its listen backlog is full.
@@ -289,7 +289,7 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
-    use sim_store::resp::args;
+    use sim_core::resp::args;
 
     const TIMEOUT: Duration = Duration::from_secs(120);
 

@@ -4,8 +4,8 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
+use sim_core::resp::{Args, Reply};
 use sim_engine::codec::{ReplyDecoder, write_command};
-use sim_store::resp::{Args, Reply};
 
 /// The default read timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::process::{POLL_INTERVAL, RealServerError};
-use sim_store::rules::version::Release;
+use sim_core::rules::version::Release;
 
 /// How long to wait for `--version` before concluding that the program is not a server.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(5);

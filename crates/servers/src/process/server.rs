@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::process::client::RespClient;
 use crate::process::group::ProcessGroup;
 use crate::process::{POLL_INTERVAL, RealServerError, last_lines};
-use sim_store::resp::args;
+use sim_core::resp::args;
 
 /// The timeout for a server to start or to shut down cleanly.
 pub(crate) const SERVER_TIMEOUT: Duration = Duration::from_secs(40);

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::process::allowlist::{Allowlist, CliInput, NotAllowed, is_host_specific_directive};
+use sim_core::shared_sort::SharedSort;
 use sim_engine::network::NodeNo;
 use sim_node::config::rewrite;
-use sim_runner::runner::interpreter::resolve;
+use sim_runner::interpreter::resolve;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::file::Directive;
 use sim_scenario::plan::{Plan, PlannedStep, defined_name};
@@ -13,7 +14,6 @@ use sim_scenario::query::ClientQuery;
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, Command, RedisCli, Step};
 use sim_scenario::template::BoundValue;
-use sim_store::shared_sort::SharedSort;
 
 /// The largest cluster to run on real servers. Starting more would overload a typical machine.
 const NODES_MAX: usize = 100;

@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
+use sim_core::time::Time;
 use sim_engine::network::Site;
 use sim_engine::network::graph::Paths;
 use sim_engine::workload::Transport;
 use sim_engine::world::{ClientNo, World};
-use sim_store::time::Time;
 
 /// A callback that acts for the clients, and returns the later time at which to call it again.
 pub type ExtraClients<'a> = &'a mut dyn FnMut(&mut dyn ClientNetwork) -> Time;

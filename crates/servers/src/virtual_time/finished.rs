@@ -5,15 +5,15 @@ use std::{fmt, io};
 
 use crate::virtual_time::view::{NodeSource, RealView};
 use crate::virtual_time::{ServerTrace, TurnRecording};
+use sim_core::resp::{Args, Reply};
+use sim_core::time::Time;
 use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_runner::runner::interpreter::ClusterView;
-use sim_runner::runner::record::{Ending, Summary};
+use sim_runner::interpreter::ClusterView;
+use sim_runner::record::{Ending, Summary};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::files::NodeFile;
-use sim_store::resp::{Args, Reply};
-use sim_store::time::Time;
 
 /// The reason why a scenario could not be run. A server's crash is a result, not an error.
 #[derive(Debug, thiserror::Error)]

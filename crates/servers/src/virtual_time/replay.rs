@@ -6,17 +6,17 @@ use std::ops::DerefMut;
 
 use crate::virtual_time::events::{self, BUG_REPORT_START, EventSink};
 use crate::virtual_time::{ServerTrace, ServerTraceEvent};
+use sim_analysis::trace::EventKind;
+use sim_analysis::trace::observed::ObservedTrace;
+use sim_core::id::Ids;
+use sim_core::time::{EventId, Span, Time, Wall};
 use sim_engine::network::NodeNo;
 use sim_engine::network::message::LinkKind;
 use sim_engine::world::observe::{
     Fault, Observer, RecordPayload, ServiceUpdate, Subscription, WorldRecord,
 };
 use sim_node::effect::{LinkId, Notice};
-use sim_runner::trace::EventKind;
-use sim_runner::trace::observed::ObservedTrace;
 use sim_scenario::plan::Plan;
-use sim_store::id::Ids;
-use sim_store::time::{EventId, Span, Time, Wall};
 
 impl ServerTrace {
     /// Sends `observer` the [records](sim_engine::world::observe) of faults, commands and notices.

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use crate::process::bus_protection;
 use crate::process::lockstep::{ProbedProgram, has_random_addresses};
 use crate::virtual_time::RunError;
+use sim_core::rules::Version;
+use sim_core::rules::version::Release;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ServerChoice};
-use sim_store::rules::Version;
-use sim_store::rules::version::Release;
 
 /// The programs of a run: a default, and any number with labels. They are checked once and can be
 /// shared by many runs.

@@ -1,11 +1,11 @@
 //! The cluster state of a real node, parsed from CLUSTER INFO and CLUSTER NODES.
 
+use sim_core::id::NodeId;
+use sim_core::resp::{Args, Reply, args};
+use sim_core::slot::Slot;
 use sim_node::wire::flags::Flags;
-use sim_runner::runner::interpreter::info_field;
+use sim_runner::interpreter::info_field;
 use sim_scenario::listing::NodeLine;
-use sim_store::id::NodeId;
-use sim_store::resp::{Args, Reply, args};
-use sim_store::slot::Slot;
 
 /// The cluster state of one node.
 #[derive(Debug, Clone)]

@@ -3,18 +3,18 @@
 use std::num::NonZeroUsize;
 
 use crate::virtual_time::{RunError, Servers, run};
-use sim_runner::runner::Options;
-use sim_runner::runner::cancellation::CancellationToken;
-use sim_runner::runner::failed_step::FailedStepStats;
-use sim_runner::runner::record::Ending;
-use sim_runner::sweep::event::MeasuredNodeChange;
-use sim_runner::sweep::{
+use sim_analysis::sweep::event::MeasuredNodeChange;
+use sim_analysis::sweep::{
     Count, Event, Measure, NoThreads, Quantity, Results, Run, RunMeasurements, Sweep, Total,
     WorkloadSummaries, run_in_parallel,
 };
+use sim_core::rng::Seed;
+use sim_core::text::log::Level;
+use sim_runner::cancellation::CancellationToken;
+use sim_runner::failed_step::FailedStepStats;
+use sim_runner::options::Options;
+use sim_runner::record::Ending;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
-use sim_store::text::log::Level;
 
 /// An error that ends a sweep. A failed expectation or a crashed server only ends its own run.
 #[derive(Debug, thiserror::Error)]

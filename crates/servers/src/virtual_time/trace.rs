@@ -4,13 +4,13 @@ use std::process::ExitStatus;
 use std::sync::Arc;
 
 use crate::virtual_time::NodeSnapshot;
+use sim_core::resp::Args;
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_engine::world::Fault;
 use sim_engine::world::data::DataRecord;
-use sim_runner::runner::record::WorkloadOutcome;
-use sim_store::resp::Args;
-use sim_store::time::{Span, Time};
+use sim_runner::record::WorkloadOutcome;
 
 /// Everything that was observed during a run, in time order. It includes the cluster's startup,
 /// which precedes the script.

@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use crate::virtual_time::{DebuggerStop, Repetition, RunError, ServerRun};
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Sink;
+use sim_runner::options::Options;
+use sim_runner::record::Sink;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 

@@ -7,10 +7,10 @@ use crate::process::allowlist::Allowlist;
 pub use crate::virtual_time::allowlist_check::not_allowed_error;
 use crate::virtual_time::allowlist_check::{self, AddressTranslation};
 use crate::wall_clock::addresses::AddressMap;
+use sim_core::id::Endpoint;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{NodePlan, Plan};
 use sim_scenario::step::RedisCli;
-use sim_store::id::Endpoint;
 
 /// The first placeholder port. If a scenario happens to use a placeholder port, it passes this
 /// check but is still rejected at run time.

@@ -9,11 +9,11 @@ use crate::process::POLL_INTERVAL;
 use crate::process::allowlist::{Allowlist, NotAllowed};
 use crate::process::checked::{CheckedClientError, CheckedConnection};
 use crate::wall_clock::addresses::AddressMap;
+use sim_core::resp::{Args, args};
+use sim_core::time::{EventId, Time};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::workload::Transport;
 use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, WorkloadClient};
-use sim_store::resp::{Args, args};
-use sim_store::time::{EventId, Time};
 
 /// The addresses that the user of the sockets works with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

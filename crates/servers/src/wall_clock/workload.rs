@@ -16,12 +16,12 @@ use crate::process::checked::CheckedClient;
 use crate::wall_clock::cluster::RealCluster;
 use crate::wall_clock::poller::lock;
 use crate::wall_clock::sockets::Sockets;
+use sim_core::resp::{Args, Reply};
+use sim_core::rng::Seed;
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
 use sim_engine::simulation::NEVER;
 use sim_engine::workload::{Counter, Transport, WorkloadDriver, WorkloadSummary, WriteCommand};
-use sim_store::resp::{Args, Reply};
-use sim_store::rng::Seed;
-use sim_store::time::Time;
 
 /// The timeout for reading a key during the audit.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,11 +1,11 @@
 //! Out-of-band commands on real servers.
 
 use crate::support::{address, call, for_each_server, standalone, start, text};
+use sim_core::resp::{Reply, args};
+use sim_core::time::Span;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_servers::process::lockstep::LockstepCluster;
-use sim_store::resp::{Reply, args};
-use sim_store::time::Span;
 
 const NODE: NodeNo = NodeNo(0);
 

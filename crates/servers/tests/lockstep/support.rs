@@ -3,13 +3,13 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use sim_core::resp::{Reply, args};
+use sim_core::rng::Seed;
+use sim_core::time::{Span, Wall};
 use sim_engine::network::{NetworkConfig, NodeNo};
 use sim_servers::process::lockstep::{
     LockstepCluster, LockstepError, LockstepNodeSetup, LockstepSetup, ProbedProgram,
 };
-use sim_store::resp::{Reply, args};
-use sim_store::rng::Seed;
-use sim_store::time::{Span, Wall};
 
 pub(crate) const START_SECS: u64 = 1_700_000_000;
 

@@ -3,8 +3,8 @@
 use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, grow_to_bit, parse_bit_offset, set_bit};
 use crate::commands::error::parse_integer;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, string};
-use crate::resp3::Reply;
-use crate::text::number;
+use sim_core::resp3::Reply;
+use sim_core::text::number;
 
 /// The type and bit offset of an integer within a string.
 #[derive(Debug, Clone, Copy)]

@@ -5,9 +5,9 @@ use crate::commands::string::{MAX_BYTES, read, resolve_offset, write};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint;
 use crate::keys::keyspace::{Key, Value};
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::rules::version::Release;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 /// Since Redis 7.0, a write that does not change any bits is neither counted as a change nor
 /// propagated.

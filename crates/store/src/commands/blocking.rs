@@ -7,12 +7,12 @@ use crate::commands::list_move::MoveBatch;
 use crate::commands::sorted_set::ScoreEnd;
 use crate::commands::{CommandError, Db, error};
 use crate::keys::stream::StreamId;
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::rules::version::Release;
-use crate::text::long_double::LongDouble;
-use crate::text::{float, number};
-use crate::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::text::long_double::LongDouble;
+use sim_core::text::{float, number};
+use sim_core::time::Millis;
 
 /// Before Redis 7.0, a timeout of less than a millisecond becomes 0, which blocks forever.
 const ROUNDS_TIMEOUT_UP: Since = Since::redis(7, 0);

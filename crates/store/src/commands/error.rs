@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use crate::resp3::Reply;
-use crate::text::number;
+use sim_core::resp3::Reply;
+use sim_core::text::number;
 
 /// The reply to a client or a replica that has not authenticated.
 pub const NOT_AUTHENTICATED: &str = "NOAUTH Authentication required.";

@@ -3,8 +3,8 @@
 
 use crate::commands::Db;
 use crate::keys::keyspace::Key;
-use crate::rules::Since;
-use crate::rules::version::Release;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 /// A set of `notify-keyspace-events` flags. Most flags enable a class of events, and the others
 /// select the channels that the events are published on.

@@ -2,10 +2,10 @@
 
 use crate::commands::{CommandError, CommandResult, Db, EventClass, hash, hash_expiry};
 use crate::keys::keyspace::Value;
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::text::long_double::{LongDouble, ParsedLongDouble};
-use crate::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::text::long_double::{LongDouble, ParsedLongDouble};
+use sim_core::time::Millis;
 
 /// These releases replicate HINCRBYFLOAT as HSETEX with KEEPTTL, even if the field has no TTL. A
 /// replica without HSETEX skips the write.

@@ -4,10 +4,10 @@ use crate::commands::random_member::SampleArgs;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, hash_expiry};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::value::Hash;
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::text::number;
-use crate::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::text::number;
+use sim_core::time::Millis;
 
 /// These releases replicate the increment of a field that has a TTL as HSETEX with PXAT.
 pub(super) const INCREMENT_PROPAGATES_DEADLINE: Since = Since::valkey(9, 0);

@@ -4,7 +4,7 @@ use crate::commands::string::{read, write};
 use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::hyperloglog::{HyperLogLog, HyperLogLogError};
 use crate::keys::keyspace::Value;
-use crate::resp3::Reply;
+use sim_core::resp3::Reply;
 
 fn parse(bytes: &[u8]) -> Result<HyperLogLog, CommandError> {
     HyperLogLog::parse(bytes).map_err(|bad| match bad {

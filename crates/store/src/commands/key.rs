@@ -4,12 +4,12 @@ use crate::commands::error::{self, CommandResult, text};
 use crate::commands::{CommandError, Db, EventClass, TimeUnit};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{CLUSTER_HAS_DATABASES, StoredValue, Value};
-use crate::resp::args;
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::slot::Slot;
-use crate::text::glob;
-use crate::time::Millis;
+use sim_core::resp::args;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::slot::Slot;
+use sim_core::text::glob;
+use sim_core::time::Millis;
 
 /// Since Redis 7.0, replicas receive a Unix time instead of a relative TTL.
 pub const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);
@@ -345,7 +345,7 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
 pub fn refcount(entry: &StoredValue) -> i64 {
     const SHARED_INTEGERS: std::ops::Range<i64> = 0..10_000;
     let Value::String(bytes) = &entry.value else { return 1 };
-    match crate::text::number::parse(bytes) {
+    match sim_core::text::number::parse(bytes) {
         Some(number) if !entry.is_raw && SHARED_INTEGERS.contains(&number) => i64::from(i32::MAX),
         _ => 1,
     }

@@ -3,7 +3,7 @@
 use crate::commands::string::MAX_BYTES;
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::keyspace::Value;
-use crate::resp3::Reply;
+use sim_core::resp3::Reply;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct LcsOptions {

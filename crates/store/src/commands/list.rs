@@ -5,8 +5,8 @@ use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{Key, Value};
 pub(super) use crate::keys::list::List;
-use crate::resp3::Reply;
-use crate::rules::{ByRelease, Since};
+use sim_core::resp3::Reply;
+use sim_core::rules::{ByRelease, Since};
 
 /// A pop with a count returns an array for a list and a null array for a missing
 /// key, even if the count is 0.

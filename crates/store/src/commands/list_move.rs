@@ -3,7 +3,7 @@
 use crate::commands::blocking::{BlockedOnType, BlockingOutcome, BlockingResult, ListPop};
 use crate::commands::list::{self, ListEnd};
 use crate::commands::{CommandError, CommandResult, Db, EventClass, error};
-use crate::resp3::Reply;
+use sim_core::resp3::Reply;
 
 /// The `COUNT|EXACTLY count OBO|BULK` options.
 #[derive(Debug, Clone, Copy)]

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use crate::commands::{CommandError, Db};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::value::Value;
-use crate::resp3::Reply;
-use crate::rng::RngStream;
-use crate::text::number;
+use sim_core::resp3::Reply;
+use sim_core::rng::RngStream;
+use sim_core::text::number;
 
 /// The `count` and WITHSCORES/WITHVALUES arguments.
 #[derive(Debug, Clone, Copy)]

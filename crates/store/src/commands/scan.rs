@@ -12,11 +12,11 @@ use crate::keys::keyspace::{Key, KeyCursor, StoredValue};
 use crate::keys::scan_table::ScanPage;
 use crate::keys::sorted_set::format_score;
 use crate::keys::value::Set;
-use crate::resp3::Reply;
-use crate::rules::version::Release;
-use crate::rules::{ByRelease, Since};
-use crate::slot::Slot;
-use crate::text::{float, glob, number};
+use sim_core::resp3::Reply;
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
+use sim_core::slot::Slot;
+use sim_core::text::{float, glob, number};
 
 const HAS_NOVALUES: Since = Since::redis(7, 4).and_valkey(8, 0);
 const HAS_NOSCORES: Since = Since::valkey(8, 0);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::commands::set::{SetOperation, counted_keys, read};
 use crate::commands::{CommandError, CommandResult, Db, error};
 use crate::keys::hyperloglog::HyperLogLog;
-use crate::resp3::Reply;
+use sim_core::resp3::Reply;
 
 /// Implements `SUNIONCARD|SDIFFCARD numkeys key [key …] [APPROX] [LIMIT limit]`. Only a union can
 /// be approximate.

@@ -5,7 +5,7 @@ use std::fmt;
 use sha1_smol::Sha1;
 
 use crate::keys::keyspace::{Keyspace, StoredValue, Value};
-use crate::text::float;
+use sim_core::text::float;
 
 /// A 20-byte digest built from SHA-1 hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

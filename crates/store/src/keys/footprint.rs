@@ -8,8 +8,8 @@ use std::sync::Arc;
 use crate::keys::keyspace::StoredValue;
 use crate::keys::stream::Stream;
 use crate::keys::value::{Set, Value};
-use crate::resp::Reply;
-use crate::resp3;
+use sim_core::resp::Reply;
+use sim_core::resp3;
 
 /// The overhead of a string, or of an element of a collection.
 pub const ELEMENT_BYTES: u64 = 64;

@@ -6,7 +6,7 @@ use crate::keys::footprint;
 use crate::keys::hashed_name::HashedName;
 use crate::keys::scan_table::{ScanPage, ScanTable};
 use crate::keys::value::{ZIPLIST_ENTRIES_MAX, ZIPLIST_VALUE_MAX};
-use crate::time::Millis;
+use sim_core::time::Millis;
 
 /// A hash. Once it has outgrown the ziplist encoding, it is never converted back.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

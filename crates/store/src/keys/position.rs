@@ -3,8 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::id::{NodeId, ParseNodeIdError};
-use crate::rng::RngStream;
+use sim_core::id::{NodeId, ParseNodeIdError};
+use sim_core::rng::RngStream;
 
 /// A replication ID of 40 hex digits, in the same format as a node ID (§0.5). Two servers with the
 /// same ID and offset have the same data.

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use crate::keys::hashed_name::HashedName;
 use crate::keys::scan_table::{ScanPage, ScanTable};
 use crate::keys::value::{INTSET_ENTRIES_MAX, SMALL_COLLECTIONS_ARE_LISTPACKS, ZIPLIST_VALUE_MAX};
-use crate::rules::version::Release;
-use crate::text::number;
+use sim_core::rules::version::Release;
+use sim_core::text::number;
 
 /// The maximum size of a listpack set (`set-max-listpack-entries`).
 const LISTPACK_MEMBERS_MAX: usize = 128;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use crate::keys::chunked_vec::ChunkedVec;
 use crate::keys::hashed_name::HashedName;
 use crate::keys::scan_table::{ScanPage, ScanTable};
-use crate::rules::Since;
-use crate::rules::version::Release;
-use crate::text::float;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::text::float;
 
 const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::keys::stream::StreamId;
-use crate::time::Millis;
+use sim_core::time::Millis;
 
 /// The highest delivery count, which `XNACK … FATAL` sets.
 pub(crate) const DELIVERIES_MAX: u64 = i64::MAX as u64;

@@ -8,9 +8,9 @@
 use crate::keys::list::List;
 use crate::keys::sorted_set::SortedSet;
 use crate::keys::stream::Stream;
-use crate::rules::Since;
-use crate::rules::version::Release;
-use crate::text::number;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::text::number;
 
 pub use crate::keys::hash::{Fields, Hash};
 pub use crate::keys::set::{Set, SetMembers};

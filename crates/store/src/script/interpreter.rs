@@ -17,9 +17,9 @@ use super::{
     numbers, packed, pattern, server, values,
 };
 use crate::keys::library::LibraryFunction;
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::rules::version::Release;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 const STRICT_SANDBOX: Since = Since::redis(7, 0);
 

@@ -11,9 +11,10 @@ use super::budget::{CALL_COST, COMMAND_COST};
 use super::error::ScriptError;
 use super::interpreter::bind;
 use super::state::ScriptRun;
-use super::{Release, ScriptMode, server};
+use super::{ScriptMode, server};
 use crate::keys::library::{FLAGS, LibraryFunction};
-use crate::rules::{ByRelease, Since};
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
 
 const INVALID_NAME_SUBJECT: ByRelease<&str> =
     ByRelease("Library", &[(Since::valkey(8, 1), "Function")]);

@@ -38,11 +38,11 @@ use self::bridge::HostJournal;
 use self::error::ScriptError;
 use self::interpreter::{LuaInterpreter, ScriptOutcome};
 use crate::keys::library::LibraryFunction;
-use crate::resp::Args;
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::rules::version::Release;
-use crate::text::log::Level;
+use sim_core::resp::Args;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::text::log::Level;
 
 /// Since Redis 7.0, errors are tables with an `err` field, and their text starts with an error
 /// code.

@@ -10,13 +10,14 @@ use super::error::ScriptError;
 use super::interpreter::bind;
 use super::numbers::{format_g, truncate_to_i64};
 use super::state::ScriptRun;
-use super::{Release, STRUCTURED_ERRORS, values};
+use super::{STRUCTURED_ERRORS, values};
 use crate::keys::footprint::Footprint;
-use crate::resp::Args;
-use crate::resp3::Reply;
-use crate::rules::{ByRelease, Since};
-use crate::text::float;
-use crate::text::log::Level;
+use sim_core::resp::Args;
+use sim_core::resp3::Reply;
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
+use sim_core::text::float;
+use sim_core::text::log::Level;
 
 const INVALID_LEVEL: ByRelease<&str> = ByRelease(
     "Invalid debug level.",

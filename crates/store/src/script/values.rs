@@ -6,10 +6,10 @@ use mlua::{Lua, Result, Table, Value};
 
 use super::budget::{BYTES_PER_WORK_UNIT, ScriptBudget, TABLE_COST, VALUE_COST};
 use super::numbers;
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::rules::version::Release;
-use crate::text::float;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::text::float;
 
 const PRINTS_SHORTEST_DOUBLES: Since = Since::redis(7, 2);
 const HAS_BIG_NUMBERS_AND_VERBATIM: Since = Since::redis(7, 0);

@@ -8,11 +8,11 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::load;
 use crate::cli::test::discover::{self, DiscoveredScenarios};
 use crate::cli::warnings::print_warnings;
+use sim_core::shared_sort::SharedSort;
 use sim_fuzz::baseline::{Build, BuildPair, CaseId, ComparedCase, Suite};
-use sim_runner::runner::warnings::ScenarioWarnings;
+use sim_runner::warnings::ScenarioWarnings;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::preflight;
-use sim_store::shared_sort::SharedSort;
 
 pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {
     let options = &args.comparison;

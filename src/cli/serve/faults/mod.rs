@@ -21,8 +21,8 @@ use crate::cli::output::check_unused;
 use crate::cli::serve::faults::processes::{FaultAbort, FaultProcesses};
 use crate::cli::serve::faults::report::FaultReport;
 use crate::cli::serve::origin::ScenarioOrigin;
-use sim_advice::traffic::{FaultGrade, FaultName, FaultVerdict, FinishedFaultRun};
-use sim_runner::runner::stopwatch::Stopwatch;
+use sim_analysis::traffic::{FaultGrade, FaultName, FaultVerdict, FinishedFaultRun};
+use sim_runner::stopwatch::Stopwatch;
 
 /// The exit code if no run failed, but some verdict is unknown.
 const INCOMPLETE_EXIT_CODE: u8 = 4;

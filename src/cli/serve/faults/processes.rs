@@ -17,9 +17,9 @@ use crate::cli::output::create_log;
 use crate::cli::serve::faults::run_file;
 use crate::cli::serve::supervisor::PendingSignal;
 use crate::cli::signal::Signal;
-use sim_advice::traffic::{FaultMeasurement, FaultName, FinishedFaultRun};
-use sim_runner::runner::stopwatch::Stopwatch;
-use sim_store::shared_sort::SharedSort;
+use sim_analysis::traffic::{FaultMeasurement, FaultName, FinishedFaultRun};
+use sim_core::shared_sort::SharedSort;
+use sim_runner::stopwatch::Stopwatch;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

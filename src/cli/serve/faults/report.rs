@@ -9,14 +9,14 @@ use serde::Serialize;
 use crate::cli::serve::faults::run_file;
 use crate::cli::terminal::width;
 use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
-use sim_advice::traffic::{FaultGrade, FaultName, FaultVerdict, MeasuredWrites, RecoveryVerdict};
+use sim_analysis::traffic::{FaultGrade, FaultName, FaultVerdict, MeasuredWrites, RecoveryVerdict};
+use sim_core::time::Span;
 use sim_runner::report::json::VERSION;
 use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
 use sim_runner::report::write_json_line;
 use sim_scenario::durations::rounded_seconds;
 use sim_scenario::escape::Escaped;
-use sim_store::time::Span;
 
 /// The number of leading columns that hold words: the fault and its verdict.
 const LABEL_COLUMNS: usize = 2;

@@ -15,8 +15,8 @@ use crate::cli::serve::faults::run_file;
 use crate::cli::serve::recording_of;
 use crate::live::LiveCluster;
 use crate::live::faults::FaultDriver;
-use sim_advice::traffic::FaultName;
-use sim_runner::runner::session::LiveSession;
+use sim_analysis::traffic::FaultName;
+use sim_runner::session::LiveSession;
 
 pub(in crate::cli::serve) struct FaultRun<'a> {
     fault: FaultName,

@@ -6,11 +6,11 @@
 mod pod_logs;
 
 use crate::cli::test::snap_file::{StoredSnapshot, normalise};
+use sim_core::rules::Version;
 use sim_engine::invariants::migrate_violation_messages;
 use sim_runner::report::snapshot::migrate_stable_form;
-use sim_runner::runner::warnings::ScenarioWarnings;
+use sim_runner::warnings::ScenarioWarnings;
 use sim_scenario::plan::Plan;
-use sim_store::rules::Version;
 
 /// The model revision that added the warning about a script that ends before a fault is detected.
 const ENDS_UNDETECTED_SINCE: u32 = 4;

@@ -10,15 +10,14 @@ use crate::page::narration::replay::PageReplay;
 use crate::page::narration::series::{action_of, participants};
 use crate::page::narration::steps::{NarrationStep, StepCaption};
 use crate::page::narration::{NarrationContext, distinct};
+use sim_analysis::trace::EventKind;
+use sim_analysis::trace::formatter::{self, Explanation, Participants, StatusMessage, milestones};
+use sim_analysis::trace::timeline::{RowContent, StartKind, StopCause};
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::Fault;
 use sim_node::effect::Exit;
-use sim_runner::server_log;
-use sim_runner::trace::EventKind;
-use sim_runner::trace::formatter::{self, Explanation, Participants, StatusMessage, milestones};
-use sim_runner::trace::timeline::{RowContent, StartKind, StopCause};
-use sim_store::time::Span;
 
 pub(super) fn write(context: &NarrationContext<'_>, steps: &mut [NarrationStep]) {
     let mut state = PageReplay::new(context);
@@ -266,7 +265,7 @@ impl CaptionWriter<'_> {
 
 /// Removes the process ID, date, time and level from a line of a server's log.
 fn log_message(line: &str) -> Cow<'_, str> {
-    server_log::line::parse(line).map_or(line.into(), |parsed| parsed.message)
+    sim_runner::log_line::parse(line).map_or(line.into(), |parsed| parsed.message)
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
+use sim_core::id::NodeId;
 use sim_scenario::listing::{ListedNode, ListedRole, ListingErrorKind, read};
-use sim_store::id::NodeId;
 
 use super::{cluster, first_error};
 use crate::support::size::sample;

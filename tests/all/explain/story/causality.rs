@@ -2,19 +2,19 @@
 
 use rayon::prelude::*;
 
-use sim_advice::traffic::audited_trace;
+use sim_analysis::report::timeline::TimelineReport;
+use sim_analysis::trace::why::{self, Answer, Question};
+use sim_analysis::trace::{Timeline, Trace, captions};
+use sim_analysis::traffic::audited_trace;
+use sim_core::rng::Seed;
+use sim_core::time::{Span, Time};
 use sim_engine::invariants::{Invariant, Violation};
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::report::replay;
-use sim_runner::report::timeline::TimelineReport;
-use sim_runner::runner::record::Silence;
-use sim_runner::runner::{self, Options};
-use sim_runner::trace::why::{self, Answer, Question};
-use sim_runner::trace::{Timeline, Trace, captions};
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
-use sim_store::time::{Span, Time};
 
 use super::plain;
 use super::questions::{CLUSTER, read};
@@ -115,7 +115,7 @@ fn check_generated(profile: &str, seed: u64) -> usize {
     check_timeline(&trace, &name);
     check_suggested_questions(&trace, &name);
 
-    let checked = runner::run(&plan, &options(), &mut Silence).report.unwrap();
+    let checked = sim_runner::execution::run(&plan, &options(), &mut Silence).report.unwrap();
     assert!(checked.violations().eq(&trace.violations), "{name}");
     for violation in checked.violations() {
         check_violation(&trace, violation, &name);

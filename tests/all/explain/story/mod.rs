@@ -13,17 +13,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rayon::prelude::*;
 
+use sim_analysis::report::timeline::TimelineReport;
+use sim_analysis::report::why::WhyReport;
+use sim_analysis::trace::why::{self, Question};
+use sim_analysis::trace::{CausalGraph, EventKind, RecordingOptions, Timeline, Trace};
+use sim_core::time::{Span, Wall};
 use sim_engine::workload::WriteLoss;
 use sim_node::effect::Notice;
-use sim_runner::report::timeline::TimelineReport;
-use sim_runner::report::why::WhyReport;
+use sim_runner::options::{LiveLogs, Options};
+use sim_runner::record::{Record, RecordEvent, Silence, Sink};
 use sim_runner::report::width::Width;
-use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
-use sim_runner::runner::{self, LiveLogs, Options};
-use sim_runner::trace::why::{self, Question};
-use sim_runner::trace::{CausalGraph, EventKind, RecordingOptions, Timeline, Trace};
 use sim_scenario::plan::Plan;
-use sim_store::time::{Span, Wall};
 
 use crate::common;
 use crate::support::process::sim_command;
@@ -111,7 +111,7 @@ fn answers_match_snapshots() {
 fn recording_events_preserves_the_fingerprint() {
     for name in sample(1, ["master_dies", "minority_with_clients", "add_node"]) {
         let plan = scenario(name);
-        let alone = runner::run(&plan, &Options::default(), &mut Silence).summary;
+        let alone = sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary;
         let attention = Question::parse("cluster ok", &plan).unwrap().recording_options();
         let attention = RecordingOptions { records_rejections: true, ..attention };
         let trace = Trace::with_options(&plan, &Options::default(), &attention, &mut Silence);

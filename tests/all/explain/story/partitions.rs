@@ -1,9 +1,9 @@
 //! Tests that timeline rows describe cuts and repairs by the groups that they separate.
 
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
-use sim_runner::trace::timeline::RowContent;
-use sim_runner::trace::{Timeline, Trace};
+use sim_analysis::trace::timeline::RowContent;
+use sim_analysis::trace::{Timeline, Trace};
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 
 use super::questions::plan;
 

@@ -1,9 +1,9 @@
 //! Tests that `sim why` understands natural-language questions and gives the right reasons.
 
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
-use sim_runner::trace::why::{self, Question};
-use sim_runner::trace::{Timeline, Trace};
+use sim_analysis::trace::why::{self, Question};
+use sim_analysis::trace::{Timeline, Trace};
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::plan::Plan;
 
 use super::{plain, scenario as shipped, sim};
@@ -38,7 +38,7 @@ pub(super) fn ask(plan: &Plan, question: &str) -> String {
     let trace = Trace::with_options(plan, &options, &asked.recording_options(), &mut Silence);
     match why::answer(&trace, &asked, None) {
         Ok(answer) => {
-            let report = sim_runner::report::why::WhyReport { question, answer: &answer };
+            let report = sim_analysis::report::why::WhyReport { question, answer: &answer };
             let json = plain(|out| report.json(out));
             let json: serde_json::Value = serde_json::from_str(&json).unwrap();
             json["answer"].as_str().unwrap().to_owned()
@@ -173,9 +173,9 @@ fn why_at(plan: &Plan, question: &str, seconds: u64) -> String {
     let asked = Question::parse(question, plan).unwrap();
     let trace =
         Trace::with_options(plan, &Options::default(), &asked.recording_options(), &mut Silence);
-    let at = why::time_origin(&trace) + sim_store::time::Span::secs(seconds);
+    let at = why::time_origin(&trace) + sim_core::time::Span::secs(seconds);
     let answer = why::answer(&trace, &asked, Some(at)).unwrap();
-    let report = sim_runner::report::why::WhyReport { question, answer: &answer };
+    let report = sim_analysis::report::why::WhyReport { question, answer: &answer };
     Vec::from_iter(plain(|out| report.text(out)).split_whitespace()).join(" ")
 }
 
@@ -484,7 +484,7 @@ fn outages_have_the_figures_and_causes_of_the_timeline() {
     ) {
         let plan = plan(config, &[&["wait 2s"], steps, &["wait 6s"]].concat());
         let trace = Trace::of(&plan, &Options::default(), &mut Silence);
-        let heading = sim_runner::trace::service_text::summary(&trace.service.clients);
+        let heading = sim_analysis::trace::service_text::summary(&trace.service.clients);
         let heading = heading.trim_end_matches('.');
         for question in [
             "why was there an outage?",

@@ -4,8 +4,8 @@ use std::fmt;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
+use sim_core::resp::{Args, args};
 use sim_engine::codec::write_command;
-use sim_store::resp::{Args, args};
 
 /// A reply, with the type byte that introduced it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

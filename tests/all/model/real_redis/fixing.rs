@@ -1,6 +1,6 @@
 //! Compares `--cluster fix` on open slots, uncovered slots and slots with multiple owners.
 
-use sim_store::resp::args;
+use sim_core::resp::args;
 
 use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};

@@ -5,9 +5,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use sim_advice::whatif::{TrialRunner, WhatifQuestion};
-use sim_runner::sweep::Distribution;
+use sim_analysis::sweep::Distribution;
+use sim_core::time::Span;
 use sim_scenario::draft;
-use sim_store::time::Span;
 
 use crate::support::real::{Binaries, Servers};
 

@@ -7,9 +7,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use sim_advice::whatif::{Advice, Prediction, TrialRunner, WhatifQuestion};
+use sim_core::resp::args;
+use sim_core::time::Span;
 use sim_scenario::draft;
-use sim_store::resp::args;
-use sim_store::time::Span;
 
 use crate::support::real::{Binaries, Servers};
 use sim_servers::process::client::RespClient;

@@ -9,8 +9,8 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
+use sim_core::resp::Reply;
 use sim_servers::process::server;
-use sim_store::resp::Reply;
 
 use crate::support::real::{Binaries, Servers};
 

@@ -1,6 +1,6 @@
 //! Compares `reshard` and `rebalance`, including their prompts, key migration and errors.
 
-use sim_store::resp::args;
+use sim_core::resp::args;
 
 use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};

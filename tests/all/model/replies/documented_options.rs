@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use sim_core::rules::Version;
 use sim_node::config::Mode;
-use sim_store::rules::Version;
 
 use super::{ReplyHarness, client, split};
 

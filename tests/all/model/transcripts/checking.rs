@@ -1,6 +1,6 @@
 //! Recordings of `--cluster check`.
 
-use sim_store::slot::Slot;
+use sim_core::slot::Slot;
 
 use super::{as_described, same_output};
 use crate::support::toy_cluster::ToyCluster;

@@ -1,6 +1,6 @@
 //! Recordings of `--cluster create`.
 
-use sim_store::slot::Slot;
+use sim_core::slot::Slot;
 
 use super::same_creation;
 use crate::support::size::sample;

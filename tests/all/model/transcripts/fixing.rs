@@ -1,7 +1,7 @@
 //! Recordings of `--cluster fix`.
 
-use sim_store::resp::Reply;
-use sim_store::slot::Slot;
+use sim_core::resp::Reply;
+use sim_core::slot::Slot;
 
 use super::{as_described, same_output};
 use crate::support::toy_cluster::ToyCluster;

@@ -1,8 +1,8 @@
 //! Recordings of `--cluster reshard` and `--cluster rebalance`.
 
+use sim_core::resp::Reply;
+use sim_core::slot::Slot;
 use sim_engine::redis_cli::{CliRunError, executor, run};
-use sim_store::resp::Reply;
-use sim_store::slot::Slot;
 
 use super::{as_described, same_output};
 use crate::support::size::sample;

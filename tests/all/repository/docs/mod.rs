@@ -7,12 +7,12 @@ mod search;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use sim_runner::report::sweep::SweepReport;
-use sim_runner::runner::record::{Ending, Silence};
-use sim_runner::runner::{self, Options};
-use sim_runner::sweep;
+use sim_analysis::report::sweep::SweepReport;
+use sim_analysis::sweep;
+use sim_core::rng::Seed;
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Silence};
 use sim_scenario::{condition, schema, step};
-use sim_store::rng::Seed;
 
 use crate::common;
 use crate::support::process::sim_command;
@@ -298,7 +298,8 @@ fn every_example_scenario_runs_to_completion() {
                 Ok(plan) => plan,
                 Err(rejected) => panic!("{}", rejected.render()),
             };
-            let summary = runner::run(&plan, &Options::default(), &mut Silence).summary;
+            let summary =
+                sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary;
             assert_eq!(summary.ending, Ending::Done, "{example}\n{:?}", summary.failure);
         }
     }

@@ -48,7 +48,7 @@ fn a_question_gets_its_passage_first() {
 #[test]
 fn every_phase_can_be_looked_up() {
     // The names are the string literals of these two functions.
-    let source = include_str!("../../../../crates/runner/src/trace/formatter/phases.rs");
+    let source = include_str!("../../../../crates/analysis/src/trace/formatter/phases.rs");
     let mut phases = Vec::new();
     for (start, end) in [("pub fn name(", "\n    }"), ("fn obstacle_name(", "\n}")] {
         let (_, rest) = source.split_once(start).unwrap();

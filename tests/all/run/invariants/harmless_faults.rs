@@ -5,6 +5,9 @@ use std::rc::Rc;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
+use sim_core::id::Ids;
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_engine::invariants::{Invariant, PropertyChecker};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
@@ -13,11 +16,8 @@ use sim_engine::world::{Fault, View};
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::trial;
-use sim_runner::runner::record::Silence;
-use sim_runner::runner::{self, Options};
-use sim_store::id::Ids;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 
 use super::check_invariants;
 use super::properties::{ids, three_shards};
@@ -120,8 +120,12 @@ fn harmless_faults_change_no_verdict_of_a_generated_case() {
         let pair =
             Rc::new(RefCell::new(CheckerPair { checkers: [checker(), checker()], records: 0 }));
         let options = Options { without_logs: true, ..Options::default() };
-        let end =
-            runner::run_watched(&plan, &options, &mut Silence, Some(Box::new(Rc::clone(&pair))));
+        let end = sim_runner::execution::run_watched(
+            &plan,
+            &options,
+            &mut Silence,
+            Some(Box::new(Rc::clone(&pair))),
+        );
         let [plain, disturbed] =
             pair.borrow().checkers.each_ref().map(|it| it.report(end.world.now(), &[]));
         assert_eq!(plain, disturbed, "seed {seed}");

@@ -1,15 +1,15 @@
 //! Checks that all commands report the same figures for the same run.
 
 use serde_json::Value;
+use sim_analysis::trace::Trace;
+use sim_analysis::trace::format::duration;
+use sim_core::rng::Seed;
+use sim_core::time::Span;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::trial;
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
-use sim_runner::trace::Trace;
-use sim_runner::trace::format::duration;
-use sim_store::rng::Seed;
-use sim_store::time::Span;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 
 use super::{record, scenario};
 use crate::support::project::Project;

@@ -2,10 +2,10 @@
 
 mod agreement;
 
+use sim_analysis::trace::Trace;
 use sim_engine::service::{Downtime, ServiceRecord};
-use sim_runner::runner::Options;
-use sim_runner::runner::record::{Ending, Silence};
-use sim_runner::trace::Trace;
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Silence};
 
 use crate::support::project::{Finished, Project};
 

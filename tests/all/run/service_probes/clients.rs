@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use sim_advice::trial::key_in;
+use sim_core::resp::{Args, Reply, args};
+use sim_core::slot::Slot;
+use sim_core::time::{Span, Time};
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{ClientEvent, ClientNo};
 use sim_servers::virtual_time::ClientNetwork;
-use sim_store::resp::{Args, Reply, args};
-use sim_store::slot::Slot;
-use sim_store::time::{Span, Time};
 
 use crate::run::service_probes::scenario::ProbedScenario;
 

@@ -11,12 +11,12 @@ use std::cell::RefCell;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::rc::Rc;
 
+use sim_core::time::{Span, Time};
 use sim_engine::service::{ServiceLog, ServiceRecord};
 use sim_engine::simulation::Simulation;
 use sim_fuzz::profile::Profile;
-use sim_runner::runner::record::Silence;
-use sim_runner::runner::{self, Options, Sampler};
-use sim_store::time::{Span, Time};
+use sim_runner::options::{Options, Sampler};
+use sim_runner::record::Silence;
 
 use crate::support::size::extended;
 use clients::ProbingClients;
@@ -55,7 +55,7 @@ fn probe(scenario: &ProbedScenario) -> (ProbingClients, ServiceRecord) {
     let clients = ProbingClients::new(scenario);
     let mut sampler = ProbeSampler { clients, now: Time::ZERO, due: Time::ZERO };
     let options = Options { without_logs: true, ..Options::default() };
-    let finished = runner::run_sampled(
+    let finished = sim_runner::execution::run_sampled(
         &scenario.plan,
         &options,
         &mut Silence,
@@ -68,10 +68,14 @@ fn probe(scenario: &ProbedScenario) -> (ProbingClients, ServiceRecord) {
 
 fn assert_observers_keep_the_fingerprint(scenario: &ProbedScenario) {
     let options = Options { without_logs: true, ..Options::default() };
-    let plain = runner::run(&scenario.plan, &options, &mut Silence);
+    let plain = sim_runner::execution::run(&scenario.plan, &options, &mut Silence);
     let log = Box::new(ServiceLog::default());
-    let observed =
-        runner::run_watched(&scenario.plan, &options.check_invariants(), &mut Silence, Some(log));
+    let observed = sim_runner::execution::run_watched(
+        &scenario.plan,
+        &options.check_invariants(),
+        &mut Silence,
+        Some(log),
+    );
     assert_eq!(plain.summary.fingerprint, observed.summary.fingerprint, "{}", scenario.text);
 }
 

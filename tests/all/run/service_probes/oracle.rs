@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use sim_core::resp::Reply;
+use sim_core::slot::Slot;
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
 use sim_scenario::listing::NodeLine;
-use sim_store::resp::Reply;
-use sim_store::slot::Slot;
 
 use crate::run::service_probes::clients::{Request, Round, Survey};
 

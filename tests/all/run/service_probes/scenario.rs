@@ -1,11 +1,11 @@
 //! Generates the fuzzer's test cases, with further settings and faults that affect clients.
 
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::slot::{Slot, split_evenly};
+use sim_core::time::{Span, Time};
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::profile::{Profile, RandomisedSetting};
 use sim_scenario::plan::Plan;
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_store::slot::{Slot, split_evenly};
-use sim_store::time::{Span, Time};
 
 const VERSIONS: [&str; 7] =
     ["6.2.3", "redis-7.0", "redis-7.2", "redis-8.2", "redis-8.10", "valkey-8.1", "valkey-9.1"];

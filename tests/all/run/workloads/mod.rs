@@ -4,11 +4,10 @@ use std::ops::ControlFlow;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{ClientOutage, Counter, WorkloadSummary};
-use sim_runner::runner;
-use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
-use sim_store::time::{Span, Time};
+use sim_runner::record::{Ending, Record, RecordEvent, Sink};
 
 use crate::common;
 use crate::support::size::sample;
@@ -46,7 +45,9 @@ fn run_passing(text: &str, seed: u64) -> WorkloadLog {
     let plan = sim_scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
         .unwrap_or_else(|error| panic!("{}", error.render()));
     let mut sink = WorkloadLog::default();
-    let summary = runner::run(&plan, &runner::Options::default(), &mut sink).summary;
+    let summary =
+        sim_runner::execution::run(&plan, &sim_runner::options::Options::default(), &mut sink)
+            .summary;
     assert_eq!(summary.ending, Ending::Done, "seed {seed}: {:?}", summary.failure);
     sink
 }
@@ -63,7 +64,9 @@ fn failure(text: &str, seed: u64) -> (Ending, String) {
     let plan = sim_scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
         .unwrap_or_else(|error| panic!("{}", error.render()));
     let mut sink = WorkloadLog::default();
-    let summary = runner::run(&plan, &runner::Options::default(), &mut sink).summary;
+    let summary =
+        sim_runner::execution::run(&plan, &sim_runner::options::Options::default(), &mut sink)
+            .summary;
     let failure = summary.failure.map(|failure| failure.label).unwrap_or_default();
     (summary.ending, failure)
 }

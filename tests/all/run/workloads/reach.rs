@@ -2,13 +2,13 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use sim_core::rng::Seed;
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::simulation::Simulation;
 use sim_engine::workload::{ClientGroups, Pace, WorkloadDriver, WorkloadSettings, WorkloadSummary};
 use sim_engine::world::Setup;
 use sim_node::config::Config;
-use sim_store::rng::Seed;
-use sim_store::time::{Span, Time};
 
 use super::{cluster, summaries};
 use crate::common;

@@ -1,9 +1,9 @@
 //! Assertions during which the cluster changes.
 
-use sim_runner::runner::record::{Ending, Silence, Summary};
-use sim_runner::runner::{self, Options};
+use sim_core::time::{Span, Time};
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Silence, Summary};
 use sim_scenario::plan::Plan;
-use sim_store::time::{Span, Time};
 
 use crate::scenario::assertions::{last_step_passes, plan, run_on_model};
 use crate::support::size::sample;
@@ -113,7 +113,10 @@ fn a_wait_for_a_reply_ends_at_the_requested_stop_or_at_its_timeout() {
     for fault in ["wait 1ms", "pause 7002"] {
         for (limit, ending) in [("1s", Ending::TIMED_OUT), ("9s", Ending::Stopped)] {
             let plan = plan("", &[fault, &format!("wait until get foo = 1 within {limit}")]);
-            assert_eq!(runner::run(&plan, &options, &mut Silence).summary.ending, ending);
+            assert_eq!(
+                sim_runner::execution::run(&plan, &options, &mut Silence).summary.ending,
+                ending
+            );
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Warnings about assertions that pass without evidence, at Redis's default node timeout.
 
-use sim_runner::runner::record::Silence;
-use sim_runner::runner::warnings::{self, CollectOptions};
-use sim_runner::runner::{self, Finished, Options};
+use sim_runner::execution::Finished;
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
+use sim_runner::warnings::{self, CollectOptions};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Command, Step};
@@ -99,7 +100,7 @@ const SOUND: &[&str] = &[
 
 fn run_with_warnings(plan: &Plan) -> (Finished, Vec<Diagnostic>) {
     let (finished, found) = warnings::collect(&mut Silence, CollectOptions::default(), |sink| {
-        runner::run(plan, &Options::default(), sink)
+        sim_runner::execution::run(plan, &Options::default(), sink)
     });
     (finished, found.warnings)
 }

@@ -4,11 +4,11 @@
 
 use proptest::prelude::*;
 
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::disk::DurationModel;
 use sim_engine::world::{ProcessStatus, World};
-use sim_runner::runner::session::LiveSession;
-use sim_store::time::Span;
+use sim_runner::session::LiveSession;
 
 const NODES: u32 = 3;
 const LONGEST: u64 = 12;

@@ -1,13 +1,13 @@
 //! Every command of `sim` accepts a script that `sim run` passes, and gives it the same meaning.
 
+use sim_core::rng::Seed;
 use sim_fuzz::BaseScenario;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::profile::Profile;
-use sim_runner::runner::session::LiveSession;
+use sim_runner::session::LiveSession;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{CliRunMode, Command, Step, StepKind};
-use sim_store::rng::Seed;
 
 use super::generate::Action;
 use super::meaning::{Effect, effects_of, require_same_effects};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::{Plan, PlannedStep, auto_wait};
 use sim_scenario::step::{
     CliRunMode, Command, ContainerRules, PodAction, ProcessAction, RedisCli, Step,
 };
-use sim_store::time::Span;
 
 use super::{Case, Verdict, require_equal, violation};
 

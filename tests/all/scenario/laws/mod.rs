@@ -19,9 +19,9 @@ use std::collections::BTreeMap;
 use std::fmt::{Debug, Display, Write as _};
 
 use rayon::prelude::*;
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 
 use crate::support::fault_steps::pick;
 use crate::support::size::{extended, scaled};

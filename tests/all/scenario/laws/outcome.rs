@@ -2,13 +2,13 @@
 
 use std::ops::ControlFlow;
 
+use sim_core::rng::Seed;
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
-use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
-use sim_runner::runner::{self, Options};
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Record, RecordEvent, Sink};
 use sim_scenario::diagnostic::render;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
 
 use super::{Case, Exception, Verdict, inapplicable, require_equal, violation};
 
@@ -46,7 +46,7 @@ impl Outcome {
     pub fn of(plan: &Plan, seed: Seed) -> Outcome {
         let mut terminal = Terminal("\n".to_owned());
         let options = Options { seed: Some(seed), ..Options::default() };
-        let finished = runner::run(plan, &options, &mut terminal);
+        let finished = sim_runner::execution::run(plan, &options, &mut terminal);
         let is_running = |&node: &NodeNo| finished.world.status(node) != ProcessStatus::Down;
         Outcome {
             failure: finished.summary.failure.as_ref().map(|error| render(&plan.source, error)),

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use sim_store::slot::Slot;
+use sim_core::slot::Slot;
 
 /// The value of each key.
 pub type Values = Vec<u8>;

@@ -1,7 +1,7 @@
 //! Command handlers of the mock servers.
 
-use sim_store::resp::{Args, Reply};
-use sim_store::slot::Slot;
+use sim_core::resp::{Args, Reply};
+use sim_core::slot::Slot;
 
 use super::{ToyCluster, ToyNode};
 

@@ -1,8 +1,8 @@
 //! Implements the `Host` trait for the mock cluster.
 
+use sim_core::resp::{Args, Reply};
+use sim_core::time::{Span, Wall};
 use sim_engine::redis_cli::{Address, Connection, ConnectionLost, Echo, Host, OutputStream};
-use sim_store::resp::{Args, Reply};
-use sim_store::time::{Span, Wall};
 
 use super::answers::text_of;
 use super::{ToyCluster, Typed};

@@ -10,8 +10,8 @@ mod host;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use sim_store::resp::{Args, Reply};
-use sim_store::slot::{Slot, SlotSet};
+use sim_core::resp::{Args, Reply};
+use sim_core::slot::{Slot, SlotSet};
 
 use super::glibc_rand::GlibcRand;
 

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use crate::diagnosis::Diagnosis;
 use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview};
 use crate::remedy::{Action, FailoverOption};
+use sim_core::id::NodeId;
+use sim_core::slot::SlotSet;
 use sim_scenario::listing::ListedNode;
-use sim_store::id::NodeId;
-use sim_store::slot::SlotSet;
 
 /// A way to erase keys, or to put them out of the clients' reach.
 #[derive(Debug, Clone, PartialEq, Eq)]

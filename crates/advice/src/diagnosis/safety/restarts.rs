@@ -2,9 +2,9 @@
 
 use crate::diagnosis::Diagnosis;
 use crate::diagnosis::safety::copies::{info, key_count};
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::SLOTS;
 use sim_scenario::listing::ListedNode;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::SLOTS;
 
 /// A master is sparse if another has more than this many times its keys per slot. Hash tags often
 /// cause smaller differences.

@@ -7,8 +7,8 @@ use crate::report::diagnosis::recovery::WAIT;
 use crate::report::diagnosis::safeguards::withheld_restart;
 use crate::report::diagnosis::{DiagnosisReport, placement, words};
 use crate::report::words::access_reminder;
-use sim_runner::trace::format::capitalize;
-use sim_store::id::NodeId;
+use sim_analysis::trace::format::capitalize;
+use sim_core::id::NodeId;
 
 /// A paragraph, and the commands that follow it.
 pub(in crate::report) type AdviceParagraph = (String, Vec<String>);

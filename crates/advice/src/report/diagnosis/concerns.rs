@@ -7,10 +7,10 @@ use serde::Serialize;
 use crate::diagnosis::{Concern, Diagnosis, MissingEvidence, Problem, Symptom};
 use crate::report::diagnosis::{symptoms, write_wrapped};
 use crate::report::words::join_names;
-use sim_runner::trace::format::slots_phrase;
+use sim_analysis::trace::format::slots_phrase;
+use sim_core::id::NodeId;
 use sim_scenario::listing::EvidenceKind;
 use sim_scenario::units::plural;
-use sim_store::id::NodeId;
 
 /// The maximum number of lines that the text quotes for each explanation. JSON has all of them.
 const QUOTES_MAX: usize = 8;

@@ -9,7 +9,7 @@ use crate::diagnosis::{
 };
 use crate::report::diagnosis::DiagnosisReport;
 use crate::report::diagnosis::safeguards::withheld_restart;
-use sim_runner::trace::format::capitalize;
+use sim_analysis::trace::format::capitalize;
 use sim_scenario::units::plural;
 
 /// The number of steps that the opening names.

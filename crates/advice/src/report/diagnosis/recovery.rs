@@ -7,11 +7,11 @@ use crate::diagnosis::{
 use crate::report::diagnosis::advice::{AdviceParagraph, IDENTIFY, paragraph};
 use crate::report::diagnosis::safeguards::unblock_instruction;
 use crate::report::diagnosis::{DiagnosisReport, words};
-use sim_runner::trace::format::capitalize;
+use sim_analysis::trace::format::capitalize;
+use sim_core::id::NodeId;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::SlotSet;
 use sim_scenario::units::plural;
-use sim_store::id::NodeId;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::SlotSet;
 
 pub(super) const WAIT: &str = "A replica that was in sync is normally elected within seconds. Go on only if the outage persists";
 

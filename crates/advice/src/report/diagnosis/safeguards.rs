@@ -3,10 +3,10 @@
 use crate::diagnosis::{DiagnosisFinding, KeyLossEvidence, Safeguard, SafetyTest};
 use crate::report::diagnosis::advice::{AdviceParagraph, paragraph};
 use crate::report::diagnosis::{DiagnosisReport, words};
-use sim_runner::trace::format::capitalize;
+use sim_analysis::trace::format::capitalize;
+use sim_core::id::NodeId;
 use sim_scenario::listing::ListedNode;
 use sim_scenario::units::plural;
-use sim_store::id::NodeId;
 
 const LOAD_COPY: &str = "To compare the keys, load a copy of the data directory into a standalone \
     server with the node's version and persistence settings";

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use crate::diagnosis::{OpenSlotMove, Problem, union};
 use crate::report::diagnosis::{DiagnosisReport, placement};
 use crate::report::words::join_names;
-use sim_runner::trace::format::capitalize;
-use sim_store::id::NodeId;
-use sim_store::rules::majority;
-use sim_store::slot::{SLOTS, SlotSet};
+use sim_analysis::trace::format::capitalize;
+use sim_core::id::NodeId;
+use sim_core::rules::majority;
+use sim_core::slot::{SLOTS, SlotSet};
 
 /// The maximum number of slot ranges to list before falling back to a count.
 const RANGES_MAX: usize = 4;

@@ -4,9 +4,9 @@ use crate::incident::{
     FailoverOutcome, FailureCause, LogAnalysis, LogSummary, LoggedIncident, LoggedNode,
 };
 use crate::report::words::join_names;
-use sim_runner::trace::format::capitalize;
+use sim_analysis::trace::format::capitalize;
+use sim_core::time::Span;
 use sim_scenario::durations;
-use sim_store::time::Span;
 
 pub(super) const NOTHING_FOUND: &str = "These logs show no failure and no failover. That does not \
     prove that there was none: check that they cover the time in question, and that `loglevel` is \

@@ -11,11 +11,11 @@ use crate::report::words::{access_reminder, join_names};
 use crate::whatif::advice::Repair;
 use crate::whatif::prediction::Instruction;
 use crate::whatif::{self, Advice, FaultOutcome, Prediction, SortedSample, roles_at_end};
+use sim_analysis::trace::format::capitalize;
+use sim_core::rules::Rule;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
-use sim_runner::trace::format::capitalize;
-use sim_runner::trace::format::count;
-use sim_store::rules::Rule;
-use sim_store::time::Span;
+use sim_runner::report::number::count;
 
 const DIAGNOSE_FIRST: &str = "After the fault, run `sim diagnose` on the real state: the next step can erase a copy of the data.";
 

@@ -11,12 +11,12 @@ use crate::report::words::join_names;
 use crate::trial::TrialRun;
 use crate::trial::healing::Heal;
 use crate::whatif::{FaultOutcome, NoRecoveryReason, Prediction, names, pods};
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
+use sim_runner::report::number::count;
 use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::width::Width;
-use sim_runner::trace::format::count;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 /// The number of rows shown when the table is truncated.
 const ROWS_MAX: usize = 8;

@@ -11,15 +11,15 @@ use crate::report::whatif::words::{
 use crate::report::whatif::{WhatifReport, display_names, sides};
 use crate::trial::TrialRun;
 use crate::whatif::{FaultOutcome, NoRecoveryReason, Prediction, names, roles_at, roles_at_end};
+use sim_analysis::trace::format::capitalize;
+use sim_analysis::trace::service_text;
+use sim_core::rules::majority;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::service::{Access, DownReason, UnavailableCause};
 use sim_runner::report::shell;
 use sim_runner::report::width::Width;
-use sim_runner::trace::format::capitalize;
-use sim_runner::trace::service_text;
 use sim_scenario::step;
-use sim_store::rules::majority;
-use sim_store::time::Span;
 
 impl WhatifReport<'_> {
     /// Writes the `Why` paragraph, which explains the verdict from a representative run.

@@ -26,14 +26,14 @@ use crate::report::whatif::words::{
     WrappingWriter, approx_duration, share_of_slots, slots_of, with_verb, write_paragraph,
 };
 use crate::whatif::{self, FaultOutcome, Prediction, SortedSample, WhatifQuestion};
+use sim_analysis::trace::format::capitalize;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
+use sim_runner::report::number::count;
 use sim_runner::report::table::{Column, table};
 use sim_runner::report::width::Width;
-use sim_runner::trace::format::capitalize;
-use sim_runner::trace::format::count;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::plural;
-use sim_store::time::Span;
 
 /// The minimum number of runs for reporting a 99th percentile.
 const RUNS_FOR_P99: usize = 100;

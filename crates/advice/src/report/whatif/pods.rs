@@ -9,13 +9,13 @@ use crate::report::words::join_names;
 use crate::trial::TrialRun;
 use crate::whatif::pods::{self, PodSetting};
 use crate::whatif::{Prediction, names};
+use sim_analysis::trace::format::capitalize;
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
-use sim_runner::runner::record::PodChange;
-use sim_runner::trace::format::capitalize;
+use sim_runner::record::PodChange;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{PodAction, PodOptions, PodStep, Readiness};
 use sim_scenario::units::plural;
-use sim_store::time::Span;
 
 impl WhatifReport<'_> {
     /// Reports pods that never became ready, hooks that failed and servers that were killed.

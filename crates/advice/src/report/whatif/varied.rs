@@ -10,11 +10,11 @@ use crate::report::whatif::words::{
     WrappingWriter, approx_duration, share_of_slots, slots_of, write_paragraph,
 };
 use crate::whatif::{Prediction, SortedSample};
+use sim_analysis::trace::format::capitalize;
+use sim_core::time::Span;
+use sim_runner::report::number::count;
 use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::width::Width;
-use sim_runner::trace::format::capitalize;
-use sim_runner::trace::format::count;
-use sim_store::time::Span;
 
 /// The scenario key for the node timeout. Varying this key adds a column for unnecessary failovers.
 pub const NODE_TIMEOUT: &str = "config.cluster-node-timeout";

@@ -5,11 +5,11 @@ use std::io::{self, Write};
 use crate::report::whatif::BOLD;
 use crate::report::words::join_names;
 use crate::whatif;
+use sim_core::slot::SLOTS;
 use sim_engine::network::NodeNo;
 use sim_runner::report::width::Width;
 pub(super) use sim_scenario::durations::approx_duration;
 use sim_scenario::plan::Plan;
-use sim_store::slot::SLOTS;
 
 /// The width of the label column (`Why`, `Do`, `Later`).
 const MARGIN: usize = 7;
@@ -106,7 +106,7 @@ pub(super) fn write_command(out: &mut WrappingWriter<'_>, line: &str) -> io::Res
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::time::Span;
+    use sim_core::time::Span;
 
     #[test]
     fn durations_have_two_digits() {

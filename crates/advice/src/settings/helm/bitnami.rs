@@ -2,8 +2,8 @@
 
 use crate::settings::ConvertedSettings;
 use crate::settings::helm::values::{Values, is_empty, scalar};
+use sim_core::time::Span;
 use sim_scenario::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
-use sim_store::time::Span;
 
 /// The lines of the charts' redis.conf that differ from a server's defaults, or are rewritten.
 const DEFAULT_CONF: [&str; 3] =

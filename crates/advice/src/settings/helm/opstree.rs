@@ -2,8 +2,8 @@
 
 use crate::settings::ConvertedSettings;
 use crate::settings::helm::values::Values;
+use sim_core::time::Span;
 use sim_scenario::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
-use sim_store::time::Span;
 
 /// The directives that the image's start script sets in cluster mode, and for persistence.
 const CLUSTER_CONF: [&str; 2] = ["cluster-node-timeout 5000", "cluster-require-full-coverage no"];

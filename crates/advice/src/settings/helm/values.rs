@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use yaml_rust2::Yaml;
 
 use crate::settings::ConvertedSettings;
+use sim_core::time::Span;
 use sim_scenario::listing::Origin;
 use sim_scenario::step::PodCount;
-use sim_store::time::Span;
 
 pub(super) struct Values<'y> {
     root: &'y Yaml,

@@ -7,11 +7,11 @@ use crate::whatif::advice::immediate::AOF;
 use crate::whatif::advice::{Advice, Advisor, actions};
 use crate::whatif::names;
 use crate::whatif::question::Mitigation;
+use sim_core::id::NodeId;
+use sim_core::rules::majority;
+use sim_core::slot::{SLOTS, Slot};
 use sim_engine::network::NodeNo;
 use sim_scenario::listing::{ListedNode, ListedRole, NodeFacts, NodeInfo};
-use sim_store::id::NodeId;
-use sim_store::rules::majority;
-use sim_store::slot::{SLOTS, Slot};
 
 /// The delay that lets a change propagate before the fault is injected.
 const SETTLE_WAIT: Action = Action::Sleep(10);

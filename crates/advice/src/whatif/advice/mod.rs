@@ -18,11 +18,11 @@ use crate::whatif::{
     FaultOutcome, NoRecoveryReason, Prediction, SortedSample, Trial, TrialRunner, WhatifQuestion,
     roles_at_end,
 };
+use sim_core::time::Span;
 use sim_engine::network::NodeNo;
 use sim_engine::world::InitialMaster;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_store::time::Span;
 
 /// The maximum number of runs per mitigation.
 const RUNS: u32 = 10;

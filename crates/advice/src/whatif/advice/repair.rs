@@ -6,8 +6,8 @@ use crate::remedy::{Action, FailoverOption, Score};
 use crate::trial::TrialRun;
 use crate::whatif::Prediction;
 use crate::whatif::advice::{Advice, Advisor, actions};
+use sim_core::shared_sort::SharedSort;
 use sim_engine::network::NodeNo;
-use sim_store::shared_sort::SharedSort;
 
 /// The time in seconds for new addresses to spread before a failover.
 const GOSSIP_TIME: u64 = 15;

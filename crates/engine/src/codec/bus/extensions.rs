@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use crate::codec::bus::{FieldReader, NAME_BYTES, WireError};
+use sim_core::id::{Ids, NodeId};
 use sim_node::wire::section::{AnnouncedNames, Extensions};
-use sim_store::id::{Ids, NodeId};
 
 /// The `CLUSTERMSG_FLAG0_EXT_DATA` bit, which advertises support for extensions.
 pub(super) const SUPPORTS_EXTENSIONS: u8 = 4;

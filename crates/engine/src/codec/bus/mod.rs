@@ -11,12 +11,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::codec::bus::extensions::{EncodedExtensions, SUPPORTS_EXTENSIONS};
+use sim_core::id::{Endpoint, Ids, NodeId, NodeIx};
+use sim_core::slot::{SLOTS, SlotSet};
 use sim_node::wire::capabilities::Capabilities;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, HEADER_BYTES, MessageType, Packet};
 use sim_node::wire::section::{Gossip, GossipSection};
-use sim_store::id::{Endpoint, Ids, NodeId, NodeIx};
-use sim_store::slot::{SLOTS, SlotSet};
 
 /// The first bytes of every packet.
 pub const SIGNATURE: &[u8; 4] = b"RCmb";

@@ -6,10 +6,10 @@ use crate::invariants::properties::{handover_bound, recovery_bound};
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::view::NodeView;
-use sim_store::id::NodeIx;
-use sim_store::slot::owners::{OwnedRun, Owners};
-use sim_store::slot::{SLOTS, Slot};
-use sim_store::time::Time;
+use sim_core::id::NodeIx;
+use sim_core::slot::owners::{OwnedRun, Owners};
+use sim_core::slot::{SLOTS, Slot};
+use sim_core::time::Time;
 
 /// Checks that a core with a quorum has a master for every slot, and that its members are up.
 ///

@@ -7,11 +7,11 @@ use crate::invariants::properties::service::SlotAvailability;
 use crate::invariants::state::ObservedState;
 use crate::network::NodeNo;
 use crate::world::view::NodeView;
-use sim_store::id::NodeIx;
-use sim_store::rules::majority;
-use sim_store::slot::Slot;
-use sim_store::slot::owners::Owners;
-use sim_store::time::Time;
+use sim_core::id::NodeIx;
+use sim_core::rules::majority;
+use sim_core::slot::Slot;
+use sim_core::slot::owners::Owners;
+use sim_core::time::Time;
 
 /// A set of healthy nodes that know each other and are all directly connected.
 pub(super) struct HealthyCore<'a> {

@@ -11,9 +11,9 @@ use crate::invariants::state::{ObservedState, ShardNo};
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
+use sim_core::id::NodeIx;
+use sim_core::time::Time;
 use sim_node::effect::notice::{AdminCommand, NodeRole, Notice, PromotionBasis};
-use sim_store::id::NodeIx;
-use sim_store::time::Time;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Promotion {

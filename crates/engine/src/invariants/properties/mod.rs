@@ -24,9 +24,9 @@ use crate::network::graph::Paths;
 use crate::service::ServiceLog;
 use crate::workload::AuditedWrites;
 use crate::world::observe::RecordPayload;
+use sim_core::time::{Span, Time};
 use sim_node::config::Config;
 use sim_node::effect::notice::{Coverage, Notice};
-use sim_store::time::{Span, Time};
 
 /// The sum of the delays that do not depend on the node timeout, such as the 5 s before a replica
 /// migrates (§8.7) and before a master rejoins (§6.6.6).

@@ -7,12 +7,12 @@ use crate::invariants::properties::PropertyChecker;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::{ProcessStatus, World};
+use sim_core::slot::SlotSet;
+use sim_core::time::{Span, Time};
 use sim_node::Node;
 use sim_node::config::Config;
 use sim_node::effect::notice::NodeRole;
 use sim_store::keys::digest;
-use sim_store::slot::SlotSet;
-use sim_store::time::{Span, Time};
 
 /// The state of a replica in relation to its master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,11 +9,11 @@ use crate::invariants::properties::handover_bound;
 use crate::invariants::state::ObservedState;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
-use sim_store::id::NodeIx;
-use sim_store::rules::majority;
-use sim_store::slot::Slot;
-use sim_store::slot::owners::Owners;
-use sim_store::time::{Span, Time};
+use sim_core::id::NodeIx;
+use sim_core::rules::majority;
+use sim_core::slot::Slot;
+use sim_core::slot::owners::Owners;
+use sim_core::time::{Span, Time};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct SlotAvailability {

@@ -8,10 +8,10 @@ use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
+use sim_core::id::NodeIx;
+use sim_core::rules::Rule;
+use sim_core::time::{Span, Time};
 use sim_node::effect::notice::{AdminCommand, Notice};
-use sim_store::id::NodeIx;
-use sim_store::rules::Rule;
-use sim_store::time::{Span, Time};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct MembershipChecks {

@@ -20,9 +20,9 @@ use crate::invariants::state::ObservedState;
 use crate::network::NodeNo;
 use crate::world::observe::WorldRecord;
 use crate::world::view::NodeView;
+use sim_core::id::{Ids, NodeIx};
+use sim_core::rules::majority;
 use sim_node::wire::packet::Epoch;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::rules::majority;
 
 /// A record, and the state after it was applied.
 pub(super) struct EventContext<'a> {

@@ -9,14 +9,14 @@ use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
 use crate::world::{ProcessStatus, World};
+use sim_core::id::NodeIx;
+use sim_core::rules::Rule;
+use sim_core::slot::Slot;
+use sim_core::slot::owners::Owners;
+use sim_core::time::Time;
 use sim_node::Node;
 use sim_node::bus::Bus;
 use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
-use sim_store::id::NodeIx;
-use sim_store::rules::Rule;
-use sim_store::slot::Slot;
-use sim_store::slot::owners::Owners;
-use sim_store::time::Time;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct SlotChecks {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::network::NodeNo;
 use crate::world::View;
 use crate::world::observe::{Fault, RecordPayload};
+use sim_core::id::NodeIx;
+use sim_core::slot::Slot;
 use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
-use sim_store::id::NodeIx;
-use sim_store::slot::Slot;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OperatorActions {

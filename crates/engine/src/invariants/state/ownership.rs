@@ -11,13 +11,13 @@ use crate::network::NodeNo;
 use crate::world::View;
 use crate::world::observe::{Fault, RecordPayload};
 use crate::world::view::NodeView;
+use sim_core::id::NodeIx;
+use sim_core::slot::Slot;
+use sim_core::slot::owners::Owners;
+use sim_core::time::Time;
 use sim_node::config::Config;
 use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
 use sim_node::wire::packet::Epoch;
-use sim_store::id::NodeIx;
-use sim_store::slot::Slot;
-use sim_store::slot::owners::Owners;
-use sim_store::time::Time;
 
 /// Identifies a dataset. A promoted replica inherits the number of the master that it replaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -24,9 +24,9 @@ use crate::network::{
     ConnectOutcome, ConnectRequest, Network, NetworkConfig, NodeNo, Retransmission, SendOutcome,
     Site,
 };
+use sim_core::rng::Seed;
+use sim_core::time::{EventId, Time};
 use sim_node::effect::LinkId;
-use sim_store::rng::Seed;
-use sim_store::time::{EventId, Time};
 
 /// An event at one end of a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]

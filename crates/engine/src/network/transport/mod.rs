@@ -20,9 +20,9 @@ use crate::network::nagle::LoopIteration;
 use crate::network::ports::{PortListener, Ports};
 use crate::network::send_buffers::{SendBuffer, SendBufferSlab};
 use crate::network::{NetworkConfig, NodeNo, Retransmission, SendOutcome, Site};
+use sim_core::rng::{RngPurpose, Seed};
+use sim_core::time::{EventId, Span, Time};
 use sim_node::effect::{LinkEnd, LinkId};
-use sim_store::rng::{RngPurpose, Seed};
-use sim_store::time::{EventId, Span, Time};
 
 /// The time of first use of each impaired path since the last network change. Each connection
 /// records its own first use, and the latest one is kept.

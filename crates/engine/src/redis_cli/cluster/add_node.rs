@@ -3,8 +3,8 @@
 use super::check::NodeList;
 use super::join::JOIN_DELAY;
 use super::{ClusterManager, ClusterMember, ENTRY_NODE, EarlyExit, Host, MemberIx};
-use sim_store::resp::{Reply, args};
-use sim_store::rules::Since;
+use sim_core::resp::{Reply, args};
+use sim_core::rules::Since;
 
 const COPIES_FUNCTIONS: Since = Since::redis(7, 0);
 

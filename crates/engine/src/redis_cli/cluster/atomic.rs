@@ -3,10 +3,10 @@
 
 use super::load::text_of;
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
-use sim_store::resp::{Reply, args};
-use sim_store::rules::Since;
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::time::Span;
+use sim_core::resp::{Reply, args};
+use sim_core::rules::Since;
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::time::Span;
 
 const IMPORTS_ATOMICALLY: Since = Since::redis(8, 10);
 

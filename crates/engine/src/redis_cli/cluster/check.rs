@@ -8,8 +8,8 @@ use super::hash_order::HashOrderedMap;
 use super::load::text_of;
 use super::model::{NodesLine, OpenSlotEntry, nodes_lines};
 use super::{ClusterManager, ENTRY_NODE, EarlyExit, Host, MemberIx};
-use sim_store::resp::{Reply, args};
-use sim_store::slot::{SLOTS, Slot, SlotSet};
+use sim_core::resp::{Reply, args};
+use sim_core::slot::{SLOTS, Slot, SlotSet};
 
 /// Whether the cluster check begins by printing the nodes.
 #[derive(Clone, Copy, PartialEq)]

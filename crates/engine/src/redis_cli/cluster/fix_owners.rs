@@ -2,8 +2,8 @@
 
 use super::move_slot::{MoveMode, SlotMove};
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
-use sim_store::resp::{Reply, args};
-use sim_store::slot::Slot;
+use sim_core::resp::{Reply, args};
+use sim_core::slot::Slot;
 
 /// The index of `ADDSLOTS` in the transaction. Errors from the other commands are ignored.
 const ADDSLOTS_INDEX: usize = 1;

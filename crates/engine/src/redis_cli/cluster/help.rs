@@ -1,8 +1,8 @@
 //! The arities of the subcommands, and the `help` subcommand (cli §2.2, cli §17).
 
 use super::{CliRelease, ClusterManager, EarlyExit, Host};
+use sim_core::rules::Since;
 use sim_node::help;
-use sim_store::rules::Since;
 
 const HELP_USES_STDOUT: Since = Since::redis(7, 0);
 const CREATES_SINGLE_NODE: Since = Since::redis(7, 4).and_valkey(8, 0);

@@ -2,8 +2,8 @@
 
 use super::check::NodeList;
 use super::{ClusterManager, EarlyExit, Host};
-use sim_store::resp::{Reply, args};
-use sim_store::slot::SLOTS;
+use sim_core::resp::{Reply, args};
+use sim_core::slot::SLOTS;
 
 impl<H: Host> ClusterManager<'_, H> {
     /// Runs `info host:port`.

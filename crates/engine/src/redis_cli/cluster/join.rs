@@ -8,9 +8,9 @@ use super::{ClusterManager, ENTRY_NODE, Host, MemberIx};
 use crate::redis_cli::host::Address;
 use crate::redis_cli::numbers::atoi;
 use crate::redis_cli::processes::resolve;
-use sim_store::resp::args;
-use sim_store::rules::Since;
-use sim_store::time::Span;
+use sim_core::resp::args;
+use sim_core::rules::Since;
+use sim_core::time::Span;
 
 /// The line that is printed when redis-cli starts waiting. The next line that starts with `>>>`
 /// marks the end of the wait.

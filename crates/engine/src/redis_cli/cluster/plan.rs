@@ -2,8 +2,8 @@
 
 use super::{ClusterManager, MemberIx};
 use crate::redis_cli::numbers::to_int;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::Slot;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::Slot;
 
 /// One entry in a reshard plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

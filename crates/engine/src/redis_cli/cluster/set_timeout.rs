@@ -2,8 +2,8 @@
 
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::redis_cli::numbers::atoi;
-use sim_store::resp::{Args, Reply, args};
-use sim_store::rules::Since;
+use sim_core::resp::{Args, Reply, args};
+use sim_core::rules::Since;
 
 const FIXES_TIMEOUT_TYPO: Since = Since::redis(7, 0);
 

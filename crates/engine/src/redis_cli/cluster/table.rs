@@ -7,9 +7,9 @@ use super::load::text_of;
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
-use sim_store::resp::{Reply, args};
-use sim_store::slot::SlotSet;
-use sim_store::time::Span;
+use sim_core::resp::{Reply, args};
+use sim_core::slot::SlotSet;
+use sim_core::time::Span;
 
 const POLL_INTERVAL: Span = Span::millis(100);
 

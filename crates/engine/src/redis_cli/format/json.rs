@@ -1,6 +1,6 @@
 //! The `--json` and `--quoted-json` output modes, added in redis-cli 7.0.
 
-use sim_store::resp3::Reply;
+use sim_core::resp3::Reply;
 
 /// The escaping style for JSON strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -16,11 +16,11 @@ use super::{OutputChunk, TextSource};
 use crate::redis_cli::host::{
     Address, Connection, ConnectionLoss, ConnectionLost, Echo, Host, OutputStream,
 };
-use sim_store::resp::{Args, Reply};
-use sim_store::resp3;
-use sim_store::rng::{RngPurpose, RngStream, Seed};
-use sim_store::rules::version::Release;
-use sim_store::time::{Span, Time, Wall};
+use sim_core::resp::{Args, Reply};
+use sim_core::resp3;
+use sim_core::rng::{RngPurpose, RngStream, Seed};
+use sim_core::rules::version::Release;
+use sim_core::time::{Span, Time, Wall};
 
 /// A blocking operation requested by a tool.
 #[derive(Debug, Clone)]

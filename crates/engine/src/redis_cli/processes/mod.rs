@@ -29,9 +29,9 @@ use crate::world::ClientNotification;
 use journal::InputJournal;
 use process::CliProcess;
 pub use process::resolve;
-use sim_store::rng::Seed;
-use sim_store::rules::version::Release;
-use sim_store::time::Time;
+use sim_core::rng::Seed;
+use sim_core::rules::version::Release;
+use sim_core::time::Time;
 pub use transport::CliTransport;
 pub use wire_trace::SentRequest;
 

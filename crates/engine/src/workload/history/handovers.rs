@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::network::NodeNo;
-use sim_store::slot::Slot;
-use sim_store::slot::owners::{OwnedRun, Owners};
-use sim_store::time::Time;
+use sim_core::slot::Slot;
+use sim_core::slot::owners::{OwnedRun, Owners};
+use sim_core::time::Time;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct OwnershipHistory {

@@ -32,11 +32,11 @@ use crate::workload::history::owners::{
 };
 use crate::workload::settings::{WorkloadSettings, WriteCommand};
 use crate::world::World;
+use sim_core::slot::owners::{OwnedRun, Owners};
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::time::Time;
 use sim_node::Node;
 use sim_node::bus::Bus;
-use sim_store::slot::owners::{OwnedRun, Owners};
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::time::Time;
 
 pub(crate) use audit::WriteAudit;
 pub(crate) use key_history::parse_counter;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use crate::network::NodeNo;
 use crate::world::World;
 use crate::world::claims::ClaimPriority;
+use sim_core::id::NodeIx;
+use sim_core::slot::{Slot, SlotSet};
 use sim_node::Node;
 use sim_node::bus::Bus;
-use sim_store::id::NodeIx;
-use sim_store::slot::{Slot, SlotSet};
 
 /// Returns the slots that a node claims for itself.
 pub(super) fn own_slots(bus: &Bus) -> &SlotSet {

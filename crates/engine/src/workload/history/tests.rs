@@ -5,10 +5,10 @@ use super::key_history::RECENT_WRITES;
 use super::*;
 use crate::workload::change_log::SharedChangeLog;
 use crate::world::{ClientEvent, Fault, Setup};
+use sim_core::resp::{Reply, args};
+use sim_core::rng::Seed;
+use sim_core::time::{Millis, Span};
 use sim_node::config::Config;
-use sim_store::resp::{Reply, args};
-use sim_store::rng::Seed;
-use sim_store::time::{Millis, Span};
 
 /// The master that owns slot 3300, which holds all test keys.
 const MASTER: NodeNo = NodeNo(0);

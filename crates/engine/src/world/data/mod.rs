@@ -14,8 +14,8 @@ pub use sim_node::effect::key_log::{DropCause, KeyName};
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::NodeNo;
-use sim_store::slot::SlotSet;
-use sim_store::time::Time;
+use sim_core::slot::SlotSet;
+use sim_core::time::Time;
 
 /// The keys that a run has lost.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

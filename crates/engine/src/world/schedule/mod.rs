@@ -20,7 +20,7 @@ pub use swizzle::swizzle;
 use crate::network::graph::Paths;
 use crate::network::{NodeNo, Site};
 use crate::world::{Fault, Program, World};
-use sim_store::time::Time;
+use sim_core::time::Time;
 
 /// The error returned when a partition pattern has a zero interval and would never advance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::network::NodeNo;
 use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, NodePath, PathFault, Schedule, ZeroIntervalError};
-use sim_store::rng::SmallRngStream;
-use sim_store::time::{Span, Time};
+use sim_core::rng::SmallRngStream;
+use sim_core::time::{Span, Time};
 
 /// The parameters of a random partition pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -246,7 +246,7 @@ impl PartitionState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{RngPurpose, Seed};
+    use sim_core::rng::{RngPurpose, Seed};
 
     #[test]
     fn all_cuts_are_restored_at_the_end() {

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use crate::network::NodeNo;
 use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, NodePath, Schedule};
-use sim_store::rng::SmallRngStream;
-use sim_store::time::Span;
+use sim_core::rng::SmallRngStream;
+use sim_core::time::Span;
 
 /// Isolates the nodes one by one in a random order, and then reconnects them in a different random
 /// order, at intervals of `interval`. The path between two of these nodes stays cut as long as either
@@ -68,8 +68,8 @@ mod tests {
 
     use super::*;
     use crate::world::Fault;
-    use sim_store::rng::{RngPurpose, Seed};
-    use sim_store::time::Time;
+    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::time::Time;
 
     #[test]
     fn every_cut_is_restored_once() {

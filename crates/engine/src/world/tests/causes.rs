@@ -7,10 +7,10 @@ use crate::network::{NodeNo, Site};
 use crate::world::interception::Interception;
 use crate::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use crate::world::tests::harness::{LOCALHOST, Seen, WorldHarness, words};
+use sim_core::id::Ids;
+use sim_core::text::log::Level;
+use sim_core::time::{EventId, Span};
 use sim_node::wire::packet::MessageType;
-use sim_store::id::Ids;
-use sim_store::text::log::Level;
-use sim_store::time::{EventId, Span};
 
 /// The event, cause and description of each record.
 type Notes = Rc<RefCell<Vec<(EventId, EventId, String)>>>;

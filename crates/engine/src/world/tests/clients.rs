@@ -3,8 +3,8 @@
 use crate::network::{NodeNo, Site};
 use crate::world::ClientEvent;
 use crate::world::tests::harness::{LOCALHOST, Seen, WorldHarness, setup, words};
-use sim_store::resp::Reply;
-use sim_store::time::{Span, Time};
+use sim_core::resp::Reply;
+use sim_core::time::{Span, Time};
 
 #[test]
 fn connect_to_closed_port_is_refused() {

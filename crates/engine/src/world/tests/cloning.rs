@@ -4,10 +4,10 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use crate::network::NodeNo;
 use crate::world::{Setup, World};
+use sim_core::resp::args;
+use sim_core::rng::{RngPurpose, Seed};
+use sim_core::time::{Millis, Span};
 use sim_node::config::Config;
-use sim_store::resp::args;
-use sim_store::rng::{RngPurpose, Seed};
-use sim_store::time::{Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 

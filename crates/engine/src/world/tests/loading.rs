@@ -2,8 +2,8 @@
 
 use crate::network::NodeNo;
 use crate::world::{ClientEvent, ProcessStatus};
-use sim_store::resp::Reply;
-use sim_store::time::Span;
+use sim_core::resp::Reply;
+use sim_core::time::Span;
 
 use crate::world::tests::harness::{Seen, WorldHarness};
 

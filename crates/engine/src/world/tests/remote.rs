@@ -7,10 +7,10 @@ use crate::codec::bus;
 use crate::network::NodeNo;
 use crate::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use crate::world::{ClientEvent, FaultError};
+use sim_core::id::Ids;
+use sim_core::resp::{Reply, args};
+use sim_core::time::Span;
 use sim_node::wire::packet::{Epoch, MessageType, PacketPool};
-use sim_store::id::Ids;
-use sim_store::resp::{Reply, args};
-use sim_store::time::Span;
 
 const REAL: NodeNo = NodeNo(1);
 

@@ -3,9 +3,9 @@
 use crate::model_check::generate::SETTINGS;
 use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::probes;
+use sim_core::rules::Version;
+use sim_core::time::Span;
 use sim_node::config::Config;
-use sim_store::rules::Version;
-use sim_store::time::Span;
 
 pub(super) type ScriptAction = fn(&mut ScriptGenerator);
 

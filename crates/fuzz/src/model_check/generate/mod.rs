@@ -16,15 +16,15 @@ use crate::generate::{self as fuzzer, NODE_TIMEOUT_DIRECTIVE, pick};
 use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::probes;
 use crate::profile::{Profile, RandomisedSetting};
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::rules::Version;
+use sim_core::time::Span;
 use sim_engine::world::Fault;
 use sim_node::config::Config;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{ClusterTable, Directive, NetworkTable, NodeTable, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::step::Step;
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_store::rules::Version;
-use sim_store::time::Span;
 
 /// The numbers of masters, and of replicas for each.
 const CLUSTER_SHAPES: [(u32, u32); 10] =

@@ -11,10 +11,10 @@ use crate::report::harm::format_rounded;
 use crate::report::layout::{COLUMNS, wrap, wrap_with_indents};
 use crate::report::survival::table::{RowResult, align_rows, has_table};
 use crate::report::survival::{ScriptReport, numbered_step};
-use sim_runner::trace::format::capitalize;
+use sim_analysis::trace::format::capitalize;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_scenario::units::plural;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 /// The most windows that the default report describes.
 const WINDOWS_MAX: usize = 3;

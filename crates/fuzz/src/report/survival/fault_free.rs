@@ -9,9 +9,9 @@ use crate::report::harm::format_rounded;
 use crate::report::layout::{COLUMNS, wrap_with_indents};
 use crate::report::survival::table::RowResult;
 use crate::report::survival::{ScriptReport, numbered_step};
-use sim_runner::trace::format::slots_phrase;
+use sim_analysis::trace::format::slots_phrase;
+use sim_core::time::Span;
 use sim_scenario::units::plural;
-use sim_store::time::Span;
 
 impl<'a> ScriptReport<'a> {
     /// Returns `None` unless the script is a procedure.

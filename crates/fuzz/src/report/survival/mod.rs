@@ -21,9 +21,9 @@ use crate::report::command::wider_search_lines;
 use crate::report::explanation::longest_outage_reason;
 use crate::report::layout::{COLUMNS, wrap, wrap_with_indents};
 use crate::report::{CampaignReport, abbreviated_list, entry, finding_id, outage_reason, remedy};
+use sim_core::rng::Seed;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::units::plural;
-use sim_store::rng::Seed;
 
 pub(super) struct SurvivalReport<'a> {
     report: &'a CampaignReport<'a>,

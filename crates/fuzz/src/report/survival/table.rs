@@ -10,10 +10,10 @@ use crate::report::abbreviated_list;
 use crate::report::harm::format_rounded;
 use crate::report::layout::wrap_with_indents;
 use crate::report::survival::{FaultCases, OutageMeasure, SurvivalReport, promise_passed};
+use sim_core::rng::Seed;
+use sim_core::shared_sort::SharedSort;
+use sim_core::time::Span;
 use sim_scenario::units::plural;
-use sim_store::rng::Seed;
-use sim_store::shared_sort::SharedSort;
-use sim_store::time::Span;
 
 const BOTH_SIDES_NOTE: &str = " (clients on both sides)";
 const SURVIVING_SIDE_NOTE: &str = " (clients on the surviving side)";

@@ -35,9 +35,9 @@ use crate::config::Config;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType};
-use sim_store::id::NodeIx;
-use sim_store::rng::RngStream;
-use sim_store::time::Millis;
+use sim_core::id::NodeIx;
+use sim_core::rng::RngStream;
+use sim_core::time::Millis;
 
 /// How a replica came to replace its master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

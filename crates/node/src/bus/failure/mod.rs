@@ -30,8 +30,8 @@ use crate::effect::{Ctx, Notice};
 use crate::table::{FailReport, PeerIx};
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Packet};
-use sim_store::rules::majority;
-use sim_store::time::Millis;
+use sim_core::rules::majority;
+use sim_core::time::Millis;
 
 impl Bus {
     /// Flags a peer as PFAIL (§6.1). `silence` is how long the peer has been unresponsive.

@@ -83,10 +83,10 @@ mod tests {
     use crate::table::{FailReport, PeerIx};
     use crate::wire::flags::Flags;
     use crate::wire::packet::MessageType;
-    use sim_store::id::{Endpoint, Ids};
-    use sim_store::rules::Version;
-    use sim_store::text::log::Level;
-    use sim_store::time::Millis;
+    use sim_core::id::{Endpoint, Ids};
+    use sim_core::rules::Version;
+    use sim_core::text::log::Level;
+    use sim_core::time::Millis;
 
     /// Enough nodes to fill a SIMD group and leave a remainder.
     const NODES: usize = 20;

@@ -14,8 +14,8 @@ use crate::effect::{LinkId, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
-use sim_store::resp3::Reply;
-use sim_store::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::time::Millis;
 
 /// Manual failover state on either the master or the replica: the `mf_*` fields in Redis (§8.1).
 #[derive(Debug, Clone, Copy, Default)]

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use crate::bus::{Bus, ShardId, later};
 use crate::table::PeerIx;
-use sim_store::id::{Ids, NodeId, NodeIx};
+use sim_core::id::{Ids, NodeId, NodeIx};
 
 /// The shard membership of the known nodes.
 #[derive(Debug, Clone, Default)]

@@ -1,6 +1,6 @@
 //! Proposed fixes, which no release of Redis or Valkey has. All are off by default.
 
-use sim_store::rules::Rule;
+use sim_core::rules::Rule;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,9 +9,9 @@ use crate::table::{PeerIx, Table};
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType, Packet};
 use crate::wire::section::GossipSection;
-use sim_store::id::NodeIx;
-use sim_store::slot::SlotSet;
-use sim_store::time::Millis;
+use sim_core::id::NodeIx;
+use sim_core::slot::SlotSet;
+use sim_core::time::Millis;
 
 /// The interval between repeated vote requests.
 const REQUEST_RETRY_INTERVAL: Millis = Millis(500);

@@ -8,14 +8,14 @@ use crate::clients::command::spec::Spec;
 use crate::clients::command::{help, lookup, unknown};
 use crate::effect::key_log::WriteOrigin;
 use crate::effect::{Ctx, LinkId};
+use sim_core::resp::{Args, args};
+use sim_core::resp3::Reply;
+use sim_core::rules::version::Release;
+use sim_core::slot::Slot;
+use sim_core::time::Millis;
 use sim_store::commands::EventClass;
 use sim_store::commands::hash_expiry;
 use sim_store::keys::keyspace::{Key, StoredValue, Value};
-use sim_store::resp::{Args, args};
-use sim_store::resp3::Reply;
-use sim_store::rules::version::Release;
-use sim_store::slot::Slot;
-use sim_store::time::Millis;
 
 pub(crate) struct CommandCall<'a, 'c> {
     pub(crate) node: &'a mut Node,

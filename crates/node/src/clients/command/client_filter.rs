@@ -4,9 +4,9 @@ use crate::clients::command::client_line::{ClientLine, PeerKind};
 use crate::clients::command::error::{keyword, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::LinkId;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
-use sim_store::text::number;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::text::number;
 
 const CHECKS_IDS: Since = Since::redis(7, 0);
 const HAS_MAXAGE: Since = Since::redis(7, 4).and_valkey(8, 0);

@@ -7,7 +7,7 @@ pub(crate) use crate::clients::command::client_line::{ClientLine, PeerKind};
 use crate::clients::command::error::{CommandResult, is_keyword, parse_integer};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use crate::effect::{Effect, LinkId};
-use sim_store::resp3::Reply;
+use sim_core::resp3::Reply;
 
 /// Returns a plausible source port for a connection. The simulated network has no source ports, so
 /// this is derived from the link ID.
@@ -175,7 +175,7 @@ impl KillTarget {
 #[cfg(test)]
 mod tests {
     use crate::lab::{CLIENT, Lab};
-    use sim_store::resp::Reply;
+    use sim_core::resp::Reply;
 
     /// Returns a master and a synced replica, each with one client.
     fn replicated() -> Lab {
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn the_protocol_of_a_client_is_listed() {
         let mut lab = Lab::formed(1, 0, 15_000);
-        lab.set_version(sim_store::rules::Version::named("redis-7.0").unwrap());
+        lab.set_version(sim_core::rules::Version::named("redis-7.0").unwrap());
         for protocol in ["3", "2"] {
             lab.ask(0, &format!("HELLO {protocol}"));
             assert_eq!(field(&list(&mut lab, 0, "")[0], "resp"), protocol);

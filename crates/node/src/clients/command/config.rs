@@ -6,10 +6,10 @@ use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::stats::ServerCounters;
 use crate::config::{ChangeError, Config};
 use crate::effect::Ctx;
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::text::glob;
-use sim_store::text::log::Level;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::text::glob;
+use sim_core::text::log::Level;
 
 /// Redis 7.0 rewrote CONFIG GET and CONFIG SET. They take several directives, and have new errors.
 const TAKES_SEVERAL_DIRECTIVES: Since = Since::redis(7, 0);
@@ -172,7 +172,7 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use crate::lab::Lab;
-    use sim_store::resp::Reply;
+    use sim_core::resp::Reply;
 
     fn get(lab: &mut Lab, node: usize, pattern: &str) -> Vec<String> {
         let Reply::Array(pairs) = lab.ask(node, &format!("CONFIG GET {pattern}")) else {

@@ -6,8 +6,8 @@ use crate::clients::command::{
     CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, client_state,
     module, tracking, transaction, wait,
 };
-use sim_store::resp3::Reply;
-use sim_store::rules::{ByRelease, Since};
+use sim_core::resp3::Reply;
+use sim_core::rules::{ByRelease, Since};
 
 const UNPAUSE_RESETS_DEADLINE: Since = Since::redis(7, 0).and_redis_6_2(6);
 /// Valkey ignores all optional arguments of CLIENT PAUSE and UNBLOCK if there are too many.

@@ -3,8 +3,8 @@
 use crate::Node;
 use crate::clients::command::error::{self, CommandResult};
 use crate::clients::command::{CommandCall, CommandError};
+use sim_core::resp3::Reply;
 use sim_store::commands::EventClass;
-use sim_store::resp3::Reply;
 
 impl Node {
     /// Selects the database that keys refer to, and returns the number of the previous one. The

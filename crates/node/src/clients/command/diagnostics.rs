@@ -3,10 +3,10 @@
 
 use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
+use sim_core::resp3::Reply;
 use sim_store::keys::allocated;
 use sim_store::keys::keyspace::Value;
 use sim_store::keys::rdb;
-use sim_store::resp3::Reply;
 
 const MEMORY_REPORT: &str = "No report: the allocator and client buffers are not modelled.\n";
 const LATENCY_REPORT: &str = "No report: latency monitoring is not modelled.\n";

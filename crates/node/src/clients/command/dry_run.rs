@@ -14,11 +14,11 @@ use crate::effect::admission::{
     Access, Admission, AskTarget, PauseReason, SlotRoute, UnavailableCause,
 };
 use crate::effect::{Ctx, Effect, LinkId};
-use sim_store::id::Ids;
-use sim_store::resp::{Args, args};
-use sim_store::rules::Rule;
-use sim_store::slot::Slot;
-use sim_store::time::{Millis, Span};
+use sim_core::id::Ids;
+use sim_core::resp::{Args, args};
+use sim_core::rules::Rule;
+use sim_core::slot::Slot;
+use sim_core::time::{Millis, Span};
 
 struct SampleCommand {
     spec: &'static Spec,

@@ -3,7 +3,7 @@
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::Notice;
-use sim_store::resp3::Reply;
+use sim_core::resp3::Reply;
 
 /// Implements `FLUSHDB [ASYNC|SYNC]`.
 pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, script};
+use sim_core::resp3::Reply;
+use sim_core::text::glob;
 use sim_store::keys::library::{FunctionLibrary, Libraries};
 use sim_store::keys::rdb;
-use sim_store::resp3::Reply;
-use sim_store::text::glob;
 
 pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.arg(1)).to_ascii_lowercase();
@@ -212,8 +212,8 @@ fn stats(libraries: &Libraries, running: Reply) -> Reply {
 #[cfg(all(test, feature = "scripts"))]
 mod tests {
     use crate::lab::{CLIENT, Lab};
-    use sim_store::resp::{Reply, args};
-    use sim_store::rules::Version;
+    use sim_core::resp::{Reply, args};
+    use sim_core::rules::Version;
 
     const LIBRARY: &str = "#!lua name=mylib\n\
         redis.register_function('put', function(keys, args) return redis.call('set', keys[1], args[1]) end)";

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use crate::clients::command::spec::{CommandFlags, CommandHandler, Spec, V6_2};
 use crate::clients::command::table::COMMANDS;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 const LONGEST_NAME: usize = 24;
 
@@ -142,7 +142,7 @@ pub fn is_query(args: &[Vec<u8>]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::resp::args;
+    use sim_core::resp::args;
 
     #[test]
     fn commands_are_sorted_and_numbered() {

@@ -81,7 +81,7 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
 /// Returns the length of the range of BITCOUNT or BITPOS, if the arguments alone determine it.
 #[cfg(feature = "scripts")]
 fn bitmap_range_len(spec: &Spec, args: &[Vec<u8>]) -> Option<u64> {
-    use sim_store::text::number;
+    use sim_core::text::number;
 
     let index = if spec.name == "bitcount" { 2 } else { 3 };
     let start = number::parse(args.get(index)?)?;

@@ -7,17 +7,17 @@ use crate::clients::command::transaction::{self, ExecProgress};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, expect_command, wait};
 use crate::effect::key_log::WriteOrigin;
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
+use sim_core::id::Endpoint;
+use sim_core::resp::{self, Args, args};
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::time::{Millis, Span};
 use sim_store::commands::EventClass;
 use sim_store::commands::key::PROPAGATES_ABSOLUTE_TTL;
-use sim_store::id::Endpoint;
 use sim_store::keys::footprint::Footprint;
 use sim_store::keys::keyspace::{StoredValue, Value};
 use sim_store::keys::rdb::{self, RestoreError};
-use sim_store::resp::{self, Args, args};
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
-use sim_store::time::{Millis, Span};
 
 /// Earlier releases ignore a timeout of the connect, and fail at the first write.
 pub const REPORTS_CONNECT_TIMEOUT: Since = Since::redis(7, 4).and_valkey(8, 0);

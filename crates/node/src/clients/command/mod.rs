@@ -87,13 +87,13 @@ use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::clients::slot_traffic::CommandCost;
 use crate::effect::{Ctx, LinkId};
+use sim_core::resp::Args;
+use sim_core::resp3::Reply;
+use sim_core::rules::{ByRelease, Rule, Since};
+use sim_core::slot::Slot;
+use sim_core::text::log::Level;
 use sim_store::commands::error;
 use sim_store::keys::footprint::Footprint;
-use sim_store::resp::Args;
-use sim_store::resp3::Reply;
-use sim_store::rules::{ByRelease, Rule, Since};
-use sim_store::slot::Slot;
-use sim_store::text::log::Level;
 
 /// Since Valkey 9.0, an unauthenticated client gets NOAUTH even for an unknown command.
 const AUTH_PRECEDES_LOOKUP: Since = Since::valkey(9, 0);

@@ -3,8 +3,8 @@
 use crate::clients::command::error::{CommandResult, keyword};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::info::{BUILTIN_MODULE, BuiltinModule};
-use sim_store::resp3::Reply;
-use sim_store::rules::version::Release;
+use sim_core::resp3::Reply;
+use sim_core::rules::version::Release;
 
 pub(super) fn module(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match (keyword(call.arg(1)).as_str(), call.args.len()) {

@@ -6,8 +6,8 @@ use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, Spec, catalog, client_address, client_state,
 };
 use crate::effect::{Ctx, LinkId};
-use sim_store::resp3::Reply;
-use sim_store::text::quoted;
+use sim_core::resp3::Reply;
+use sim_core::text::quoted;
 
 pub(super) fn monitor(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.in_exec {
@@ -72,7 +72,7 @@ fn feed_all(node: &Node, source: MonitorSource, spec: &Spec, args: &[Vec<u8>], c
 mod tests {
     use super::*;
     use crate::lab::{CLIENT, Lab};
-    use sim_store::resp::Reply;
+    use sim_core::resp::Reply;
 
     #[test]
     fn monitor_shows_commands_and_redacts_auth() {
@@ -82,7 +82,7 @@ mod tests {
         assert_eq!(lab.ask_as(0, watcher, vec![b"MONITOR".to_vec()]), Reply::ok());
         let mut seen = Vec::new();
         for words in ["SET a \"b", "MULTI", "GET a", "EXEC", "CONFIG GET port", "AUTH me secret"] {
-            lab.ask_as(0, CLIENT, sim_store::resp::args(words.split(' ')));
+            lab.ask_as(0, CLIENT, sim_core::resp::args(words.split(' ')));
             seen.extend(lab.replies.iter().filter(|(_, to, _)| *to == watcher).cloned());
         }
         let words = seen.iter().map(|(.., reply)| {

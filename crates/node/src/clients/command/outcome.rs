@@ -6,9 +6,9 @@ use crate::clients::command::CommandError;
 use crate::clients::command::migrate::PendingMigrate;
 use crate::clients::output::ReplyKind;
 use crate::effect::{Ctx, Effect, LinkId};
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
 use sim_store::commands::blocking::BlockingOutcome;
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
 
 /// CLIENT REPLY does not suppress the confirmations of subscriptions.
 const PUSHES_IGNORE_REPLY_MODE: Since = Since::redis(7, 0).and_redis_6_2(12);

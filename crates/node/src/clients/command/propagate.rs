@@ -12,9 +12,9 @@ use crate::clients::command::spec::CommandHandler;
 use crate::clients::command::{CommandCall, CommandError, Spec, blocking};
 use crate::effect::{Ctx, LinkId};
 use crate::wire::replication::Write;
-use sim_store::resp::{Args, args};
-use sim_store::resp3::Reply;
-use sim_store::slot::Slot;
+use sim_core::resp::{Args, args};
+use sim_core::resp3::Reply;
+use sim_core::slot::Slot;
 
 /// Tracks whether propagated commands need to be wrapped in MULTI and EXEC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

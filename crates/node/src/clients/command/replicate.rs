@@ -4,8 +4,8 @@
 
 use crate::clients::command::error::{CommandResult, keyword, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
 
 const ANNOUNCES_VERSION: Since = Since::valkey(8, 0);
 const FILTERS_RDB: Since = Since::redis(7, 0);

@@ -7,9 +7,9 @@ use crate::clients::command::{
 };
 use crate::clients::info;
 use crate::persistence::child::StartOutcome;
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 const INFO_TAKES_SEVERAL_SECTIONS: Since = Since::redis(7, 0);
 const CANCELS_SAVES: Since = Since::valkey(8, 1);

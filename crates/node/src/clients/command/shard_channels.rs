@@ -9,9 +9,9 @@ use crate::clients::command::{
 };
 use crate::clients::pubsub;
 use crate::effect::{Ctx, LinkId};
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::slot::Slot;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::slot::Slot;
 
 /// In earlier releases, a replica that moves to another shard keeps its subscribers (redis#12577).
 const MOVED_REPLICA_UNSUBSCRIBES: Since = Since::redis(7, 4).and_valkey(8, 0);
@@ -123,8 +123,8 @@ mod tests {
     use crate::effect::{Input, LinkId};
     use crate::lab::{CLIENT, Lab};
     use crate::wire::packet::MessageType;
-    use sim_store::resp::{Reply, args};
-    use sim_store::rules::Version;
+    use sim_core::resp::{Reply, args};
+    use sim_core::rules::Version;
 
     #[test]
     fn a_message_stays_in_the_shard_of_its_channel() {

@@ -6,10 +6,10 @@ use crate::Node;
 use crate::clients::command::error::{CommandResult, keyword};
 use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, client_list};
 use crate::effect::{Ctx, Effect, LinkId};
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::text::number;
-use sim_store::time::{Span, Wall};
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::text::number;
+use sim_core::time::{Span, Wall};
 
 const CHECKS_COUNT: Since = Since::redis(7, 0);
 
@@ -168,7 +168,7 @@ fn get(log: &Slowlog, count: usize) -> Reply {
 mod tests {
     use super::*;
     use crate::lab::{CLIENT, Lab, START_TIME};
-    use sim_store::resp::{Reply, args};
+    use sim_core::resp::{Reply, args};
 
     fn entries(lab: &mut Lab, how: &str) -> Vec<Vec<Reply>> {
         let Reply::Array(entries) = lab.ask(0, &format!("SLOWLOG GET{how}")) else { panic!() };

@@ -7,10 +7,10 @@ use crate::clients::command::ControlResult;
 use crate::clients::command::call::CommandCall;
 use crate::clients::command::error::{CommandResult, keyword};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 use sim_store::commands::blocking::BlockingResult;
 use sim_store::commands::{Db, stream};
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
 
 /// The oldest modelled release.
 pub(super) const V6_2: Since = Since::redis(6, 2);
@@ -404,7 +404,7 @@ fn migrate_keys(args: &[Vec<u8>]) -> Range<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::resp::args;
+    use sim_core::resp::args;
 
     #[test]
     fn key_counts_are_parsed_leniently() {

@@ -3,9 +3,9 @@
 use crate::clients::command::client_list::own_line;
 use crate::clients::command::error::{CommandResult, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError};
-use sim_store::id::Endpoint;
-use sim_store::resp3::Reply;
-use sim_store::text::log::Level;
+use sim_core::id::Endpoint;
+use sim_core::resp3::Reply;
+use sim_core::text::log::Level;
 
 /// Implements `REPLICAOF host port`, `REPLICAOF NO ONE` and the SLAVEOF alias.
 pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -72,7 +72,7 @@ mod tests {
     use crate::config::{Config, Mode};
     use crate::lab::Lab;
     use crate::process::Disk;
-    use sim_store::resp::Reply;
+    use sim_core::resp::Reply;
 
     fn standalone(count: usize) -> Lab {
         let config = Config { mode: Mode::Standalone, ..Config::default() };

@@ -18,6 +18,7 @@ use crate::clients::command::{
     module, monitor, publish, replicate, script, server, shard_channels, shutdown, slowlog,
     standalone, transaction, wait, wait_aof,
 };
+use sim_core::rules::Since;
 use sim_store::commands::Direction::{Forward, Reverse};
 use sim_store::commands::geo::GeoCommand;
 use sim_store::commands::list::ListEnd::{Head, Tail};
@@ -28,7 +29,6 @@ use sim_store::commands::{
     TimeUnit, bitfield, bits, float_increment, geo, hash, hash_expiry, hyperloglog, key, lcs, list,
     list_move, list_pop, scan, set, set_count, sort, sorted_set, stream, string,
 };
-use sim_store::rules::Since;
 
 const V7_0: Since = Since::redis(7, 0);
 const V7_2: Since = Since::redis(7, 2);

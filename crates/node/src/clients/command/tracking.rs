@@ -5,8 +5,8 @@ use crate::clients::command::error::{CommandResult, keyword, parse_integer, text
 use crate::clients::command::{CommandCall, CommandError, Spec, client_state, script};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use crate::effect::LinkId;
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
 
 /// Since Redis 7.2, a script is tracked by the keys that it reads, not by those that it declares.
 pub(super) const TRACKS_SCRIPT_CALLS: Since = Since::redis(7, 2);

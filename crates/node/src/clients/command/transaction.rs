@@ -11,11 +11,11 @@ use crate::clients::command::{
     call, catalog, client_state, lookup, propagate,
 };
 use crate::effect::{Ctx, LinkId};
+use sim_core::resp::Args;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 use sim_store::keys::footprint::Footprint;
-use sim_store::resp::Args;
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
 
 /// A watched key counts as modified once it expires, even before it is deleted.
 const EXEC_SEES_EXPIRY: Since = Since::redis(7, 0).and_redis_6_2(5);

@@ -3,8 +3,8 @@
 use crate::clients::command::error::{CommandError, text};
 use crate::clients::command::lookup::{find_entry, find_newer, is_unmodelled_newer, spec_of};
 use crate::clients::command::{Spec, catalog};
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 /// Since Redis 7.0, subcommands have their own names, arities and errors.
 pub(super) const SUBCOMMANDS_ARE_COMMANDS: Since = Since::redis(7, 0);

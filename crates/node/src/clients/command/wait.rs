@@ -10,10 +10,10 @@ use crate::clients::command::{
 };
 use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, LinkId};
+use sim_core::resp3::Reply;
+use sim_core::rules::{Rule, Since};
+use sim_core::time::Millis;
 use sim_store::commands::blocking::{ListPop, SortedSetPop, StreamReadRequest, deadline_in_millis};
-use sim_store::resp3::Reply;
-use sim_store::rules::{Rule, Since};
-use sim_store::time::Millis;
 
 /// A command that propagates nothing no longer advances the offset that WAIT waits for.
 pub(super) const AWAITS_OWN_WRITES: Since = Since::redis(7, 2);
@@ -202,8 +202,8 @@ pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandErro
 mod tests {
     use crate::effect::{Input, LinkId};
     use crate::lab::{CLIENT, Lab, id};
-    use sim_store::resp::{Reply, args};
-    use sim_store::rules::Version;
+    use sim_core::resp::{Reply, args};
+    use sim_core::rules::Version;
 
     /// Returns the replies recorded for `client`.
     fn replies_to(lab: &Lab, client: LinkId) -> Vec<Reply> {

@@ -15,8 +15,8 @@ use std::fmt::{self, Write as _};
 use crate::Node;
 use crate::effect::Ctx;
 use crate::persistence::child::ChildTask;
-use sim_store::text::format_with;
-use sim_store::text::number::percentage;
+use sim_core::text::format_with;
+use sim_core::text::number::percentage;
 
 type InfoWriter = fn(&mut String, &Node, &Ctx<'_>) -> fmt::Result;
 
@@ -128,7 +128,7 @@ macro_rules! lines {
     }};
 }
 use lines;
-use sim_store::rules::Since;
+use sim_core::rules::Since;
 
 /// Since Redis 7.0, INFO has additional fields, which the `fields` module inserts.
 const HAS_LATER_FIELDS: Since = Since::redis(7, 0);
@@ -344,7 +344,7 @@ fn keyspace(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
 #[cfg(test)]
 mod tests {
     use crate::lab::{Lab, endpoint};
-    use sim_store::resp::Reply;
+    use sim_core::resp::Reply;
 
     /// Returns the value of an INFO field.
     fn info(lab: &mut Lab, node: usize, name: &str) -> String {

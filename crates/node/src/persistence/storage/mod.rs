@@ -15,13 +15,13 @@ use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::files::ClosedAof;
 use crate::persistence::loading::key_delay;
+use sim_core::resp::args;
+use sim_core::rules::{ByRelease, Rule, Since};
+use sim_core::slot::Slot;
+use sim_core::time::{Millis, Span};
 use sim_store::keys::dump::{self, Dump};
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::keys::rdb::{LoadError, RdbFormat};
-use sim_store::resp::args;
-use sim_store::rules::{ByRelease, Rule, Since};
-use sim_store::slot::Slot;
-use sim_store::time::{Millis, Span};
 
 const LOGS_CLEANING: Since = Since::valkey(9, 0);
 const VERSION_LABEL: ByRelease<&str> = ByRelease("version", &[(Since::VALKEY, "Valkey version")]);

@@ -3,8 +3,8 @@
 
 use crate::lab::{Lab, endpoint};
 use crate::replication::tests::{converged, log_since, offsets, write};
-use sim_store::resp::Reply;
-use sim_store::rules::Version;
+use sim_core::resp::Reply;
+use sim_core::rules::Version;
 
 const REPLICA: usize = 3;
 

@@ -12,8 +12,8 @@ use crate::bus::manual_failover::FailoverMode;
 use crate::lab::{Lab, ip};
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::StreamCommand;
-use sim_store::resp::{Reply, args};
-use sim_store::text::log::Level;
+use sim_core::resp::{Reply, args};
+use sim_core::text::log::Level;
 
 /// Returns three masters with one synced replica each. Node 3 replicates node 0.
 fn converged() -> Lab {

@@ -4,8 +4,8 @@ mod jobs;
 mod tasks;
 
 use crate::lab::Lab;
-use sim_store::resp::Reply;
-use sim_store::rules::Version;
+use sim_core::resp::Reply;
+use sim_core::rules::Version;
 
 /// The slot of `{b}`, which belongs to node 0.
 const SLOT: usize = 3_300;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::report::stable::EpochMode;
 use crate::report::stable::names::StableNames;
-use sim_store::id::NodeId;
+use sim_core::id::NodeId;
 
 /// The columns of a line, except for the ping times. They stay text, so that a snapshot also shows
 /// flags that only a real server knows.

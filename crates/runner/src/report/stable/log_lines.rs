@@ -1,6 +1,6 @@
 //! The stable form of log lines that `cat` or a filter has printed.
 
-use crate::server_log::line::parse_legacy;
+use crate::log_line::parse_legacy;
 
 /// Removes the process ID, role, date and level. Any text before them stays, such as the node's name
 /// or the line number of `grep -n`.

@@ -2,14 +2,14 @@
 
 use std::ops::ControlFlow;
 
+use crate::record::{Record, RecordEvent, Sink, SinkHooks, StepDuration};
 use crate::report::stable::{EpochMode, StableNames, cluster_nodes};
-use crate::runner::record::{Record, RecordEvent, Sink, SinkHooks, StepDuration};
+use sim_core::id::NodeId;
+use sim_core::text::log::Role;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WorkloadSummary;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::id::NodeId;
-use sim_store::text::log::Role;
 
 /// A sink that forwards the stable part of each record, and collects the IDs of the nodes.
 pub(in crate::report) struct StableRecords<'a> {

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
-use sim_runner::runner::{self, LiveLogs, Options};
+use sim_core::rng::Seed;
+use sim_core::time::Time;
+use sim_runner::options::{LiveLogs, Options};
+use sim_runner::record::{Ending, Record, RecordEvent, Sink};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_store::rng::Seed;
-use sim_store::time::Time;
 
 /// How the matching log lines are reduced to one value.
 #[derive(Debug, Clone, Copy)]
@@ -99,7 +99,7 @@ pub(crate) fn measure(text: &str, fault: &'static str, seed: u64) -> Measured {
     let options =
         Options { live_logs: LiveLogs::All, seed: Some(Seed(seed)), ..Options::default() };
     let mut notes = LogCollector { word: fault, lines: Vec::new(), fault: None, end: None };
-    let finished = runner::run(&plan, &options, &mut notes);
+    let finished = sim_runner::execution::run(&plan, &options, &mut notes);
     // A short partition may heal before it affects any packet. The runner reports that as an error,
     // but it is a valid sample here.
     let had_no_effect = |error: &Diagnostic| error.message == "this fault had no effect";

@@ -1,6 +1,6 @@
 //! Expands glob patterns such as `include conf.d/*.conf`, which Redis supports since 7.0.
 
-use sim_store::text::glob;
+use sim_core::text::glob;
 
 /// Lists a directory, as described for [`Files`](crate::Files).
 type ListDirectory<'a> = &'a mut dyn FnMut(&str) -> Result<Vec<u8>, String>;

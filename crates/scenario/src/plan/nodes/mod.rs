@@ -23,13 +23,13 @@ use crate::plan::{
 };
 use crate::source::{ByteSpan, Source};
 use crate::units;
+use sim_core::id::{Endpoint, NodeId};
+use sim_core::rules::{Defects, Version};
+use sim_core::slot::SLOTS;
+use sim_core::time::Wall;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{self, InitialMaster};
 use sim_node::config::{Config, Mode, rewrite};
-use sim_store::id::{Endpoint, NodeId};
-use sim_store::rules::{Defects, Version};
-use sim_store::slot::SLOTS;
-use sim_store::time::Wall;
 
 const BUS_OFFSET: u16 = Endpoint::BUS_PORT_OFFSET;
 const PORT_MAX: u16 = u16::MAX - BUS_OFFSET;

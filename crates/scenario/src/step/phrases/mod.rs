@@ -47,8 +47,8 @@ use crate::step::phrases::pattern::PatternToken;
 use crate::step::phrases::table::{ParsedSynonym, SynonymTable};
 use crate::units;
 use crate::words::{Cursor, Line, Word, port_range};
+use sim_core::resp::args;
 use sim_node::clients::command;
-use sim_store::resp::args;
 
 /// The maximum number of rewrites per line. This limits the work spent on input such as
 /// `is a a a …`. Real phrases need fewer than ten rewrites.

@@ -27,10 +27,10 @@ use crate::source::Source;
 use crate::step::{self, Command, Context, Entry, Pattern, RedisCli, Step, TimedStep};
 use crate::template;
 use crate::words::Line;
+use sim_core::rules::Version;
+use sim_core::time::{Span, Time, Wall};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use sim_store::rules::Version;
-use sim_store::time::{Span, Time, Wall};
 
 /// The error for a step or fault that cannot be written in a scenario file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

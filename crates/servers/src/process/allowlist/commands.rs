@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use crate::process::allowlist::{Allowlist, NotAllowed, check_printable, directives, is_listed};
-use sim_store::id::Endpoint;
+use sim_core::id::Endpoint;
 
 /// Commands that are safe with any arguments. The persistence commands only write to the server's
 /// own directory.

@@ -24,7 +24,7 @@ pub use cli::CliInput;
 pub use directives::is_host_specific_directive;
 
 use crate::process::ports::BUS_OFFSET;
-use sim_store::id::Endpoint;
+use sim_core::id::Endpoint;
 
 /// Decides which input may be passed to a run's real processes.
 #[derive(Debug, Clone, Default)]

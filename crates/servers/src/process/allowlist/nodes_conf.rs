@@ -2,8 +2,8 @@
 //! file.
 
 use crate::process::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
+use sim_core::id::Endpoint;
 use sim_engine::codec::split_args;
-use sim_store::id::Endpoint;
 
 /// The maximum line length. Redis would split a much longer line in two. Valid lines are shorter
 /// than this, since even listing every slot individually takes only 90 kB.

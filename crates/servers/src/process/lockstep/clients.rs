@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::process::lockstep::{LockstepCluster, LockstepError};
+use sim_core::resp::{Args, Reply};
+use sim_core::time::Span;
 use sim_engine::codec::{ReplyDecoder, RequestDecoder, write_command};
 use sim_engine::network::streams::StreamEvent;
 use sim_engine::network::{NodeNo, ProbeOutcome, Site};
 use sim_node::effect::LinkId;
-use sim_store::resp::{Args, Reply};
-use sim_store::time::Span;
 
 /// An open client. It is not `Clone`, so it cannot be used after [`LockstepCluster::disconnect`].
 #[derive(Debug, PartialEq, Eq)]

@@ -14,12 +14,12 @@ use crate::process::lockstep::{
     Breakpoint, ClientKey, LockstepError, LockstepNodeSetup, LoggedLine, ProbedProgram, ServerExit,
     TappedEvent, TappedEventKind, TurnHistory,
 };
+use sim_core::rng::Seed;
+use sim_core::time::{Span, Time, Wall};
 use sim_engine::network::graph::Paths;
 use sim_engine::network::streams::Streams;
 use sim_engine::network::{NetworkConfig, NodeNo, Site};
 use sim_engine::world::fingerprint::Fingerprint;
-use sim_store::rng::Seed;
-use sim_store::time::{Span, Time, Wall};
 
 /// The reason why a node gets a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

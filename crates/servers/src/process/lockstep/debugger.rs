@@ -5,8 +5,8 @@ use std::thread;
 use std::time::Duration;
 
 use crate::process::lockstep::{LockstepCluster, LockstepError};
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
-use sim_store::time::Time;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

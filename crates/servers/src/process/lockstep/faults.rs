@@ -7,11 +7,11 @@ use rustix::process::Signal;
 use crate::process::lockstep::cluster::is_node_address;
 use crate::process::lockstep::protocol::DriverRecord;
 use crate::process::lockstep::{LockstepCluster, LockstepError, MachineStatus};
+use sim_core::time::{Time, Wall};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::disk::{DiskConfig, first_half};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_store::time::{Time, Wall};
 
 const NODES_CONF: &str = "nodes.conf";
 

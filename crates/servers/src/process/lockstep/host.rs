@@ -8,7 +8,7 @@ use std::{env, fs, io};
 use nix::sys::personality::{self, Persona};
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
-use sim_runner::server_log::line::parse as parse_line;
+use sim_runner::log_line::parse as parse_line;
 
 /// Linux's default. A much larger limit moves every mapping of a server.
 const STACK_LIMIT: u64 = 8 << 20;

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use crate::process::RealServerError;
 use crate::process::lockstep::process::LIBRARY_FILE;
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
-use sim_store::time::Time;
 
 /// A line of a node's log, without its newline.
 #[derive(Debug, Clone, PartialEq, Eq)]

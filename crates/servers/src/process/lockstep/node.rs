@@ -21,11 +21,11 @@ use crate::process::lockstep::sockets::{NodeSockets, SocketCallError};
 use crate::process::lockstep::{HostProblem, LockstepError, ProbedProgram};
 use crate::process::program::ServerProduct;
 use crate::process::server::LOG_FILE;
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::time::{Span, Time, Wall};
 use sim_engine::network::NodeNo;
 use sim_engine::network::streams::Streams;
 use sim_engine::world::fingerprint::Fingerprint;
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_store::time::{Span, Time, Wall};
 
 /// The maximum lateness of a timer. It keeps the crons of different nodes from staying in phase.
 const TIMER_JITTER: Span = Span::micros(100);

@@ -14,8 +14,8 @@ use crate::process::lockstep::process::{PreloadedProcess, install_library};
 use crate::process::lockstep::protocol::{DriverRecord, NodeRecord};
 use crate::process::program::ServerProgram;
 use crate::process::{RealServerError, bus_protection};
+use sim_core::time::Time;
 use sim_engine::world::fingerprint::Fingerprint;
-use sim_store::time::Time;
 
 /// A server prints its version within a few turns. A program that needs more is not a server.
 const MAX_TURNS: u32 = 1_000;

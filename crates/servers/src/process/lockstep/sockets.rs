@@ -9,10 +9,10 @@ use rustix::io::Errno;
 use crate::process::lockstep::ServerWrites;
 use crate::process::lockstep::protocol::{DriverRecord, MAX_SOCKETS, RECEIVE_WINDOW, SocketCall};
 use crate::process::lockstep::tap::{PacketSplitter, TappedEventKind};
+use sim_core::time::Time;
 use sim_engine::network::streams::{DRAIN_STEP, StreamEvent, Streams};
 use sim_engine::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
-use sim_store::time::Time;
 
 /// The source port of the hidden connection, which identifies it in CLIENT LIST.
 const HIDDEN_PORT: u16 = 1;

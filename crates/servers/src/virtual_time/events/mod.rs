@@ -16,6 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::virtual_time::events::service::TracedService;
 use crate::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent};
+use sim_analysis::server_log::event::LogEvent;
+use sim_analysis::trace::EventKind;
+use sim_core::id::{Ids, NodeIx};
+use sim_core::resp::Args;
+use sim_core::text::number::parse_seconds_as_micros;
+use sim_core::time::{Millis, Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::ServiceUpdate;
 use sim_engine::world::{Fault, View};
@@ -23,13 +29,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::admission::PauseReason;
 use sim_node::effect::notice::AdminCommand;
 use sim_node::wire::packet::Epoch;
-use sim_runner::server_log::event::LogEvent;
-use sim_runner::trace::EventKind;
 use sim_scenario::plan::Plan;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::resp::Args;
-use sim_store::text::number::parse_seconds_as_micros;
-use sim_store::time::{Millis, Span, Time};
 
 /// Part of the first line of a server's crash report.
 pub(super) const BUG_REPORT_START: &str = " BUG REPORT START";

@@ -4,20 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::virtual_time::NodeSnapshot;
 use crate::virtual_time::events::{EventSink, LoggedFailFlag, RoleChange, TraceReader};
+use sim_analysis::trace::EventKind;
+use sim_core::id::{Ids, NodeIx};
+use sim_core::rules::majority;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::SLOTS;
+use sim_core::slot::owners::Owners;
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PfailReason, PromotionBasis};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
-use sim_runner::trace::EventKind;
 use sim_scenario::listing::NodeLine;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::rules::majority;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::SLOTS;
-use sim_store::slot::owners::Owners;
-use sim_store::time::{Span, Time};
 
 /// On the wall clock, a snapshot can be dated after a log line although it was taken before. For
 /// this long, a logged FAIL flag takes precedence over snapshots.

@@ -3,21 +3,21 @@
 use crate::virtual_time::ServerTraceEvent;
 use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::view::{NodeSource as _, RealView};
+use sim_core::time::Time;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::redis_cli::processes::{CliProcesses, CliTransport};
 use sim_engine::workload::{Transport, WorkloadSummary};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_runner::runner::interpreter::{
+use sim_runner::halt::{Halt, RunResult};
+use sim_runner::interpreter::{
     Backend, ClusterView, ScriptEvent, ScriptState, StateAtFailure, TerminalHost, Terminals,
     WaitGoal,
 };
-use sim_runner::runner::record::{RecordEvent, Sink};
-use sim_runner::runner::{Halt, RunResult};
+use sim_runner::record::{RecordEvent, Sink};
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
-use sim_store::time::Time;
 
 impl<'a> Backend<'a> for VirtualRun<'a> {
     fn plan(&self) -> &'a Plan {

@@ -2,13 +2,14 @@
 
 use crate::virtual_time::ServerTraceEvent;
 use crate::virtual_time::run::VirtualRun;
+use sim_core::text::log::{Level, Role};
+use sim_core::time::{Span, Wall};
 use sim_engine::network::NodeNo;
-use sim_runner::runner::interpreter::Backend as _;
-use sim_runner::runner::record::{LogLine, RecordEvent};
-use sim_runner::runner::{LiveLogs, RunResult};
+use sim_runner::halt::RunResult;
+use sim_runner::interpreter::Backend as _;
+use sim_runner::options::LiveLogs;
+use sim_runner::record::{LogLine, RecordEvent};
 use sim_scenario::plan::Plan;
-use sim_store::text::log::{Level, Role};
-use sim_store::time::{Span, Wall};
 
 /// The positions in the trace up to which log lines have been shown.
 pub(super) struct LogCursors {

@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 
 use crate::virtual_time::run::nodes::RealNodes;
+use sim_core::id::NodeId;
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Ack, WriteLossCause};
 use sim_engine::world::claims::ClaimPriority;
 use sim_scenario::listing::NodeLine;
-use sim_store::id::NodeId;
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::time::Time;
 
 /// An event that may have lost writes.
 pub(super) struct DataDivergence {

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view;
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
 use sim_engine::simulation::machines::Machines;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_runner::runner::RunResult;
-use sim_runner::runner::interpreter::MachineSteps;
+use sim_runner::halt::RunResult;
+use sim_runner::interpreter::MachineSteps;
 use sim_scenario::step::Step;
-use sim_store::time::Time;
 
 impl Machines for RealNodes {
     fn now(&self) -> Time {

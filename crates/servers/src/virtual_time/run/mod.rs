@@ -32,17 +32,19 @@ use connections::Connections;
 use logs::LogCursors;
 use nodes::RealNodes;
 use properties::PropertyChecks;
+use sim_core::time::{Span, Time};
 use sim_engine::redis_cli::processes::CliProcesses;
 use sim_engine::simulation::machines::MachineActions;
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::{ClientOwner, Stats};
-use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
-use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
-use sim_runner::runner::{Halt, Options, RunResult, cancellation};
+use sim_runner::cancellation;
+use sim_runner::halt::{Halt, RunResult};
+use sim_runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
+use sim_runner::options::Options;
+use sim_runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
-use sim_store::time::{Span, Time};
 use workloads::WorkloadRuns;
 
 /// How often progress is reported, in virtual time.

@@ -10,16 +10,16 @@ use std::sync::Arc;
 use crate::virtual_time::run::nodes::{RealNodeState, RealNodes};
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{NodeSnapshot, ServerTraceEvent};
+use sim_core::resp::{Args, Reply, args};
+use sim_core::text::log::Level;
+use sim_core::time::{Span, Time};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::WriteLossCause;
 use sim_engine::world::ProcessStatus;
-use sim_runner::runner::interpreter::info_field;
+use sim_runner::interpreter::info_field;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::resp::{Args, Reply, args};
-use sim_store::text::log::Level;
-use sim_store::time::{Span, Time};
 
 /// The minimum interval between two queries of a node while changes are likely. This bounds the
 /// error of event times.

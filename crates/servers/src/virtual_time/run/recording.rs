@@ -3,10 +3,10 @@
 use crate::process::lockstep::TurnHistory;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::{DeterminismCheck, RunError, Servers, run};
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
+use sim_core::time::{Span, Time};
+use sim_runner::options::Options;
+use sim_runner::record::Silence;
 use sim_scenario::plan::Plan;
-use sim_store::time::{Span, Time};
 
 /// The turns of a finished run.
 #[derive(Debug)]

@@ -7,13 +7,13 @@ use crate::virtual_time::run::copies::BATCH_SIZE;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::run::read_back::key_counts;
 use crate::virtual_time::view::NodeSource as _;
+use sim_core::resp::{Args, Reply, args};
+use sim_core::shared_sort::SharedSort;
 use sim_engine::invariants::ReplicaState;
 use sim_engine::network::NodeNo;
 use sim_engine::world::data::KeyName;
-use sim_runner::runner::interpreter::info_field;
+use sim_runner::interpreter::info_field;
 use sim_scenario::plan::Plan;
-use sim_store::resp::{Args, Reply, args};
-use sim_store::shared_sort::SharedSort;
 
 /// The reply to PTTL for a persistent key.
 const NO_TTL: Reply = Reply::Int(-1);

@@ -8,18 +8,19 @@ use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::servers::nearest_model;
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{ServerTraceEvent, Servers};
+use sim_core::resp::args;
+use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::time::{Span, Time, Wall};
 use sim_engine::network::NodeNo;
 use sim_engine::simulation::NEVER;
 use sim_engine::world::{Fault, ProcessStatus, Setup, StartState};
 use sim_node::config::Config;
-use sim_runner::runner::interpreter::{Backend as _, info_field};
-use sim_runner::runner::record::Ending;
-use sim_runner::runner::{Halt, RunResult, setup};
+use sim_runner::halt::{Halt, RunResult};
+use sim_runner::interpreter::{Backend as _, info_field};
+use sim_runner::record::Ending;
+use sim_runner::setup;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_store::resp::args;
-use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_store::time::{Span, Time, Wall};
 
 /// The nodes of a settled cluster start within this period, so that their crons are out of phase.
 const STARTUP_SPREAD: Span = Span::secs(1);

@@ -8,14 +8,14 @@ use crate::virtual_time::run::copies::ReplicaCopies;
 use crate::virtual_time::run::losses::{DataDivergence, find_loss_cause};
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view::NodeSource as _;
+use sim_core::rng::Seed;
+use sim_core::slot::Slot;
+use sim_core::time::Time;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Ack, AuditedWrites, WorkloadDriver, WorkloadSummary, WriteLossCause};
 use sim_engine::world::{ClientNotification, WorkloadClient};
-use sim_runner::runner::setup;
+use sim_runner::setup;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Seed;
-use sim_store::slot::Slot;
-use sim_store::time::Time;
 
 pub(super) struct WorkloadRuns {
     all: Vec<WorkloadDriver>,

@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use sim_core::resp::Args;
+use sim_core::resp3::Reply;
+use sim_core::slot::SlotSet;
+use sim_core::text::number;
 use sim_engine::world::ClientNo;
 use sim_engine::world::data::KeyName;
 use sim_node::clients::command::keys_of_write;
-use sim_store::resp::Args;
-use sim_store::resp3::Reply;
-use sim_store::slot::SlotSet;
-use sim_store::text::number;
 
 /// The state in which the clients have left a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -239,7 +239,7 @@ fn integer(command: &Args, index: usize) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::resp::args;
+    use sim_core::resp::args;
 
     /// Returns the state of the key `k` after commands with the given replies.
     fn state_after(exchanges: &[(&str, Option<Reply>)]) -> Option<KeyExpectation> {

@@ -19,18 +19,18 @@ use crate::virtual_time::initial_files::InitialFiles;
 use crate::wall_clock::addresses::AddressMap;
 use crate::wall_clock::unsupported::{is_slow, needs_proxies};
 use crate::wall_clock::view::NodeSnapshot;
+use sim_core::resp::args;
+use sim_core::time::Wall;
 use sim_engine::network::graph::{Delay, Paths};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{ProcessStatus, StartState};
 use sim_node::config::Mode;
 use sim_node::wire::flags::Flags;
-use sim_runner::runner::setup;
+use sim_runner::setup;
 use sim_scenario::files::NodeFile;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
-use sim_store::resp::args;
-use sim_store::time::Wall;
 
 /// The timeout for a query to a node.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);

@@ -12,11 +12,11 @@ use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::geohash::GeoPoint;
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::SortedSet;
-use crate::resp::args;
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::rules::version::Release;
-use crate::text::float;
+use sim_core::resp::args;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::text::float;
 
 const PRINTS_SHORTEST_COORDINATES: Since = Since::redis_only(7, 2);
 const UNITS_IGNORE_CASE: Since = Since::redis(7, 0);

@@ -6,9 +6,9 @@ use crate::commands::sorted_set::read;
 use crate::commands::{CommandError, Db};
 use crate::keys::geo_polygon::GeoPolygon;
 use crate::keys::geohash::{GeoPoint, GeoShape};
-use crate::rules::version::Release;
-use crate::rules::{ByRelease, Since};
-use crate::text::number;
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
+use sim_core::text::number;
 
 /// Since Redis 7.0, the error for combining STORE with a WITH* option mentions GEOSEARCHSTORE.
 const ERROR_NAMES_STORE_COMMAND: Since = Since::redis(7, 0);

@@ -6,8 +6,8 @@
 use crate::commands::error::{parse_integer, text};
 use crate::commands::key::ExpireOptions;
 use crate::commands::{CommandError, Db, TimeUnit, hash};
-use crate::rules::Since;
-use crate::time::Millis;
+use sim_core::rules::Since;
+use sim_core::time::Millis;
 
 const OPTIONS_IN_ANY_ORDER: Since = Since::redis(8, 4);
 /// Valkey implemented these commands independently, with its own parser and errors.

@@ -4,7 +4,7 @@ use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::sorted_set::{stored_score, write, write_or_create};
 use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::sorted_set::format_score;
-use crate::resp3::Reply;
+use sim_core::resp3::Reply;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct ZaddOptions {

@@ -15,9 +15,9 @@ use crate::commands::{CommandError, CommandResult, Db, Direction, EventClass};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::format_score;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::rules::version::Release;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 /// Since Redis 7.0, a small sorted set stores an integral score as an integer, so -0 becomes 0.
 pub(super) const STORES_INTEGRAL_SCORES: Since = Since::redis(7, 0);

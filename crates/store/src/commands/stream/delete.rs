@@ -4,7 +4,7 @@ use crate::commands::error::{CommandResult, positive_count};
 use crate::commands::stream::{ids, reference_policy, write};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::stream::ReferencePolicy;
-use crate::resp3::Reply;
+use sim_core::resp3::Reply;
 
 const NOT_FOUND: Reply = Reply::Int(-1);
 const DELETED: Reply = Reply::Int(1);

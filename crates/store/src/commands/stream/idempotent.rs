@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::commands::error::{CommandResult, is_keyword, parse_integer};
 use crate::commands::stream::{parse_id, write};
 use crate::commands::{CommandError, Db};
-use crate::resp3::Reply;
+use sim_core::resp3::Reply;
 
 /// The IDMP or IDMPAUTO option of XADD.
 #[derive(Debug, Clone, Copy)]

@@ -5,10 +5,10 @@ use crate::commands::stream::{entry_reply, id_reply, read};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{StreamConsumer, StreamGroup};
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::rules::version::Release;
-use crate::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::time::Millis;
 
 /// Since Redis 7.0, XINFO shows the counters that are used to compute a consumer group's lag.
 const REPORTS_LAG: Since = Since::redis(7, 0);

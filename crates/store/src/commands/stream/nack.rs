@@ -6,7 +6,7 @@ use crate::commands::stream::{ids, write};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::StreamId;
 use crate::keys::stream_group::{DELIVERIES_MAX, PendingEntry};
-use crate::resp3::Reply;
+use sim_core::resp3::Reply;
 
 /// Determines the delivery count of a released entry.
 #[derive(Debug, Clone, Copy)]

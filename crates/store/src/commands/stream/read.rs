@@ -11,10 +11,10 @@ use crate::commands::stream::read_reply::ReadReplyBuilder;
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::{Keyspace, Value};
 use crate::keys::stream::{Stream, StreamId};
-use crate::resp3::Reply;
-use crate::rules::Since;
-use crate::rules::version::Release;
-use crate::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::time::Millis;
 
 /// Since Redis 7.2, a blocked command is executed again when one of its keys is ready. Older
 /// releases only read that key.

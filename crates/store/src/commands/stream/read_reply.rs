@@ -1,7 +1,7 @@
 //! The COUNT, MAXCOUNT and MAXSIZE limits on the reply of XREAD and XREADGROUP.
 
 use crate::commands::blocking::StreamReadRequest;
-use crate::resp3::Reply;
+use sim_core::resp3::Reply;
 
 /// Collects the entries of a reply, stream by stream, until a limit is reached.
 pub(super) struct ReadReplyBuilder<'a> {

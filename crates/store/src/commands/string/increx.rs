@@ -3,9 +3,9 @@
 use crate::commands::string::options::Expiry;
 use crate::commands::string::write;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit};
-use crate::resp3::Reply;
-use crate::text::long_double::{LongDouble, ParsedLongDouble};
-use crate::text::number;
+use sim_core::resp3::Reply;
+use sim_core::text::long_double::{LongDouble, ParsedLongDouble};
+use sim_core::text::number;
 
 const LBOUND_ABOVE_UBOUND: CommandError =
     CommandError::from_static("ERR LBOUND can't be greater than UBOUND");

@@ -2,8 +2,8 @@
 
 use crate::commands::string::condition::ValueCondition;
 use crate::commands::{CommandError, Db, TimeUnit};
-use crate::rules::Since;
-use crate::time::Millis;
+use sim_core::rules::Since;
+use sim_core::time::Millis;
 
 const ALLOWS_NX_WITH_GET: Since = Since::redis(7, 0);
 const ALLOWS_REPEATED_COMPARISON: Since = Since::REDIS;

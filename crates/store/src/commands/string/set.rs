@@ -6,10 +6,10 @@ use crate::commands::string::options::{Expiry, SetCondition, SetOptions, StringC
 use crate::commands::string::{bulk_or_nil, read, write};
 use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit};
 use crate::keys::keyspace::Key;
-use crate::resp3::Reply;
-use crate::rules::{ByRelease, Since};
-use crate::text::number;
-use crate::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::rules::{ByRelease, Since};
+use sim_core::text::number;
+use sim_core::time::Millis;
 
 /// Since Redis 7.0, SET with GET replies with the old value even if its condition fails.
 const GET_PRECEDES_CONDITION: Since = Since::redis(7, 0);

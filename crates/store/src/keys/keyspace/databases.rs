@@ -7,8 +7,8 @@
 use std::mem::swap;
 
 use crate::keys::keyspace::{Key, Keyspace, StoredValue};
-use crate::rules::Since;
-use crate::slot::{Slot, SlotSet};
+use sim_core::rules::Since;
+use sim_core::slot::{Slot, SlotSet};
 
 /// The releases that allow databases other than 0 in cluster mode.
 pub const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);

@@ -138,8 +138,8 @@ impl Footprint for Journal {
 mod tests {
     use super::*;
     use crate::keys::value::Value;
-    use crate::slot::Slot;
-    use crate::time::Millis;
+    use sim_core::slot::Slot;
+    use sim_core::time::Millis;
 
     fn some_keys() -> Keyspace {
         let mut keys = Keyspace::default();

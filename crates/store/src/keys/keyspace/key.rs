@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use crate::slot::Slot;
+use sim_core::slot::Slot;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Key<'a> {

@@ -1,7 +1,7 @@
 //! Lists the keys of a keyspace: in full, by index and by scan cursor.
 
 use crate::keys::keyspace::{Key, Keyspace, StoredValue};
-use crate::slot::Slot;
+use sim_core::slot::Slot;
 
 /// A position in a scan of the keyspace. Keys are scanned by slot, and then by hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -26,9 +26,9 @@ use crate::keys::library::Libraries;
 use crate::keys::position::ReplicationId;
 use crate::keys::position::ReplicationPosition;
 use crate::keys::rdb::RdbFormat;
-use crate::rules::version::Release;
-use crate::slot::{Slot, SlotSet};
-use crate::time::Millis;
+use sim_core::rules::version::Release;
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::time::Millis;
 
 pub use crate::keys::keyspace::databases::CLUSTER_HAS_DATABASES;
 pub use crate::keys::keyspace::key::Key;

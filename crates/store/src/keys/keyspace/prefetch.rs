@@ -9,8 +9,8 @@ use smallvec::SmallVec;
 
 use crate::keys::hashed_name::hash_of;
 use crate::keys::keyspace::{Keyspace, StoredValue, Value};
-use crate::resp::Args;
-use crate::slot::Slot;
+use sim_core::resp::Args;
+use sim_core::slot::Slot;
 
 /// A smaller keyspace stays in the cache anyway.
 const KEYS_MIN: usize = 4_096;

@@ -5,7 +5,7 @@ use super::write::{length, string, value_with_format};
 use super::{CHECKSUM, RdbFormat};
 use crate::keys::dump::USED_MEM_AT_CREATION;
 use crate::keys::keyspace::Keyspace;
-use crate::rules::Since;
+use sim_core::rules::Since;
 
 /// RDB opcodes.
 mod opcode {

@@ -7,8 +7,8 @@ use std::fmt;
 
 use crate::keys::keyspace::Keyspace;
 use crate::keys::rdb::{kind, write};
-use crate::rules::version::Release;
-use crate::rules::{ByRelease, Since};
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
 
 const VERSION: ByRelease<u16> = ByRelease(
     9,
@@ -166,8 +166,8 @@ const fn is_foreign_to_valkey(version: u16) -> bool {
 mod tests {
     use super::*;
     use crate::keys::value::{Hash, Value};
-    use crate::rules::Version;
-    use crate::time::Millis;
+    use sim_core::rules::Version;
+    use sim_core::time::Millis;
 
     fn release(name: &str) -> Release {
         Version::named(name).unwrap().release()

@@ -50,7 +50,7 @@ impl ListpackWriter {
 
     /// Appends a string, encoding it as an integer if possible.
     pub(super) fn push_string(&mut self, word: &[u8]) {
-        if let Some(number) = crate::text::number::parse(word) {
+        if let Some(number) = sim_core::text::number::parse(word) {
             return self.push_integer(number);
         }
         let start = self.body.len();

@@ -165,9 +165,9 @@ mod tests {
     use crate::keys::stream::{Stream, StreamId};
     use crate::keys::stream_group::{PendingEntry, StreamGroup};
     use crate::keys::value::{Hash, Set};
-    use crate::rules::Version;
-    use crate::time::Millis;
     use proptest::prelude::*;
+    use sim_core::rules::Version;
+    use sim_core::time::Millis;
 
     #[test]
     fn a_compressed_payload_is_not_expanded_beyond_the_limit() {

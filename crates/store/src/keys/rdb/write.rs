@@ -6,7 +6,7 @@ use crate::keys::rdb::listpack::{self, ListpackWriter};
 use crate::keys::rdb::{RdbFormat, intset, kind, stream, ziplist};
 use crate::keys::sorted_set::{SortedSet, format_score};
 use crate::keys::value::{Hash, Set};
-use crate::text::number;
+use sim_core::text::number;
 
 /// The maximum size of a quicklist node (`list-max-ziplist-size -2`).
 const QUICKLIST_NODE_BYTES: usize = 8_192;

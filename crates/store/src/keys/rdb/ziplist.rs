@@ -1,7 +1,7 @@
 //! The ziplist encoding, in which each entry starts with the length of the previous one.
 
 use crate::keys::rdb::decode_signed;
-use crate::text::number;
+use sim_core::text::number;
 
 /// The size of an empty ziplist: total size, tail offset, entry count and end marker.
 pub(super) const EMPTY_BYTES: usize = 11;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::StreamId;
-use crate::time::Millis;
+use sim_core::time::Millis;
 
 /// The idempotent IDs of a stream's producers.
 #[derive(Debug, Clone)]

@@ -5,8 +5,8 @@
 
 use super::{Stream, StreamId};
 use crate::keys::stream_group::StreamGroup;
-use crate::rules::Since;
-use crate::rules::version::Release;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 /// A deletion also counts if it precedes the first entry or the entry being read.
 const DETECTS_EARLIER_DELETIONS: Since =

@@ -3,11 +3,11 @@
 use std::cell::Cell;
 
 use super::*;
-use crate::resp::Args;
-use crate::resp3::Reply;
-use crate::rules::version::Release;
 use crate::script::{ScriptHost, run, run_in_new_interpreter};
-use crate::text::log::Level;
+use sim_core::resp::Args;
+use sim_core::resp3::Reply;
+use sim_core::rules::version::Release;
+use sim_core::text::log::Level;
 
 /// Records every interaction. A command returns the number of interactions so far.
 #[derive(Debug, Default, PartialEq)]

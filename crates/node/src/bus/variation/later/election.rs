@@ -4,8 +4,8 @@ use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::notice::VoteDenial;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::rules::Rule;
-use sim_store::time::Millis;
+use sim_core::rules::Rule;
+use sim_core::time::Millis;
 
 rule_predicates! {
     /// A replica also replaces a master that has no slots.

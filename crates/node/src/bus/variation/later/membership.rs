@@ -6,8 +6,8 @@ use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
 use crate::wire::capabilities::Capabilities;
 use crate::wire::packet::Packet;
-use sim_store::rules::{Rule, Since, Version};
-use sim_store::time::Millis;
+use sim_core::rules::{Rule, Since, Version};
+use sim_core::time::Millis;
 
 const RETRIES_PER_HALF_TIMEOUT: i64 = 10;
 const RESENDS_MEET: Since = Since::valkey(8, 1);

@@ -11,9 +11,9 @@ use crate::clients::command::{
     CommandCall, CommandError, catalog, client_state, lookup, server, unknown,
 };
 use crate::effect::{Effect, LinkId};
-use sim_store::resp3::Reply;
-use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
+use sim_core::resp3::Reply;
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
 
 const JOINS_PATTERNS: Since = Since::redis(7, 0);
 

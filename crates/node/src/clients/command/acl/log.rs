@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
-use sim_store::time::Millis;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
+use sim_core::time::Millis;
 
 const HAS_ENTRY_IDS: Since = Since::redis(7, 2);
 

@@ -19,9 +19,9 @@ use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, client_state};
 use crate::effect::{Ctx, LinkId};
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 /// Since Redis 7.2, NOPERM errors include the user name, and scripts report the same error message.
 const DETAILED_DENIALS: Since = Since::redis(7, 2);

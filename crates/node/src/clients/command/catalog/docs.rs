@@ -5,9 +5,9 @@
 
 use crate::clients::command::catalog::recorded_info;
 use crate::clients::command::error::text;
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 
 const USES_LAST_COLUMN: Since = Since::VALKEY;
 

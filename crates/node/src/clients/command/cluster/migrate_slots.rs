@@ -4,9 +4,9 @@ use crate::clients::command::cluster::{find, slots};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::table::PeerIx;
-use sim_store::resp3::Reply;
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::text::number;
+use sim_core::resp3::Reply;
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::text::number;
 
 fn refuse<T>(reason: impl std::fmt::Display) -> Result<T, CommandError> {
     Err(CommandError::err(reason))

@@ -3,8 +3,8 @@
 use crate::clients::command::cluster::slots;
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
-use sim_store::resp3::Reply;
-use sim_store::slot::SlotSet;
+use sim_core::resp3::Reply;
+use sim_core::slot::SlotSet;
 
 const ARITY_ERROR: CommandError =
     CommandError::from_static("ERR wrong number of arguments for 'cluster|migration' command");

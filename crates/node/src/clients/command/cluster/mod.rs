@@ -22,9 +22,9 @@ use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::Notice;
 use crate::effect::notice::AdminCommand;
 use crate::table::PeerIx;
-use sim_store::id::NodeId;
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
+use sim_core::id::NodeId;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
 
 const REPLICATE_TAKES_NO_ONE: Since = Since::valkey(9, 0);
 

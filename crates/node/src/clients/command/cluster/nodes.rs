@@ -10,10 +10,10 @@ use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::KnownDifference;
 use crate::wire::packet::Epoch;
-use sim_store::id::{Endpoint, NodeId};
-use sim_store::resp3::Reply;
-use sim_store::rules::{Rule, Since};
-use sim_store::text::number;
+use sim_core::id::{Endpoint, NodeId};
+use sim_core::resp3::Reply;
+use sim_core::rules::{Rule, Since};
+use sim_core::text::number;
 
 const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
 const MEET_ERRORS_OMIT_TCP: Since = Since::redis(7, 2);

@@ -7,9 +7,9 @@ use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::endpoint::EndpointKind;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::shared_sort::SharedSort;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::shared_sort::SharedSort;
 
 const HIDES_EMPTY_REPLICAS: Since = Since::redis(7, 0);
 const SLOTS_HAVE_METADATA: Since = Since::redis(7, 0);

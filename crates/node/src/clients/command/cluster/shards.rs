@@ -9,8 +9,8 @@ use crate::clients::endpoint::EndpointKind;
 use crate::effect::KnownDifference;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
 
 const SHOWS_SHARD_ID: Since = Since::valkey(9, 1);
 const SLOTS_OF_FIRST_OWNER: Since = Since::valkey(8, 0);
@@ -124,8 +124,8 @@ pub(super) fn offset(call: &CommandCall<'_, '_>, node: PeerIx) -> u64 {
 #[cfg(test)]
 mod tests {
     use crate::lab::{Lab, id};
-    use sim_store::resp::Reply;
-    use sim_store::rules::Version;
+    use sim_core::resp::Reply;
+    use sim_core::rules::Version;
 
     /// Flattens a reply into a list of strings.
     fn words(reply: &Reply) -> Vec<String> {

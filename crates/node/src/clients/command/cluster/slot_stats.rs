@@ -5,10 +5,10 @@ use std::cmp::Reverse;
 use crate::clients::command::cluster::slots;
 use crate::clients::command::error::{CommandResult, keyword, parse_integer};
 use crate::clients::command::{CommandCall, CommandError, diagnostics};
-use sim_store::resp3::Reply;
-use sim_store::rules::Since;
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::{SLOTS, Slot};
+use sim_core::resp3::Reply;
+use sim_core::rules::Since;
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::{SLOTS, Slot};
 
 const HAS_MEMORY_STATS: Since = Since::redis(8, 4);
 

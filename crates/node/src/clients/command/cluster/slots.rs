@@ -3,11 +3,11 @@
 
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
+use sim_core::resp3::Reply;
+use sim_core::rules::{Rule, Since};
+use sim_core::slot::{Slot, SlotSet};
+use sim_core::text::number;
 use sim_store::commands::cluster_scan;
-use sim_store::resp3::Reply;
-use sim_store::rules::{Rule, Since};
-use sim_store::slot::{Slot, SlotSet};
-use sim_store::text::number;
 
 const PARSES_ALL_SLOTS_FIRST: Since = Since::redis(7, 0);
 

@@ -8,11 +8,11 @@ use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, wait};
 use crate::effect::{Effect, LinkId};
 use crate::persistence::storage::LUA_IS_A_MODULE;
-use sim_store::resp::Args;
-use sim_store::resp3::Reply;
-use sim_store::rules::{ByRelease, Since};
-use sim_store::text::log::Level;
-use sim_store::time::{Millis, Span};
+use sim_core::resp::Args;
+use sim_core::resp3::Reply;
+use sim_core::rules::{ByRelease, Since};
+use sim_core::text::log::Level;
+use sim_core::time::{Millis, Span};
 
 const SLOW_SCRIPT_TEXT: ByRelease<(&str, &str, &str)> =
     ByRelease(("Lua slow", "SHA1", ""), &[(Since::redis(7, 0), ("Slow", "name", "."))]);

@@ -28,11 +28,11 @@ use crate::clients::command::{CommandCall, CommandError, ControlResult, Spec};
 #[cfg(feature = "scripts")]
 use sim_store::script::{check, is_valid_name};
 
+use sim_core::resp3::Reply;
+use sim_core::rules::version::Release;
+use sim_core::rules::{ByRelease, Since};
 use sim_store::keys::digest::of_script;
 use sim_store::keys::footprint::{Footprint, MemoryUsage};
-use sim_store::resp3::Reply;
-use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
 
 const DEBUG_TAKES_ENGINE: Since = Since::valkey(9, 1);
 const NO_SCRIPT: ByRelease<&str> = ByRelease(

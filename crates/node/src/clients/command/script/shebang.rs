@@ -3,9 +3,9 @@
 
 use crate::clients::command::CommandError;
 use crate::clients::command::error::text;
+use sim_core::rules::Since;
+use sim_core::rules::version::Release;
 use sim_store::keys::library::LibraryFunction;
-use sim_store::rules::Since;
-use sim_store::rules::version::Release;
 
 const HAS_SHEBANG: Since = Since::redis(7, 0);
 const HAS_PLUGGABLE_ENGINES: Since = Since::valkey(8, 1);

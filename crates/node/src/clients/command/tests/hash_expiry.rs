@@ -1,8 +1,8 @@
 //! Hash field expiry in a cluster.
 
 use crate::lab::Lab;
-use sim_store::resp::Reply;
-use sim_store::rules::Version;
+use sim_core::resp::Reply;
+use sim_core::rules::Version;
 
 #[test]
 fn field_expiry_is_replicated_and_deletes_empty_hash() {

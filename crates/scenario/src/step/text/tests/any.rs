@@ -4,8 +4,8 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
 use crate::node_directory::NodeDirectory;
+use sim_core::time::Span;
 use sim_engine::network::{NodeNo, Site};
-use sim_store::time::Span;
 
 pub(super) const NODES: u32 = 5;
 

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use crate::virtual_time::events::protocol::{LOGGED_RULES, ProtocolMonitor, record_at};
+use sim_core::resp::Args;
+use sim_core::time::Time;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::RecordPayload;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::AdminCommand;
-use sim_store::resp::Args;
-use sim_store::time::Time;
 
 /// A command whose effects no poll is known to include.
 pub(super) struct PendingAdminCommand {

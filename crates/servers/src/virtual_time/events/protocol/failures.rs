@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use crate::virtual_time::events::protocol::ProtocolMonitor;
+use sim_core::id::NodeIx;
+use sim_core::rules::{Rule, majority};
+use sim_core::time::{Span, Time};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole};
 use sim_node::wire::packet::Packet;
-use sim_store::id::NodeIx;
-use sim_store::rules::{Rule, majority};
-use sim_store::time::{Span, Time};
 
 /// Valkey rounds the time of a report up to a second, and a node's clock runs ahead within a turn.
 const REPORT_ROUNDING: Span = Span::millis(1_100);

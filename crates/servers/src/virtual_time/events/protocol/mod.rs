@@ -18,6 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use commands::PendingAdminCommand;
 use elections::ObservedElection;
+use sim_analysis::server_log::event::LogEvent;
+use sim_core::id::{Ids, NodeIx};
+use sim_core::rules::Version;
+use sim_core::slot::SlotSet;
+use sim_core::text::log::Level;
+use sim_core::time::{EventId, Time, Wall};
 use sim_engine::invariants::{Invariant, Report, SampledChecker};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
@@ -27,12 +33,6 @@ use sim_engine::world::view::NodeView;
 use sim_node::config::{Config, Mode};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::FailEvidence;
-use sim_runner::server_log::event::LogEvent;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::rules::Version;
-use sim_store::slot::SlotSet;
-use sim_store::text::log::Level;
-use sim_store::time::{EventId, Time, Wall};
 
 /// The rules whose checks need a node's log at `loglevel notice`, and its node timeout.
 const LOGGED_RULES: [Invariant; 3] =

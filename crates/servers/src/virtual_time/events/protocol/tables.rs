@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use crate::virtual_time::NodeSnapshot;
 use crate::virtual_time::events::protocol::{LOGGED_RULES, ProtocolMonitor, TrackingState};
 use crate::virtual_time::events::snapshot::ListedTable;
+use sim_core::id::{Ids, NodeIx};
+use sim_core::shared_sort::SharedSort;
+use sim_core::slot::SlotSet;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
@@ -15,9 +18,6 @@ use sim_node::effect::notice::{AdminCommand, NodeRole, PfailReason};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
 use sim_scenario::listing::NodeLine;
-use sim_store::id::{Ids, NodeIx};
-use sim_store::shared_sort::SharedSort;
-use sim_store::slot::SlotSet;
 
 struct SavedConfig {
     table: ListedTable,

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use super::*;
 use crate::virtual_time::NodeSnapshot;
+use sim_core::resp::{Reply, args};
+use sim_core::slot::Slot;
+use sim_core::time::{Millis, Span};
 use sim_engine::codec::bus::encode;
 use sim_engine::invariants::Violation;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Epoch, MessageType, Packet, PacketPool};
 use sim_node::wire::section::Gossip;
-use sim_store::resp::{Reply, args};
-use sim_store::slot::Slot;
-use sim_store::time::{Millis, Span};
 
 const NONE: [&str; 0] = [];
 

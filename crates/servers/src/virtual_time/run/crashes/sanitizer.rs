@@ -1,6 +1,6 @@
 //! Parses the reports that sanitizers write to a node's log.
 
-use sim_runner::server_log::line::parse as parse_line;
+use sim_runner::log_line::parse as parse_line;
 
 const UNDEFINED_BEHAVIOUR: &str = "UndefinedBehaviorSanitizer";
 /// Parts of the frames that belong to a sanitizer's runtime or to the preloaded library.

@@ -1,0 +1,136 @@
+//! Tracks the running redis-cli processes, to find the one that caused an event.
+
+use std::mem::discriminant;
+use std::sync::Arc;
+
+use crate::trace::EventKind;
+use sim_engine::network::NodeNo;
+use sim_node::effect::{Exit, Notice};
+use sim_runner::record::{CliStart, Job, PodChange};
+use sim_scenario::step::{CliRunMode, RedisCli};
+
+/// The payload of an [`EventKind::Input`] event.
+#[derive(Debug, Clone)]
+pub struct ScriptInput {
+    pub text: String,
+    /// The redis-cli process that this command starts, or that reads this line.
+    pub(super) cli: Option<Arc<RedisCli>>,
+    /// The end of the redis-cli process that this command starts.
+    pub(super) exit: Option<CliExit>,
+    /// The pod and its change, if the text describes the progress of a pod step.
+    pub(super) pod_event: Option<(NodeNo, PodChange)>,
+}
+
+impl ScriptInput {
+    pub(super) fn new(text: String) -> ScriptInput {
+        ScriptInput { text, cli: None, exit: None, pod_event: None }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CliExit {
+    /// The number of events before the exit.
+    pub(super) event_count: usize,
+    pub(super) outcome: CliOutcome,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CliOutcome {
+    Succeeded,
+    Failed,
+    Killed,
+    /// The exit code is that of the program that read the output.
+    Piped,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RunningClis {
+    /// Oldest first.
+    running: Vec<RunningCli>,
+    delayed_count: u32,
+}
+
+#[derive(Debug)]
+pub(super) struct RunningCli {
+    job: Job,
+    target: Option<NodeNo>,
+    pub(super) cli: Arc<RedisCli>,
+    /// The index of the event that shows the command line.
+    pub(super) first_event: usize,
+    /// The same, or in a session, the index of the latest line of input.
+    pub(super) event: usize,
+}
+
+impl RunningClis {
+    pub(super) fn start(&mut self, start: &CliStart, event: usize) {
+        let job = if start.delayed_step.is_some() {
+            self.delayed_count += 1;
+            Job::Beside(self.delayed_count - 1)
+        } else if start.cli.mode == CliRunMode::Background {
+            Job::Background
+        } else {
+            Job::Foreground
+        };
+        self.end(job);
+        self.running.push(RunningCli {
+            job,
+            target: start.target,
+            cli: Arc::new(start.cli.clone()),
+            first_event: event,
+            event,
+        });
+    }
+
+    /// Ends a process, and returns the event that shows its command line.
+    pub(super) fn end(&mut self, job: Job) -> Option<usize> {
+        let index = self.running.iter().position(|cli| cli.job == job)?;
+        Some(self.running.remove(index).first_event)
+    }
+
+    /// Ends the oldest process that was started with `abort after`.
+    pub(super) fn end_aborted(&mut self) -> Option<usize> {
+        let mut running = self.running.iter();
+        let cli = running.find(|cli| matches!(cli.cli.mode, CliRunMode::Aborted(_)))?;
+        self.end(cli.job)
+    }
+
+    /// Returns the process that reads the terminal's input.
+    pub(super) fn foreground_mut(&mut self) -> Option<&mut RunningCli> {
+        self.running.iter_mut().rfind(|cli| !matches!(cli.job, Job::Beside(_)))
+    }
+
+    /// Returns the event of the command behind `kind`. It prefers a command that is addressed to
+    /// the node, then one that can reach any node, and then the latest.
+    pub(super) fn find_cause_of(&self, kind: &EventKind) -> Option<usize> {
+        let candidates = self.running.iter().filter(|cli| cli.can_cause(kind));
+        let best = candidates.max_by_key(|cli| {
+            (cli.target == kind.node(), cli.target.is_none(), cli.is_named("debug"))
+        })?;
+        Some(best.event)
+    }
+}
+
+impl RunningCli {
+    fn is_named(&self, name: &str) -> bool {
+        self.cli.command().first().is_some_and(|first| first.eq_ignore_ascii_case(name))
+    }
+
+    fn can_cause(&self, kind: &EventKind) -> bool {
+        // A session or the cluster manager can send any command.
+        if self.cli.command().is_empty() {
+            return true;
+        }
+        match kind {
+            EventKind::Notice(_, Notice::AdminCommandReceived(order)) => self
+                .cli
+                .admin_command()
+                .is_some_and(|sent| discriminant(&sent) == discriminant(order)),
+            EventKind::Notice(_, Notice::DebugSleep(_)) => self.is_named("debug"),
+            EventKind::Exited(_, Some(Exit::Shutdown)) => {
+                self.is_named("shutdown") || self.is_named("debug")
+            }
+            // A server can crash on any command.
+            _ => true,
+        }
+    }
+}

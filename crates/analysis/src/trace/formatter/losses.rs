@@ -1,0 +1,50 @@
+//! Describes the loss of acknowledged writes.
+
+use crate::trace::format::DisplayNames;
+use sim_engine::network::NodeNo;
+use sim_engine::workload::WriteLossCause;
+use sim_runner::report::number::count;
+
+#[must_use]
+pub fn lost_writes(writes: u64) -> String {
+    format!("{} lost", writes_phrase(writes))
+}
+
+/// Describes writes that only a replaced master can still have.
+#[must_use]
+pub fn missing_writes(writes: u64) -> String {
+    format!("{} missing from the new master", writes_phrase(writes))
+}
+
+fn writes_phrase(writes: u64) -> String {
+    let are = if writes == 1 { "write is" } else { "writes are" };
+    format!("{} acknowledged {are}", count(writes))
+}
+
+/// Describes the cause of a loss. `pronoun` is the pronoun for the lost writes.
+#[must_use]
+pub fn describe_loss(names: &DisplayNames, cause: WriteLossCause, pronoun: &str) -> String {
+    let name = |node: NodeNo| names.name(node);
+    match cause {
+        WriteLossCause::Failover { successor, .. } => {
+            format!("{} was promoted without {pronoun}", name(successor))
+        }
+        WriteLossCause::StaleMaster { master, successor, is_resolved: true, .. } => {
+            let master = name(master);
+            format!(
+                "{} had taken the slot from {master}, and {master} then dropped its data",
+                name(successor)
+            )
+        }
+        WriteLossCause::StaleMaster { master, successor, is_resolved: false, .. } => {
+            format!("{} accepted {pronoun} after {} had replaced it", name(master), name(successor))
+        }
+        WriteLossCause::Restart(node) => {
+            format!("{} restarted with older data or none", name(node))
+        }
+        WriteLossCause::Flush(node) => format!("{} deleted all its keys", name(node)),
+        WriteLossCause::Unknown(node) => {
+            format!("{} does not have {pronoun}, for an unknown reason", name(node))
+        }
+    }
+}

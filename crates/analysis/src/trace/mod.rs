@@ -1,0 +1,410 @@
+//! The structured history of a run, from which timelines and explanations are built.
+//!
+//! A [`Trace`] combines the script's commands with the notices that the world sends to its
+//! [observers](sim_engine::world::observe). Each event records a time, a node and the evidence that
+//! the node acted on. The history is analysed after the run, so descriptions can use information
+//! from later events. For example, they can state which failure reports completed the quorum and
+//! which votes decided an election.
+//!
+//! *Architecture invariant:* this module never parses log lines, and recording does not change the
+//! run. Layout, colours and files belong to the reports.
+
+mod captions;
+pub(crate) mod causes;
+pub mod clients;
+mod commands;
+pub mod cuts;
+pub mod data_loss;
+pub mod deliveries;
+mod dual_masters;
+mod event;
+pub mod format;
+pub mod formatter;
+pub mod in_flight;
+pub mod key_samples;
+mod observation;
+pub mod observed;
+mod operations;
+pub mod phases;
+pub mod playback;
+pub mod quorum;
+mod recorder;
+mod report_index;
+mod rescheduling;
+mod row;
+pub mod service_snapshot;
+pub mod service_text;
+mod shard;
+mod stale_addresses;
+mod stalls;
+pub mod summary;
+pub mod timeline;
+pub mod why;
+pub mod writes;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::OnceLock;
+
+pub use crate::trace::captions::{PlaybackCaption, captions};
+pub use crate::trace::causes::CausalGraph;
+pub use crate::trace::commands::ScriptInput;
+pub use crate::trace::event::{EventKind, TraceEvent};
+pub use crate::trace::observation::{AbortStatus, Observation};
+pub use crate::trace::rescheduling::Rescheduling;
+pub use crate::trace::timeline::Timeline;
+
+use crate::trace::causes::ImpairmentIndex;
+use crate::trace::clients::ClientTraffic;
+use crate::trace::deliveries::{Deliveries, DeliveryObserver};
+use crate::trace::dual_masters::DualMasterPeriod;
+use crate::trace::key_samples::{KeySample, KeySampler};
+use crate::trace::operations::Operations;
+use crate::trace::recorder::{Recorder, ScriptRecorder};
+use crate::trace::shard::{Failover, FailureHistory};
+use crate::trace::writes::ScriptWrites;
+use sim_core::id::{GroupIx, Ids, NodeId, NodeIx};
+use sim_core::slot::SlotSet;
+use sim_core::time::Time;
+use sim_engine::invariants::Violation;
+use sim_engine::network::NodeNo;
+use sim_engine::service::ServiceRecord;
+use sim_engine::workload;
+use sim_engine::world::data::DataRecord;
+use sim_engine::world::{Observer, Subscription, View, World, WorldRecord};
+use sim_node::Node;
+use sim_runner::failed_step::FailedStep;
+use sim_runner::options::Options;
+use sim_runner::record::{Sink, Summary};
+use sim_scenario::condition::Condition;
+use sim_scenario::plan::Plan;
+use sim_scenario::query::ClientQuery;
+use sim_scenario::step::RedisCli;
+
+/// The recorded history of a finished run.
+#[derive(Debug)]
+pub struct Trace<'a> {
+    pub plan: &'a Plan,
+    pub summary: Summary,
+    /// The time at which the script started.
+    pub started_at: Time,
+    /// The time at which the run ended.
+    pub ended_at: Time,
+    /// The events, in chronological order.
+    pub events: Vec<TraceEvent>,
+    /// The slots that clients could read and write, over time.
+    pub service: ServiceRecord,
+    /// The results of the workloads.
+    pub workloads: Vec<workload::WorkloadSummary>,
+    /// The traffic of other clients, or `None` on real servers, where it is not audited.
+    pub clients: Option<ClientTraffic>,
+    /// The changes in the truth value of the watched condition. The first entry is its initial
+    /// value.
+    pub condition_changes: Vec<ConditionChange>,
+    /// The invariant violations, if invariants were checked.
+    pub violations: Vec<Violation>,
+    /// The delivery status of each message, if deliveries were recorded.
+    pub deliveries: Deliveries,
+    /// Sampled values of the keys used in the script's commands. Empty unless deliveries were
+    /// recorded.
+    pub key_samples: Vec<KeySample>,
+    /// The keys that were lost or stranded.
+    pub data: DataRecord,
+    /// The steps that have failed without a check, in the order of the script.
+    pub failed_steps: Vec<FailedStep>,
+    /// The view of every node before the first event.
+    initial_view: View,
+    /// Maps every ID that a node has ever had, in interned form, to that node.
+    node_by_id: BTreeMap<NodeIx, NodeNo>,
+    /// The most recent ID of each node.
+    ids: BTreeMap<NodeNo, NodeId>,
+    /// Lists of nodes that notices refer to.
+    node_lists: BTreeMap<GroupIx, Vec<NodeIx>>,
+    real_servers: Option<String>,
+    reschedulings: BTreeMap<usize, Rescheduling>,
+    impairments: ImpairmentIndex,
+    failures: FailureHistory,
+    script_writes: ScriptWrites,
+    /// The open slots of the nodes that run at the end.
+    open_slots: SlotSet,
+    /// Only accounts need these analyses.
+    operations: OnceLock<Operations>,
+    dual_master_periods: OnceLock<Vec<DualMasterPeriod>>,
+}
+
+/// Extra information to record in addition to the nodes' notices.
+#[derive(Debug, Clone, Default)]
+pub struct RecordingOptions {
+    /// A condition whose changes are recorded.
+    pub condition: Option<Condition>,
+    /// A query to poll. Each change in its result is recorded.
+    pub query: Option<ClientQuery>,
+    /// Whether to record rejected commands.
+    pub records_rejections: bool,
+}
+
+/// A change in the truth value of the watched condition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ConditionChange {
+    pub at: Time,
+    /// The number of events recorded before the change.
+    pub event_count: usize,
+    pub holds: bool,
+}
+
+/// Two observers, each of which receives only the records that it subscribes to.
+struct ObserverPair([(Subscription, Box<dyn Observer>); 2]);
+
+impl Observer for ObserverPair {
+    fn subscription(&self) -> Subscription {
+        self.0[0].0.union(self.0[1].0)
+    }
+
+    fn wants_data_record(&self) -> bool {
+        self.0.iter().any(|(_, observer)| observer.wants_data_record())
+    }
+
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
+        for (_, observer) in
+            self.0.iter_mut().filter(|(subscription, _)| subscription.covers(&record.payload))
+        {
+            observer.record(record, ids);
+        }
+    }
+}
+
+impl<'a> Trace<'a> {
+    /// Runs a plan and records its history. `sink` receives the same records as with
+    /// [`sim_runner::execution::run`].
+    pub fn of(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Trace<'a> {
+        Trace::with_options(plan, options, &RecordingOptions::default(), sink)
+    }
+
+    /// Like [`Trace::of`], but also records the information that `recording` selects.
+    pub fn with_options(
+        plan: &'a Plan,
+        options: &Options,
+        recording: &RecordingOptions,
+        sink: &mut dyn Sink,
+    ) -> Trace<'a> {
+        Trace::record(plan, options, recording, None, None, sink).0
+    }
+
+    /// Like [`Trace::with_options`], but also attaches `observer`, and returns the final state.
+    pub fn with_observer(
+        plan: &'a Plan,
+        options: &Options,
+        recording: &RecordingOptions,
+        observer: Box<dyn Observer>,
+        sink: &mut dyn Sink,
+    ) -> (Trace<'a>, World) {
+        Trace::record(plan, options, recording, None, Some(observer), sink)
+    }
+
+    /// Like [`Trace::of`], but also records message deliveries.
+    pub fn with_deliveries(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Trace<'a> {
+        let deliveries = Rc::new(RefCell::new(Deliveries::of(plan)));
+        let recording = RecordingOptions::default();
+        let (trace, _) =
+            Trace::record(plan, options, &recording, Some(Rc::clone(&deliveries)), None, sink);
+        let mut deliveries = deliveries.take();
+        deliveries.end(trace.ended_at);
+        Trace { deliveries, ..trace }
+    }
+
+    /// Runs a plan, and returns its story and the final world. With `deliveries`, also records bus
+    /// messages and the values of keys.
+    fn record(
+        plan: &'a Plan,
+        options: &Options,
+        recording: &RecordingOptions,
+        deliveries: Option<Rc<RefCell<Deliveries>>>,
+        extra_observer: Option<Box<dyn Observer>>,
+        sink: &mut dyn Sink,
+    ) -> (Trace<'a>, World) {
+        let recorder = Rc::new(RefCell::new(Recorder::new(plan, recording.records_rejections)));
+        let mut script_recorder = ScriptRecorder {
+            recorder: Rc::clone(&recorder),
+            sink,
+            plan,
+            options: recording,
+            detector: recording.condition.as_ref().and_then(|condition| {
+                sim_runner::simulator::changes::ChangeDetector::new_if_exact(plan, condition)
+            }),
+            last_queried: None,
+            changes: Vec::new(),
+            keys: deliveries.is_some().then(KeySampler::default),
+            failed_steps: Vec::new(),
+        };
+
+        // A run accepts only one observer, so combine them.
+        let mut observer: Box<dyn Observer> = match deliveries {
+            Some(deliveries) => Box::new(DeliveryObserver(Rc::clone(&recorder), deliveries)),
+            None => Box::new(Rc::clone(&recorder)),
+        };
+        if let Some(extra_observer) = extra_observer {
+            let pair = [
+                (observer.subscription(), observer),
+                (extra_observer.subscription(), extra_observer),
+            ];
+            observer = Box::new(ObserverPair(pair));
+        }
+        let finished =
+            sim_runner::execution::run_watched(plan, options, &mut script_recorder, Some(observer));
+
+        let condition_changes = script_recorder.changes;
+        let key_samples = script_recorder.keys.map_or_else(Vec::new, |keys| keys.samples);
+        let report = finished.report.unwrap_or_default();
+        let ended = finished.world.now();
+        let mut recorder = recorder.take();
+        let write_log = recorder.writes.take();
+        let script_writes = write_log.map(|log| log.finish(&finished.world)).unwrap_or_default();
+        let trace = Trace {
+            clients: Some(script_writes.by_key(ended)),
+            script_writes,
+            open_slots: open_slots(&finished.world),
+            condition_changes,
+            violations: report.violations().cloned().collect(),
+            key_samples,
+            data: finished.world.data_record(),
+            failed_steps: script_recorder.failed_steps,
+            ..Trace::from_recorder(plan, recorder, finished.summary, finished.began, ended)
+        };
+        (trace, finished.world)
+    }
+
+    fn from_recorder(
+        plan: &'a Plan,
+        recorder: Recorder,
+        summary: Summary,
+        started_at: Time,
+        ended_at: Time,
+    ) -> Trace<'a> {
+        let mut trace = Trace {
+            plan,
+            started_at,
+            ended_at,
+            summary,
+            impairments: ImpairmentIndex::of(&recorder.events, recorder.stall_log),
+            events: recorder.events,
+            service: ServiceRecord::default(),
+            workloads: recorder.workloads,
+            clients: None,
+            condition_changes: Vec::new(),
+            violations: Vec::new(),
+            deliveries: Deliveries::default(),
+            key_samples: Vec::new(),
+            data: DataRecord::default(),
+            failed_steps: Vec::new(),
+            initial_view: recorder.initial_view,
+            node_by_id: recorder.node_by_id,
+            ids: recorder.ids,
+            node_lists: recorder.node_lists,
+            real_servers: recorder.real_servers,
+            reschedulings: recorder.reschedulings.by_event,
+            failures: FailureHistory::default(),
+            script_writes: ScriptWrites::default(),
+            open_slots: recorder.service.open_slots(),
+            operations: OnceLock::new(),
+            dual_master_periods: OnceLock::new(),
+        };
+
+        // The service on the majority side depends on which masters the majority gave up.
+        trace.failures = FailureHistory::of(&trace);
+        trace.service =
+            recorder.service.to_record_without(ended_at, &trace.failures.silent_masters);
+        trace
+    }
+
+    /// Returns the sentences on downtime and data loss with which every report on the run opens.
+    #[must_use]
+    pub fn outcome_sentences(&self, names: &format::DisplayNames) -> Vec<String> {
+        let mut sentences = vec![service_text::summary(&self.service.clients)];
+        sentences.extend(data_loss::summary(self, names));
+        sentences
+    }
+
+    /// Returns true if the run was [observed] on real servers.
+    #[must_use]
+    pub fn is_real(&self) -> bool {
+        self.real_servers.is_some()
+    }
+
+    /// Returns the programs or the simulated versions that the nodes ran.
+    #[must_use]
+    pub fn servers(&self) -> String {
+        self.real_servers.clone().unwrap_or_else(|| self.plan.servers())
+    }
+
+    /// Returns the redis-cli invocation for an [`EventKind::Input`] event, if it has one.
+    #[must_use]
+    pub fn cli(&self, event: usize) -> Option<&RedisCli> {
+        self.input(event)?.cli.as_deref()
+    }
+
+    fn input(&self, event: usize) -> Option<&ScriptInput> {
+        let EventKind::Input(input) = &self.events.get(event)?.kind else { return None };
+        Some(input)
+    }
+
+    /// Returns how the event with this index moves a pending election, if it does.
+    #[must_use]
+    pub fn rescheduling(&self, event: usize) -> Option<Rescheduling> {
+        // The logs of real servers lack some of the events that cancel an election.
+        self.reschedulings.get(&event).copied().filter(|_| !self.is_real())
+    }
+
+    fn is_pod_event(&self, event: usize) -> bool {
+        self.input(event).is_some_and(|input| input.pod_event.is_some())
+    }
+
+    fn operations(&self) -> &Operations {
+        self.operations.get_or_init(|| Operations::of(self))
+    }
+
+    /// Returns the failovers between two times, both included.
+    fn failovers_in(&self, from: Time, to: Time) -> &[Failover] {
+        let all = &self.failures.failovers;
+        let earlier = &all[..all.partition_point(|failover| failover.at <= to)];
+        &earlier[earlier.partition_point(|failover| failover.at < from)..]
+    }
+
+    fn dual_master_periods(&self) -> &[DualMasterPeriod] {
+        self.dual_master_periods.get_or_init(|| DualMasterPeriod::all(self))
+    }
+
+    /// Returns the node that has or had this ID, if any.
+    #[must_use]
+    pub fn node(&self, name: NodeIx) -> Option<NodeNo> {
+        self.node_by_id.get(&name).copied()
+    }
+
+    /// Returns the most recent ID of a node, or `None` if it never ran.
+    #[must_use]
+    pub fn id(&self, node: NodeNo) -> Option<NodeId> {
+        self.ids.get(&node).copied()
+    }
+
+    /// Returns the members of a node list that a notice refers to.
+    #[must_use]
+    pub fn node_list(&self, group: GroupIx) -> &[NodeIx] {
+        self.node_lists.get(&group).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the view of every node before the first event.
+    #[must_use]
+    pub fn initial_view(&self) -> &View {
+        &self.initial_view
+    }
+}
+
+/// Returns the slots that a running master is migrating or importing. Unlike the record of service,
+/// this includes a mark that no longer redirects clients.
+fn open_slots(world: &World) -> SlotSet {
+    let nodes = (0..world.node_count() as u32).filter_map(|node| world.node(NodeNo(node)));
+    let masters = nodes.filter_map(Node::cluster).filter(|bus| bus.my_master().is_none());
+    let marks =
+        masters.flat_map(|bus| bus.slots.migrating.keys().chain(bus.slots.importing.keys()));
+    marks.copied().collect()
+}

@@ -1,0 +1,385 @@
+//! Reconstructs the state of a finished run at any point in time: which processes are running, and
+//! each node's view of the cluster.
+
+use std::collections::BTreeMap;
+
+use crate::trace::cuts::Cuts;
+use crate::trace::deliveries::UnansweredPeriod;
+use crate::trace::quorum::Quorum;
+use crate::trace::service_snapshot::{ServiceSnapshot, ShardState};
+use crate::trace::timeline::Shard;
+use crate::trace::timeline::annotations::slots_of;
+use crate::trace::{EventKind, Observation, Trace};
+use sim_core::slot::SlotSet;
+use sim_core::time::{Millis, Span, Time};
+use sim_engine::network::NodeNo;
+use sim_engine::service::Access;
+use sim_engine::world::view::NodeView;
+use sim_engine::world::{Fault, View};
+use sim_node::effect::notice::NodeRole;
+use sim_node::effect::{Exit, Notice};
+
+/// Describes how a process exited.
+#[must_use]
+pub fn describe_exit(exit: Option<Exit>) -> &'static str {
+    match exit {
+        None => "killed",
+        Some(Exit::Shutdown) => "shut down",
+        Some(Exit::Fatal) => "ended by an error",
+        Some(Exit::Crash) => "crashed",
+    }
+}
+
+/// A cursor over a recorded run.
+pub struct Playback<'s> {
+    trace: &'s Trace<'s>,
+    now: Time,
+    /// The number of events applied so far.
+    applied_events: usize,
+    view: View,
+    service: ServiceSnapshot<'s>,
+    cuts: Cuts,
+    candidates: BTreeMap<NodeNo, ElectionProgress>,
+    down: BTreeMap<NodeNo, &'static str>,
+    /// The time at which each node's latest DEBUG SLEEP ends.
+    wake_times: BTreeMap<NodeNo, Time>,
+}
+
+/// The progress of a replica's election.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ElectionProgress {
+    /// The replica will request votes at this time.
+    Scheduled(Time),
+    /// The replica has requested votes.
+    RequestedVotes {
+        /// The number of votes received.
+        votes: u32,
+        /// The number of votes needed to win.
+        needed: u32,
+    },
+}
+
+/// How unhealthy a peer looks to a node, from least to most severe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PeerHealth {
+    /// A ping to the peer is unanswered.
+    PingUnanswered,
+    /// The peer is flagged as PFAIL.
+    Suspected,
+    /// The peer is marked as FAIL.
+    Failed,
+}
+
+/// The availability of a shard to clients, in order of increasing severity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ShardService {
+    /// Clients use the shard for no slots.
+    NoSlots,
+    /// The shard's slots are served.
+    Served,
+    /// The master holds writes.
+    WritesPaused,
+    /// The master replies with an error, at least to writes.
+    Refused,
+    /// The master does not reply.
+    NoReply,
+}
+
+impl<'s> Playback<'s> {
+    #[must_use]
+    pub fn of(trace: &'s Trace<'s>) -> Playback<'s> {
+        Playback {
+            trace,
+            now: Time::ZERO,
+            applied_events: 0,
+            view: trace.initial_view().clone(),
+            service: ServiceSnapshot::new(&trace.service),
+            cuts: Cuts::default(),
+            candidates: BTreeMap::new(),
+            down: BTreeMap::new(),
+            wake_times: BTreeMap::new(),
+        }
+    }
+
+    /// Moves the cursor to `at`, applying all events up to and including that time.
+    pub fn seek(&mut self, at: Time) {
+        if at < self.now {
+            *self = Playback::of(self.trace);
+        }
+        self.now = at;
+        self.service.seek(at);
+        let trace = self.trace;
+        while let Some(event) = trace.events.get(self.applied_events).filter(|event| event.at <= at)
+        {
+            self.apply_event(&event.kind, event.at);
+            event.kind.apply_to(&mut self.view);
+            self.applied_events += 1;
+        }
+    }
+
+    #[must_use]
+    pub fn now(&self) -> Time {
+        self.now
+    }
+
+    /// Updates the playback state that is not part of the `View`.
+    fn apply_event(&mut self, kind: &EventKind, at: Time) {
+        match *kind {
+            EventKind::Fault(Fault::PowerOff(node)) => self.mark_down(node, "without power"),
+            EventKind::Fault(Fault::Pause(node)) => self.mark_down(node, "paused"),
+            EventKind::Fault(Fault::Resume(node)) => {
+                self.down.remove(&node);
+            }
+            EventKind::Fault(ref fault) => {
+                self.cuts.apply(fault, self.trace.plan.roster.all());
+            }
+            EventKind::Crashed(node) => self.mark_down(node, "crashed"),
+            EventKind::Exited(node, exit) => self.mark_down(node, describe_exit(exit)),
+            EventKind::Started(node, _) => {
+                self.down.remove(&node);
+                self.wake_times.remove(&node);
+                self.candidates.remove(&node);
+            }
+            EventKind::Notice(node, notice) => self.apply_notice(node, notice, at),
+            EventKind::Observed(node, Observation::ElectionExpired) => {
+                self.candidates.remove(&node);
+            }
+            EventKind::Input(_)
+            | EventKind::CommandRejected(..)
+            | EventKind::StaleAddresses { .. }
+            | EventKind::Observed(..) => {}
+        }
+    }
+
+    /// Records why a process stopped responding. The first reason is kept, unless it was "paused".
+    fn mark_down(&mut self, node: NodeNo, how: &'static str) {
+        match self.down.get_mut(&node) {
+            Some(before) if *before == "paused" => *before = how,
+            Some(_) => {}
+            None => drop(self.down.insert(node, how)),
+        }
+        self.candidates.remove(&node);
+    }
+
+    /// Tracks the progress of a node's election, and the end of its DEBUG SLEEP.
+    fn apply_notice(&mut self, node: NodeNo, notice: Notice, at: Time) {
+        match notice {
+            Notice::ElectionScheduled { delay: Millis(delay), .. } => {
+                let delay = Span::millis(u64::try_from(delay).unwrap_or(0));
+                self.candidates.insert(node, ElectionProgress::Scheduled(at + delay));
+            }
+            Notice::Election { .. } => {
+                let needed = self.quorum(node).needed;
+                self.candidates.insert(node, ElectionProgress::RequestedVotes { votes: 0, needed });
+            }
+            Notice::VoteReceived { votes, needed, .. } => {
+                self.candidates.insert(node, ElectionProgress::RequestedVotes { votes, needed });
+            }
+            Notice::ElectionExpired { .. } | Notice::Promoted { .. } => {
+                self.candidates.remove(&node);
+            }
+            // A candidacy also ends when the node changes its role, or its master recovers.
+            Notice::Role { node: of, .. } if self.trace.node(of) == Some(node) => {
+                self.candidates.remove(&node);
+            }
+            Notice::FailCleared(about)
+                if self.node(node).role() == NodeRole::Replica(Some(about)) =>
+            {
+                self.candidates.remove(&node);
+            }
+            Notice::DebugSleep(span) => {
+                self.wake_times.insert(node, at + span);
+            }
+            _ => {}
+        }
+    }
+
+    #[must_use]
+    pub fn node(&self, node: NodeNo) -> &NodeView {
+        self.view.node(node)
+    }
+
+    /// Returns true if a node is running, and is neither paused nor blocked by DEBUG SLEEP.
+    #[must_use]
+    pub fn is_responsive(&self, node: NodeNo) -> bool {
+        self.node(node).is_responsive()
+            && self.wake_times.get(&node).is_none_or(|&at| at <= self.now)
+    }
+
+    /// Returns the reason why a node is not responding, or `None` if the node is responsive.
+    #[must_use]
+    pub fn down_reason(&self, node: NodeNo) -> Option<&'static str> {
+        if self.is_responsive(node) {
+            return None;
+        }
+        match self.down.get(&node) {
+            Some(&reason) => Some(reason),
+            None if self.node(node).is_responsive() => Some("blocked"),
+            None => Some("not started"),
+        }
+    }
+
+    /// Returns the progress of a node's election, if one is under way.
+    #[must_use]
+    pub fn election_progress(&self, node: NodeNo) -> Option<&ElectionProgress> {
+        self.candidates.get(&node)
+    }
+
+    /// Returns true if any path to or from the node is cut.
+    #[must_use]
+    pub fn is_cut_off(&self, node: NodeNo) -> bool {
+        self.cuts.is_cut_off(node)
+    }
+
+    /// Returns the peers that a node considers unhealthy.
+    #[must_use]
+    pub fn unhealthy_peers(&self, node: NodeNo) -> BTreeMap<NodeNo, PeerHealth> {
+        if !self.is_responsive(node) {
+            return BTreeMap::new();
+        }
+        let node_view = self.node(node);
+
+        let mut peers = BTreeMap::new();
+        for ping in self.unanswered_pings().filter(|ping| ping.node == node) {
+            if self.node(ping.peer).id().is_some_and(|id| node_view.knows(id)) {
+                peers.insert(ping.peer, PeerHealth::PingUnanswered);
+            }
+        }
+
+        // A failure flag takes precedence over an unanswered ping.
+        for id in node_view.known() {
+            let health = if node_view.marks_failed(id) {
+                PeerHealth::Failed
+            } else if node_view.suspects(id) {
+                PeerHealth::Suspected
+            } else {
+                continue;
+            };
+            if let Some(peer) = self.trace.node(id) {
+                peers.insert(peer, health);
+            }
+        }
+        peers
+    }
+
+    fn unanswered_pings(&self) -> impl Iterator<Item = &UnansweredPeriod> {
+        let pings = self.trace.deliveries.unanswered_periods().iter();
+        pings.filter(|ping| ping.from <= self.now && ping.to.is_none_or(|to| to > self.now))
+    }
+
+    /// Returns `(count, quorum)`, where `count` is the number of masters that `node` knows to have
+    /// flagged `about` as failing.
+    #[must_use]
+    pub fn failure_reports(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
+        let Some(about) = self.node(about).id() else { return (0, 0) };
+        let quorum = self.quorum(node);
+        (quorum.reporters(self.node(node), about).len() as u32, quorum.needed)
+    }
+
+    fn quorum(&self, node: NodeNo) -> Quorum {
+        Quorum::of(self.node(node), self.trace.plan.nodes[node.index()].config.defects)
+    }
+
+    /// Returns the sender, receiver and send time of the oldest unanswered ping. Peers that are
+    /// already flagged as PFAIL are skipped.
+    #[must_use]
+    pub fn oldest_unanswered_ping(&self) -> Option<(NodeNo, NodeNo, Time)> {
+        let oldest = self
+            .unanswered_pings()
+            .filter(|ping| self.is_responsive(ping.node) && self.is_unflagged(ping.node, ping.peer))
+            .min_by_key(|ping| ping.from)?;
+        Some((oldest.node, oldest.peer, oldest.from))
+    }
+
+    /// Returns true if `node` knows `peer`, and flags it as neither PFAIL nor FAIL.
+    fn is_unflagged(&self, node: NodeNo, peer: NodeNo) -> bool {
+        let Some(id) = self.node(peer).id() else { return false };
+        let node_view = self.node(node);
+        node_view.knows(id) && !node_view.suspects(id) && !node_view.marks_failed(id)
+    }
+
+    /// Returns the slots that a node owns in its own view. The set is empty unless the node is a
+    /// master.
+    #[must_use]
+    pub fn own_slots(&self, node: NodeNo) -> SlotSet {
+        let node_view = self.node(node);
+        match node_view.id() {
+            Some(id) if node_view.role() == NodeRole::Master => slots_of(node_view, id),
+            _ => SlotSet::default(),
+        }
+    }
+
+    /// Returns the node that owns a shard's slots. If two nodes claim the same slots, the higher
+    /// config epoch wins.
+    #[must_use]
+    pub fn slot_owner(&self, shard: &Shard) -> Option<NodeNo> {
+        let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
+        let claims: Vec<(NodeNo, SlotSet)> = nodes
+            .map(|node| (node, self.own_slots(node)))
+            .filter(|(_, slots)| !slots.is_empty())
+            .collect();
+
+        // Choose the node that keeps the most slots once newer claims are subtracted.
+        let (holder, _) = claims.iter().max_by_key(|(node, slots)| {
+            let epoch = self.node(*node).config_epoch();
+            let mut kept = slots.clone();
+            for (rival, rival_slots) in &claims {
+                if self.node(*rival).config_epoch() > epoch {
+                    kept = kept.without(rival_slots);
+                }
+            }
+            (kept.len(), epoch)
+        })?;
+        Some(*holder)
+    }
+
+    /// Returns the state of every slot at the current time.
+    #[must_use]
+    pub fn service_snapshot(&self) -> &ServiceSnapshot<'s> {
+        &self.service
+    }
+
+    /// Returns the worst state of a shard's slots, or `None` if clients do not use the shard.
+    #[must_use]
+    pub fn shard_state(&self, shard: &Shard) -> Option<ShardState> {
+        let is_member = |node| node == shard.master || shard.replicas.contains(&node);
+        self.service.shards(|node| is_member(node).then_some(())).remove(&())
+    }
+
+    /// Returns true if two masters serve a shard's slots. This is a split brain, and the writes to
+    /// one of the two will be lost.
+    #[must_use]
+    pub fn has_dual_masters(&self, shard: &Shard) -> bool {
+        self.shard_state(shard)
+            .is_some_and(|state| !self.dual_master_slots(&state.slots).is_empty())
+    }
+
+    /// Returns those of `slots` that two masters serve.
+    #[must_use]
+    pub fn dual_master_slots(&self, slots: &SlotSet) -> SlotSet {
+        let mut dual_master = self.service.dual_master_slots();
+
+        // A split brain needs no partition: the old master may just not know of its successor.
+        for period in self
+            .service
+            .doomed_writes()
+            .iter()
+            .filter(|period| self.is_responsive(period.successor))
+        {
+            dual_master.union_with(&period.slots.intersection(&self.own_slots(period.successor)));
+        }
+        dual_master.intersection(slots)
+    }
+
+    /// Returns whether a shard is serving clients, and if not, why.
+    #[must_use]
+    pub fn service(&self, shard: &Shard) -> ShardService {
+        let Some(state) = self.shard_state(shard) else { return ShardService::NoSlots };
+        match state.service.access {
+            Access::Served => ShardService::Served,
+            Access::WritesPostponed(_) => ShardService::WritesPaused,
+            access if access.is_responsive() => ShardService::Refused,
+            _ => ShardService::NoReply,
+        }
+    }
+}

@@ -1,0 +1,413 @@
+//! Follows the writes of the script's own commands.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use crate::trace::clients::{ClientLoss, ClientTraffic};
+use crate::trace::writes::read_back::WrittenValues;
+use crate::trace::writes::{AppliedWrite, HistoryTree, ShardLayout, WriteStatus};
+use sim_core::resp::Reply;
+use sim_core::slot::Slot;
+use sim_core::time::Time;
+use sim_engine::network::{ClientNo, NodeNo};
+use sim_engine::workload::WriteLossCause;
+use sim_engine::world::traffic::TrafficRecord;
+use sim_engine::world::{ClientEvent, ClientOwner, RecordPayload, World};
+use sim_node::Node;
+use sim_node::clients::command::{keys_of_write, may_write, name_and_key};
+use sim_node::config::Mode;
+use sim_scenario::escape::Escaped;
+use sim_scenario::step::quote_word;
+use sim_store::keys::value::Value;
+
+/// A command is quoted up to this many characters.
+const QUOTED_CHARS_MAX: usize = 40;
+/// A longer value is not kept for the comparison at the end of the run.
+const VALUE_MAX: usize = 256;
+
+/// The outcome of the script's acknowledged writes.
+#[derive(Debug, Default)]
+pub(in crate::trace) struct ScriptWrites {
+    pub(in crate::trace) acknowledged: usize,
+    /// The writes that are known to have survived.
+    pub(in crate::trace) kept: usize,
+    /// In the order in which they were sent.
+    pub(in crate::trace) lost: Vec<LostScriptWrite>,
+    pub(in crate::trace) undecided: Vec<UndecidedWrite>,
+    /// True after a write without a key, such as FLUSHALL, whose fate is not followed.
+    pub(in crate::trace) is_incomplete: bool,
+}
+
+/// A write that may or may not have survived.
+#[derive(Debug)]
+pub(in crate::trace) struct UndecidedWrite {
+    pub(in crate::trace) text: String,
+    pub(in crate::trace) keys: Vec<Vec<u8>>,
+}
+
+#[derive(Debug)]
+pub(in crate::trace) struct LostScriptWrite {
+    /// The command with its arguments, which may be shortened.
+    pub(in crate::trace) text: String,
+    name: &'static str,
+    keys: Vec<Vec<u8>>,
+    pub(in crate::trace) acknowledged: (Time, NodeNo),
+    pub(in crate::trace) cause: WriteLossCause,
+    /// The time of the promotion or restart that lost the write, if it followed the write.
+    pub(in crate::trace) lost_at: Option<Time>,
+}
+
+/// An observer of the script's connections.
+#[derive(Debug, Default)]
+pub(in crate::trace) struct WriteLog {
+    histories: HistoryTree,
+    connections: BTreeMap<ClientNo, ScriptConnection>,
+    writes: Vec<SentWrite>,
+    values: WrittenValues,
+    /// The servers that are not in cluster mode. Their keys belong to no slot owner.
+    standalone: BTreeSet<NodeNo>,
+    has_keyless_write: bool,
+}
+
+/// The indices of the writes that one command executes. Only EXEC can have several.
+type WriteIndices = Vec<usize>;
+
+#[derive(Debug, Default)]
+struct SentScriptCommand {
+    writes: WriteIndices,
+    /// The key of a read, if the script has written to it.
+    read_key: Option<Vec<u8>>,
+}
+
+#[derive(Debug, Default)]
+struct ScriptConnection {
+    unanswered: VecDeque<SentScriptCommand>,
+    /// The messages on their way to the client, each with the command that it answers, and the
+    /// time and node of the answer.
+    in_flight: VecDeque<(SentScriptCommand, Time, NodeNo)>,
+    /// The writes since MULTI.
+    transaction: Option<WriteIndices>,
+}
+
+#[derive(Debug)]
+struct SentWrite {
+    text: String,
+    name: &'static str,
+    /// All keys are in one slot, and there is at least one.
+    keys: Vec<Vec<u8>>,
+    /// The state in which the command leaves its keys, if the command or its reply shows that.
+    result: Option<KeyState>,
+    applied: Option<AppliedWrite>,
+    acknowledged_at: Option<Time>,
+    /// The write's place in the last dataset from which a step has read its value.
+    read_back: Option<AppliedWrite>,
+}
+
+#[derive(Debug)]
+enum KeyState {
+    Missing,
+    String(Vec<u8>),
+}
+
+impl WriteLog {
+    pub(in crate::trace) fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
+        self.histories.record(at, payload);
+        match *payload {
+            RecordPayload::Traffic(traffic) => self.record_traffic(at, traffic),
+            RecordPayload::Started { node, mode: Mode::Standalone, .. } => {
+                self.standalone.insert(node);
+            }
+            RecordPayload::Started { node, .. } => {
+                self.standalone.remove(&node);
+            }
+            // A node does not answer an empty command.
+            RecordPayload::ClientCommand { client, args } if !args.is_empty() => {
+                self.record_command(client, args);
+            }
+            RecordPayload::ClientEvent { client, event } => self.record_reply(at, client, event),
+            _ => {}
+        }
+    }
+
+    fn record_traffic(&mut self, at: Time, record: TrafficRecord<'_>) {
+        match record {
+            TrafficRecord::Opened { client, owner: Some(ClientOwner::Cli(_)) | None, .. } => {
+                self.connections.insert(client, ScriptConnection::default());
+            }
+            TrafficRecord::Opened { client, .. } | TrafficRecord::Closed(client) => {
+                self.connections.remove(&client);
+            }
+            TrafficRecord::Replied { node, client, ends_command } => {
+                let Some(connection) = self.connections.get_mut(&client) else { return };
+                let command = if ends_command { connection.unanswered.pop_front() } else { None };
+                connection.in_flight.push_back((command.unwrap_or_default(), at, node));
+            }
+            TrafficRecord::WriteApplied { node, client, offset } => {
+                let Some(connection) = self.connections.get(&client) else { return };
+                let Some(history) = self.histories.current(node) else { return };
+                if self.standalone.contains(&node) {
+                    return;
+                }
+                for &index in
+                    connection.unanswered.front().into_iter().flat_map(|sent| &sent.writes)
+                {
+                    self.writes[index].applied = Some(AppliedWrite { at, node, history, offset });
+                }
+            }
+            TrafficRecord::WritePredicted(..) | TrafficRecord::Dataset(..) => {}
+        }
+    }
+
+    fn record_command(&mut self, client: ClientNo, args: &[Vec<u8>]) {
+        let Some(connection) = self.connections.get_mut(&client) else { return };
+        let (name, key) = name_and_key(args).unwrap_or(("", None));
+
+        let mut indices = Vec::new();
+        let mut read_key = None;
+        match name {
+            // After CLIENT REPLY, replies can no longer be matched with commands.
+            "client" if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"reply")) => {
+                self.connections.remove(&client);
+                self.has_keyless_write = true;
+                return;
+            }
+            "multi" => {
+                connection.transaction.get_or_insert_default();
+            }
+            "exec" | "discard" | "reset" => {
+                indices = connection.transaction.take().unwrap_or_default()
+            }
+            // MIGRATE moves data rather than changing it.
+            "migrate" => {}
+            _ if !may_write(args) => read_key = key.filter(|key| self.values.has_key(key)),
+            _ => match SentWrite::of(name, args, connection.transaction.is_some()) {
+                Some(write) => {
+                    connection.transaction.as_mut().unwrap_or(&mut indices).push(self.writes.len());
+                    if args.iter().all(|word| word.len() <= VALUE_MAX) {
+                        self.values.insert(self.writes.len(), name, args);
+                    }
+                    self.writes.push(write);
+                }
+                None => self.has_keyless_write = true,
+            },
+        }
+        let read_key = read_key.map(<[u8]>::to_vec);
+        connection.unanswered.push_back(SentScriptCommand { writes: indices, read_key });
+    }
+
+    fn record_reply(&mut self, at: Time, client: ClientNo, event: &ClientEvent) {
+        let Some(connection) = self.connections.get_mut(&client) else { return };
+        let reply = match event {
+            ClientEvent::Reply(reply) => reply,
+            ClientEvent::Frame(frame) => &frame.reply.clone().into_resp2(),
+            ClientEvent::Connected | ClientEvent::Refused | ClientEvent::Closed => return,
+        };
+        let Some((command, answered_at, node)) = connection.in_flight.pop_front() else { return };
+        if reply.error().is_some() {
+            return;
+        }
+
+        if let Some(key) = &command.read_key {
+            for index in self.values.found_in(key, reply) {
+                let write = &mut self.writes[index];
+                write.read_back = write.applied.and_then(|applied| {
+                    self.histories.position_of_read(applied, Slot::of_key(key), answered_at, node)
+                });
+            }
+        }
+        for index in command.writes {
+            let write = &mut self.writes[index];
+            write.acknowledged_at = Some(at);
+
+            // The reply of a counter is its new value.
+            if let ("incr" | "incrby" | "decr" | "decrby", Reply::Int(value)) = (write.name, reply)
+            {
+                write.result = Some(KeyState::String(value.to_string().into_bytes()));
+            }
+        }
+    }
+
+    /// Judges each acknowledged write by the final state of the cluster.
+    pub(in crate::trace) fn finish(self, world: &World) -> ScriptWrites {
+        let layout = ShardLayout::of(world);
+        let values = self.final_values(&layout, world);
+
+        let mut outcome =
+            ScriptWrites { is_incomplete: self.has_keyless_write, ..ScriptWrites::default() };
+        for (index, write) in self.writes.iter().enumerate() {
+            let (Some(applied), Some(acknowledged_at)) = (write.applied, write.acknowledged_at)
+            else {
+                continue;
+            };
+            outcome.acknowledged += 1;
+
+            let slot = Slot::of_key(&write.keys[0]);
+            let owner = layout.owner(slot).unwrap_or(applied.node);
+            let value = values[write.keys[0].as_slice()];
+            let is_rolled_back = index == value.last_write
+                && write.result.is_some()
+                && value
+                    .last_visible_write
+                    .is_some_and(|shown| shown < index && self.writes[shown].sets_string());
+
+            let fork = match self.write_status(applied, write.read_back, slot, &layout) {
+                WriteStatus::Lost(fork) => fork,
+                WriteStatus::Kept if !is_rolled_back => {
+                    outcome.kept += 1;
+                    continue;
+                }
+
+                // A migration or a power loss hides the history, so the final value decides. The
+                // fate of a write that a later one has replaced makes no difference.
+                WriteStatus::Unknown if value.last_visible_write >= Some(index) => {
+                    outcome.kept += usize::from(value.last_visible_write == Some(index));
+                    continue;
+                }
+                _ if is_rolled_back && !self.has_keyless_write => {
+                    self.histories.possibly_lossy_restart(applied, owner)
+                }
+                _ => {
+                    let (text, keys) = (write.text.clone(), write.keys.clone());
+                    outcome.undecided.push(UndecidedWrite { text, keys });
+                    continue;
+                }
+            };
+            outcome.lost.push(LostScriptWrite {
+                text: write.text.clone(),
+                name: write.name,
+                keys: write.keys.clone(),
+                acknowledged: (acknowledged_at, applied.node),
+                cause: self.histories.loss_cause(applied, fork, owner),
+                lost_at: fork.map(|fork| fork.at).filter(|&at| at >= applied.at),
+            });
+        }
+        outcome
+    }
+
+    /// A read of the write's value settles the doubts about everything before the read.
+    fn write_status(
+        &self,
+        applied: AppliedWrite,
+        read_back: Option<AppliedWrite>,
+        slot: Slot,
+        layout: &ShardLayout,
+    ) -> WriteStatus {
+        let status = self.histories.write_status(applied, slot, layout);
+        let since_read = read_back.map(|place| self.histories.write_status(place, slot, layout));
+        match (status, since_read) {
+            (WriteStatus::Unknown, Some(WriteStatus::Kept)) => WriteStatus::Kept,
+            _ => status,
+        }
+    }
+
+    fn final_values(&self, layout: &ShardLayout, world: &World) -> BTreeMap<&[u8], FinalValue> {
+        let mut values: BTreeMap<&[u8], FinalValue> = BTreeMap::new();
+        for (index, write) in
+            self.writes.iter().enumerate().filter(|(_, write)| write.applied.is_some())
+        {
+            let owner =
+                layout.owner(Slot::of_key(&write.keys[0])).and_then(|node| world.node(node));
+            for key in &write.keys {
+                let value = values.entry(key).or_default();
+                value.last_write = index;
+                if owner.is_some_and(|server| write.is_visible_on(server, key)) {
+                    value.last_visible_write = Some(index);
+                }
+            }
+        }
+        values
+    }
+}
+
+/// The writes to one key, by their indices.
+#[derive(Clone, Copy, Default)]
+struct FinalValue {
+    last_write: usize,
+    /// The last write whose result the key has at the end.
+    last_visible_write: Option<usize>,
+}
+
+impl SentWrite {
+    /// Returns `None` for a command without a key.
+    fn of(name: &'static str, args: &[Vec<u8>], is_queued: bool) -> Option<SentWrite> {
+        let mut keys = Vec::from_iter(keys_of_write(args).into_iter().map(<[u8]>::to_vec));
+        if keys.is_empty() {
+            // A script declares its keys, but not which of them it writes.
+            keys.push(name_and_key(args)?.1?.to_vec());
+        }
+
+        // A queued command can still fail when it is executed.
+        let result = match (name, args) {
+            _ if is_queued => None,
+            ("set", [_, _, value]) if value.len() <= VALUE_MAX => {
+                Some(KeyState::String(value.clone()))
+            }
+            ("del" | "unlink", _) => Some(KeyState::Missing),
+            _ => None,
+        };
+        Some(SentWrite {
+            text: format_command(args),
+            name,
+            keys,
+            result,
+            applied: None,
+            acknowledged_at: None,
+            read_back: None,
+        })
+    }
+
+    /// A missing key is weaker evidence than a value, because it may have been flushed or evicted.
+    fn sets_string(&self) -> bool {
+        matches!(self.result, Some(KeyState::String(_)))
+    }
+
+    fn is_visible_on(&self, server: &Node, key: &[u8]) -> bool {
+        match (&self.result, server.keys.get(key).map(|entry| &entry.value)) {
+            (Some(KeyState::Missing), None) => true,
+            (Some(KeyState::String(written)), Some(Value::String(stored))) => {
+                written.as_slice() == &stored[..]
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Formats a command as it could be typed, with its name in uppercase.
+fn format_command(args: &[Vec<u8>]) -> String {
+    let mut text = String::from_utf8_lossy(&args[0]).to_uppercase();
+    for word in &args[1..] {
+        let word = quote_word(&String::from_utf8_lossy(&word[..word.len().min(VALUE_MAX)]));
+        let word = Escaped(&word).to_string();
+        if text.len() + word.len() >= QUOTED_CHARS_MAX {
+            return text + " …";
+        }
+        text = format!("{text} {word}");
+    }
+    text
+}
+
+impl ScriptWrites {
+    /// Returns the first loss of each key.
+    pub(in crate::trace) fn by_key(&self, end: Time) -> ClientTraffic {
+        let mut traffic = ClientTraffic::default();
+        let mut seen = BTreeSet::new();
+        let text = |key: &Vec<u8>| String::from_utf8_lossy(key).into_owned();
+        for write in &self.lost {
+            for key in write.keys.iter().map(text) {
+                if !seen.insert(key.clone()) {
+                    continue;
+                }
+                traffic.losses.push(ClientLoss {
+                    key,
+                    command: write.name.to_uppercase(),
+                    acknowledged: write.acknowledged,
+                    cause: write.cause,
+                    lost_at: write.lost_at.unwrap_or(end),
+                });
+            }
+        }
+
+        traffic.undecided_keys =
+            self.undecided.iter().flat_map(|write| &write.keys).map(text).collect();
+        traffic
+    }
+}

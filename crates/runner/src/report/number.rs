@@ -1,0 +1,15 @@
+//! Formats numbers for people.
+
+/// Formats a number with thousands separators, such as `4,096`.
+#[must_use]
+pub fn count(number: impl ToString) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
