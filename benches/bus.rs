@@ -6,19 +6,12 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use sim_core::id::{Endpoint, Ids, NodeId};
-use sim_core::rng::Seed;
-use sim_core::slot::{SLOTS, Slot};
-use sim_core::time::Wall;
-use sim_node::Node;
-use sim_node::bus::FormedCluster;
-use sim_node::bus::nodes_conf::NodesConfEntry;
+use sim_core::{Endpoint, Ids, NodeId, SLOTS, Seed, Slot, Wall};
 use sim_node::config::Config;
-use sim_node::effect::{Ctx, Effect, Input, Outbox};
-use sim_node::process::{Boot, Disk, HostProperties};
-use sim_node::wire::link::{LinkEnd, LinkId};
-use sim_node::wire::names::PeerIx;
-use sim_node::wire::packet::{Epoch, Packet};
+use sim_node::{
+    Boot, Ctx, Disk, Effect, Epoch, FormedCluster, HostProperties, Input, LinkEnd, LinkId, Node,
+    NodesConfEntry, Outbox, Packet, PeerIx,
+};
 
 #[derive(Clone, Copy)]
 struct Connection {

@@ -4,21 +4,11 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use divan::counter::ItemsCount;
-use sim_core::id::{Endpoint, NodeIx};
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::World;
-use sim_engine::world::program::Program;
-use sim_engine::world::setup::{NodeSetup, Setup};
+use sim_core::{Endpoint, NodeIx, Seed, Span};
+use sim_engine::{NodeNo, NodeSetup, Program, Setup, World};
 use sim_node::config::Config;
-use sim_node::effect::end::Termination;
-use sim_node::effect::{Ctx, Effect, Input};
-use sim_node::process::Boot;
-use sim_node::wire::link::LinkId;
-use sim_node::wire::names::PeerIx;
-use sim_node::wire::packet::MessageType;
-use sim_store::keys::keyspace::Keyspace;
+use sim_node::{Boot, Ctx, Effect, Input, LinkId, MessageType, PeerIx, Termination};
+use sim_store::keys::Keyspace;
 
 fn main() {
     divan::main();

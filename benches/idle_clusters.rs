@@ -5,11 +5,8 @@
 //! converged, and a cluster whose nodes must first boot and connect.
 
 use divan::counter::ItemsCount;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_engine::world::World;
-use sim_engine::world::initial_topology::InitialTopology;
-use sim_engine::world::setup::Setup;
+use sim_core::{Seed, Span};
+use sim_engine::{InitialTopology, Setup, World};
 use sim_node::config::Config;
 
 fn main() {

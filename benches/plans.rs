@@ -8,17 +8,9 @@
 //! `exhaustive` benchmark samples the test cases of `sim fuzz --exhaustive 1` and `2`.
 
 use divan::counter::ItemsCount;
-use sim_core::rng::{RngPurpose, RngStream, Seed};
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::Simulation;
-use sim_engine::world::fault::Fault;
-use sim_engine::world::initial_topology::InitialTopology;
-use sim_engine::world::schedule::{NetworkBaseline, Schedule};
-use sim_engine::world::setup::Setup;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::exhaustive::SearchBounds;
-use sim_fuzz::profile::Profile;
+use sim_core::{Millis, RngPurpose, RngStream, Seed, Span, Time};
+use sim_engine::{Fault, InitialTopology, NetworkBaseline, NodeNo, Schedule, Setup, Simulation};
+use sim_fuzz::{Campaign, Profile, SearchBounds};
 use sim_node::config::Config;
 
 /// The same allocator as the `sim` executable.

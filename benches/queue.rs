@@ -2,11 +2,8 @@
 //! later time. The delays resemble a cluster's mix of latencies, crons and timeouts.
 
 use divan::counter::ItemsCount;
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::EventId;
-use sim_core::time::{Span, Time};
-use sim_engine::world::queue::{EventKey, Queue};
-use sim_engine::world::tick_queue::TickQueue;
+use sim_core::{EventId, RngPurpose, Seed, Span, Time};
+use sim_engine::{EventKey, Queue, TickQueue};
 
 fn main() {
     divan::main();

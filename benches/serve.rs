@@ -16,7 +16,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use std::{env, fs, thread};
 
-use sim_core::resp::{Reply, args};
+use sim_core::{Reply, args};
 use sim_engine::codec::{ReplyDecoder, write_command};
 use tempfile::TempDir;
 

@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 
 use divan::counter::ItemsCount;
 use sim_analysis::sweep::{Measure, Seeds, Sweep};
-use sim_core::rng::Seed;
+use sim_core::Seed;
 use sim_scenario::plan::Plan;
 
 const FAILOVER: &str = r#"

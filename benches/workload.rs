@@ -2,7 +2,7 @@
 //! faults. The throughput is in virtual seconds per wall-clock second.
 
 use divan::counter::ItemsCount;
-use sim_runner::record::{Ending, Silence};
+use sim_runner::{Ending, Silence};
 use sim_scenario::plan::Plan;
 
 /// A ten-minute scenario with two crashes, a partition, a pause, and a slow and lossy link.
@@ -40,9 +40,7 @@ fn main() {
 }
 
 fn run(plan: &Plan) -> u64 {
-    let summary =
-        sim_runner::execution::run(plan, &sim_runner::options::Options::default(), &mut Silence)
-            .summary;
+    let summary = sim_runner::run(plan, &sim_runner::Options::default(), &mut Silence).summary;
     assert_eq!(summary.ending, Ending::Done, "{:?}", summary.failure);
     summary.stats.commands
 }

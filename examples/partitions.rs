@@ -15,7 +15,7 @@ fn main() -> Result {
         cluster.step("random partitions every 10s for 1s..20s until 2m")?;
 
         let outcome = match cluster.converge(Span::secs(300)) {
-            Ok(elapsed) => format!("converged after {} ms", elapsed.as_millis()),
+            Ok(took) => format!("converged after {} ms", took.as_millis()),
             Err(error) if error.is_timeout() => "did not converge".to_owned(),
             Err(error) => return Err(error.into()),
         };

@@ -71,7 +71,7 @@
 //! let times = sweep.run_all()?.durations("promotion")?;
 //! assert_eq!(times.count(), 5);
 //! assert!(times.max() < Some(Span::secs(5)));
-//! # Ok::<(), crate::Error>(())
+//! # Ok::<(), redis_cluster_sim::Error>(())
 //! ```
 //!
 //! This package also contains the `sim` program, which `cargo install` installs. The pages of
@@ -118,15 +118,15 @@ pub use crate::api::fuzz::{FuzzFinding, Fuzzer, FuzzerBuilder};
 pub use crate::api::scenario::transcript;
 pub use crate::api::workload::{Workload, WorkloadReport};
 pub use sim_analysis::sweep::{Distribution, Measure, Results, Run, Seeds, Sweep, Unit};
-pub use sim_core::resp::Reply;
-pub use sim_core::rng::Seed;
-pub use sim_core::time::{Span, Time};
-pub use sim_engine::network::{NodeNo, Site};
-pub use sim_engine::world::{Fault, FaultError, View};
+pub use sim_core::Reply;
+pub use sim_core::Seed;
+pub use sim_core::{Span, Time};
+pub use sim_engine::{Fault, FaultError, View};
+pub use sim_engine::{NodeNo, Site};
 pub use sim_node::config::ConfigError;
-pub use sim_runner::execution::{Finished, run};
-pub use sim_runner::options::Options;
-pub use sim_runner::record::{Ending, Record, RecordEvent, Silence, Sink, Summary};
+pub use sim_runner::Options;
+pub use sim_runner::{Ending, Record, RecordEvent, Silence, Sink, Summary};
+pub use sim_runner::{Finished, run};
 pub use sim_scenario::diagnostic::Rejected;
 pub use sim_scenario::plan::Plan;
 pub use sim_scenario::{Files, load, load_with};
@@ -134,26 +134,26 @@ pub use sim_scenario::{Files, load, load_with};
 /// The less common errors, and the details inside errors.
 pub mod errors {
     pub use sim_analysis::sweep::{BadMeasure, BadSeeds, NoThreads};
-    pub use sim_engine::world::{BudgetSpent, ProcessStatus};
-    pub use sim_node::config::setting::Mismatch;
+    pub use sim_engine::{BudgetSpent, ProcessStatus};
+    pub use sim_node::config::Mismatch;
+    pub use sim_scenario::ByteSpan;
     pub use sim_scenario::diagnostic::Diagnostic;
-    pub use sim_scenario::source::ByteSpan;
 }
 
 /// The arguments of a [`Fault`].
 pub mod faults {
-    pub use sim_engine::network::graph::Delay;
-    pub use sim_engine::world::crash_points::{Armed, DeathKind, Point};
-    pub use sim_engine::world::interception::{Interception, MessageFilter, MessageMatch};
-    pub use sim_node::wire::packet::MessageType;
+    pub use sim_engine::Delay;
+    pub use sim_engine::{Armed, DeathKind, Point};
+    pub use sim_engine::{Interception, MessageFilter, MessageMatch};
+    pub use sim_node::MessageType;
 }
 
 /// The contents of a [`Record`].
 pub mod records {
-    pub use sim_core::time::Wall;
-    pub use sim_engine::world::Stats;
-    pub use sim_runner::options::LiveLogs;
-    pub use sim_runner::record::{Channel, Job, LogLine, StepDuration};
+    pub use sim_core::Wall;
+    pub use sim_engine::Stats;
+    pub use sim_runner::LiveLogs;
+    pub use sim_runner::{Channel, Job, LogLine, StepDuration};
 }
 
 /// The entry points of the `sim` program and the browser build, and the items that their tests need.
@@ -165,13 +165,15 @@ pub mod internal {
     #[cfg(feature = "terminal")]
     pub use crate::catalogue::{CatalogueFinding, FindingProbe, Measurement, ReproductionOutcome};
     #[cfg(feature = "pages")]
-    pub use crate::challenge::{AttemptResult, Challenge, ChallengeLink};
+    pub use crate::challenge::{
+        AttemptResult, Challenge, ChallengeError, ChallengeLink, ChallengeSolution, ParseLinkError,
+    };
     #[cfg(feature = "terminal")]
     pub use crate::cli::main;
     #[cfg(all(feature = "terminal", unix))]
     pub use crate::live::free_port;
     #[cfg(feature = "pages")]
-    pub use crate::page::{PageRun, html};
+    pub use crate::page::{PageLogEntry, PageRun, html};
     #[cfg(feature = "pages")]
     pub use crate::playground::handle_request;
 }

@@ -5,12 +5,10 @@
 
 use std::alloc::System;
 
-use sim_core::rng::Seed;
-use sim_core::time::{Millis, Span};
-use sim_engine::world::{Setup, World};
+use sim_core::{Millis, Seed, Span};
+use sim_engine::{Setup, World};
 use sim_node::config::Config;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_runner::{Options, Silence};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
 #[global_allocator]
@@ -36,8 +34,7 @@ fn measure_loss(keys: u64) -> usize {
     );
     let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
     let region = Region::new(ALLOCATOR);
-    let finished =
-        sim_runner::execution::run(&plan, &Options::default().check_invariants(), &mut Silence);
+    let finished = sim_runner::run(&plan, &Options::default().check_invariants(), &mut Silence);
     assert_eq!(finished.report.unwrap().data.lost_keys(), Some(keys));
     region.change().bytes_allocated
 }

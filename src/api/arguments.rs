@@ -2,11 +2,8 @@
 //! through the parser.
 
 use crate::api::error::ClusterError;
-use sim_core::id::Endpoint;
-use sim_core::time::Wall;
-use sim_engine::network::Site;
-use sim_engine::world::interception::Interception;
-use sim_engine::world::{Fault, FaultError, World};
+use sim_core::{Endpoint, Wall};
+use sim_engine::{Fault, FaultError, Interception, Site, World};
 use sim_scenario::plan::continuation::TIME_MAX;
 use sim_scenario::units::is_supported_date;
 

@@ -3,12 +3,11 @@
 use crate::api::cluster::{Cluster, TIME_LIMIT};
 use crate::api::error::ClusterError;
 use crate::api::workload::Workload;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_engine::world::StartState;
+use sim_core::{Seed, Span};
+use sim_engine::StartState;
 use sim_node::config::rewrite;
+use sim_scenario::Directive;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::Directive;
 use sim_scenario::plan::Plan;
 
 /// The scenario that the builder's settings override. The loader requires at least one step.
@@ -29,7 +28,7 @@ script.steps = ['note started']";
 ///     .option("disk.sync-takes", "5ms")
 ///     .start()?;
 /// assert!(cluster.cluster_info(7000)?.contains("cluster_state:ok"));
-/// # Ok::<(), crate::Error>(())
+/// # Ok::<(), redis_cluster_sim::Error>(())
 /// ```
 #[derive(Debug, Clone)]
 #[must_use]

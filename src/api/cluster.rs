@@ -9,21 +9,16 @@ use crate::api::builder::ClusterBuilder;
 use crate::api::error::{ClusterError, Error, ErrorKind, Result};
 use crate::api::scenario::{check_warnings, error_with_cause};
 use crate::api::workload::WorkloadReport;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::rng::Seed;
-use sim_core::slot::SLOTS;
-use sim_core::slot::Slot;
-use sim_core::time::{Span, Time};
-use sim_engine::codec::split_args;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::redis_cli::processes::{CliStatus, Invocation, TextSource};
-use sim_engine::simulation::Simulation;
-use sim_engine::world::served::served_ignoring_pauses;
-use sim_engine::world::{Fault, FaultError, Observer, View, World};
-use sim_node::bus::Bus;
-use sim_runner::halt::Halt;
-use sim_runner::open_run::{NoReply, OpenRun, RedirectPolicy};
+use sim_core::text::split_args;
+use sim_core::{Args, Reply, SLOTS, Seed, Slot, Span, Time, args};
+use sim_engine::redis_cli::{CliStatus, Invocation, TextSource};
+use sim_engine::{
+    Fault, FaultError, NodeNo, Observer, Simulation, Site, View, World, served_ignoring_pauses,
+};
+use sim_node::Bus;
+use sim_runner::interpreter::{NoReply, RedirectPolicy};
 use sim_runner::report::StableOutput;
+use sim_runner::{Halt, OpenRun};
 use sim_scenario::diagnostic::one_line;
 use sim_scenario::plan::continuation::TIME_MAX;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -309,7 +304,7 @@ impl Cluster {
     ///
     /// let reply = cluster.command_on(7000, ["GET", "foo"])?;
     /// assert_eq!(reply.error(), Some("MOVED 12182 127.0.0.1:7002"));
-    /// # Ok::<(), crate::Error>(())
+    /// # Ok::<(), redis_cluster_sim::Error>(())
     /// ```
     ///
     /// # Errors

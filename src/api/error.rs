@@ -3,14 +3,12 @@
 use std::fmt;
 
 use sim_analysis::sweep::{BadMeasure, BadSeeds, NoThreads};
-use sim_core::time::Span;
-use sim_engine::world::{BudgetSpent, FaultError};
-use sim_node::config::ConfigError;
-use sim_node::config::setting::Mismatch;
-use sim_runner::halt::Halt;
-use sim_runner::record::Ending;
+use sim_core::Span;
+use sim_engine::{BudgetSpent, FaultError};
+use sim_node::config::{ConfigError, Mismatch};
+use sim_runner::{Ending, Halt};
+use sim_scenario::Source;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::source::Source;
 
 /// The return type for a test. `?` converts the error of any function in this crate to [`Error`].
 pub type Result<T = (), E = Error> = std::result::Result<T, E>;

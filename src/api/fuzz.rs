@@ -6,18 +6,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::api::error::{Error, ErrorKind, Result};
-use sim_core::rng::Seed;
-use sim_core::rules::Defect;
-use sim_fuzz::campaign::search;
-use sim_fuzz::campaign::{Campaign, Finding};
-use sim_fuzz::causes::known::KnownIssue;
+use sim_core::{Defect, Seed};
 use sim_fuzz::driver::directory::CampaignDir;
 use sim_fuzz::driver::{
     CampaignError, CampaignRun, CampaignState, Limits, NullObserver, SeedShard,
 };
-use sim_fuzz::profile::Profile;
-use sim_fuzz::{BaseScenario, InvalidBaseScenario};
-use sim_scenario::located::Located;
+use sim_fuzz::{
+    BaseScenario, Campaign, Finding, InvalidBaseScenario, KnownIssue, Profile, first_finding,
+};
+use sim_scenario::Located;
 
 /// A fuzz campaign, like `sim fuzz`: it generates fault schedules, checks the invariants and shrinks
 /// the failures. It uses all cores, but its results depend only on its settings and seeds.
@@ -33,7 +30,7 @@ use sim_scenario::located::Located;
 /// for finding in fuzzer.findings() {
 ///     assert!(finding.known_weakness().is_some(), "{finding}\n{}", finding.scenario());
 /// }
-/// # Ok::<(), crate::Error>(())
+/// # Ok::<(), redis_cluster_sim::Error>(())
 /// ```
 #[derive(Debug)]
 pub struct Fuzzer {
@@ -134,8 +131,7 @@ impl Fuzzer {
         }
 
         let CampaignState { stats, shrink_cache, .. } = &mut self.run.state;
-        search::first_finding(&self.run.campaign, stats, shrink_cache, &mut is_wanted)
-            .map(FuzzFinding)
+        first_finding(&self.run.campaign, stats, shrink_cache, &mut is_wanted).map(FuzzFinding)
     }
 }
 
@@ -314,7 +310,7 @@ impl FuzzFinding {
     /// cluster's defects or rule overrides.
     #[must_use]
     pub fn needs_defect(&self) -> bool {
-        search::needs_defect(&self.0)
+        sim_fuzz::needs_defect(&self.0)
     }
 }
 

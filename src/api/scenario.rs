@@ -2,11 +2,9 @@
 
 use crate::api::error::{Error, ErrorKind, Result};
 use sim_analysis::report::cause;
-use sim_runner::halt::Halt;
-use sim_runner::options::Options;
-use sim_runner::report::snapshot;
-use sim_runner::report::width::Width;
+use sim_runner::report::{Width, snapshot};
 use sim_runner::warnings::{self, CollectOptions, ScenarioWarnings};
+use sim_runner::{Halt, Options};
 use sim_scenario::diagnostic::{Diagnostic, one_line};
 use sim_scenario::plan::Plan;
 
@@ -20,7 +18,7 @@ use sim_scenario::plan::Plan;
 pub fn transcript(plan: &Plan) -> Result<String> {
     let run = snapshot::capture(plan, |sink| {
         let (summary, found) = warnings::collect(sink, CollectOptions::default(), |sink| {
-            sim_runner::execution::run(plan, &Options::default(), sink).summary
+            sim_runner::run(plan, &Options::default(), sink).summary
         });
         if let Some(failure) = summary.failure {
             return Err(error_with_cause(plan, Halt::Failed(summary.ending, failure)));

@@ -1,7 +1,7 @@
 //! Simulated clients and their results.
 
-use sim_core::time::Span;
-use sim_engine::workload::{Counter, WorkloadSummary};
+use sim_core::Span;
+use sim_engine::{Counter, WorkloadSummary};
 
 /// Simulated clients that increment counters, and whose acknowledged writes are audited.
 ///
@@ -18,7 +18,7 @@ use sim_engine::workload::{Counter, WorkloadSummary};
 /// let report = cluster.workload("shop")?;
 /// assert!(report.acknowledged() > 0);
 /// assert_eq!(report.kept(), report.acknowledged());
-/// # Ok::<(), crate::Error>(())
+/// # Ok::<(), redis_cluster_sim::Error>(())
 /// ```
 #[derive(Debug, Clone)]
 #[must_use]

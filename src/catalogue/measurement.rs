@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalogue::ReproductionOutcome;
 use sim_analysis::sweep::Seeds;
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 /// The outcomes of a probe over a range of seeds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,24 +16,24 @@ pub struct Measurement {
     pub finding: String,
     /// The product and release, such as `Valkey 9.1.2`.
     pub server: String,
-    /// The [digest](crate::catalogue::Probe::digest) of the probe.
+    /// The [digest](crate::catalogue::FindingProbe::digest) of the probe.
     pub probe: String,
     /// The seeds with which the symptom appeared.
     pub reproduced: Vec<u64>,
     /// The seeds with which the trigger completed, but the symptom did not appear.
-    pub not_reproduced: Vec<u64>,
+    not_reproduced: Vec<u64>,
     /// The seeds with which the trigger could not be completed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub not_run: Vec<u64>,
+    pub(crate) not_run: Vec<u64>,
     /// The reason for one of the seeds in `not_run`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub(crate) reason: Option<String>,
 }
 
 impl Measurement {
     /// Collects the outcomes, which are in the order of `seeds`.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         finding: String,
         server: String,
         probe: String,
@@ -71,7 +71,10 @@ impl Measurement {
     }
 
     /// Writes one measurement on each line.
-    pub fn write_all(measurements: &[Measurement], out: &mut dyn io::Write) -> io::Result<()> {
+    pub(crate) fn write_all(
+        measurements: &[Measurement],
+        out: &mut dyn io::Write,
+    ) -> io::Result<()> {
         for measurement in measurements {
             writeln!(out, "{}", serde_json::to_string(measurement)?)?;
         }
@@ -80,7 +83,7 @@ impl Measurement {
 
     /// Adds the measurement to a list. Of an earlier measurement for the same finding and server,
     /// only the other seeds are kept, and only if the probe is unchanged.
-    pub fn merge_into(mut self, all: &mut Vec<Measurement>) {
+    pub(crate) fn merge_into(mut self, all: &mut Vec<Measurement>) {
         if let Some(index) = all.iter().position(|other| other.key() == self.key()) {
             let earlier = all.remove(index);
             if earlier.probe == self.probe {

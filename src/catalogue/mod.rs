@@ -12,24 +12,16 @@ use std::sync::LazyLock;
 use crate::built_in::BuiltIn;
 pub use measurement::Measurement;
 pub use probe::{FindingProbe, ReproductionOutcome};
-use sim_core::shared_sort::SharedSort;
-use sim_fuzz::causes::catalogue::{CauseScenario, RootCause};
+use sim_core::SharedSort;
+use sim_fuzz::{CauseScenario, RootCause};
 
 /// A scenario of the catalogue, together with the upstream reports of its root cause.
 #[derive(Debug)]
 pub struct CatalogueFinding {
     pub name: String,
     pub harm: String,
-    /// An earlier upstream report of the same problem.
-    pub upstream_report: Option<String>,
-    /// An upstream report of a similar problem.
-    pub related_report: Option<String>,
-    /// The evidence that upstream intends the behaviour.
-    pub by_design: Option<String>,
     /// The releases that fix the problem.
     pub fixed_in: Vec<String>,
-    /// A fix that upstream has merged but not released.
-    pub merged_fix: Option<String>,
     /// The rule change that removes the symptom from the model.
     pub fix: Option<String>,
     cause: &'static RootCause,
@@ -43,11 +35,7 @@ static FINDINGS: LazyLock<Vec<CatalogueFinding>> = LazyLock::new(|| {
             findings.push(CatalogueFinding {
                 name: name.clone(),
                 harm: details.harm.clone(),
-                upstream_report: cause.reports.first().map(ToString::to_string),
-                related_report: cause.related_reports.first().map(ToString::to_string),
-                by_design: cause.by_design.clone(),
                 fixed_in: details.fixed_in.clone(),
-                merged_fix: cause.merged_fix.as_ref().map(ToString::to_string),
                 fix: details.fix.map(|fix| fix.to_string()),
                 cause,
                 details,

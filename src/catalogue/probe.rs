@@ -5,10 +5,8 @@ use std::ops::ControlFlow;
 use toml_edit::{Array, DocumentMut, Value};
 
 use crate::catalogue::CatalogueFinding;
-use sim_core::fnv::fnv1a_32;
-use sim_core::rng::Seed;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Record, RecordEvent, Sink, Summary};
+use sim_core::{Seed, fnv1a_32};
+use sim_runner::{Ending, Options, Record, RecordEvent, Sink, Summary};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -95,12 +93,12 @@ impl ReproductionOutcome {
     #[must_use]
     pub fn run_on_model(plan: &Plan, seed: Seed) -> ReproductionOutcome {
         let mut sink = UnknownCommands::default();
-        let summary = sim_runner::execution::run(plan, &options(seed), &mut sink).summary;
+        let summary = sim_runner::run(plan, &options(seed), &mut sink).summary;
         ReproductionOutcome::of(plan, &summary, sink)
     }
 
     /// Runs a probe's plan on real servers. The trace is not needed, so the nodes are polled rarely.
-    pub fn run_on_servers(
+    pub(crate) fn run_on_servers(
         plan: &Plan,
         servers: &Servers,
         seed: Seed,

@@ -8,15 +8,12 @@ use std::ops::ControlFlow;
 use crate::challenge::input::{PlayerStep, PlayerStepKind, classify, scenario_with_steps};
 use crate::challenge::{Challenge, format_step_count, outcome};
 use sim_analysis::trace::Trace;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_runner::options::Options;
-use sim_runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks};
+use sim_core::{SharedSort, Span, Time};
+use sim_runner::{CliStart, Job, Options, Record, RecordEvent, Sink, SinkHooks};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::source::Source;
+use sim_scenario::durations::human_readable;
 use sim_scenario::step::Step;
-use sim_scenario::units::human_readable;
-use sim_scenario::{load, reject};
+use sim_scenario::{Source, load, reject};
 
 /// The maximum number of steps in an attempt. Each step that fails costs another run.
 const ATTEMPT_STEPS_MAX: usize = 200;
@@ -291,7 +288,7 @@ impl SinkHooks for DelayedOutput {
 impl ChallengeSolution {
     /// Returns a sentence that compares this solution with the best known step count.
     #[must_use]
-    pub fn describe(&self, best: usize) -> String {
+    pub(crate) fn describe(&self, best: usize) -> String {
         let needed = format_step_count(self.steps);
         match self.steps.cmp(&best) {
             std::cmp::Ordering::Less => {

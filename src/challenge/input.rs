@@ -2,17 +2,14 @@
 
 use crate::challenge::Challenge;
 use sim_analysis::lesson::{line, to_toml};
-use sim_core::resp::args;
-use sim_core::time::Span;
+use sim_core::{Span, args};
 use sim_node::clients::command::is_query;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::file::ScriptStep;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::{ByteSpan, Source};
 use sim_scenario::step::detached::wait_duration;
 use sim_scenario::step::{Command, RedisCli, Step};
-use sim_scenario::units::{self, human_readable};
-use sim_scenario::{load, parse, reject};
+use sim_scenario::{ByteSpan, ScriptStep, Source, load, parse, reject, units};
 
 /// A step added by the player, with its location in the source for error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]

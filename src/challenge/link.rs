@@ -18,7 +18,7 @@ pub struct ChallengeLink {
     pub challenge: String,
     /// The number of steps in the sender's solution, or `None` if the link does not include a
     /// score.
-    pub steps: Option<usize>,
+    pub(crate) steps: Option<usize>,
 }
 
 /// An error from parsing a challenge link.
@@ -35,7 +35,7 @@ pub enum ParseLinkError {
 impl ParseLinkError {
     /// Returns a suggestion for fixing the error.
     #[must_use]
-    pub fn hint(&self) -> String {
+    pub(crate) fn hint(&self) -> String {
         match self {
             ParseLinkError::NewerVersion => "open it with a newer playground".to_owned(),
             ParseLinkError::Malformed => "ask for the link again and copy all of it".to_owned(),

@@ -14,10 +14,9 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
-pub use attempt::AttemptResult;
 pub(crate) use attempt::AttemptReview;
-pub(crate) use attempt::ChallengeSolution;
-pub use link::ChallengeLink;
+pub use attempt::{AttemptResult, ChallengeSolution};
+pub use link::{ChallengeLink, ParseLinkError};
 pub(crate) use start::ChallengeStart;
 #[cfg(feature = "terminal")]
 pub(crate) use start::describe_nodes;
@@ -28,13 +27,12 @@ use serde::Deserialize;
 use thiserror::Error;
 use toml_edit::DocumentMut;
 
-use sim_core::time::Span;
-use sim_engine::invariants::Invariant;
+use sim_core::Span;
+use sim_engine::Invariant;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::load;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest::nearest;
-use sim_scenario::units;
+use sim_scenario::{load, units};
 
 /// The embedded `challenges` directory. Each file is a scenario with a `[challenge]` table.
 static CHALLENGES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/teaching/challenges");
@@ -47,17 +45,17 @@ pub struct Challenge {
     /// The name used in links and on the command line.
     pub name: String,
     /// A one-line statement of the goal.
-    pub title: String,
+    pub(crate) title: String,
     /// The description of the starting situation that is shown to the player.
-    pub task: String,
+    pub(crate) task: String,
     /// The kinds of steps that the player may use.
-    pub allowed_steps: Vec<StepPattern>,
+    pub(crate) allowed_steps: Vec<StepPattern>,
     /// The explanation that is shown once the challenge is solved.
-    pub explanation: String,
+    pub(crate) explanation: String,
     /// The steps of the shortest known solution.
     pub solution: Vec<String>,
     /// The time limit: the total duration of the scenario's `wait` steps.
-    pub time_limit: Span,
+    pub(crate) time_limit: Span,
     /// The scenario that the player starts from, without the `[challenge]` table.
     pub base: String,
     /// The time at which the setup has ended and the player can act.
@@ -95,7 +93,7 @@ pub enum ChallengeError {
 impl ChallengeError {
     /// Returns a hint that suggests a similar name or lists all valid names.
     #[must_use]
-    pub fn hint(&self) -> String {
+    pub(crate) fn hint(&self) -> String {
         let all: Vec<&str> = names().collect();
         match self {
             ChallengeError::Unknown(name) if nearest(name, all.iter().copied()).is_some() => {
@@ -196,7 +194,7 @@ impl Challenge {
 
     /// Returns the title and the best known step count as one line, for use in lists.
     #[must_use]
-    pub fn line(&self) -> String {
+    pub(crate) fn line(&self) -> String {
         format!("{}. Best so far: {}.", self.title, format_step_count(self.best_step_count()))
     }
 

@@ -2,14 +2,11 @@
 
 use crate::challenge::summary::describe_failure;
 use crate::challenge::{AttemptResult, Challenge, ChallengeSolution};
-use sim_analysis::trace::phases::Outage;
-use sim_analysis::trace::{EventKind, Timeline, Trace, captions, summary};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::{Invariant, Violation};
-use sim_engine::workload::Counter;
-use sim_node::effect::Notice;
-use sim_runner::record::Ending;
+use sim_analysis::trace::{EventKind, Outage, Timeline, Trace, captions, summary};
+use sim_core::{SharedSort, Span, Time};
+use sim_engine::{Counter, Invariant, Violation};
+use sim_node::Notice;
+use sim_runner::Ending;
 use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 

@@ -2,12 +2,10 @@
 
 use crate::challenge::Challenge;
 use crate::challenge::summary::describe_node;
-use sim_analysis::trace::Trace;
 use sim_analysis::trace::format::DisplayNames;
-use sim_analysis::trace::playback::{PeerHealth, Playback};
-use sim_core::time::Time;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_analysis::trace::{PeerHealth, Playback, Trace};
+use sim_core::Time;
+use sim_runner::{Options, Silence};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::load;
 

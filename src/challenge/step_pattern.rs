@@ -10,7 +10,7 @@ const ID_DIGITS: usize = 40;
 
 /// A pattern for an allowed step. Uppercase words such as `NODE` and `TIME` are placeholders.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StepPattern(String);
+pub(crate) struct StepPattern(String);
 
 impl StepPattern {
     pub(super) fn new(pattern: &str) -> StepPattern {
@@ -19,7 +19,7 @@ impl StepPattern {
 
     /// Returns true if `step` matches this pattern. `nodes` lists the valid node names.
     #[must_use]
-    pub fn matches(&self, step: &str, nodes: &[String]) -> bool {
+    pub(crate) fn matches(&self, step: &str, nodes: &[String]) -> bool {
         // Ignore `-c`, which only makes redis-cli follow redirections.
         let mut words = step.split_whitespace().filter(|&word| word != "-c");
         for pattern in self.0.split(' ') {

@@ -1,13 +1,11 @@
 //! Describes the state of the nodes, and why a run misses its goal. The sentences have no final full
 //! stop.
 
-use sim_analysis::trace::Trace;
 use sim_analysis::trace::format::{DisplayNames, slots_phrase};
-use sim_analysis::trace::playback::Playback;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::Counter;
-use sim_node::effect::notice::NodeRole;
-use sim_runner::report::number::count;
+use sim_analysis::trace::{Playback, Trace};
+use sim_engine::{Counter, NodeNo};
+use sim_node::NodeRole;
+use sim_runner::report::count;
 use sim_scenario::condition::{ClusterInfoState, Comparison, Condition};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::query::{ClientQuery, QueryTarget, ReplyCheck};

@@ -1,10 +1,9 @@
 use super::*;
-use sim_analysis::report::timeline::TimelineReport;
+use sim_analysis::report::TimelineReport;
 use sim_analysis::trace::{Timeline, Trace};
-use sim_core::time::Time;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
-use sim_runner::report::width::Width;
+use sim_core::Time;
+use sim_runner::report::Width;
+use sim_runner::{Options, Silence};
 
 /// Returns a built-in challenge with a shorter time limit, which keeps the tests fast.
 fn short(name: &str) -> Challenge {

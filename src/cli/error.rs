@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use anstyle::{AnsiColor, Style};
 
-use sim_core::time::Time;
-use sim_engine::invariants;
-use sim_runner::record::Ending;
+use sim_core::Time;
+use sim_engine::{Invariant, InvariantKind};
+use sim_runner::Ending;
 use sim_scenario::diagnostic::{Diagnostic, Rejected, render};
 use sim_scenario::escape::sanitised;
 use sim_scenario::plan::Plan;
@@ -129,7 +129,7 @@ pub(super) fn print_failure(err: &mut dyn io::Write, plan: &Plan, failure: &Diag
 fn with_display_name(plan: &Plan, failure: &Diagnostic) -> Diagnostic {
     let step = plan.source.text(&failure.span);
     let mut shown = failure.clone();
-    for invariant in invariants::Invariant::ALL {
+    for invariant in Invariant::ALL {
         let prefix = format!("invariant `{}` ", invariant.name());
         if let Some(problem) = failure.message.strip_prefix(&prefix)
             && !step.contains(invariant.name())
@@ -146,11 +146,11 @@ pub(super) fn os_message(error: &io::Error) -> String {
     text.split(" (os error").next().unwrap_or(&text).to_owned()
 }
 
-impl From<invariants::InvariantKind> for ExitStatus {
-    fn from(kind: invariants::InvariantKind) -> ExitStatus {
+impl From<InvariantKind> for ExitStatus {
+    fn from(kind: InvariantKind) -> ExitStatus {
         match kind {
-            invariants::InvariantKind::Safety => ExitStatus::Failure,
-            invariants::InvariantKind::Liveness => ExitStatus::Timeout,
+            InvariantKind::Safety => ExitStatus::Failure,
+            InvariantKind::Liveness => ExitStatus::Timeout,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::built_in::BuiltIn;
 use crate::cli::args::ExamplesArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use sim_runner::report::table::{Column, table};
+use sim_runner::report::{Column, table};
 use sim_scenario::suggest;
 
 pub(super) fn run(args: &ExamplesArgs, out: &mut dyn io::Write) -> CliResult {

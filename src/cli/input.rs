@@ -16,10 +16,9 @@ use std::sync::{Mutex, PoisonError};
 use same_file::Handle;
 
 use crate::cli::error::os_message;
-use sim_scenario::FileSource;
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::recording;
-use sim_scenario::text;
+use sim_scenario::{FileSource, text};
 
 /// The maximum size of an input file. Without a limit, reading a file such as `/dev/zero` would
 /// exhaust memory.

@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use anstyle::Style;
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
-use sim_runner::report::width::Width;
+use sim_runner::report::Width;
 
 const BOLD: Style = Style::new().bold();
 

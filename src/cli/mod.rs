@@ -118,8 +118,7 @@ fn parse(args: Vec<OsString>) -> Result<CliArgs, clap::Error> {
 fn detached_survive_value(args: &[OsString]) -> Option<&str> {
     let fuzz_args = args.iter().skip_while(|arg| *arg != "fuzz");
     let word = fuzz_args.skip_while(|arg| *arg != "--survive").nth(1)?.to_str()?;
-    let is_list =
-        word.split(',').all(|kind| kind.parse::<sim_fuzz::exhaustive::PartitionUnit>().is_ok());
+    let is_list = word.split(',').all(|kind| kind.parse::<sim_fuzz::PartitionUnit>().is_ok());
     Some(word).filter(|word| is_list && !std::path::Path::new(word).exists())
 }
 

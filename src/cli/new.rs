@@ -8,8 +8,7 @@ use crate::cli::args::NewArgs;
 use crate::cli::error::{CliResult, ExitStatus};
 use crate::cli::existing::{self, ConfigFile};
 use crate::cli::output;
-use sim_runner::report::shell;
-use sim_runner::report::table::{Column, table};
+use sim_runner::report::{Column, shell, table};
 use sim_scenario::draft;
 use sim_scenario::escape::Escaped;
 
@@ -75,13 +74,12 @@ pub(super) fn write_new(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_runner::options::Options;
-    use sim_runner::record::{Ending, Silence};
+    use sim_runner::{Ending, Options, Silence};
 
     #[test]
     fn template_runs_to_completion() {
         let plan = sim_scenario::load("new.toml", TEMPLATE.as_bytes(), &[]).unwrap();
-        let finished = sim_runner::execution::run(&plan, &Options::default(), &mut Silence);
+        let finished = sim_runner::run(&plan, &Options::default(), &mut Silence);
         assert_eq!(finished.summary.ending, Ending::Done);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cli::error::{CliError, CliResult};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest;
 

@@ -12,8 +12,8 @@ use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::{RealServers, reject_as_option};
 use crate::cli::timeline::record_real;
 use crate::page::{NODES_MAX, PageData, RecordedRun, write_page};
-use sim_engine::network::NodeNo;
-use sim_runner::record::Silence;
+use sim_engine::NodeNo;
+use sim_runner::Silence;
 use sim_scenario::plan::Plan;
 
 /// Pages are recognised by their title.

@@ -13,9 +13,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crate::cli::input::note;
-use sim_core::time::Time;
-use sim_runner::record::{CliStart, Record, Sink, SinkHooks, StepProgress};
-use sim_runner::stopwatch::Stopwatch;
+use sim_core::Time;
+use sim_runner::{CliStart, Record, Sink, SinkHooks, StepProgress, Stopwatch};
 use sim_scenario::plan::{Plan, PlannedStep};
 
 /// The time without output after which the progress line appears.

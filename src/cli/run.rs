@@ -11,22 +11,17 @@ use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::{RealServers, run_error};
 use crate::cli::terminal::width;
 use crate::cli::warnings::print_run_notes;
-use sim_analysis::report::cause;
-use sim_analysis::report::invariants::ViolationReport;
-use sim_core::time::Span;
-use sim_engine::invariants::Report;
-use sim_runner::execution::Finished;
-use sim_runner::options::{LiveLogs, Options};
-use sim_runner::record::{Ending, Silence, Sink};
+use sim_analysis::report::{ViolationReport, cause};
+use sim_core::Span;
+use sim_engine::Report;
+use sim_runner::report::Transcript;
 use sim_runner::report::json::JsonLines;
 use sim_runner::report::stats::{RealStatsTable, StatsTable};
-use sim_runner::report::transcript::Transcript;
-use sim_runner::stopwatch::Stopwatch;
-use sim_runner::warnings::ScenarioWarnings;
-use sim_runner::warnings::{self, CollectOptions};
+use sim_runner::warnings::{self, CollectOptions, ScenarioWarnings};
+use sim_runner::{Ending, Finished, LiveLogs, Options, Silence, Sink, Stopwatch};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::human_readable;
 use sim_servers::virtual_time::{
     DebuggerStop, DeterminismCheck, ServerRun, run_with_debugger_stop,
 };
@@ -42,7 +37,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     let mut notes = Vec::new();
     let (Finished { summary, report, .. }, run_warnings) =
         execute(args, &plan, &options, out, &mut notes, |sink| {
-            sim_runner::execution::run(&plan, &options, sink)
+            sim_runner::run(&plan, &options, sink)
         })?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;

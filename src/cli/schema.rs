@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::error::{CliResult, ExitStatus};
-use sim_scenario::schema::schema;
+use sim_scenario::schema;
 
 pub(super) fn run(out: &mut dyn io::Write) -> CliResult {
     writeln!(out, "{:#}", schema())?;

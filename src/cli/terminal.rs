@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _};
 
 use terminal_size::{Width as Columns, terminal_size_of};
 
-use sim_runner::report::width::Width;
+use sim_runner::report::Width;
 
 /// Returns the line width for standard output. Pipes and files get a fixed width, so their contents
 /// are the same on every machine. On a terminal, `COLUMNS` overrides the detected width.

@@ -1,7 +1,7 @@
 //! `--vary` and `--without-each`, which repeat a command with different settings or version rules.
 
 use crate::cli::error::{CliError, CliResult};
-use sim_core::rules::{Rule, Version};
+use sim_core::{Rule, Version};
 
 /// Splits `KEY=A,B,C` into the key and its values.
 pub(super) fn parse_vary(vary: &str) -> CliResult<(&str, Vec<&str>)> {

@@ -10,18 +10,17 @@ use crate::cli::load::load_to_run;
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::servers::{replay_command, run_error, server_option};
 use crate::cli::{jobs, output};
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
+use sim_core::{Seed, Version};
+use sim_scenario::DEFAULT_IP;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::node_directory::DEFAULT_IP;
 use sim_scenario::plan::Plan;
-use sim_servers::comparison::significance::RUNS_MIN;
+use sim_servers::VerifyReport;
 use sim_servers::comparison::{
-    BackendKind, ComparisonSetup, RealServer, RunBackend, Sample, UnsupportedReason, VerifyError,
-    all_disallowed_input, is_unchecked, not_allowed_error, run_directory, skip_model_only_parts,
+    BackendKind, ComparisonSetup, RUNS_MIN, RealServer, RunBackend, Sample, UnsupportedReason,
+    VerifyError, all_disallowed_input, is_unchecked, not_allowed_error, run_directory,
+    skip_model_only_parts,
 };
 use sim_servers::process::RealServerError;
-use sim_servers::report::VerifyReport;
 use sim_servers::virtual_time::RunError;
 
 /// The default number of runs on virtual time.

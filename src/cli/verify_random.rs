@@ -9,10 +9,8 @@ use crate::cli::error::{CliError, CliResult, ExitStatus, write_error};
 use crate::cli::progress::{Progress, note_slow_build};
 use crate::cli::servers::program_error;
 use crate::cli::{jobs, output};
-use sim_fuzz::model_check::{
-    Breadth, CaseResult, DifferentialCampaign, DifferentialError, Reference,
-};
 use sim_fuzz::report::differential::{DifferentialReport, file_path};
+use sim_fuzz::{Breadth, CaseResult, DifferentialCampaign, DifferentialError, Reference};
 use sim_servers::virtual_time::Servers;
 
 impl From<DifferentialError> for CliError {

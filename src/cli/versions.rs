@@ -7,8 +7,8 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::print_notes;
 use crate::cli::terminal::width;
 use crate::cli::weaknesses;
-use sim_core::rules::{Rule, Version};
-use sim_runner::report::table::{Column, table};
+use sim_core::{Rule, Version};
+use sim_runner::report::{Column, table};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 

@@ -19,10 +19,9 @@ use sim_advice::report::whatif::{
     is_already_down, json, write_already_down, write_possible_outage,
 };
 use sim_advice::settings::SettingsNotes;
-use sim_advice::whatif::{
-    Prediction, TargetKind, TrialRunner, WhatifQuestion, group_arguments, pods,
-};
-use sim_core::rules::Rule;
+use sim_advice::trial::TrialRunner;
+use sim_advice::whatif::{Prediction, TargetKind, WhatifQuestion, group_arguments, stalled_runs};
+use sim_core::Rule;
 use sim_runner::report::shell;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::read_files_for_analysis;
@@ -435,7 +434,7 @@ fn warn_about_csv(tried: &[WhatifCaseResult]) {
     for name in tried.iter().take(1).flat_map(|case| &case.prediction.settings.unrecognised) {
         warn(&format!("not understood in --config: {name}"));
     }
-    for case in tried.iter().filter(|case| pods::stalled_runs(&case.prediction.trial) > 0) {
+    for case in tried.iter().filter(|case| stalled_runs(&case.prediction.trial) > 0) {
         warn(&format!("{}: the replacement of the pods stalls", case.name));
     }
 }

@@ -7,15 +7,13 @@ use crate::cli::error::{CliError, CliResult, ExitStatus, parse_time, print_failu
 use crate::cli::load::load_to_run;
 use crate::cli::terminal::width;
 use crate::cli::timeline::{record, timeline_time};
-use sim_analysis::report::phases;
-use sim_analysis::report::why::{SuggestionsReport, WhyReport};
+use sim_analysis::report::{SuggestionsReport, WhyReport, phases};
 use sim_analysis::trace::format::DisplayNames;
 use sim_analysis::trace::why::{
     self, Answer, Question, UnanswerableQuestion, suggested_questions, time_origin,
 };
 use sim_analysis::trace::{RecordingOptions, Trace, summary};
-use sim_runner::options::Options;
-use sim_runner::record::Ending;
+use sim_runner::{Ending, Options};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 

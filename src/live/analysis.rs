@@ -5,15 +5,12 @@ use std::ops::ControlFlow;
 
 use anstream::adapter::strip_str;
 
-use sim_analysis::report::phases;
-use sim_analysis::report::timeline::TimelineReport;
-use sim_analysis::report::why::{SuggestionsReport, WhyReport};
+use sim_analysis::report::{SuggestionsReport, TimelineReport, WhyReport, phases};
 use sim_analysis::trace::why::{self, Question};
 use sim_analysis::trace::{RecordingOptions, Timeline};
 use sim_analysis::traffic::audited_trace;
-use sim_runner::options::Options;
-use sim_runner::record::{Record, RecordEvent, Silence, Sink};
-use sim_runner::report::width::Width;
+use sim_runner::report::Width;
+use sim_runner::{Options, Record, RecordEvent, Silence, Sink};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
@@ -79,7 +76,7 @@ pub(super) fn timeline(plan: &Plan) -> Result<String, String> {
 /// Answers `SIM LOG`. The last step of `plan` must be the one that prints the log.
 pub(super) fn log(plan: &Plan) -> String {
     let mut last = LastCommandSink::default();
-    sim_runner::execution::run(plan, &Options::default(), &mut last);
+    sim_runner::run(plan, &Options::default(), &mut last);
     last.0
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 /// How fast virtual time advances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -8,8 +8,8 @@ use socket2::SockRef;
 
 use crate::live::blackhole;
 use crate::live::stream::ClientStream;
-use sim_core::resp::{Args, Reply};
 use sim_core::resp3::Frame;
+use sim_core::{Args, Reply};
 use sim_engine::codec::{ProtocolError, RequestDecoder, write_frame, write_reply};
 
 /// The server stops reading from a client that has more than this many bytes of unsent replies.

@@ -1,6 +1,6 @@
 //! Parses control-port commands: `SIM` followed by a scenario step or a built-in subcommand.
 
-use sim_core::resp::Args;
+use sim_core::Args;
 
 /// A command on the control port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -126,7 +126,7 @@ fn quote_argument(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     #[test]
     fn step_can_be_one_argument_or_several() {

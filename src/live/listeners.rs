@@ -9,8 +9,7 @@ use mio::{Registry, Token};
 use crate::live::LiveSession;
 use crate::live::ports::{PortState, RealPort, bound_socket};
 use crate::live::server::ServerError;
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
+use sim_engine::{NodeNo, ProcessStatus};
 
 /// The address that a node announces, and how it responds to connection attempts.
 type NodePortState = (SocketAddr, PortState);

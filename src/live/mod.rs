@@ -28,4 +28,4 @@ pub(crate) use server::{LiveCluster, ServeControl, ServerError};
 #[cfg(feature = "tls")]
 pub(crate) use tls::CertificateAuthority;
 
-use sim_runner::session::LiveSession;
+use sim_runner::LiveSession;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use sim_core::id::{Endpoint, Ids};
+use sim_core::{Endpoint, Ids};
 use sim_engine::codec::{RequestDecoder, bus};
-use sim_servers::process::allowlist::{Allowlist, NotAllowed};
+use sim_servers::process::{Allowlist, NotAllowed};
 
 /// Applies the [`Allowlist`] to commands and bus packets. Packets need checking because a real
 /// server connects to any address that it finds in gossip.
@@ -61,9 +61,9 @@ fn endpoints(packet: &[u8]) -> Vec<Endpoint> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
     use sim_engine::codec::write_command;
-    use sim_node::wire::packet::{MessageType, PacketPool};
+    use sim_node::{MessageType, PacketPool};
 
     fn check() -> OutboundCheck {
         OutboundCheck::new([SocketAddr::from(([127, 0, 0, 1], 7000))])

@@ -14,12 +14,9 @@ use crate::live::LiveSession;
 use crate::live::outbound::OutboundCheck;
 use crate::live::ports::{PortState, RealPort};
 use crate::live::server::ServerError;
-use sim_core::id::{Endpoint, NodeId};
-use sim_core::resp::Args;
+use sim_core::{Args, Endpoint, NodeId};
 use sim_engine::codec::{ReplyDecoder, bus, write_reply};
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
-use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
+use sim_engine::{NodeNo, ProcessStatus, RemoteAction, RemoteEvent, RemoteLink};
 
 /// The maximum size of an input or output buffer. A server that exceeds it is disconnected.
 const BUFFER_MAX: usize = 64 << 20;

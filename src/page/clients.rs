@@ -6,12 +6,10 @@ use serde::Serialize;
 
 use crate::page::script::ScriptTimes;
 use crate::page::terminals::{CliRun, PageTerminals};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
-use sim_core::text::split_args::split_args;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_runner::record::{CliStart, Record, RecordEvent, StepProgress};
+use sim_core::text::split_args;
+use sim_core::{SharedSort, Slot, Time};
+use sim_engine::NodeNo;
+use sim_runner::{CliStart, Record, RecordEvent, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
 

@@ -11,14 +11,12 @@ use crate::page::selection::ShownNodes;
 use crate::page::service::{self, PageOutcome, PageService};
 use crate::page::write_outages;
 use crate::page::{PageLogEntry, PageRun, stalls};
-use sim_analysis::trace::phases::Outage;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::workload;
+use sim_analysis::trace::Outage;
+use sim_core::{SharedSort, Span};
+use sim_engine::{NodeNo, WorkloadSummary, WriteLossEvent};
 use sim_runner::report::json::format_timestamp;
 use sim_runner::report::stats::fingerprint;
-use sim_scenario::node_directory::GroupKind;
+use sim_scenario::GroupKind;
 
 /// The top-level object. Nodes are identified by index, and times are in microseconds since the
 /// start of the run.
@@ -95,7 +93,7 @@ struct PageWorkload<'a> {
 }
 
 impl<'a> PageWorkload<'a> {
-    fn of(summary: &'a workload::WorkloadSummary) -> PageWorkload<'a> {
+    fn of(summary: &'a WorkloadSummary) -> PageWorkload<'a> {
         let outages = write_outages::merged(std::slice::from_ref(summary))
             .iter()
             .map(|outage| (outage.from, outage.to, outage.is_over))
@@ -106,8 +104,8 @@ impl<'a> PageWorkload<'a> {
 
 /// Returns the time range in which the lost writes were acknowledged, for each loss event. Skips
 /// events that have no acknowledgement times.
-fn lost_write_range(summary: &workload::WorkloadSummary) -> Vec<(u64, u64, u64)> {
-    let span = |(number, event): (usize, &workload::WriteLossEvent)| {
+fn lost_write_range(summary: &WorkloadSummary) -> Vec<(u64, u64, u64)> {
+    let span = |(number, event): (usize, &WriteLossEvent)| {
         let losses = summary.losses.iter().filter(|loss| loss.event == number);
         let times = losses.filter_map(|loss| loss.acknowledged).map(|(at, _)| at.0);
         Some((times.clone().min()?, times.max()?, event.lost))

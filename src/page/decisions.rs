@@ -5,14 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::page::event::{PageEventKind, RoleCause};
-use sim_analysis::trace::quorum::Quorum;
-use sim_analysis::trace::{EventKind, Trace, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::time::EventId;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, SwitchCause};
+use sim_analysis::trace::{EventKind, Quorum, Trace, TraceEvent};
+use sim_core::{EventId, NodeIx};
+use sim_engine::{NodeNo, View};
+use sim_node::{AdminCommand, Notice, SwitchCause};
 
 /// The quorum in one node's view.
 #[derive(Serialize, Clone, Copy, PartialEq, Eq)]

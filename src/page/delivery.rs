@@ -5,13 +5,10 @@ use std::iter::Peekable;
 use std::slice::Iter;
 
 use crate::page::event::{Heartbeat, PageEvent, PageEventKind};
-use sim_analysis::trace::deliveries::{MissedReport, PingOrPong};
-use sim_analysis::trace::{Trace, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_node::wire::packet::MessageType;
+use sim_analysis::trace::{MissedReport, PingOrPong, Trace, TraceEvent};
+use sim_core::{NodeIx, Time};
+use sim_engine::{NodeNo, View};
+use sim_node::MessageType;
 
 /// Replays the nodes' views to decide which undelivered messages matter.
 pub(super) struct DeliveryTracker<'a> {

@@ -9,8 +9,7 @@ use crate::page::decisions::PageQuorum;
 use crate::page::impairments::ImpairmentKind;
 use crate::page::selection::ShownNodes;
 use crate::page::service::PageService;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WriteLossCause;
+use sim_engine::{NodeNo, WriteLossCause};
 
 #[derive(Serialize)]
 pub(super) struct PageEvent {

@@ -4,8 +4,7 @@ use serde::Serialize;
 
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_analysis::trace::{EventKind, TraceEvent};
-use sim_engine::network::graph::Delay;
-use sim_engine::world::Fault;
+use sim_engine::{Delay, Fault};
 
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]

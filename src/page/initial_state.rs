@@ -13,13 +13,9 @@ use crate::page::impairments;
 use crate::page::keys;
 use crate::page::selection::ShownNodes;
 use sim_analysis::trace::{Trace, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::slot::owners::{OwnedRun, Owners};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_engine::world::view::NodeView;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{NodeIx, OwnedRun, Owners, Time};
+use sim_engine::{NodeNo, NodeView, View};
+use sim_node::NodeRole;
 
 #[derive(Serialize)]
 pub(super) struct InitialPageState {

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
-use sim_analysis::trace::Trace;
-use sim_analysis::trace::key_samples::KeySample;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Time;
+use sim_analysis::trace::{KeySample, Trace};
+use sim_core::{SharedSort, Time};
 
 fn kind(content: &KeySample) -> PageEventKind {
     let KeySample { node, key, value, .. } = content.clone();

@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind, PageLoss};
 use sim_analysis::trace::{EventKind, Trace};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WriteLossCause;
-use sim_node::effect::Notice;
+use sim_core::{SharedSort, Time};
+use sim_engine::{NodeNo, WriteLossCause};
+use sim_node::Notice;
 
 /// How long a promotion or startup may take, in microseconds. Lost writes are shown after the
 /// node's last change in this window.

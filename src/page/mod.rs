@@ -37,9 +37,9 @@ pub(crate) use crate::page::terminals::CliRun;
 
 use crate::page::clients::ClientActivity;
 use sim_analysis::trace::{Timeline, Trace};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_runner::record::LogLine;
+use sim_core::Time;
+use sim_engine::NodeNo;
+use sim_runner::LogLine;
 use sim_runner::report::write_json;
 
 /// The maximum number of nodes on a page. Every node has a view of every other node, so the data
@@ -53,8 +53,8 @@ const VIEWER: &str = include_str!(concat!(env!("OUT_DIR"), "/page.html"));
 #[derive(Debug, Clone)]
 pub struct PageLogEntry {
     /// Virtual time, unaffected by the node's clock skew.
-    pub at: Time,
-    pub line: LogLine,
+    at: Time,
+    line: LogLine,
 }
 
 /// The inputs needed to render one run.

@@ -11,16 +11,11 @@ use crate::page::redundant_reports::RedundantReports;
 use crate::page::selection::ShownNodes;
 use crate::page::slot_moves::PageEvents;
 use crate::page::unanswered_pings;
-use sim_analysis::trace::formatter::EventFormatter;
-use sim_analysis::trace::playback::describe_exit;
-use sim_analysis::trace::timeline::{RowContent, has_never_connected};
-use sim_analysis::trace::{EventKind, Timeline, Trace, TraceEvent};
-use sim_core::id::{GroupIx, NodeIx};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, PfailReason, PromotionBasis};
-use sim_node::wire::packet::MessageType;
+use sim_analysis::trace::formatter::{EventFormatter, has_never_connected};
+use sim_analysis::trace::{EventKind, RowContent, Timeline, Trace, TraceEvent, describe_exit};
+use sim_core::{GroupIx, NodeIx};
+use sim_engine::{Fault, NodeNo, Site};
+use sim_node::{Coverage, FailEvidence, MessageType, Notice, PfailReason, PromotionBasis};
 
 /// Returns all events from time zero onwards that concern the displayed nodes.
 pub(super) fn events(

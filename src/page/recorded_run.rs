@@ -6,16 +6,15 @@ use std::ops::ControlFlow;
 use crate::page::clients::ClientActivity;
 use crate::page::{CliRun, PageData, PageLogEntry, PageRun, ScriptRow};
 use sim_analysis::trace::{Timeline, Trace};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_runner::options::{LiveLogs, Options};
-use sim_runner::record::{CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress};
+use sim_core::Time;
+use sim_engine::NodeNo;
+use sim_runner::{CliStart, LiveLogs, Options, Record, RecordEvent, Sink, SinkHooks, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
 
 /// A completed run, ready to be rendered.
 #[derive(Debug)]
 pub(crate) struct RecordedRun<'a> {
-    pub trace: Trace<'a>,
+    pub(crate) trace: Trace<'a>,
     timeline: Timeline,
     logs: Vec<PageLogEntry>,
     clients: ClientActivity,

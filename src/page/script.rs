@@ -3,11 +3,11 @@
 use serde::Serialize;
 
 use crate::page::terminals::CliRun;
-use sim_core::time::Time;
-use sim_runner::record::{StepDuration, StepProgress};
+use sim_core::Time;
+use sim_runner::{StepDuration, StepProgress};
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, Step};
-use sim_scenario::units::human_readable;
 
 /// One step of the script, with loops unrolled.
 #[derive(Debug, Clone, Serialize)]

@@ -3,12 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::page::NODES_MAX;
-use sim_analysis::trace::timeline::Shard;
-use sim_analysis::trace::{EventKind, Timeline, Trace, TraceEvent};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::FailEvidence;
+use sim_analysis::trace::{EventKind, Shard, Timeline, Trace, TraceEvent};
+use sim_engine::{Fault, NodeNo};
+use sim_node::{FailEvidence, Notice};
 
 #[derive(Debug, Default)]
 pub(super) struct ShownNodes(BTreeSet<NodeNo>);

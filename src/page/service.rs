@@ -9,14 +9,10 @@ use crate::page::initial_state::first_shown_index;
 use crate::page::service_lanes::ServiceLanes;
 use sim_analysis::report::phases::PhaseRecord;
 use sim_analysis::trace::format::DisplayNames;
-use sim_analysis::trace::phases::Outage;
-use sim_analysis::trace::service_snapshot::ServiceSnapshot;
-use sim_analysis::trace::summary;
-use sim_analysis::trace::{Timeline, Trace, service_text};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::service::Access;
+use sim_analysis::trace::{Outage, ServiceSnapshot, Timeline, Trace, service_text, summary};
+use sim_core::{SharedSort, Time};
+use sim_engine::NodeNo;
+use sim_node::Access;
 
 /// The outcome of the whole run, in the words of the timeline's heading.
 #[derive(Serialize)]

@@ -2,11 +2,9 @@
 
 use serde::Serialize;
 
-use sim_analysis::trace::phases::Outage;
-use sim_analysis::trace::{Trace, summary};
-use sim_core::time::{Span, Time};
-use sim_engine::service::ServiceHistory;
-use sim_engine::world::observe::LONG_STALL;
+use sim_analysis::trace::{Outage, Trace, summary};
+use sim_core::{Span, Time};
+use sim_engine::{LONG_STALL, ServiceHistory};
 
 /// Brief gaps that are at most this far apart form one segment. Resharding has one for each slot.
 const GAP_DISTANCE_MAX: Span = Span::secs(1);

@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
+use sim_core::{SharedSort, Span, Time};
+use sim_engine::NodeNo;
 
 /// The window within which a node's slot changes are merged.
 pub(super) const MERGE_WINDOW: Span = Span(250_000);

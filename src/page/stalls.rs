@@ -3,10 +3,8 @@
 use crate::page::PageRun;
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_analysis::trace::EventKind;
-use sim_core::shared_sort::SharedSort;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_engine::world::interception::{Interception, MessageMatch};
+use sim_core::SharedSort;
+use sim_engine::{Fault, Interception, MessageMatch, NodeNo};
 
 /// A hold ends with its connection, and only the replica's log records a lost connection.
 const DISCONNECTED: [&str; 2] = ["Connection with master lost", "Connection with primary lost"];

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use sim_runner::record::{CliStart, Job, Record, RecordEvent};
+use sim_runner::{CliStart, Job, Record, RecordEvent};
 use sim_scenario::step::CliRunMode;
 
 /// One invocation of redis-cli.

@@ -3,8 +3,7 @@
 use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::selection::ShownNodes;
 use sim_analysis::trace::Trace;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Time;
+use sim_core::{SharedSort, Time};
 
 /// Adds a start event and an end event for each unanswered ping.
 pub(super) fn add(

@@ -2,8 +2,8 @@
 
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_analysis::trace::Trace;
-use sim_core::time::Time;
-use sim_engine::workload::WorkloadSummary;
+use sim_core::Time;
+use sim_engine::WorkloadSummary;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WriteOutage {

@@ -8,7 +8,7 @@ use crate::challenge::{
 };
 use crate::playground::PageErrors;
 use crate::playground::error::{self, PageError};
-use sim_analysis::trace::format::duration;
+use sim_scenario::durations::duration;
 
 impl From<ChallengeError> for PageError {
     fn from(error: ChallengeError) -> PageError {

@@ -5,13 +5,12 @@ use toml_edit::{Document, DocumentMut, Item, Value};
 use crate::playground::PageErrors;
 use crate::playground::error::{self, PageError};
 use crate::playground::step_list::{StepList, multiline_string, replace_value};
-use sim_core::time::Span;
+use sim_core::Span;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::PlannedStep;
-use sim_scenario::source::Source;
 use sim_scenario::step::detached::wait_duration;
 use sim_scenario::step::{NodeCount, Pattern, Step};
-use sim_scenario::units::{self, human_readable};
-use sim_scenario::{load, parse, steps_only};
+use sim_scenario::{Source, load, parse, steps_only, units};
 
 /// How long the script keeps running after the last action, so that its effects can be observed.
 const TRAILING_WAIT: Span = Span::secs(60);

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
+use sim_scenario::Source;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::source::Source;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub(super) struct PageError {

@@ -4,11 +4,10 @@ use serde::Serialize;
 
 use crate::playground::error::PageError;
 use crate::playground::{PageErrors, load_to_run};
-use sim_core::resp::args;
-use sim_core::time::Span;
+use sim_core::{Span, args};
 use sim_node::clients::command;
+use sim_scenario::durations::human_readable;
 use sim_scenario::step::{self, CliRunMode, Command, Context, Entry, Step};
-use sim_scenario::units::human_readable;
 use sim_scenario::words::Line;
 
 /// The page runs the scenario again for each minute that a wait adds.

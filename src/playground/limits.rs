@@ -1,7 +1,7 @@
 //! The limits on the scenarios that the playground runs.
 
 use crate::page::NODES_MAX;
-use sim_node::effect::memory::DEFAULT_MEMORY_BUDGET;
+use sim_node::DEFAULT_MEMORY_BUDGET;
 use sim_scenario::plan::Plan;
 
 const TEXT_MAX: usize = 1 << 20;

@@ -29,13 +29,10 @@ use crate::playground::tradeoff::Disturbances;
 use crate::tradeoff::{RUNS_MAX, TradeoffSample};
 use sim_analysis::lesson::{self, GoalResult, prepare_statistic};
 use sim_analysis::sweep::{Seeds, Sweep};
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
+use sim_core::{Seed, Span, Time, Version};
+use sim_engine::NodeNo;
 use sim_scenario::load;
-use sim_scenario::plan::Plan;
-use sim_scenario::plan::lesson::{Check, Lesson};
+use sim_scenario::plan::{Check, Lesson, Plan};
 
 const SANDBOX: &str = include_str!("../../teaching/sandbox.toml");
 

@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::page::{CliRun, PageData, RecordedRun, ScriptRow};
 use crate::playground::error::PageError;
 use crate::playground::{PageErrors, load_to_run, to_json};
-use sim_runner::record::Silence;
+use sim_runner::Silence;
 use sim_scenario::plan::Plan;
 
 /// The result of running a scenario. Times are in microseconds since the start of the run.

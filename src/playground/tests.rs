@@ -274,7 +274,7 @@ fn script_rows_have_their_own_times_and_commands() {
 fn a_typed_step_does_not_change_earlier_random_choices() {
     let past = |text: &str| {
         let plan = sim_scenario::load("a", text.as_bytes(), &[]).unwrap();
-        let until = Some(sim_core::time::Time(5_000_000));
+        let until = Some(sim_core::Time(5_000_000));
         let options = crate::Options { until, ..Default::default() };
         crate::run(&plan, &options, &mut crate::Silence).summary.fingerprint
     };

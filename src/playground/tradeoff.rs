@@ -10,9 +10,8 @@ use crate::tradeoff::{
     DEFAULT_RUNS, DEFAULT_TIMEOUTS, FIRST_SEED, RUNS_MAX, TradeoffCase, TradeoffError,
     TradeoffPoint, TradeoffRun, TradeoffSample,
 };
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_scenario::units::human_readable;
+use sim_core::{Seed, Span};
+use sim_scenario::durations::human_readable;
 
 /// The disturbances that the page has selected.
 #[derive(Debug, Clone, Copy, Deserialize)]

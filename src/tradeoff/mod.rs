@@ -19,10 +19,9 @@ pub(crate) use crate::tradeoff::point::TradeoffPoint;
 pub(crate) use crate::tradeoff::scenario::{PAUSE_RUN_DURATION, TradeoffRun};
 
 use sim_analysis::sweep::{Measure, Seeds, Sweep};
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_runner::record::Ending;
-use sim_scenario::units::human_readable;
+use sim_core::{Seed, Span};
+use sim_runner::Ending;
+use sim_scenario::durations::human_readable;
 
 pub(crate) const DEFAULT_TIMEOUTS: [Span; 9] = [
     Span::millis(500),

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::tradeoff::{PAUSE_RUN_DURATION, TradeoffCase, TradeoffSample};
 use sim_analysis::sweep::Distribution;
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The standard normal quantile for a two-sided 95% interval.
 const Z_95: f64 = 1.96;

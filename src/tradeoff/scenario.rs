@@ -2,9 +2,8 @@
 //! can be replayed.
 
 use crate::tradeoff::TradeoffCase;
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::Span;
-use sim_scenario::units::human_readable;
+use sim_core::{RngPurpose, Seed, Span};
+use sim_scenario::durations::human_readable;
 
 /// The length of the pause run. Each master pauses once in this time.
 pub(crate) const PAUSE_RUN_DURATION: Span = Span::secs(60);

@@ -2,9 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use sim_runner::record::{Ending, Summary};
-use sim_runner::report::transcript::Transcript;
-use sim_runner::report::width::Width;
+use sim_runner::report::{Transcript, Width};
+use sim_runner::{Ending, Summary};
 use sim_scenario::plan::Plan;
 
 /// Resolves a path relative to the repository root.
@@ -48,8 +47,7 @@ fn try_run_with(
 ) -> (String, Summary) {
     let mut text = Vec::new();
     let mut sink = layout(Transcript::new(&mut text));
-    let finished =
-        sim_runner::execution::run(plan, &sim_runner::options::Options::default(), &mut sink);
+    let finished = sim_runner::run(plan, &sim_runner::Options::default(), &mut sink);
     sink.finish().unwrap();
     let text = String::from_utf8(text).unwrap();
     (anstream::adapter::strip_str(&text).to_string(), finished.summary)

@@ -15,10 +15,9 @@ use std::time::Duration;
 
 use nexosim::simulation::Simulation;
 use rustix::time::{ClockId, clock_gettime};
-use sim_engine::world::{InitialTopology, Setup, World};
+use sim_engine::{InitialTopology, Setup, World};
 use sim_node::config::Config;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
+use sim_core::{Seed, Span};
 
 /// The allocator of the `sim` executable. Both simulators use it.
 #[global_allocator]

@@ -113,10 +113,6 @@ impl<K: Ord, V> ConnectionMap<K, V> {
         self.entries.iter().map(|(_, value)| &**value)
     }
 
-    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
-        self.entries.iter_mut().map(|(_, value)| &mut **value)
-    }
-
     pub fn into_values(self) -> impl Iterator<Item = V> {
         self.entries.into_iter().map(|(_, value)| *value)
     }

@@ -4,11 +4,11 @@
 //! client uses. [`Reply::into_resp2`] converts the reply for a client that has not sent `HELLO 3`.
 //!
 //! ```
-//! use sim_store::{resp, resp3};
+//! use sim_core::resp3;
 //!
 //! let reply = resp3::Reply::map([("score", resp3::Reply::Double("1.5".to_owned()))]);
-//! let lowered = ["score", "1.5"].map(resp::Reply::bulk);
-//! assert_eq!(reply.into_resp2(), resp::Reply::Array(lowered.to_vec()));
+//! let lowered = ["score", "1.5"].map(sim_core::Reply::bulk);
+//! assert_eq!(reply.into_resp2(), sim_core::Reply::Array(lowered.to_vec()));
 //! ```
 
 use crate::resp;

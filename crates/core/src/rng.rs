@@ -286,7 +286,7 @@ impl RngStream {
         SmallRngStream(self.next_u64())
     }
 
-    pub fn fill(&mut self, bytes: &mut [u8]) {
+    pub(crate) fn fill(&mut self, bytes: &mut [u8]) {
         self.0.fill_bytes(bytes);
     }
 }

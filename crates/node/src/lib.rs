@@ -14,14 +14,14 @@
 /// Logs a formatted line at the `notice` level.
 macro_rules! notice {
     ($node:expr, $ctx:expr, $($text:tt)+) => {
-        $node.log($ctx, sim_core::text::log::Level::Notice, format_args!($($text)+))
+        $node.log($ctx, sim_core::text::Level::Notice, format_args!($($text)+))
     };
 }
 
 /// Logs a formatted line at the `warning` level.
 macro_rules! warning {
     ($node:expr, $ctx:expr, $($text:tt)+) => {
-        $node.log($ctx, sim_core::text::log::Level::Warning, format_args!($($text)+))
+        $node.log($ctx, sim_core::text::Level::Warning, format_args!($($text)+))
     };
 }
 
@@ -32,41 +32,75 @@ macro_rules! demoted_warning {
     };
 }
 
-pub mod bus;
+mod bus;
 pub mod clients;
 pub mod config;
-pub mod effect;
+mod effect;
 pub mod help;
 #[cfg(test)]
 mod lab;
 mod logging;
-pub mod persistence;
-pub mod process;
-pub mod replication;
+mod persistence;
+mod process;
+mod replication;
 mod slot_migration;
-pub mod table;
-pub mod wire;
+mod table;
+mod wire;
+
+pub use self::slot_migration::Milestone;
+pub use crate::bus::manual_failover::ManualFailover;
+pub use crate::bus::nodes_conf::NodesConfEntry;
+pub use crate::bus::slots::SlotMap;
+pub use crate::bus::{Bus, FormedCluster};
+pub use crate::effect::admission::{
+    Access, Admission, AskTarget, DownReason, PauseReason, SlotRoute, UnavailableCause,
+};
+pub use crate::effect::differences::ReachedDifferences;
+pub use crate::effect::key_log::{DropCause, KeyEvent, KeyLog, KeyName, WriteOrigin};
+pub use crate::effect::memory::{ByteSize, DEFAULT_MEMORY_BUDGET, MemoryExceeded, MemoryLedger};
+pub use crate::effect::notice::{
+    AdminCommand, ClusterSettings, Coverage, FailEvidence, ManualFailoverKind, ManualFailoverStage,
+    NodeRole, PfailReason, PromotionBasis, SwitchCause, VoteDenial,
+};
+pub use crate::effect::prediction::{PredictedChange, PredictedWrite, PredictionRequests};
+pub use crate::effect::{
+    CallError, CallResult, Ctx, Effect, Exit, Input, KnownDifference, LinkEnd, LinkId, LinkLoss,
+    Notice, Outbox, UnmodelledRequests,
+};
+pub use crate::persistence::append_only::WRITE_BACK_AGE;
+pub use crate::process::dataset::DatasetState;
+pub use crate::process::{Boot, Disk, HostProperties, Termination};
+pub use crate::replication::Replication;
+pub use crate::replication::downstream::Replica;
+pub use crate::replication::history::ReplicationHistory;
+pub use crate::replication::upstream::{HandshakeStep, MasterLinkState};
+pub use crate::table::peer::Peer;
+pub use crate::table::reports::FailReport;
+pub use crate::table::scratch::GossipScratch;
+pub use crate::table::{PeerIx, Table};
+pub use crate::wire::capabilities::Capabilities;
+pub use crate::wire::flags::Flags;
+pub use crate::wire::migration::{KeyBatch, MigrationId, SlotMessage, SlotSignal};
+pub use crate::wire::packet::{
+    Body, COUNTERS, Epoch, GOSSIP_BYTES, HEADER_BYTES, MessageType, Packet, PacketPool,
+};
+pub use crate::wire::replication::{ReplMessage, StreamCommand, Write};
+pub use crate::wire::section::{AnnouncedNames, Extensions, Gossip, GossipSection};
 
 use std::mem::ManuallyDrop;
 
-pub use self::slot_migration::Milestone;
-use crate::bus::Bus;
 use crate::bus::view_notices::NoticeBatch;
 use crate::clients::client::ClientRegistry;
 use crate::clients::command;
 use crate::clients::command::ShutdownState;
 use crate::config::{Config, Mode};
-use crate::effect::{Ctx, Input, Notice};
 use crate::persistence::loading::Loading;
 use crate::process::server::ServerState;
 use crate::process::{BootStage, ProcessInfo};
-use crate::replication::Replication;
 use crate::slot_migration::SlotMigrations;
-use crate::wire::packet::MessageType;
-use sim_core::rules::Rule;
-use sim_core::text::log::Level;
-use sim_core::time::{Millis, Span};
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::text::Level;
+use sim_core::{Millis, Rule, Span};
+use sim_store::keys::Keyspace;
 
 /// The interval between runs of `clusterCron` (§1.1).
 const CLUSTER_CRON_PERIOD: Span = Span::millis(100);

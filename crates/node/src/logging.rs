@@ -7,8 +7,8 @@ use std::fmt;
 
 use crate::Node;
 use crate::effect::{Ctx, Effect};
-use sim_core::rules::{ByRelease, Since};
-use sim_core::text::log::{Level, Role};
+use sim_core::text::{Level, Role};
+use sim_core::{ByRelease, Since};
 
 /// A word in each of the cases that log lines use.
 #[derive(Debug, Clone, Copy)]
@@ -74,7 +74,7 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use crate::lab::{Lab, endpoint};
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     fn valkey_cluster() -> Lab {
         let mut lab = Lab::formed(3, 3, 15_000);

@@ -3,43 +3,15 @@
 //! Steps run sequentially. Virtual time advances only during steps that take time, such as running
 //! a program, typing a line, starting a process or waiting.
 
-use crate::interpreter::{CheckedOutput, ReplyTimeout, WatchedCondition};
+use crate::finished::Finished;
+use crate::interpreter::{CheckedOutput, WatchedCondition};
 use crate::options::{Options, Pacer, Reseed, Sampler};
-use crate::record::{Silence, Sink, Summary};
+use crate::record::{Silence, Sink};
 use crate::simulator::Runner;
-use crate::simulator::query::RunCopy;
 use crate::simulator::view::WorldView;
-use sim_core::time::Time;
-use sim_engine::invariants::Report;
-use sim_engine::world::{Observer, World};
+use sim_engine::{Observer, Report, World};
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::Plan;
-use sim_scenario::query::ClientQuery;
-
-/// The result of a finished run.
-#[derive(Debug)]
-pub struct Finished {
-    /// The outcome of the run.
-    pub summary: Summary,
-    /// The final state of the simulation.
-    #[doc(hidden)]
-    pub world: World,
-    /// The time at which the script started.
-    pub began: Time,
-    /// The invariant report, if invariants were checked.
-    #[doc(hidden)]
-    pub report: Option<Report>,
-}
-
-impl Finished {
-    /// Returns the name of the invariant for each violation, or `None` if the run did not
-    /// [check invariants](Options::check_invariants).
-    #[must_use]
-    pub fn violations(&self) -> Option<Vec<&'static str>> {
-        let violations = self.report.as_ref()?.violations();
-        Some(violations.map(|violation| violation.invariant.name()).collect())
-    }
-}
 
 /// Runs a plan in the simulator and sends its records to `sink`.
 #[warn(missing_docs)]
@@ -58,7 +30,7 @@ pub fn run_watched(
 }
 
 /// Runs a plan like [`run_watched`]. If the pacer cancels the run, it ends with
-/// [`Ending::Unheard`].
+/// [`Ending::Unheard`](crate::Ending::Unheard).
 pub fn run_paced(
     plan: &Plan,
     options: &Options,
@@ -91,7 +63,7 @@ pub fn run_sampled(
 }
 
 /// Runs a plan until `should_stop` returns true for the violations found so far. The run then ends
-/// with [`Ending::Unheard`].
+/// with [`Ending::Unheard`](crate::Ending::Unheard).
 pub fn run_until_violation(
     plan: &Plan,
     options: &Options,
@@ -114,12 +86,4 @@ pub fn condition_holds(plan: &Plan, condition: &Condition, output: &str, world: 
         .with_output(CheckedOutput::from_text(output))
         .for_observer()
         .holds(&WorldView(world))
-}
-
-/// Returns true if a query would get the expected reply within one second. The command is executed
-/// on a clone of the `World`, so the run is not affected.
-#[must_use]
-pub fn query_would_pass(plan: &Plan, query: &ClientQuery, world: &World) -> bool {
-    let verdict = RunCopy::from_world(plan, world).probe(plan, query, ReplyTimeout::Probe, None);
-    matches!(verdict, Ok(Ok(_)))
 }

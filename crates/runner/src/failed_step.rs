@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use sim_core::rng::Seed;
-use sim_core::time::Time;
+use sim_core::{Seed, Time};
+use sim_scenario::ByteSpan;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::StepKind;
 
 /// The most characters of a step and of its error that a short sentence has.
@@ -48,7 +47,7 @@ pub struct FailedStep {
     /// The error without redis-cli's formatting, or a clause that describes a stall or a timeout.
     pub message: String,
     /// The fix if the cause is known, and otherwise the check that would accept the failure.
-    pub hint: String,
+    pub(crate) hint: String,
     /// Whether the run has a warning about this failure.
     pub has_warning: bool,
 }
@@ -69,7 +68,7 @@ impl FailedStep {
     /// Returns the text of a note, without its location. `extent` follows "failed", as in
     /// " with 3 of 10 seeds".
     #[must_use]
-    pub fn describe(&self, extent: &str) -> String {
+    pub(crate) fn describe(&self, extent: &str) -> String {
         let evidence = self.evidence();
         let FailedStep { name, hint, .. } = self;
         format!("`{name}` failed{extent}, and no step checks for that.\n{evidence}\nhint: {hint}")

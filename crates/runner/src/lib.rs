@@ -1,55 +1,57 @@
-//! Runs scenarios, and turns the runs into transcripts, timelines, explanations and measurements.
+//! Runs scenarios, and writes their transcripts.
 //!
-//! A validated [plan](sim_scenario::plan::Plan) passes through three stages:
+//! [`run`] executes a validated [plan](sim_scenario::plan::Plan), and emits a stream of [`Record`]s.
+//! The [`interpreter`] defines the meaning of each step, and drives a backend: the simulator in this
+//! crate, or the real servers of `sim-servers`. A [`LiveSession`] takes its steps one at a time.
+//! [`report`] formats the records as a transcript, a snapshot or JSON. Timelines and measurements are
+//! in `sim-analysis`.
 //!
-//! 1. [`crate`] executes it, and emits a stream of [records](crate::record). Its
-//!    [interpreter](crate::interpreter) defines the meaning of each step, and drives a backend:
-//!    the simulator in this crate, or the real servers of `sim-servers`.
-//! 2. [`sim_analysis::trace`] records the commands, the faults and the nodes' decisions, and analyses them after
-//!    the run. A plain transcript does not need this stage.
-//! 3. [`report`] formats the records and the analyses.
-//!
-//! [`sim_analysis::sweep`] measures a plan over many seeds, and [`sim_analysis::lesson`] checks the goals of a lesson.
-//! [`sim_analysis::server_log`] parses the logs of real servers.
-//!
-//! # The analyses of a story
-//!
-//! Four modules of [`sim_analysis::trace`] establish the facts:
-//!
-//! | module | finds |
-//! |---|---|
-//! | `causes` | the earlier events that caused an event, and the fault that made a peer's replies late |
-//! | `shard` | the step of a failover that a shard is waiting for at a given time; it takes the reason for missing replies from `causes` |
-//! | `operations` | the operator's changes to the cluster, and those that were left unfinished |
-//! | [`writes`](sim_analysis::trace::writes) | whether an acknowledged write survived, from its position in the replication stream |
-//!
-//! The following modules present these facts, so that all views of a run agree:
-//!
-//! | module | produces |
-//! |---|---|
-//! | [`timeline`](sim_analysis::trace::timeline) | a row for each relevant event, with similar events merged |
-//! | [`phases`](sim_analysis::trace::phases) | the phases of each outage, from `shard` |
-//! | [`account`](sim_analysis::trace::summary) | the summary that opens a timeline: the faults, operations, failovers and losses |
-//! | [`why`](sim_analysis::trace::why) | the answer to one question: a reason, and a chain of events from `causes` |
-//! | [`narrator`](sim_analysis::trace::formatter) | the sentence for an event, in any view |
-//!
-//! *Architecture invariant:* callers supply the input and write the output. This crate opens no
-//! socket, and its only file access reads the host's memory usage from `/proc` and `/sys`.
+//! *Architecture invariant:* callers supply the input and write the output. This crate opens no file
+//! and no socket.
 
 pub mod cancellation;
-pub mod execution;
-pub mod failed_step;
-pub mod halt;
+mod execution;
+mod failed_step;
+mod finished;
+mod halt;
 pub mod interpreter;
+mod log_files;
 pub mod log_line;
-pub mod open_run;
-pub mod options;
-pub mod record;
+mod open_run;
+mod options;
+mod record;
 pub mod report;
-pub mod session;
+mod session;
 pub mod setup;
-pub mod simulator;
-pub mod stopwatch;
+mod simulator;
+mod stopwatch;
 #[cfg(test)]
 mod tests;
 pub mod warnings;
+
+pub use crate::execution::{
+    condition_holds, run, run_paced, run_sampled, run_until_violation, run_watched,
+};
+pub use crate::failed_step::{FailedStep, FailedStepStats, StepFailureCause};
+pub use crate::finished::Finished;
+pub use crate::halt::{Halt, RunResult};
+pub use crate::open_run::OpenRun;
+pub use crate::options::{LiveLogs, Options, Pacer, Reseed, Sampler};
+pub use crate::record::{
+    Channel, CliStart, Ending, Job, LogLine, PodChange, PodEvent, Record, RecordEvent, Silence,
+    Sink, SinkHooks, StepDuration, StepProgress, Summary, WorkloadOutcome,
+};
+pub use crate::session::step::{FinishedStep, RunningStep};
+pub use crate::session::{
+    LiveSession, PendingWait, ResolvedStep, SessionCondition, SessionWait, StepError,
+    StepErrorKind, StepResult, WaitProgress,
+};
+pub use crate::simulator::changes::ChangeDetector;
+pub use crate::simulator::failure::{FailedAssertion, LateResult};
+pub use crate::simulator::invariants::{describe_violation, invariant_failure};
+pub use crate::simulator::paused::{PausedRun, ResumedRunResult};
+pub use crate::simulator::query::query_would_pass;
+pub use crate::simulator::timing::assertions::{EarlyStep, TransientFailure};
+pub use crate::simulator::timing::seeds::SeedDifference;
+pub use crate::simulator::view::WorldView;
+pub use crate::stopwatch::Stopwatch;

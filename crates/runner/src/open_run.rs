@@ -7,22 +7,19 @@ use std::ops::ControlFlow;
 
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::{Backend, ClusterView, reasons, status_name};
-pub use crate::interpreter::{NoReply, RedirectPolicy};
+pub(crate) use crate::interpreter::{NoReply, RedirectPolicy};
 use crate::options::Options;
 use crate::record::{Ending, Job, Record, RecordEvent, Silence, Sink};
 use crate::session::affects_parsing;
 use crate::simulator::view::WorldView;
 use crate::simulator::{Runner, SuspendedRun};
-use sim_core::resp::{Args, Reply};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::Simulation;
-use sim_engine::world::{Fault, FaultError, Observer};
+use sim_core::{Args, Reply, Span, Time};
+use sim_engine::{Fault, FaultError, NodeNo, Observer, Simulation};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::continuation::{self, TIME_MAX};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{AmbiguousWrite, Step};
-use sim_scenario::units::human_readable;
 
 const IS_SUSPENDED: &str = "the run is only taken for the duration of `with_runner`";
 

@@ -2,10 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::Simulation;
+use sim_core::{Seed, Span, Time};
+use sim_engine::{NodeNo, Simulation};
 
 /// Options for running a plan.
 #[derive(Debug, Clone, Default)]
@@ -31,7 +29,8 @@ pub struct Options {
 }
 
 impl Options {
-    /// Enables [`judged`](Options::judged), so that the run reports [`Finished::violations`].
+    /// Enables [`judged`](Options::judged), so that the run reports
+    /// [`Finished::violations`](crate::Finished::violations).
     #[must_use]
     pub fn check_invariants(self) -> Options {
         Options { judged: true, ..self }
@@ -48,8 +47,8 @@ impl Options {
 #[derive(Debug, Clone, Copy)]
 pub struct Reseed {
     /// The time at which the new seed takes effect.
-    pub from: Time,
-    pub seed: Seed,
+    pub(crate) from: Time,
+    pub(crate) seed: Seed,
 }
 
 /// A callback that is invoked between events while a step advances virtual time. Returning `Break`
@@ -91,12 +90,12 @@ impl LiveLogs {
     }
 }
 
-/// Inspects a run at regular intervals of virtual time. See [`run_sampled`].
+/// Inspects a run at regular intervals of virtual time. See [`run_sampled`](crate::run_sampled).
 pub trait Sampler {
     /// Returns the longest interval between two samples, unless no event occurs in it.
     fn interval(&self) -> Span;
 
     /// Takes a sample. `is_idle` is true if no delayed step or temporary fault is pending.
-    /// Returning `Break` ends the run with [`Ending::Unheard`].
+    /// Returning `Break` ends the run with [`Ending::Unheard`](crate::Ending::Unheard).
     fn sample(&mut self, simulation: &mut Simulation, is_idle: bool) -> ControlFlow<()>;
 }

@@ -6,14 +6,11 @@
 use std::ops::ControlFlow;
 
 use crate::failed_step::FailedStep;
-use sim_core::id::NodeId;
-use sim_core::resp::Reply;
-use sim_core::rng::Seed;
-use sim_core::text::log::{Level, Role};
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{self, WriteLoss, WriteLossCause};
-use sim_engine::world::{Stats, World};
+use sim_core::text::{Level, Role};
+use sim_core::{NodeId, Reply, Seed, Span, Time, Wall};
+use sim_engine::{
+    NodeNo, Stats, WorkloadDriver, WorkloadSummary, World, WriteLoss, WriteLossCause,
+};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::RedisCli;
@@ -65,12 +62,7 @@ pub trait SinkHooks {
     fn inspect(&mut self, _world: &World, _output: &str) {}
 
     /// Inspects a workload at the end of the run, if it has stopped or an expectation has failed.
-    fn inspect_unfinished_workload(
-        &mut self,
-        _workload: &workload::WorkloadDriver,
-        _world: &World,
-    ) {
-    }
+    fn inspect_unfinished_workload(&mut self, _workload: &WorkloadDriver, _world: &World) {}
 
     /// Called around the execution of each step.
     fn step_progress(&mut self, _at: Time, _step: &PlannedStep, _progress: StepProgress) {}
@@ -266,7 +258,7 @@ impl StepDuration {
 
     #[must_use]
     #[doc(hidden)]
-    pub fn is_skipped(&self) -> bool {
+    pub(crate) fn is_skipped(&self) -> bool {
         self.skip_reason().is_some()
     }
 
@@ -284,9 +276,9 @@ impl From<Span> for StepDuration {
 /// The results of a workload.
 #[derive(Debug, Clone)]
 pub struct WorkloadOutcome {
-    pub summary: workload::WorkloadSummary,
+    pub summary: WorkloadSummary,
     /// The node names, indexed by node number.
-    pub nodes: Vec<String>,
+    pub(crate) nodes: Vec<String>,
 }
 
 /// Identifies one of the programs running at the terminal.
@@ -394,7 +386,7 @@ impl std::fmt::Display for LogLine {
         if *role == Role::Raw {
             return f.write_str(text);
         }
-        let date = sim_core::text::log::LogDate(*wall);
+        let date = sim_core::text::LogDate(*wall);
         write!(f, "{pid}:{} {date} {} {text}", role.letter(), level.symbol())
     }
 }

@@ -2,11 +2,9 @@
 
 use std::net::SocketAddr;
 
-use sim_core::rng::Seed;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WorkloadDriver;
-use sim_engine::world::{InitialTopology, NodeSetup, Setup};
-use sim_node::process::Disk;
+use sim_core::Seed;
+use sim_engine::{InitialTopology, NodeNo, NodeSetup, Setup, WorkloadDriver};
+use sim_node::Disk;
 use sim_scenario::plan::{NodePlan, Plan};
 
 /// Returns the world setup for running `plan` with `seed`.

@@ -117,7 +117,7 @@ impl Diagnostic {
 
     #[doc(hidden)]
     #[must_use]
-    pub fn with_topic(mut self, topic: Topic) -> Diagnostic {
+    pub(crate) fn with_topic(mut self, topic: Topic) -> Diagnostic {
         self.topic = topic;
         self
     }
@@ -126,7 +126,7 @@ impl Diagnostic {
     /// underlined word would appear to be correct.
     #[doc(hidden)]
     #[must_use]
-    pub fn explain_lookalikes(self, source: &Source) -> Diagnostic {
+    pub(crate) fn explain_lookalikes(self, source: &Source) -> Diagnostic {
         let Some(word) = underlined_word(source, &self.span) else { return self };
         for (offset, c) in word.char_indices() {
             let Some((name, replacement)) = characters::describe(c) else { continue };

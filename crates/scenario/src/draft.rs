@@ -7,7 +7,7 @@ use crate::plan::listing_diagnostics;
 use crate::source::Source;
 use crate::units::plural;
 use crate::{reject, text};
-use sim_core::rules::majority;
+use sim_core::majority;
 
 /// Parses the contents of a file as CLUSTER NODES output.
 ///
@@ -76,7 +76,7 @@ pub fn from_listing(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
 
 /// Generates a scenario for `cluster`.
 #[must_use]
-pub fn generate(cluster: &ListedCluster) -> String {
+fn generate(cluster: &ListedCluster) -> String {
     generate_with_version(cluster, None)
 }
 

@@ -7,7 +7,7 @@
 //! | [`approx_duration`] | `4.4 s` | predictions and estimates |
 //! | [`seconds`], [`offset`] | `4.424` | columns and timestamps |
 
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 const MILLISECOND: u64 = 1_000;
 const SECOND: u64 = 1_000 * MILLISECOND;

@@ -1,6 +1,6 @@
 //! The names of each node's configuration and log files.
 
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_node::config::Config;
 
 /// A file in a node's directory that a step can print.
@@ -12,7 +12,7 @@ pub enum NodeFile {
 }
 
 /// The default file names.
-pub const FILES: [(&str, NodeFile); 3] = [
+pub(crate) const FILES: [(&str, NodeFile); 3] = [
     ("redis.conf", NodeFile::Config),
     ("nodes.conf", NodeFile::Nodes),
     ("redis.log", NodeFile::Log),
@@ -30,7 +30,7 @@ impl NodeFile {
 
 /// The file names that are set in each node's configuration.
 #[derive(Debug, Clone, Default)]
-pub struct FileNames {
+pub(crate) struct FileNames {
     files: Vec<ConfiguredFile>,
 }
 
@@ -50,7 +50,7 @@ impl ConfiguredFile {
 
 impl FileNames {
     /// Records the file names in a node's configuration.
-    pub fn add(&mut self, node: NodeNo, config: &Config) {
+    pub(crate) fn add(&mut self, node: NodeNo, config: &Config) {
         let directory = config.untyped.get("dir").filter(|directory| directory.starts_with('/'));
         for (directive, kind) in DIRECTIVES {
             let configured = config.untyped.get(directive).filter(|name| !name.is_empty());
@@ -69,7 +69,7 @@ impl FileNames {
 
     /// Looks up a file by its absolute path.
     #[must_use]
-    pub fn at(&self, path: &str) -> Option<(NodeNo, NodeFile)> {
+    pub(crate) fn at(&self, path: &str) -> Option<(NodeNo, NodeFile)> {
         if !path.starts_with('/') {
             return None;
         }
@@ -79,7 +79,7 @@ impl FileNames {
 
     /// Looks up one of a node's files by its base name.
     #[must_use]
-    pub fn of(&self, node: NodeNo, name: &str) -> Option<NodeFile> {
+    pub(crate) fn of(&self, node: NodeNo, name: &str) -> Option<NodeFile> {
         if let Some(&(_, kind)) = FILES.iter().find(|(default, _)| *default == name) {
             return Some(kind);
         }
@@ -89,7 +89,7 @@ impl FileNames {
 
     /// Returns all file names that are valid for `node`, for use in hints.
     #[must_use]
-    pub fn names(&self, node: NodeNo) -> Vec<&str> {
+    pub(crate) fn names(&self, node: NodeNo) -> Vec<&str> {
         let entries = self.files.iter().filter(|file| file.node == node);
         let configured = entries.map(ConfiguredFile::base_name);
         let usual = FILES.map(|(name, _)| name);

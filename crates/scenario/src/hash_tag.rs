@@ -2,7 +2,7 @@
 
 use std::sync::{LazyLock, Mutex, PoisonError};
 
-use sim_core::slot::{SLOTS, Slot};
+use sim_core::{SLOTS, Slot};
 
 /// Returns the lowest positive number whose decimal form hashes to `slot`.
 #[must_use]

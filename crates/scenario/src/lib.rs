@@ -17,24 +17,24 @@ pub mod draft;
 pub mod durations;
 pub mod escape;
 mod explicit_waits;
-pub mod file;
-pub mod files;
-pub mod filters;
+mod file;
+mod files;
+mod filters;
 mod guessed_keys;
-pub mod hash_tag;
+mod hash_tag;
 mod imports;
 pub mod listing;
-pub mod located;
-pub mod node_directory;
+mod located;
+mod node_directory;
 mod pasted;
 pub mod plan;
 mod pod_options;
 pub mod query;
-pub mod relocate;
+mod relocate;
 pub mod revision;
-pub mod schema;
+mod schema;
 mod schema_check;
-pub mod source;
+mod source;
 mod spelling;
 pub mod step;
 pub mod step_lines;
@@ -46,22 +46,36 @@ mod tree;
 pub mod units;
 pub mod words;
 
+pub use crate::explicit_waits::with_explicit_waits;
+pub use crate::file::lesson::LessonTable;
+pub use crate::file::test::TestTable;
+pub use crate::file::{
+    ClusterTable, Directive, Directives, DiskTable, HostTable, NetworkTable, NodeNames, NodeTable,
+    NodesConfValue, RepeatTable, ScenarioFile, ScriptStep, ScriptTable, SessionTable,
+    WorkloadTable,
+};
+pub use crate::files::NodeFile;
+pub use crate::filters::{Filter, FilterOutput};
+pub use crate::hash_tag::hash_tag;
+pub use crate::imports::{FileSource, Files};
+pub use crate::located::Located;
+pub use crate::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory, NodeLookupError};
+pub use crate::pasted::prompt::RedisPrompt;
+pub use crate::pasted::tool::is_same_kubectl_command;
+pub use crate::relocate::{OptionOrigin, relocate};
+pub use crate::schema::schema;
+pub use crate::source::{ByteSpan, Source, SourceLocation, SourcePart};
+
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use toml::Spanned;
 
 use crate::diagnostic::{Diagnostic, Rejected, Topic};
-pub use crate::explicit_waits::with_explicit_waits;
-use crate::file::{ScenarioFile, ScriptTable};
 use crate::imports::Imports;
-pub use crate::imports::{FileSource, Files};
 use crate::listing::ListedCluster;
-use crate::located::Located;
-pub use crate::pasted::tool::is_same_kubectl_command;
 use crate::plan::Plan;
-use crate::source::Source;
 use crate::tree::TreeTable;
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 /// Parses and validates a scenario.
 ///

@@ -10,9 +10,8 @@ use crate::source::ByteSpan;
 use crate::suggest;
 use crate::units;
 use crate::words::{ArgTemplate, Cursor, Word, expand, unknown_word_error};
-use sim_core::resp::args;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::{Span, args};
+use sim_engine::NodeNo;
 use sim_node::clients::command;
 
 /// The maximum repeat count. A larger one is probably a typo.
@@ -170,7 +169,7 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
 ///
 /// # Errors
 /// Fails if the query or the timeout is invalid.
-pub fn parse_with_limit(
+pub(crate) fn parse_with_limit(
     cursor: &mut Cursor<'_>,
 ) -> Result<(ClientQuery, Option<Span>), Diagnostic> {
     let negated = cursor.take_if("not").is_some();
@@ -193,7 +192,7 @@ pub fn parse_with_limit(
 ///
 /// # Errors
 /// Fails if the command is missing or invalid.
-pub fn parse_command(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
+pub(crate) fn parse_command(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let words = cursor.remaining();
     let repeated = words.get(1).is_some_and(|word| word.text == "times");
     if let Some(word) = words.get(if repeated { 2 } else { 0 })
@@ -214,7 +213,7 @@ const SUBSCRIBE_COMMANDS: [&str; 2] = ["subscribe", "psubscribe"];
 ///
 /// # Errors
 /// Fails if the command is missing or is not a subscription.
-pub fn parse_subscription(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
+pub(crate) fn parse_subscription(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let query = parse_target(cursor)?;
     let words = cursor.rest_words();
     match words.first().filter(|word| !is_subscribe_command(word)) {

@@ -7,7 +7,7 @@ use crate::diagnostic::{Diagnostic, Rejected};
 use crate::source::{ByteSpan, Source};
 use crate::tree::{self, TreeTable, TreeValue};
 use crate::{step_lines, steps_only, text};
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 /// A scenario value that came from a command-line option.
 #[derive(Debug, Clone)]

@@ -72,12 +72,12 @@ impl Source {
 
     /// Returns true if the main file consists only of steps.
     #[must_use]
-    pub fn is_steps_only(&self) -> bool {
+    pub(crate) fn is_steps_only(&self) -> bool {
         self.is_steps_only
     }
 
     /// Appends a named text and returns its starting offset.
-    pub fn add(&mut self, name: impl Into<String>, text: impl Into<String>) -> usize {
+    pub(crate) fn add(&mut self, name: impl Into<String>, text: impl Into<String>) -> usize {
         let start = self.end();
         let text = text.into();
         self.pieces.push(SourcePart::new(name.into(), text.clone(), text, start));
@@ -101,7 +101,7 @@ impl Source {
     }
 
     /// Appends a part of another source and returns its new starting offset.
-    pub fn adopt(&mut self, piece: &SourcePart) -> usize {
+    pub(crate) fn adopt(&mut self, piece: &SourcePart) -> usize {
         let start = self.end();
         self.pieces.push(SourcePart { start, ..piece.clone() });
         start
@@ -110,7 +110,7 @@ impl Source {
     /// Returns the starting offset for the next part. Parts are separated by a one-byte gap, so
     /// that the end of one part is never the start of the next.
     #[must_use]
-    pub fn end(&self) -> usize {
+    fn end(&self) -> usize {
         self.pieces.last().map_or(0, |last| last.start + last.text.len() + 1)
     }
 
@@ -133,7 +133,7 @@ impl Source {
 
     /// Returns the span of a TOML string without its quotes.
     #[must_use]
-    pub fn inside_quotes(&self, range: &ByteSpan) -> ByteSpan {
+    pub(crate) fn inside_quotes(&self, range: &ByteSpan) -> ByteSpan {
         let quoted = self.text(range).starts_with(['"', '\'']);
         if quoted && range.len() > 2 { range.start + 1..range.end - 1 } else { range.clone() }
     }

@@ -5,8 +5,8 @@
 //! repeat counter. Doubled braces, as in `{{tag}}`, are always literal.
 
 use crate::node_directory::NodeDirectory;
-use sim_core::id::NodeId;
-use sim_engine::network::NodeNo;
+use sim_core::NodeId;
+use sim_engine::NodeNo;
 
 /// The value of a name defined by `let`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,7 +119,7 @@ fn split_delimited<'t>(text: &'t str, opening: &str, closing: &str) -> Option<&'
 pub struct ExpandedText {
     pub text: String,
     /// The offsets of opening braces that were escaped by doubling.
-    pub literal_braces: Vec<usize>,
+    pub(crate) literal_braces: Vec<usize>,
 }
 
 /// Expands placeholders and unescapes doubled braces. A placeholder is left unchanged if `value`

@@ -9,10 +9,9 @@ use jiff::civil;
 use jiff::tz::TimeZone;
 
 use crate::characters::is_dash;
-pub use crate::durations::human_readable;
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::kernel::Kernel;
-use sim_engine::world::disk::DurationModel;
+pub(crate) use crate::durations::human_readable;
+use sim_core::{Span, Time, Wall};
+use sim_engine::{DurationModel, Kernel};
 
 /// The spellings of each unit of time, and its length in microseconds.
 const UNITS: [(&[&str], u64); 5] = [
@@ -122,7 +121,7 @@ pub fn positive_duration(text: &str) -> Result<Span, InvalidValue> {
 ///
 /// # Errors
 /// Fails if the duration is invalid.
-pub fn disk_latency(text: &str) -> Result<DurationModel, InvalidValue> {
+pub(crate) fn disk_latency(text: &str) -> Result<DurationModel, InvalidValue> {
     match text.strip_prefix("about ") {
         Some(span) => duration(span.trim_start()).map(DurationModel::Jittered),
         None => duration(text).map(DurationModel::Fixed),
@@ -133,7 +132,7 @@ pub fn disk_latency(text: &str) -> Result<DurationModel, InvalidValue> {
 ///
 /// # Errors
 /// Fails if the version is malformed or too old to be modelled.
-pub fn kernel_version(text: &str) -> Result<Kernel, InvalidValue> {
+pub(crate) fn kernel_version(text: &str) -> Result<Kernel, InvalidValue> {
     let mut numbers = text.split(|character: char| !character.is_ascii_digit()).map(str::parse);
     let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next()) else {
         return invalid_with_hint(
@@ -151,7 +150,7 @@ pub fn kernel_version(text: &str) -> Result<Kernel, InvalidValue> {
 ///
 /// # Errors
 /// Fails if a duration is invalid or the minimum exceeds the maximum.
-pub fn span_range(text: &str) -> Result<SpanRange, InvalidValue> {
+pub(crate) fn span_range(text: &str) -> Result<SpanRange, InvalidValue> {
     let (low, high) = match text.split_once("..") {
         Some((low, high)) => (duration(low)?, duration(high)?),
         None => (duration(text)?, duration(text)?),
@@ -181,7 +180,7 @@ pub fn nonzero_span_range(text: &str) -> Result<SpanRange, InvalidValue> {
 ///
 /// # Errors
 /// Fails if the duration is invalid or too large.
-pub fn signed_duration(text: &str) -> Result<i64, InvalidValue> {
+pub(crate) fn signed_duration(text: &str) -> Result<i64, InvalidValue> {
     let (sign, rest) = match text.strip_prefix(|c| c == '-' || is_dash(c)) {
         Some(rest) => (-1, rest),
         None => (1, text.strip_prefix('+').unwrap_or(text)),
@@ -196,7 +195,7 @@ pub fn signed_duration(text: &str) -> Result<i64, InvalidValue> {
 ///
 /// # Errors
 /// Fails if the drift is malformed or exceeds 10%.
-pub fn drift(text: &str) -> Result<i32, InvalidValue> {
+pub(crate) fn drift(text: &str) -> Result<i32, InvalidValue> {
     const MAX: i32 = 100_000;
     let Some(number) = text.strip_suffix("ppm") else {
         return invalid_with_hint(
@@ -216,7 +215,7 @@ pub fn drift(text: &str) -> Result<i32, InvalidValue> {
 ///
 /// # Errors
 /// Fails if the percentage is malformed or exceeds 100%.
-pub fn per_mille(text: &str) -> Result<u16, InvalidValue> {
+pub(crate) fn per_mille(text: &str) -> Result<u16, InvalidValue> {
     let Some(number) = text.strip_suffix('%') else {
         return invalid_with_hint("missing `%`", "write a percentage, such as `10%` or `0.5%`");
     };
@@ -283,7 +282,7 @@ pub fn instant(text: &str, start: Wall) -> Result<Time, InvalidValue> {
 ///
 /// # Errors
 /// Fails if the date is invalid or outside the supported range.
-pub fn date(text: &str) -> Result<Wall, InvalidValue> {
+pub(crate) fn date(text: &str) -> Result<Wall, InvalidValue> {
     const OUT_OF_RANGE: &str = "must be between 1970-01-02 and 2099-12-31";
     let Some(timestamp) = timestamp(text) else {
         // The last hours of the year 9999 are a valid civil date, but overflow `jiff::Timestamp`.
@@ -313,7 +312,7 @@ fn timestamp(text: &str) -> Option<jiff::Timestamp> {
 ///
 /// # Errors
 /// Fails if the address is malformed, unspecified, multicast or broadcast.
-pub fn address(text: &str) -> Result<IpAddr, InvalidValue> {
+pub(crate) fn address(text: &str) -> Result<IpAddr, InvalidValue> {
     const EXAMPLES: &str = "use an address such as 127.0.0.1 or 10.0.0.7";
     let Ok(ip) = text.parse::<IpAddr>() else {
         return invalid_with_hint("invalid IP address", EXAMPLES);

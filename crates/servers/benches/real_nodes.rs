@@ -13,10 +13,9 @@ fn main() {}
 
 #[cfg(all(feature = "servers", target_os = "linux", target_env = "gnu"))]
 fn main() {
-    use sim_core::resp::args;
-    use sim_core::time::{Span, Time};
-    use sim_engine::network::NodeNo;
-    use sim_servers::process::lockstep::LockstepCluster;
+    use sim_core::{Span, Time, args};
+    use sim_engine::NodeNo;
+    use sim_servers::process::LockstepCluster;
     use support::{CLUSTER, address, for_each_server, form, start, wait_for};
 
     /// Returns the CPU time of this process and of its reaped children, in seconds.

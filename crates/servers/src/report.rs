@@ -9,8 +9,8 @@ use crate::comparison::observations::ComparedOutput;
 use crate::comparison::significance::Significance;
 use crate::comparison::{BackendKind, LineDifference, RunComparison, TextRow, TimeRow};
 use sim_analysis::sweep::Distribution;
-use sim_core::time::Span;
-use sim_runner::report::table::{Column, padded_row, table};
+use sim_core::Span;
+use sim_runner::report::{Column, padded_row, table};
 use sim_scenario::durations::{rounded_seconds, seconds};
 use sim_scenario::escape::Escaped;
 
@@ -308,7 +308,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::comparison::CompletionRow;
+    use crate::comparison::rows::CompletionRow;
 
     #[test]
     fn table_has_a_verdict_in_each_row() {

@@ -1,4 +1,4 @@
-//! The Redis data store, and basic types shared by the other crates.
+//! The Redis data store: values and keyspaces ([`keys`]), the [`commands`] on them, and Lua scripts.
 //!
 //! This crate has no dependency on the cluster, the network or the clock.
 

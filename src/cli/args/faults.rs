@@ -7,7 +7,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::cli::args::tradeoff::duration;
 use sim_analysis::traffic::FaultName;
-use sim_core::time::Span;
+use sim_core::Span;
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Verdict options")]

@@ -351,7 +351,7 @@ fn scenario_path() -> impl TypedValueParser<Value = PathBuf> {
 mod tests {
     use clap::CommandFactory as _;
 
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     #[test]
     fn arguments_are_well_formed() {

@@ -8,9 +8,8 @@ use crate::cli::args::scenario_path;
 use crate::cli::args::{JobsArgs, format_of_file};
 use crate::cli::servers::ServerArgs;
 use sim_analysis::sweep::Seeds;
-use sim_fuzz::campaign::verdict::FailOn;
-use sim_fuzz::exhaustive::{
-    PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
+use sim_fuzz::{
+    FailOn, PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
 };
 
 #[derive(Debug, clap::Args)]

@@ -4,7 +4,7 @@ use clap::ValueEnum;
 
 use crate::cli::args::JobsArgs;
 use crate::tradeoff::{DEFAULT_RUNS, FIRST_SEED, RUNS_MAX, TradeoffRun};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::units;
 
 const EXAMPLES: &str = "\

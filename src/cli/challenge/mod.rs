@@ -14,14 +14,11 @@ use crate::cli::load::{name, text};
 use crate::cli::new::write_new;
 use crate::cli::prompt::{ExercisePrompt, PromptExit};
 use crate::cli::terminal::width;
-use sim_analysis::report::lesson::LessonWriter;
-use sim_analysis::trace::format::duration;
-use sim_core::time::Span;
-use sim_runner::report::shell;
-use sim_runner::report::table::{Column, table};
-use sim_scenario::durations::rounded_seconds;
+use sim_analysis::report::LessonWriter;
+use sim_core::Span;
+use sim_runner::report::{Column, shell, table};
+use sim_scenario::durations::{duration, human_readable, rounded_seconds};
 use sim_scenario::escape::Escaped;
-use sim_scenario::units::human_readable;
 
 impl From<ChallengeError> for CliError {
     fn from(error: ChallengeError) -> CliError {

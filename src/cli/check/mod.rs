@@ -12,9 +12,10 @@ use crate::cli::input::note;
 use crate::cli::load::{load, name};
 use crate::cli::test::discover;
 use sim_runner::warnings::ScenarioWarnings;
+use sim_scenario::durations::human_readable;
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::{human_readable, plural};
+use sim_scenario::units::plural;
 
 pub(super) fn run(args: &CheckArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let mut status = ExitStatus::Success;

@@ -5,15 +5,10 @@ use std::cell::Cell;
 use std::ops::ControlFlow;
 
 use crate::cli::error::ExitStatus;
-use sim_core::id::Ids;
-use sim_core::time::{Span, Time};
-use sim_engine::simulation::Simulation;
-use sim_engine::world::{self, Observer, Subscription};
-use sim_runner::execution::Finished;
-use sim_runner::options::{Options, Sampler};
-use sim_runner::record::{Ending, Record, Sink};
-use sim_runner::warnings;
-use sim_runner::warnings::{CollectOptions, RunDiagnostics};
+use sim_core::{Ids, Span, Time};
+use sim_engine::{Observer, Simulation, Subscription, WorldRecord};
+use sim_runner::warnings::{self, CollectOptions, RunDiagnostics};
+use sim_runner::{Ending, Finished, Options, Record, Sampler, Sink};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 
@@ -56,7 +51,7 @@ pub(super) fn run(plan: &Plan, work_max: u64) -> (Option<EarlyStop>, Vec<Diagnos
     };
     let (Finished { summary, world, .. }, RunDiagnostics { warnings, .. }) =
         warnings::collect(&mut &budget, CollectOptions::default(), |sink| {
-            sim_runner::execution::run_sampled(
+            sim_runner::run_sampled(
                 &limited,
                 &Options::default(),
                 sink,
@@ -124,7 +119,7 @@ impl Observer for NoopObserver {
         Subscription::default()
     }
 
-    fn record(&mut self, _: &world::WorldRecord<'_>, _: &Ids) {}
+    fn record(&mut self, _: &WorldRecord<'_>, _: &Ids) {}
 }
 
 #[cfg(test)]

@@ -7,11 +7,8 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::listing::BaseListing;
 use crate::cli::input::{self, ScenarioFiles};
 use crate::cli::load;
-use sim_fuzz::profile::Profile;
-use sim_fuzz::{BaseScenario, InvalidBaseScenario, embed_files};
-use sim_scenario::draft;
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
+use sim_fuzz::{BaseScenario, InvalidBaseScenario, Profile, embed_files};
+use sim_scenario::{Located, ScenarioFile, draft};
 
 /// Loads the scenario or the CLUSTER NODES listing at `path`, and reviews it.
 pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResult<BaseScenario> {

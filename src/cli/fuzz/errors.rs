@@ -1,7 +1,7 @@
 //! Adds hints about the command line to the fuzzer's errors.
 
 use crate::cli::error::CliError;
-use sim_fuzz::baseline::ComparisonError;
+use sim_fuzz::ComparisonError;
 use sim_fuzz::driver::directory::PROFILE_FILE;
 use sim_fuzz::driver::{CampaignError, CampaignSetting, MergeConflict};
 use sim_runner::report::shell;

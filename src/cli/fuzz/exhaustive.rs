@@ -10,11 +10,10 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::status;
 use crate::cli::jobs;
 use crate::cli::progress::Progress;
-use sim_core::time::Span;
-use sim_fuzz::campaign::Campaign;
+use sim_core::Span;
 use sim_fuzz::driver::CampaignRun;
-use sim_fuzz::exhaustive::{InvalidSearch, PartitionUnit, SearchBounds, SurvivalOptions};
 use sim_fuzz::trial::PhaseProgress;
+use sim_fuzz::{Campaign, InvalidSearch, PartitionUnit, SearchBounds, SurvivalOptions};
 use sim_scenario::durations::approx_duration;
 use sim_scenario::units::plural;
 

@@ -4,10 +4,7 @@
 
 use crate::cli::args::{ComparisonStage, FuzzFormat, SearchArgs};
 use crate::cli::input;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::exhaustive::PartitionShape;
-use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::profile::Profile;
+use sim_fuzz::{Campaign, FaultKind, PartitionShape, Profile};
 
 /// Prints a warning for each option that the other options make pointless.
 pub(super) fn warn_about_options(args: &SearchArgs) {

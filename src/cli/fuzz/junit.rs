@@ -8,9 +8,9 @@ use crate::cli::error::CliResult;
 use crate::cli::output::OutputFile;
 use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
 use crate::cli::test::junit_file;
-use sim_fuzz::campaign::verdict::{CampaignStatus, PromiseResult};
 use sim_fuzz::report::CampaignReport;
-use sim_runner::stopwatch::Stopwatch;
+use sim_fuzz::{CampaignStatus, PromiseResult};
+use sim_runner::Stopwatch;
 
 pub(super) struct JunitReport {
     file: OutputFile,

@@ -6,14 +6,13 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::existing::{self, ConfigFile};
 use crate::cli::input::note;
 use crate::cli::load;
+use sim_advice::StartingState;
 use sim_advice::diagnosis::Diagnosis;
 use sim_advice::report::diagnosis::outage_causes;
-use sim_advice::start::StartingState;
-use sim_fuzz::profile::Profile;
+use sim_fuzz::Profile;
 use sim_runner::report::shell;
-use sim_scenario::draft;
-use sim_scenario::file::ScenarioFile;
 use sim_scenario::listing::{self, ListedCluster};
+use sim_scenario::{ScenarioFile, draft};
 
 pub(super) struct BaseListing<'a> {
     path: &'a Path,

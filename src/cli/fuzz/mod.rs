@@ -30,23 +30,18 @@ use crate::cli::progress::note_slow_build;
 use crate::cli::signal::Signals;
 use crate::cli::versions;
 use crate::cli::{input, jobs};
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::campaign::verdict::FailOn;
-use sim_fuzz::causes::RuleChange;
+use sim_core::{Seed, Version};
 use sim_fuzz::driver::directory::{self, CampaignDir, OpenedCampaign};
 use sim_fuzz::driver::{
     CampaignOutcome, CampaignRun, CampaignState, GAPS_MAX, Limits, SeedGap, SeedShard,
     ServerRecord, check_same_server,
 };
-use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::profile::{GENERATOR_REVISION, Profile, RandomisedSetting};
-use sim_fuzz::real_server::FuzzedServer;
 use sim_fuzz::report::{effects, replay};
-use sim_fuzz::shrink::Effort;
-use sim_fuzz::{BaseScenario, embed_files, shrink, trial};
-use sim_runner::stopwatch::Stopwatch;
+use sim_fuzz::{
+    BaseScenario, Campaign, Effort, FailOn, FaultKind, FuzzedServer, GENERATOR_REVISION, Profile,
+    RandomisedSetting, RuleChange, embed_files, shrink_and_classify, trial,
+};
+use sim_runner::Stopwatch;
 use sim_scenario::units;
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
@@ -514,7 +509,7 @@ fn shrunk_text(args: &ShrinkArgs) -> CliResult<String> {
 
     note_slow_build();
     let scenario = jobs::pool(&args.jobs)?.install(|| {
-        match shrink::shrink_and_classify(&file, &failure, Effort::Thorough) {
+        match shrink_and_classify(&file, &failure, Effort::Thorough) {
             Some(shrunk) => replay::diagnosed_scenario(&shrunk, &failure),
             None => replay::annotated_scenario(&file, &failure),
         }

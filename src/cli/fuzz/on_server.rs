@@ -5,14 +5,9 @@ use std::path::{Path, PathBuf};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::INCOMPLETE_EXIT_CODE;
 use crate::cli::servers::{program_error, run_error};
-use sim_core::rng::Seed;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::campaign::stats::CampaignStats;
+use sim_core::Seed;
 use sim_fuzz::driver::ABORTED_SEEDS_MAX;
-use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::profile::Profile;
-use sim_fuzz::real_server::FuzzedServer;
-use sim_fuzz::trial;
+use sim_fuzz::{Campaign, CampaignStats, FaultKind, FuzzedServer, Profile, trial};
 use sim_scenario::units::plural;
 use sim_servers::virtual_time::{RunError, preflight};
 

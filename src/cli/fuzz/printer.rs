@@ -6,11 +6,10 @@ use std::path::Path;
 use crate::cli::args::FuzzFormat;
 use crate::cli::fuzz::status;
 use crate::cli::progress::Progress;
-use sim_fuzz::campaign::Finding;
 use sim_fuzz::driver::{ActivityGuard, CampaignActivity, CampaignObserver};
-use sim_fuzz::remedy::{PartialRemedy, RemedyReport};
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReplayCommand, entry, json, remedy};
-use sim_runner::stopwatch::Stopwatch;
+use sim_fuzz::{Finding, PartialRemedy, RemedyReport};
+use sim_runner::Stopwatch;
 
 pub(super) struct ResultPrinter<'a> {
     pub(super) out: &'a mut dyn io::Write,

@@ -8,11 +8,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::progress::Progress;
-use sim_core::rng::Seed;
-use sim_fuzz::campaign::Finding;
+use sim_core::Seed;
 use sim_fuzz::driver::directory::CampaignDir;
-use sim_fuzz::real_server::FuzzedServer;
-use sim_fuzz::trial;
+use sim_fuzz::{Finding, FuzzedServer, trial};
 use sim_scenario::units::plural;
 use sim_servers::comparison::{
     BackendKind, ComparisonSetup, RealReproduction, RealServer, RunBackend, Sample,

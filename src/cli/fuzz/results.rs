@@ -12,14 +12,13 @@ use crate::cli::fuzz::{INCOMPLETE_EXIT_CODE, show};
 use crate::cli::input;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::signal::Signals;
-use sim_core::time::Span;
-use sim_fuzz::campaign::verdict::{CampaignStatus, FailOn};
-use sim_fuzz::campaign::{Campaign, Finding};
+use sim_core::Span;
 use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
-use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, migrate};
+use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, STORED_RESULTS_NOTE};
 use sim_fuzz::report::verdict::describe_random_search;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
-use sim_scenario::units::human_readable;
+use sim_fuzz::{Campaign, CampaignStatus, FailOn, Finding};
+use sim_scenario::durations::human_readable;
 
 const REPORT_FILES: OutputKind = OutputKind {
     name: "a `sim fuzz` report",
@@ -153,7 +152,7 @@ fn replayable_campaign<'a>(campaign: &'a Campaign, state: &CampaignState) -> Opt
 fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
     let mut notes = Vec::new();
     if state.has_outdated_results() {
-        notes.extend(migrate::STORED_RESULTS_NOTE.map(str::to_owned));
+        notes.extend(STORED_RESULTS_NOTE.map(str::to_owned));
     } else if let Some(space) = &campaign.profile.exhaustive {
         notes.extend(exhaustive::verdict(space, &state.stats));
     } else if let Some(seeds) = state.seed_range() {

@@ -8,15 +8,13 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::exhaustive;
 use crate::cli::signal::Signals;
 use crate::cli::{input, jobs, load};
-use sim_core::rng::Seed;
-use sim_fuzz::campaign::exposure::ScriptCaseId;
-use sim_fuzz::campaign::script::{SCRIPT_SEED, script_failure};
-use sim_fuzz::campaign::{Campaign, ShrinkCache};
-use sim_fuzz::driver::directory;
-use sim_fuzz::driver::migrate::{LAST_RELEASE_WITH_ALL_GENERATORS, RetiredCases};
-use sim_fuzz::profile::{GENERATOR_REVISION, Profile};
-use sim_fuzz::real_server::FuzzedServer;
+use sim_core::Seed;
+use sim_fuzz::driver::{LAST_RELEASE_WITH_ALL_GENERATORS, RetiredCases, directory};
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
+use sim_fuzz::{
+    Campaign, FuzzedServer, GENERATOR_REVISION, Profile, SCRIPT_SEED, ScriptCaseId, ShrinkCache,
+    script_failure,
+};
 use sim_scenario::escape::Escaped;
 
 /// Prints the test case of a seed, or the shrunk scenario of a finding ID.

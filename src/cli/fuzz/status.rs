@@ -6,15 +6,14 @@ use std::time::Duration;
 use crate::cli::error::CliError;
 use crate::cli::fuzz::INCOMPLETE_EXIT_CODE;
 use crate::cli::signal::Signal;
-use sim_core::time::Span;
-use sim_fuzz::BaseScenario;
-use sim_fuzz::campaign::ShrinkProgress;
+use sim_core::Span;
 use sim_fuzz::driver::{
     CampaignActivity, CampaignRun, Limits, SearchProgress, Throughput, UnfinishedWork,
 };
 use sim_fuzz::trial::PhaseProgress;
-use sim_scenario::durations::approx_duration;
-use sim_scenario::units::{human_readable, plural};
+use sim_fuzz::{BaseScenario, ShrinkProgress};
+use sim_scenario::durations::{approx_duration, human_readable};
+use sim_scenario::units::plural;
 
 /// Where a campaign keeps its state. Only one with a directory can be resumed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

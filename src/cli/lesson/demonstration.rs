@@ -7,10 +7,9 @@ use crate::cli::args::Color;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::lesson::transcript::LessonLog;
 use crate::cli::watch::{FramePrinter, PlayerExit, WatchedRun, interactive_height, play_in_lesson};
-use sim_analysis::report::lesson::LessonWriter;
+use sim_analysis::report::LessonWriter;
 use sim_analysis::trace::Trace;
-use sim_runner::options::Options;
-use sim_runner::record::Summary;
+use sim_runner::{Options, Summary};
 use sim_scenario::plan::Plan;
 
 /// The exit code of a process that is ended by Ctrl-C.

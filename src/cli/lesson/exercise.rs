@@ -13,11 +13,10 @@ use sim_analysis::lesson::{
     FINAL_WAIT_STEP, GoalResult, check_goal_with, demo_scenario, forbidden_step, line,
     starting_scenario, to_toml,
 };
-use sim_analysis::report::lesson::LessonWriter;
+use sim_analysis::report::LessonWriter;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::parse;
-use sim_scenario::plan::Plan;
-use sim_scenario::plan::lesson::Goal;
+use sim_scenario::plan::{Goal, Plan};
 
 /// The state in which an exercise begins.
 enum ExerciseStart {

@@ -3,7 +3,7 @@
 //! `web/playground/lesson-actions.js` turns the same notation into buttons.
 
 use crate::cli::prompt::RESTART_COMMAND;
-use sim_runner::report::width::Width;
+use sim_runner::report::Width;
 use sim_scenario::escape::Escaped;
 
 const RESTART_PHRASES: &str = "Start over";

@@ -27,13 +27,11 @@ use crate::cli::prompt::{ExercisePrompt, PromptExit, read_line};
 use crate::cli::terminal::width;
 use crate::cli::watch::interactive_height;
 use sim_analysis::lesson::{FINAL_WAIT_STEP, GoalResult, check_goal_with};
-use sim_analysis::report::lesson::LessonWriter;
-use sim_runner::report::shell;
-use sim_runner::report::width::Width;
+use sim_analysis::report::LessonWriter;
+use sim_runner::report::{Width, shell};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::escape::Escaped;
-use sim_scenario::plan::Plan;
-use sim_scenario::plan::lesson::{Check, Lesson, QuizQuestion};
+use sim_scenario::plan::{Check, Lesson, Plan, QuizQuestion};
 use sim_scenario::{load_from, parse};
 
 struct LoadedLesson {

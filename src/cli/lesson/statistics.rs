@@ -9,9 +9,9 @@ use crate::cli::lesson::{LoadedLesson, loader};
 use crate::cli::load::name;
 use crate::cli::progress::{Progress, note_slow_build_for};
 use sim_analysis::lesson::{StatisticError, prepare_statistic_with};
-use sim_analysis::report::lesson::LessonWriter;
+use sim_analysis::report::LessonWriter;
 use sim_analysis::sweep::{Seeds, Sweep};
-use sim_core::rng::Seed;
+use sim_core::Seed;
 
 const DEFAULT_RUNS: u32 = 1_000;
 

@@ -5,12 +5,11 @@ use std::io;
 use std::ops::ControlFlow;
 
 use crate::cli::watch::WatchedRun;
-use sim_analysis::report::lesson::LearnerFilter;
+use sim_analysis::report::LearnerFilter;
 use sim_analysis::trace::PlaybackCaption;
-use sim_core::time::Time;
-use sim_runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks, WorkloadOutcome};
-use sim_runner::report::transcript::Transcript;
-use sim_runner::report::width::Width;
+use sim_core::Time;
+use sim_runner::report::{Transcript, Width};
+use sim_runner::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks, WorkloadOutcome};
 use sim_scenario::plan::Plan;
 
 /// The number of hexadecimal digits in an ID, and the number that a lesson shows.

@@ -15,7 +15,7 @@ const PAGES: [(&[&str], &str); 5] = [
 
 /// Returns a table of the keys with this name or path, such as `formed` or `cluster.formed`.
 pub(super) fn describe(query: &str) -> Vec<PageBlock> {
-    let schema = sim_scenario::schema::schema();
+    let schema = sim_scenario::schema();
     let mut keys = Vec::new();
     collect(&schema, &schema, "", &mut keys);
 

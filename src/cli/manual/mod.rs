@@ -21,7 +21,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::markdown::{PageBlock, blocks};
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::terminal::width;
-use sim_runner::report::table::{Column, table};
+use sim_runner::report::{Column, table};
 
 struct Page {
     /// The path below `docs/`, without the extension.

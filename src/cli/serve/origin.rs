@@ -9,9 +9,9 @@ use crate::cli::args::{ServeArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::load;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::{HostTable, NetworkTable, NodeTable, ScenarioFile};
-use sim_scenario::located::Located;
-use sim_scenario::relocate::{OptionOrigin, relocate};
+use sim_scenario::{
+    HostTable, Located, NetworkTable, NodeTable, OptionOrigin, ScenarioFile, relocate,
+};
 
 /// The scenario to serve when no file is given.
 const DEFAULT_SCENARIO: &str = r#"

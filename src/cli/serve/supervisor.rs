@@ -12,9 +12,8 @@ use signal_hook::flag;
 
 use crate::cli::signal::{GRACE_PERIOD, Signal};
 use crate::live::ServeControl;
-use sim_runner::stopwatch::Stopwatch;
-use sim_servers::process::RealServerError;
-use sim_servers::process::child::{SupervisedCommand, is_ignored};
+use sim_runner::Stopwatch;
+use sim_servers::process::{RealServerError, SupervisedCommand, is_ignored};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Signals that arrive within this interval are treated as one signal, because `timeout` signals

@@ -19,13 +19,10 @@ use crate::cli::test::snap_file::{self, StoredSnapshot};
 use crate::cli::test::update::UpdateMode;
 use crate::cli::warnings::WarningArgs;
 use sim_analysis::sweep::Seeds;
-use sim_core::rng::Seed;
-use sim_runner::failed_step::FailedStepStats;
-use sim_runner::options::Options;
+use sim_core::Seed;
 use sim_runner::report::snapshot::{self, SnapshotRun};
-use sim_runner::stopwatch::Stopwatch;
-use sim_runner::warnings;
-use sim_runner::warnings::{CollectOptions, ScenarioWarnings};
+use sim_runner::warnings::{self, CollectOptions, ScenarioWarnings};
+use sim_runner::{FailedStepStats, Options, Stopwatch};
 use sim_scenario::diagnostic::{Rejected, render};
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
@@ -237,7 +234,7 @@ impl<'a> ScenarioTest<'a> {
             let (summary, found) =
                 warnings::collect(sink, wanted, |sink| match self.mode.real_servers {
                     Some(servers) => real::run(servers, plan, &options, sink),
-                    None => Ok(sim_runner::execution::run(plan, &options, sink).summary),
+                    None => Ok(sim_runner::run(plan, &options, sink).summary),
                 });
             ready.warnings().add_run(seed, found.warnings);
             notes = found.notes;

@@ -9,7 +9,7 @@ use crate::cli::test::case::TestMode;
 use crate::cli::test::failure::failure;
 use crate::cli::test::outcome::{CaseOutcome, TestCaseResult};
 use crate::cli::test::print::EXIT_CODE_ONLY;
-use sim_runner::report::xml::XmlEscaped;
+use sim_runner::report::XmlEscaped;
 
 pub(super) const JUNIT_FILES: OutputKind =
     OutputKind { name: "a JUnit report", matches: |text| text.contains("<testsuite") };

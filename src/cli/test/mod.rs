@@ -34,7 +34,7 @@ use crate::cli::test::update::UpdateMode;
 use crate::cli::versions;
 use crate::cli::warnings::print_run_notes;
 use sim_analysis::sweep::Seeds;
-use sim_runner::stopwatch::Stopwatch;
+use sim_runner::Stopwatch;
 
 pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let stopwatch = Stopwatch::start();

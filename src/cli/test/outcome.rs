@@ -7,9 +7,9 @@ use crate::cli::terminal::width;
 use crate::cli::test::seeds::FailedSeeds;
 use sim_analysis::report::cause;
 use sim_analysis::sweep::Seeds;
-use sim_core::rng::Seed;
+use sim_core::Seed;
+use sim_runner::SeedDifference;
 use sim_runner::report::snapshot;
-use sim_runner::simulator::timing::seeds::SeedDifference;
 use sim_scenario::plan::Plan;
 
 /// The number of seeds with which the model is tried after a mismatch on real servers.

@@ -4,7 +4,7 @@ use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 
 use crate::cli::test::outcome::CaseOutcome;
 use sim_analysis::sweep::Seeds;
-use sim_core::rng::Seed;
+use sim_core::Seed;
 
 /// The seeds with which a scenario failed.
 #[derive(Debug, Clone)]

@@ -14,9 +14,7 @@ use crate::tradeoff::{
     DEFAULT_TIMEOUTS, TradeoffCase, TradeoffError, TradeoffPoint, TradeoffSample,
 };
 use sim_analysis::sweep::{NoThreads, run_in_parallel};
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
-use sim_core::time::Span;
+use sim_core::{Seed, Span, Version};
 
 const TIMEOUTS_MAX: usize = 30;
 

@@ -1,8 +1,8 @@
 //! Draws false failovers against detection time as text.
 
 use crate::tradeoff::TradeoffPoint;
-use sim_core::time::Span;
-use sim_scenario::units::human_readable;
+use sim_core::Span;
+use sim_scenario::durations::human_readable;
 
 /// The number of intervals on each axis, and the number of cells in each interval.
 const X_TICKS: usize = 5;

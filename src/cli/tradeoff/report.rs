@@ -8,13 +8,11 @@ use crate::cli::args::TradeoffArgs;
 use crate::cli::terminal::width;
 use crate::cli::tradeoff::plot::plot;
 use crate::tradeoff::{PAUSE_RUN_DURATION, TradeoffPoint, TradeoffSample};
-use sim_core::time::Span;
-use sim_runner::report::csv;
+use sim_core::Span;
 use sim_runner::report::json::VERSION;
-use sim_runner::report::table::{Column, padded_row};
-use sim_runner::report::write_json_line;
-use sim_scenario::durations::rounded_seconds;
-use sim_scenario::units::{human_readable, plural};
+use sim_runner::report::{Column, csv, padded_row, write_json_line};
+use sim_scenario::durations::{human_readable, rounded_seconds};
+use sim_scenario::units::plural;
 
 /// The fields of [`TradeoffPoint`], in the order of the CSV columns.
 const CSV_COLUMNS: [&str; 12] = [

@@ -1,7 +1,7 @@
 //! The time axis of the lanes. Every column covers the same duration.
 
 use crate::cli::watch::line::{FAINT, StyledLine};
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 use sim_scenario::durations::human_readable;
 
 /// The number of columns between two ticks.

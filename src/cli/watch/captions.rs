@@ -3,13 +3,11 @@
 use crate::cli::watch::frame::{FrameSize, Viewport, WatchedRun};
 use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
 use sim_analysis::report::phases;
-use sim_analysis::trace::format::duration;
 use sim_analysis::trace::formatter::{self, EventFormatter, StatusMessage};
-use sim_analysis::trace::phases::Outage;
-use sim_analysis::trace::playback::Playback;
-use sim_analysis::trace::summary;
-use sim_core::time::{Span, Time};
-use sim_runner::report::width::Width;
+use sim_analysis::trace::{Outage, Playback, summary};
+use sim_core::{Span, Time};
+use sim_runner::report::Width;
+use sim_scenario::durations::duration;
 use sim_scenario::escape::Escaped;
 
 /// The number of lines reserved for each of the two captions (the event and its cause).

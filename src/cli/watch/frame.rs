@@ -10,15 +10,11 @@ use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
 use crate::cli::watch::pace::{PlaybackPace, PlaybackPosition};
 use crate::cli::watch::service::majority_record;
 use crate::cli::watch::timing::visible_moments;
-use sim_analysis::trace::phases::Outage;
-use sim_analysis::trace::playback::Playback;
-use sim_analysis::trace::service_snapshot::ServiceSnapshot;
-use sim_analysis::trace::timeline::{Shard, Timeline};
-use sim_analysis::trace::{PlaybackCaption, Trace};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::service::ServiceRecord;
+use sim_analysis::trace::{
+    Outage, Playback, PlaybackCaption, ServiceSnapshot, Shard, Timeline, Trace,
+};
+use sim_core::{SharedSort, Time};
+use sim_engine::{NodeNo, ServiceRecord};
 use sim_scenario::durations::offset;
 use sim_scenario::escape::Escaped;
 

@@ -7,9 +7,8 @@ use crate::cli::watch::frame::{COLUMNS_MIN, FrameSize, Viewport, WatchedRun, leg
 use crate::cli::watch::lanes::Lanes;
 use crate::cli::watch::line::StyledLine;
 use crate::cli::watch::timing::NEW_MASTER;
-use sim_analysis::trace::playback::Playback;
-use sim_analysis::trace::timeline::RowContent;
-use sim_core::time::{Span, Time};
+use sim_analysis::trace::{Playback, RowContent};
+use sim_core::{Span, Time};
 
 /// The maximum number of frames in a summary.
 const KEY_FRAMES: usize = 3;

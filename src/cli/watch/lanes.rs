@@ -8,10 +8,9 @@ use crate::cli::watch::axis::LaneAxis;
 use crate::cli::watch::frame::WatchedRun;
 use crate::cli::watch::line::{ELECTION_STYLE, FAIL_STYLE, OUTAGE_STYLE, PFAIL_STYLE, PLAIN};
 use crate::cli::watch::service::shard_service;
-use sim_analysis::trace::playback::{PeerHealth, Playback, ShardService};
-use sim_analysis::trace::timeline::Shard;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_analysis::trace::{PeerHealth, Playback, Shard, ShardService};
+use sim_core::Time;
+use sim_engine::NodeNo;
 
 /// The state shown for a node. Variants are ordered by increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

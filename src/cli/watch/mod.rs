@@ -36,10 +36,10 @@ use crate::cli::watch::lanes::Lanes;
 use crate::cli::watch::line::{StyledLine, truncate};
 use crate::cli::watch::player::Player;
 use crate::cli::watch::screen::Screen;
-use sim_analysis::trace::playback::Playback;
-use sim_core::time::Time;
+use sim_analysis::trace::Playback;
+use sim_core::Time;
+use sim_runner::Stopwatch;
 use sim_runner::report::shell;
-use sim_runner::stopwatch::Stopwatch;
 use sim_scenario::units;
 
 /// The frame interval during playback.

@@ -2,7 +2,7 @@
 //! long enough to read.
 
 use sim_analysis::trace::PlaybackCaption;
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 /// The base reading time of a caption, in milliseconds. `CAPTION_MS_PER_CHAR` is added for each character.
 const CAPTION_BASE_MS: u64 = 900;

@@ -9,14 +9,14 @@ use crate::cli::watch::line::{
 };
 use crate::cli::watch::service::{shard_service, shard_state};
 use crate::cli::watch::timing::loss_times;
-use sim_analysis::trace::format::{duration, slots_phrase};
-use sim_analysis::trace::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
-use sim_analysis::trace::service_snapshot::ServiceSnapshot;
-use sim_analysis::trace::timeline::Shard;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WorkloadSummary;
-use sim_node::effect::notice::NodeRole;
+use sim_analysis::trace::format::slots_phrase;
+use sim_analysis::trace::{
+    ElectionProgress, PeerHealth, Playback, ServiceSnapshot, Shard, ShardService,
+};
+use sim_core::{Span, Time};
+use sim_engine::{NodeNo, WorkloadSummary};
+use sim_node::NodeRole;
+use sim_scenario::durations::duration;
 use sim_scenario::escape::Escaped;
 use sim_scenario::units::plural;
 
@@ -322,7 +322,7 @@ impl WatchedRun<'_> {
         let losses = loss_times(self.trace, workload).filter(|(time, _)| *time <= now);
         let lost: u64 = losses.map(|(_, event)| event.lost).sum();
         if lost > 0 {
-            let number = sim_runner::report::number::count(lost);
+            let number = sim_runner::report::count(lost);
             line.push(", ", PLAIN);
             line.push(&format!("{number} acknowledged writes lost"), FAIL_STYLE);
         }

@@ -1,9 +1,8 @@
 //! The service of each shard on the majority side, and for the clients that stay behind.
 
-use sim_analysis::trace::playback::ShardService;
-use sim_analysis::trace::service_snapshot::{ServiceSnapshot, ShardState};
-use sim_analysis::trace::timeline::Shard;
-use sim_engine::service::{Access, ServiceRecord};
+use sim_analysis::trace::{ServiceSnapshot, Shard, ShardService, ShardState};
+use sim_engine::ServiceRecord;
+use sim_node::Access;
 
 /// Returns a record whose clients move to the majority side, or `None` if that makes no difference.
 pub(super) fn majority_record(record: &ServiceRecord) -> Option<ServiceRecord> {

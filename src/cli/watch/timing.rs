@@ -1,11 +1,10 @@
 //! Delays the captions that would otherwise appear before the picture can show their event.
 
 use sim_analysis::trace::{EventKind, PlaybackCaption, Trace, captions};
-use sim_core::time::Time;
-use sim_engine::workload::{WorkloadSummary, WriteLossEvent};
-use sim_node::effect::Notice;
-use sim_node::effect::notice::NodeRole;
-use sim_runner::report::number::count;
+use sim_core::Time;
+use sim_engine::{WorkloadSummary, WriteLossEvent};
+use sim_node::{NodeRole, Notice};
+use sim_runner::report::count;
 
 /// The labels that [`captions`] gives to a promotion and to lost writes.
 pub(super) const NEW_MASTER: &str = "new master";

@@ -4,14 +4,10 @@ use std::net::SocketAddr;
 
 use crate::live::free_port;
 use sim_analysis::traffic::{FaultName, ShardLayout};
-use sim_core::resp::{Args, args};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{ProcessStatus, World};
+use sim_core::{Args, SharedSort, Slot, Span, args};
+use sim_engine::{NodeNo, ProcessStatus, World};
 use sim_node::clients::command::pauses_writes;
-use sim_runner::session::LiveSession;
+use sim_runner::LiveSession;
 
 /// How long a replaced master stays frozen or isolated. Clients get this long to find its successor.
 const REPLACED_MASTER_DOWNTIME: Span = Span::millis(1_500);

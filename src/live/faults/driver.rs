@@ -12,14 +12,9 @@ use sim_analysis::traffic::{
     FaultMeasurement, FaultName, FaultStage, MeasuredWrites, OPERATOR_NAME, ShardLayout,
     TrafficAudit, WorkWindow,
 };
-use sim_core::resp::{Args, args};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::external::ClientAction;
-use sim_engine::world::ProcessStatus;
-use sim_runner::session::LiveSession;
+use sim_core::{Args, SharedSort, Slot, Span, Time, args};
+use sim_engine::{ClientAction, NodeNo, ProcessStatus};
+use sim_runner::LiveSession;
 
 /// The time from the first served command to the fault, which shows which masters are in use.
 const WARM_UP: Span = Span::secs(1);

@@ -7,13 +7,11 @@ use mio::Token;
 use crate::live::analysis;
 use crate::live::control::{self, ControlCommand};
 use crate::live::server::{LiveCluster, ServerError};
-use sim_core::resp::Reply;
 use sim_core::resp3::{self, Frame};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
+use sim_core::{Reply, Span};
+use sim_engine::{NodeNo, ProcessStatus};
 use sim_runner::interpreter::STEP_TIMEOUT;
-use sim_runner::session::{StepError, StepErrorKind, StepResult};
+use sim_runner::{StepError, StepErrorKind, StepResult};
 use sim_scenario::durations::seconds;
 use sim_scenario::plan::Plan;
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use mio::Token;
 
 use crate::live::server::LiveCluster;
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 /// How long a client that has hung up may go without a reply.
 const LINGER: Span = Span::millis(20);

@@ -27,12 +27,10 @@ use crate::live::server::requests::ControlQueue;
 use crate::live::server::watches::PendingWatch;
 #[cfg(feature = "tls")]
 use crate::live::tls::CertificateAuthority;
-use sim_core::connection_map::ConnectionMap;
-use sim_core::resp::Args;
-use sim_core::time::Time;
-use sim_node::effect::UnmodelledRequests;
+use sim_core::{Args, ConnectionMap, Time};
+use sim_node::UnmodelledRequests;
 use sim_scenario::diagnostic::Rejected;
-use sim_servers::process::allowlist::NotAllowed;
+use sim_servers::process::NotAllowed;
 
 const CONTROL_TOKEN: Token = Token(0);
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::live::blackhole;
 use crate::live::server::{ConnectionKind, LiveCluster, ServerError};
-use sim_engine::network::{NodeNo, TcpReachability};
+use sim_engine::{NodeNo, TcpReachability};
 use sim_scenario::step::Step;
 
 /// The interval between checks of all connections, for changes that do not show in a node's state.

@@ -9,7 +9,7 @@ use mio::Token;
 use crate::live::control::ControlCommand;
 use crate::live::server::steps::RequestedStep;
 use crate::live::server::{LiveCluster, ServerError};
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 /// How long a request waits for another connection's step before it fails with BUSY.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);

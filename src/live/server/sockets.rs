@@ -13,10 +13,9 @@ use crate::live::control;
 use crate::live::server::requests::ControlRequest;
 use crate::live::server::{CONTROL_TOKEN, ConnectionKind, LiveCluster, ServerError};
 use crate::live::stream::ClientStream;
-use sim_core::resp::{Args, Reply};
 use sim_core::resp3::Frame;
-use sim_engine::simulation::external::ClientAction;
-use sim_engine::world::{ClientEvent, ProcessStatus};
+use sim_core::{Args, Reply};
+use sim_engine::{ClientAction, ClientEvent, ProcessStatus};
 
 /// The server stops reading from a control connection that has this many unanswered requests.
 const PIPELINE_MAX: usize = 1_024;

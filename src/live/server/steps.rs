@@ -9,9 +9,8 @@ use crate::live::clock::{Speed, VirtualClock};
 use crate::live::control::ControlCommand;
 use crate::live::server::commands::{FAST_FORWARD_NOTE, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
-use sim_core::resp::Reply;
-use sim_core::time::Span;
-use sim_runner::session::{ResolvedStep, StepError, StepResult};
+use sim_core::{Reply, Span};
+use sim_runner::{ResolvedStep, StepError, StepResult};
 use sim_scenario::escape::Escaped;
 use sim_scenario::step::{Command, Step};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::live::clock::Speed;
 use crate::live::server::LiveCluster;
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 /// How far virtual time may run ahead of the wall clock while a client waits for a reply.
 const LEAD_MAX: Span = Span::millis(5);

@@ -6,9 +6,8 @@ use mio::Token;
 
 use crate::live::server::LiveCluster;
 use crate::live::server::commands::elapsed_reply;
-use sim_core::resp::Reply;
-use sim_core::time::Span;
-use sim_runner::session::{PendingWait, SessionWait, WaitProgress};
+use sim_core::{Reply, Span};
+use sim_runner::{PendingWait, SessionWait, WaitProgress};
 use sim_scenario::units;
 
 /// A client that closes its side sooner than this after its request still expects the reply, as `nc`

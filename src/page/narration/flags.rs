@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Health {

@@ -26,12 +26,10 @@ use crate::page::selection::ShownNodes;
 use crate::page::service::PageService;
 use crate::page::write_outages::WriteOutage;
 use sim_analysis::trace::formatter::{self, EventFormatter};
-use sim_analysis::trace::phases::Outage;
-use sim_analysis::trace::timeline::{RowContent, TimelineRow};
-use sim_analysis::trace::{EventKind, Timeline, Trace};
-use sim_core::time::Millis;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
+use sim_analysis::trace::{EventKind, Outage, RowContent, Timeline, TimelineRow, Trace};
+use sim_core::Millis;
+use sim_engine::NodeNo;
+use sim_node::Notice;
 
 /// Above this many nodes, votes, reports and other similar events are merged into one step.
 const UNGROUPED_MAX: usize = 15;

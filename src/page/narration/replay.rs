@@ -6,13 +6,9 @@ use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::narration::NarrationContext;
 use crate::page::narration::flags::{FlagIndex, Health};
 use crate::page::service::ServiceTexts;
-use sim_analysis::trace::quorum::Quorum;
-use sim_analysis::trace::{EventKind, Observation};
-use sim_core::slot::owners::Owners;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Millis;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_analysis::trace::{EventKind, Observation, Quorum};
+use sim_core::{Millis, Owners, Slot, SlotSet};
+use sim_engine::{Fault, NodeNo};
 
 pub(super) struct PageReplay<'a> {
     run: &'a NarrationContext<'a>,

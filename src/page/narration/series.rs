@@ -7,8 +7,8 @@ use crate::page::event::{PageEvent, PageEventKind as Kind};
 use crate::page::narration::NarrationContext;
 use crate::page::narration::steps::{NarrationStep, StepCaption};
 use sim_analysis::trace::formatter::{Explanation, Participants, SummaryAction};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::Span;
+use sim_engine::NodeNo;
 
 const SERIES_MIN: usize = 4;
 /// A pause of more than this many microseconds ends a series.

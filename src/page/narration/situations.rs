@@ -10,13 +10,10 @@ use crate::page::narration::NarrationContext;
 use crate::page::narration::flags::{FailureFlagMap, Health, PendingPing};
 use crate::page::narration::replay::{PageReplay, ReplayedNode, ReplayedProcess};
 use crate::page::narration::steps::NarrationStep;
-use sim_analysis::trace::EventKind;
-use sim_analysis::trace::cuts::Cuts;
 use sim_analysis::trace::formatter::{Explanation, StatusMessage};
-use sim_analysis::trace::phases::{Outage, PhaseKind};
-use sim_core::slot::SlotSet;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
+use sim_analysis::trace::{Cuts, EventKind, Outage, PhaseKind};
+use sim_core::{SlotSet, Span, Time};
+use sim_engine::NodeNo;
 
 /// An unanswered ping is described once it has been pending for this many microseconds.
 const PING_WAIT_MIN: u64 = 50_000;

@@ -7,7 +7,7 @@ use crate::page::event::{PageEvent, PageEventKind as Kind};
 use crate::page::narration::NarrationContext;
 use crate::page::narration::flags::Health;
 use crate::page::narration::replay::{PageReplay, ReplayedProcess};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 /// Events more than this many microseconds apart are never merged.
 const MERGE_WINDOW: u64 = 1_000_000;

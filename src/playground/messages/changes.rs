@@ -1,16 +1,13 @@
 //! Describes what a bus message has changed on its receiver.
 
 use crate::playground::messages::PeerNames;
-use sim_analysis::trace::format::{duration, slots_phrase};
+use sim_analysis::trace::Quorum;
+use sim_analysis::trace::format::slots_phrase;
 use sim_analysis::trace::formatter::EventFormatter;
-use sim_analysis::trace::quorum::Quorum;
-use sim_core::id::NodeIx;
-use sim_core::rules::Defects;
-use sim_core::slot::SlotSet;
-use sim_engine::network::NodeNo;
-use sim_engine::world::view::NodeView;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{FailEvidence, NodeRole};
+use sim_core::{Defects, NodeIx, SlotSet};
+use sim_engine::{NodeNo, NodeView};
+use sim_node::{FailEvidence, NodeRole, Notice};
+use sim_scenario::durations::duration;
 use sim_scenario::units::plural;
 
 /// In a mass failure, one heartbeat carries many reports.

@@ -14,15 +14,10 @@ use serde::Serialize;
 use crate::playground::messages::recorder::{BusMessage, DeliveryStatus, MessageRecorder};
 use crate::playground::{PageErrors, load_to_run};
 use sim_analysis::trace::format::{DisplayNames, slots_phrase};
-use sim_core::id::{Ids, NodeIx};
-use sim_core::slot::SlotSet;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::{Body, MessageType};
-use sim_runner::execution::Finished;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_core::{Ids, NodeIx, SlotSet, Span, Time};
+use sim_engine::NodeNo;
+use sim_node::{Body, Flags, MessageType};
+use sim_runner::{Finished, Options, Silence};
 use sim_scenario::plan::Plan;
 
 /// The minimum and maximum length of a window, measured from the requested time.
@@ -109,7 +104,7 @@ fn record(
     let recorder = Rc::new(RefCell::new(MessageRecorder::new(plan, times.start, only)));
     let options = Options { until: Some(times.end), without_logs: true, ..Options::default() };
     let observer = Box::new(Rc::clone(&recorder));
-    let finished = sim_runner::execution::run_watched(plan, &options, &mut Silence, Some(observer));
+    let finished = sim_runner::run_watched(plan, &options, &mut Silence, Some(observer));
     (recorder, finished)
 }
 

@@ -5,21 +5,13 @@ use std::sync::Arc;
 
 use crate::playground::messages::PeerNames;
 use crate::playground::messages::changes::ReceivedMessage;
+use sim_analysis::trace::InFlight;
 use sim_analysis::trace::format::DisplayNames;
 use sim_analysis::trace::formatter::EventFormatter;
-use sim_analysis::trace::in_flight::InFlight;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::rules::Defects;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::SlotSet;
-use sim_core::time::{EventId, Time};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
-use sim_node::effect::Notice;
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::{Body, Epoch, MessageType, Packet};
-use sim_node::wire::section::Gossip;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_core::{Defects, EventId, Ids, NodeIx, SharedSort, SlotSet, Time};
+use sim_engine::{NodeNo, Observer, RecordPayload, Site, Subscription, View, WorldRecord};
+use sim_node::{Body, Epoch, Flags, Gossip, MessageType, Notice, Packet};
+use sim_scenario::NodeDirectory;
 use sim_scenario::plan::Plan;
 
 /// The number of messages that each node has sent, and has read, that are kept from before the window.

@@ -2,9 +2,8 @@
 
 use serde::Serialize;
 
-use sim_core::resp::Reply;
-use sim_engine::network::ClientNo;
-use sim_engine::world::{ClientEvent, RecordPayload, WorldRecord};
+use sim_core::Reply;
+use sim_engine::{ClientEvent, ClientNo, RecordPayload, WorldRecord};
 
 #[derive(Debug, Serialize)]
 pub(super) struct TourCall {

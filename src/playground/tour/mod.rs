@@ -13,19 +13,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::playground::{PageErrors, error};
 use calls::{CallRecorder, TourCall};
-use sim_analysis::trace::quorum::Quorum;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::rules::Defects;
-use sim_core::slot::Slot;
-use sim_core::time::EventId;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::observe::ServiceUpdate;
-use sim_engine::world::{Fault, Observer, RecordPayload, Subscription, View, WorldRecord};
-use sim_node::effect::admission::SlotRoute;
-use sim_node::effect::notice::NodeRole;
-use sim_node::effect::{LinkId, Notice};
-use sim_node::wire::packet::{Body, Packet};
-use sim_runner::options::Options;
+use sim_analysis::trace::Quorum;
+use sim_core::{Defects, EventId, Ids, NodeIx, Slot};
+use sim_engine::{
+    Fault, NodeNo, Observer, RecordPayload, ServiceUpdate, Site, Subscription, View, WorldRecord,
+};
+use sim_node::{Body, LinkId, NodeRole, Notice, Packet, SlotRoute};
+use sim_runner::Options;
 use sim_scenario::load;
 use values::{TourValue, ValueRecorder};
 
@@ -300,12 +294,7 @@ pub(super) fn run(scenario: TourScenario, timeout: Option<u16>) -> Result<TourRu
     }));
     let options = Options { without_logs: true, ..Options::default() };
     let mut values = ValueRecorder { key: scenario.key(), changes: Vec::new() };
-    sim_runner::execution::run_watched(
-        &plan,
-        &options,
-        &mut values,
-        Some(Box::new(Rc::clone(&recorder))),
-    );
+    sim_runner::run_watched(&plan, &options, &mut values, Some(Box::new(Rc::clone(&recorder))));
 
     let TourRecorder { run, clients, .. } = recorder.take();
     Ok(TourRun { calls: clients.calls, key: values.key, values: values.changes, ..run })

@@ -4,10 +4,9 @@ use std::ops::ControlFlow;
 
 use serde::Serialize;
 
-use sim_engine::network::NodeNo;
-use sim_engine::world::World;
-use sim_runner::record::{Record, Sink, SinkHooks};
-use sim_store::keys::value::Value;
+use sim_engine::{NodeNo, World};
+use sim_runner::{Record, Sink, SinkHooks};
+use sim_store::keys::Value;
 
 /// A change of the key on one node.
 #[derive(Debug, Serialize)]

@@ -2,11 +2,10 @@
 //! released one.
 
 use redis_cluster_sim::{Seed, load};
-use sim_core::rules::Rule;
-use sim_engine::invariants::Invariant;
-use sim_fuzz::Signature;
-use sim_fuzz::causes::RuleChange;
+use sim_core::Rule;
+use sim_engine::Invariant;
 use sim_fuzz::report::finding_id;
+use sim_fuzz::{RuleChange, Signature};
 use sim_runner::report::snapshot;
 use sim_scenario::step::Step;
 

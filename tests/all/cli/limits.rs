@@ -122,7 +122,7 @@ fn assert_accepted_or_short_error(table: &str, key: &str, value: &str) {
 
 #[test]
 fn extreme_values_are_accepted_or_briefly_rejected() {
-    let schema = sim_scenario::schema::schema();
+    let schema = sim_scenario::schema();
     let long = format!("'{}'", "x".repeat(100_000));
     let words =
         ["''", "'0'", "'0s'", "'18446744073709551615us'", "'1h..0s'", "'-1%'", "'nan'", "'/'"];
@@ -207,8 +207,7 @@ fn interrupted_sweep_prints_partial_results() {
 #[cfg(unix)]
 fn assert_interrupted_sweep(jobs: &str) -> usize {
     use rustix::process::{Pid, Signal, kill_process};
-    use sim_servers::process::group::ProcessGroup;
-    use sim_servers::process::terminal::TerminalProgram;
+    use sim_servers::process::{ProcessGroup, TerminalProgram};
 
     use crate::support::served::wait_until;
 

@@ -7,9 +7,8 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
-use sim_core::resp::Reply;
-use sim_servers::process::group::ProcessGroup;
-use sim_servers::process::terminal::TerminalProgram;
+use sim_core::Reply;
+use sim_servers::process::{ProcessGroup, TerminalProgram};
 use tempfile::TempDir;
 
 use crate::support::process::{clean_command, sim_command};

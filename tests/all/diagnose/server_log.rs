@@ -1,8 +1,8 @@
 //! The parser of server logs that `sim diagnose` and runs on real servers share.
 
-use sim_analysis::server_log::event::LogEvent;
+use sim_analysis::server_log::LogEvent;
 use sim_analysis::server_log::fact::LogFact;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 const TIME: &str = "27 May 2021 04:44:38.997";
 

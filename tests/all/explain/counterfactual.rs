@@ -4,10 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sim_analysis::trace::{CausalGraph, EventKind, Trace};
-use sim_engine::world::{Fault, NodeNo};
-use sim_node::effect::Notice;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_engine::{Fault, NodeNo};
+use sim_node::Notice;
+use sim_runner::{Options, Silence};
 
 use crate::common;
 

@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 
 use rayon::prelude::*;
-use sim_analysis::trace::phases::{Outage, PhaseKind};
-use sim_analysis::trace::{CausalGraph, EventKind, Trace};
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_runner::options::Options;
-use sim_runner::record::Silence as NoOutput;
+use sim_analysis::trace::{CausalGraph, EventKind, Outage, PhaseKind, Trace};
+use sim_engine::NodeNo;
+use sim_node::Notice;
+use sim_runner::{Options, Silence as NoOutput};
 
 use crate::common;
 use crate::support::project::{Finished, Project, unwrapped};

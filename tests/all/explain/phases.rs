@@ -2,11 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use sim_analysis::trace::phases::{Outage, OutagePhase};
-use sim_analysis::trace::timeline::RowContent;
-use sim_analysis::trace::{Timeline, Trace};
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_analysis::trace::{Outage, OutagePhase, RowContent, Timeline, Trace};
+use sim_runner::{Options, Silence};
 use sim_scenario::plan::Plan;
 
 use crate::common;

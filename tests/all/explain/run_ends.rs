@@ -2,7 +2,7 @@
 //! starts, loads or exits.
 
 use serde_json::{Value, json};
-use sim_core::rng::{RngPurpose, Seed};
+use sim_core::{RngPurpose, Seed};
 
 use crate::support::fault_steps::{FAULTS, RandomFaults, pick};
 use crate::support::project::{Finished, Project, unwrapped};

@@ -1,8 +1,7 @@
 //! Equivalent spellings of a step have the same causes and timeline.
 
 use sim_analysis::trace::{Timeline, Trace};
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_runner::{Options, Silence};
 
 use crate::scenario::sequences::text;
 

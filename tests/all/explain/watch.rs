@@ -6,11 +6,9 @@ use std::process::Output;
 use redis_cluster_sim::internal::BuiltIn;
 use redis_cluster_sim::{Options, Silence, Time, load};
 use sim_analysis::trace::format::slots_phrase;
-use sim_analysis::trace::timeline::TimelineRow;
-use sim_analysis::trace::{EventKind, Timeline, Trace, TraceEvent};
-use sim_core::slot::SLOTS;
-use sim_engine::service::Access;
-use sim_node::effect::notice::NodeRole;
+use sim_analysis::trace::{EventKind, Timeline, TimelineRow, Trace, TraceEvent};
+use sim_core::SLOTS;
+use sim_node::{Access, NodeRole};
 
 #[cfg(unix)]
 use crate::support::process::clean_command;
@@ -284,8 +282,7 @@ fn invalid_arguments_are_rejected() {
 /// key to press) pairs. The output ends with `stty -a`, which shows the terminal state after exit.
 #[cfg(unix)]
 pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
-    use sim_servers::process::group::ProcessGroup;
-    use sim_servers::process::terminal::TerminalProgram;
+    use sim_servers::process::{ProcessGroup, TerminalProgram};
 
     use crate::support::served::wait_until;
 

@@ -1,11 +1,11 @@
 //! Tests that a finding is named after a weakness only if that weakness occurs in its run.
 
-use sim_core::rng::Seed;
-use sim_fuzz::campaign::{Campaign, ShrinkCache};
-use sim_fuzz::causes::{EvidenceDepth, ExperimentResults, RuleChange, ViolationCause};
-use sim_fuzz::profile::Profile;
-use sim_fuzz::trial;
-use sim_scenario::file::ScenarioFile;
+use sim_core::Seed;
+use sim_fuzz::{
+    Campaign, EvidenceDepth, ExperimentResults, Profile, RuleChange, ShrinkCache, ViolationCause,
+    trial,
+};
+use sim_scenario::ScenarioFile;
 
 use crate::common;
 use crate::support::size::extended;

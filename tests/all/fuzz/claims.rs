@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rayon::prelude::*;
-use sim_fuzz::trial::{self, experiment::Experiment};
+use sim_fuzz::trial::{self, Experiment};
 use toml::{Table, Value};
 
 use crate::support::project::Project;

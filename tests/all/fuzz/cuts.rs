@@ -2,13 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_engine::invariants::settling_bound;
-use sim_engine::world::Fault;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::profile::Profile;
-use sim_fuzz::trial;
+use sim_core::{Seed, Span};
+use sim_engine::{Fault, settling_bound};
+use sim_fuzz::{Campaign, Profile, trial};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 

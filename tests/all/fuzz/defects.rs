@@ -1,7 +1,7 @@
 //! Tests that the fuzzer reports injected defects as new.
 
-use sim_core::rules::Defect;
-use sim_fuzz::profile::Profile;
+use sim_core::Defect;
+use sim_fuzz::Profile;
 
 use super::first_new::first_new;
 use crate::support::size::extended;

@@ -1,8 +1,7 @@
 //! Tests that the header of a finding states only what happened in its run.
 
 use sim_fuzz::report::replay;
-use sim_fuzz::shrink::Effort;
-use sim_fuzz::{Signature, shrink, trial};
+use sim_fuzz::{Effort, Signature, shrink_and_classify, trial};
 
 use super::causes::parse;
 
@@ -67,7 +66,7 @@ fn undetected_loss_of_an_id_has_the_outage_of_its_slots() {
 fn a_combination_of_weaknesses_shrinks_to_one() {
     let file = parse("tests/data/explained_findings/two_weaknesses", &[]);
     let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
-    let shrunk = shrink::shrink_and_classify(&file, &target, Effort::Thorough).unwrap();
+    let shrunk = shrink_and_classify(&file, &target, Effort::Thorough).unwrap();
     assert_eq!(shrunk.cause.known_issues()[0].cause().id, "master-fails-before-sync");
 }
 
@@ -104,7 +103,7 @@ fn harm_and_name_describe_the_replay() {
         let file = parse(&format!("tests/data/explained_findings/{name}"), &[]);
         let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
         let text = replay::diagnosed_scenario(
-            &shrink::shrink_and_classify(&file, &target, Effort::Campaign).unwrap(),
+            &shrink_and_classify(&file, &target, Effort::Campaign).unwrap(),
             &target,
         );
         assert!(text.contains(expected), "{name}: {text}");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use sim_core::rng::{RngPurpose, Seed};
+use sim_core::{RngPurpose, Seed};
 
 use crate::fuzz::single_faults::summary;
 use crate::support::procedures::{self, Procedure};

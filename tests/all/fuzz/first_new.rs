@@ -1,11 +1,9 @@
 //! Runs a campaign until it reports a planted bug as new.
 
-use sim_core::rng::Seed;
-use sim_fuzz::campaign::search::{first_finding, needs_defect};
-use sim_fuzz::campaign::stats::CampaignStats;
-use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
-use sim_fuzz::causes::known::KnownIssue;
-use sim_fuzz::profile::Profile;
+use sim_core::Seed;
+use sim_fuzz::{
+    Campaign, CampaignStats, Finding, KnownIssue, Profile, ShrinkCache, first_finding, needs_defect,
+};
 
 /// The sizes of the campaign at which its findings are examined.
 const SIZES: [u64; 4] = [10, 50, 400, 2_000];

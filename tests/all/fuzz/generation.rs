@@ -1,12 +1,9 @@
 //! Tests of fuzzing profiles, and that each seed keeps its test case within a revision of the
 //! generator.
 
-use sim_core::rng::Seed;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::profile::{GENERATOR_REVISION, Profile};
+use sim_core::Seed;
 use sim_fuzz::report::replay;
-use sim_fuzz::trial;
+use sim_fuzz::{Campaign, FaultKind, GENERATOR_REVISION, Profile, trial};
 
 use crate::support::size::sample;
 

@@ -1,14 +1,11 @@
 //! Tests that an interruption is reported in every phase of a search, and is not stored as a result.
 
-use sim_fuzz::BaseScenario;
-use sim_fuzz::campaign::Campaign;
 use sim_fuzz::driver::directory::CampaignDir;
 use sim_fuzz::driver::{
     ActivityGuard, CampaignActivity, CampaignObserver, CampaignRun, CampaignState, Limits,
     SeedShard, UnfinishedWork,
 };
-use sim_fuzz::exhaustive::{PartitionUnit, SurvivalOptions};
-use sim_fuzz::profile::Profile;
+use sim_fuzz::{BaseScenario, Campaign, PartitionUnit, Profile, SurvivalOptions};
 use sim_runner::cancellation::CancellationToken;
 
 use crate::support::project::Project;

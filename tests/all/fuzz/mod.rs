@@ -32,15 +32,11 @@ mod user_files;
 
 use std::collections::BTreeSet;
 
-use sim_core::rng::Seed;
-use sim_fuzz::campaign::stats::CampaignStats;
-use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
-use sim_fuzz::profile::Profile;
+use sim_core::Seed;
 use sim_fuzz::report::replay;
-use sim_fuzz::{BaseScenario, trial};
+use sim_fuzz::{BaseScenario, Campaign, CampaignStats, Finding, Profile, ShrinkCache, trial};
 use sim_runner::cancellation::CancellationToken;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence};
+use sim_runner::{Ending, Options, Silence};
 
 use crate::common;
 use crate::support::size::extended;
@@ -82,7 +78,7 @@ fn every_finding_reproduces_its_violation() {
     assert_eq!(again, findings);
     for finding in &findings {
         let plan = trial::load(&finding.shrunk.file).unwrap();
-        let summary = sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary;
+        let summary = sim_runner::run(&plan, &Options::default(), &mut Silence).summary;
         assert_eq!(summary.ending, Ending::Unexpected, "{finding:?}");
         assert!(
             summary.failure.unwrap().message.contains(finding.signature.invariant.display_name())
@@ -152,7 +148,7 @@ fn stopping_at_convergence_breaks_the_same_promises() {
             let mut early = trial::run_case_with_promises(&plan).violations;
             early.retain(|signature| signature.promise().is_some());
             let whole = trial::broken_promises(&plan, |plan| {
-                sim_runner::execution::run(plan, &Options::default(), &mut Silence).summary
+                sim_runner::run(plan, &Options::default(), &mut Silence).summary
             });
             assert_eq!(early, whole, "{seed:?}");
             failures += whole.len();

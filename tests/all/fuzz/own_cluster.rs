@@ -3,16 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::profile::Profile;
+use sim_core::{Seed, Span};
 use sim_fuzz::report::replay;
-use sim_fuzz::{BaseScenario, Signature, shrink, trial};
-use sim_scenario::draft;
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::source::Source;
+use sim_fuzz::{BaseScenario, Campaign, FaultKind, Profile, Signature, trial};
+use sim_scenario::{ScenarioFile, Source, draft};
 
 use crate::support::process::sim_command;
 use crate::support::size::sample;
@@ -176,7 +170,7 @@ fn shrinking_does_not_break_a_promise_trivially() {
     let file = parse(&scenario(&FORMED.replace("[cluster]", "save = ''\n[cluster]"), &steps));
     let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
     assert_eq!(target.promise(), Some("expect on 7000 dbsize = 3"));
-    let shrunk = shrink::shrink(&file, &target).unwrap().file;
+    let shrunk = sim_fuzz::shrink(&file, &target).unwrap().file;
     assert_eq!((&shrunk.config, &shrunk.cluster), (&file.config, &file.cluster));
     let lines = lines(&shrunk);
     assert_eq!(lines[..3], [steps[0], "kill 7000", "start 7000"]);

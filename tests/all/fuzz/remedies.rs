@@ -5,13 +5,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::support::project::Project;
-use sim_core::rng::Seed;
-use sim_fuzz::BaseScenario;
-use sim_fuzz::campaign::{Campaign, Finding};
-use sim_fuzz::profile::Profile;
-use sim_fuzz::remedy::RemedyVerdict;
+use sim_core::Seed;
 use sim_fuzz::report::remedy;
 use sim_fuzz::trial::PhaseProgress;
+use sim_fuzz::{BaseScenario, Campaign, Finding, Profile, RemedyVerdict};
 use sim_runner::cancellation::CancellationToken;
 
 const SEARCH: &str = "fuzz a.toml --exhaustive 1 --shapes two-way --durations 5T --runs 1";

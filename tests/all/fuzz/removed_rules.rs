@@ -1,8 +1,7 @@
 //! Tests that a fix that is missing from a version is reported as new, even if known weaknesses
 //! violate the same invariant.
 
-use sim_fuzz::causes::RuleChange;
-use sim_fuzz::profile::Profile;
+use sim_fuzz::{Profile, RuleChange};
 
 use super::first_new::first_new;
 

@@ -1,20 +1,16 @@
 //! Tests the fuzzer's report: its size, its order, its replay commands and the time limit.
 
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_engine::invariants::{Exemption, Harm, Invariant};
-use sim_fuzz::campaign::Finding;
-use sim_fuzz::campaign::stats::{CampaignStats, FailingCases};
-use sim_fuzz::causes::ViolationCause;
-use sim_fuzz::causes::known::KnownIssue;
-use sim_fuzz::faults::kind::FaultKindSet;
+use sim_core::{Seed, Span};
+use sim_engine::{Exemption, Harm, Invariant};
 use sim_fuzz::report::{
     FuzzReport, ReplayCommand, ReportContext, directory_name_in, folder_name, replay,
 };
-use sim_fuzz::shrink::ShrunkCase;
-use sim_fuzz::trial::harm::{CaseHarm, HarmCount, HarmKind};
-use sim_fuzz::{Signature, SignatureKind, trial};
-use sim_scenario::file::ScenarioFile;
+use sim_fuzz::trial::{self, CaseHarm, HarmCount, HarmKind};
+use sim_fuzz::{
+    CampaignStats, FailingCases, FaultKindSet, Finding, KnownIssue, ShrunkCase, Signature,
+    SignatureKind, ViolationCause,
+};
+use sim_scenario::ScenarioFile;
 use textwrap::core::display_width;
 
 use crate::common;

@@ -1,12 +1,8 @@
 //! The shortcuts of `--survive` change neither the verdict on a procedure nor its windows.
 
 use serde_json::{Value, json};
-use sim_fuzz::BaseScenario;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::campaign::verdict::FailOn;
 use sim_fuzz::driver::{CampaignRun, CampaignState, Limits, NullObserver, SeedShard};
-use sim_fuzz::exhaustive::{PartitionUnit, SurvivalOptions};
-use sim_fuzz::profile::Profile;
+use sim_fuzz::{BaseScenario, Campaign, FailOn, PartitionUnit, Profile, SurvivalOptions};
 
 use crate::support::procedures;
 use crate::support::size::extended;

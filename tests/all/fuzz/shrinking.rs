@@ -1,12 +1,12 @@
 //! Tests that a shrunk scenario has the stated cause and harm.
 
-use sim_core::time::Span;
-use sim_fuzz::campaign::ShrinkCache;
-use sim_fuzz::causes::{FixEffect, RuleChange, ViolationCause, ViolationOrigin, fix_effect};
+use sim_core::Span;
 use sim_fuzz::report::replay;
-use sim_fuzz::shrink::{self, ShrunkCase};
-use sim_fuzz::{Signature, trial};
-use sim_scenario::file::ScenarioFile;
+use sim_fuzz::{
+    FixEffect, RuleChange, ShrinkCache, ShrunkCase, Signature, ViolationCause, ViolationOrigin,
+    fix_effect, trial,
+};
+use sim_scenario::ScenarioFile;
 use sim_scenario::step::Step;
 
 use super::causes::parse;
@@ -20,7 +20,7 @@ fn failing(name: &str, overrides: &[&str]) -> (ScenarioFile, Signature) {
 
 fn shrunk(name: &str, overrides: &[&str]) -> ShrunkCase {
     let (file, target) = failing(name, overrides);
-    shrink::shrink(&file, &target).unwrap()
+    sim_fuzz::shrink(&file, &target).unwrap()
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn a_cut_that_heals_at_the_deadline_keeps_its_name() {
     let cause = ViolationOrigin::of(&file, &target).cause;
     assert!(matches!(cause, ViolationCause::KnownIssue(_)));
 
-    let shrunk = shrink::shrink(&file, &target).unwrap();
+    let shrunk = sim_fuzz::shrink(&file, &target).unwrap();
     assert_eq!(shrunk.cause, cause);
     assert_eq!(ViolationOrigin::of(&shrunk.file, &target).cause, cause);
 }
@@ -63,7 +63,7 @@ fn an_outage_is_measured_to_its_end_and_idle_time_is_removed() {
 fn a_rule_only_counts_as_a_fix_if_it_removes_the_problem() {
     let effect = |name, rule| {
         let (file, target) = failing(name, &[]);
-        let file = shrink::shrink(&file, &target).unwrap().file;
+        let file = sim_fuzz::shrink(&file, &target).unwrap().file;
         fix_effect(&file, &target, &[RuleChange::named(rule).unwrap()])
     };
     assert_eq!(effect("known_called_new", "+dead-replicas-do-not-migrate"), FixEffect::Fixed);

@@ -2,7 +2,7 @@
 //! a single node are compared with recordings in `replies`.
 #![cfg(unix)]
 
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 use crate::support::served::{Client, Served, serve};
 use crate::support::size::sample;

@@ -3,7 +3,7 @@
 //! The `replies` and `random_commands` modules compare the events of a single node with real ones.
 #![cfg(unix)]
 
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 use crate::support::served::{Client, Served, serve};
 

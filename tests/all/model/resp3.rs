@@ -6,7 +6,7 @@
 use std::{io::Write as _, net::Shutdown};
 
 #[cfg(unix)]
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 use crate::common;
 #[cfg(unix)]

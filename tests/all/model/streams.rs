@@ -4,7 +4,7 @@
 use crate::support::project::Project;
 use crate::support::served::{Client, Served, assert_error, assert_ok, serve, wait_until};
 use crate::support::size::sample;
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 /// Serves two shards and their replicas. The first one owns the key `b`, and its
 /// replica is on the third port.

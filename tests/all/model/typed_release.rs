@@ -1,6 +1,6 @@
 //! Nodes run the series that a scenario names, or the scenario gets a note.
 
-use sim_core::rules::Version;
+use sim_core::Version;
 use sim_scenario::listing::Origin;
 use sim_scenario::plan::Plan;
 

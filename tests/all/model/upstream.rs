@@ -12,8 +12,8 @@
 //! step such as `restart` must be impossible. A file without these lines runs once, as written, and
 //! must pass.
 
-use sim_core::rules::Version;
-use sim_runner::record::{Ending, Summary};
+use sim_core::Version;
+use sim_runner::{Ending, Summary};
 use sim_scenario::diagnostic;
 use sim_scenario::plan::Plan;
 

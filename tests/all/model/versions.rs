@@ -1,9 +1,9 @@
 //! Tests for version rules. Each test enables a single rule on Redis 6.2.3 and checks that the rule
 //! has its documented effect.
 
-use sim_core::rules::{Rule, Version};
+use sim_core::{Rule, Version};
 use sim_fuzz::trial;
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use crate::common;
 use crate::support::process::sim_command;
@@ -618,7 +618,7 @@ fn valkey_9_logs_the_slot_migration_cleanup_before_loading_an_aof() {
           "expect output contains 'Cleaning slot migration log'",
         ]"#;
     let plan = sim_scenario::load("aof", text.as_bytes(), &[]).unwrap();
-    let options = redis_cluster_sim::Options::default();
-    let finished = redis_cluster_sim::run(&plan, &options, &mut redis_cluster_sim::Silence);
+    let options = sim_runner::Options::default();
+    let finished = sim_runner::run(&plan, &options, &mut sim_runner::Silence);
     assert!(finished.summary.failure.is_none(), "{:?}", finished.summary.failure);
 }

@@ -1,7 +1,6 @@
 //! Follows the advice of `sim diagnose` on real servers in random and in enumerated states.
 
-use sim_runner::options::Options;
-use sim_runner::record::Sink;
+use sim_runner::{Options, Sink};
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, Servers};
 

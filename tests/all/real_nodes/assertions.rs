@@ -1,7 +1,6 @@
 //! The verdicts of assertions on real servers.
 
-use sim_runner::options::Options;
-use sim_runner::record::{Silence, Sink, Summary};
+use sim_runner::{Options, Silence, Sink, Summary};
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, Servers};
 

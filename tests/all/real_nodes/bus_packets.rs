@@ -1,8 +1,8 @@
 //! Decodes bus packets that were captured from real servers.
 
-use sim_core::id::Ids;
+use sim_core::Ids;
 use sim_engine::codec::bus::{WireError, decode_known_parts};
-use sim_node::wire::packet::{Epoch, GOSSIP_BYTES, HEADER_BYTES, MessageType};
+use sim_node::{Epoch, GOSSIP_BYTES, HEADER_BYTES, MessageType};
 
 /// The PONG of master `aa…` with gossip about `cc…`, in hex. `00*7` stands for seven zero bytes.
 const PONGS: [&str; 3] = [

@@ -2,13 +2,11 @@
 
 use std::net::SocketAddr;
 
-use sim_core::resp::{Args, Reply};
-use sim_engine::network::NodeNo;
-use sim_fuzz::profile::Profile;
-use sim_fuzz::real_server::FuzzedServer;
+use sim_core::{Args, Reply};
+use sim_engine::NodeNo;
+use sim_fuzz::{FuzzedServer, Profile};
 use sim_runner::interpreter::ClusterView as _;
-use sim_runner::options::Options;
-use sim_runner::record::Ending;
+use sim_runner::{Ending, Options};
 use sim_servers::virtual_time::{self, ServerRun};
 
 use crate::real_nodes::run::{scenario, with_real_servers};

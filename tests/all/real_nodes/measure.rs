@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use sim_analysis::sweep::{Measure, RunMeasurements, WorkloadSummaries};
-use sim_core::resp::{Reply, args};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, Stats};
+use sim_core::{Reply, Span, Time, args};
+use sim_engine::{Fault, NodeNo, Stats};
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent, unobservable_reason};
 

@@ -3,10 +3,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use sim_engine::invariants::Invariant;
-use sim_fuzz::real_server::FuzzedServer;
-use sim_fuzz::trial;
-use sim_fuzz::{Signature, SignatureKind};
+use sim_engine::Invariant;
+use sim_fuzz::{FuzzedServer, Signature, SignatureKind, trial};
 
 use crate::real_nodes::run::with_fake_server;
 use crate::real_nodes::servers;
@@ -24,7 +22,7 @@ fn write_profile(project: &Project, steps: u32, kinds: &[&str]) {
 
 /// Returns the table of a profile that has only these kinds of faults.
 fn weights(kinds: &[&str]) -> String {
-    let all = sim_fuzz::faults::kind::FaultKind::all().map(|kind| kind.name());
+    let all = sim_fuzz::FaultKind::all().map(|kind| kind.name());
     let weights: String =
         all.map(|name| format!("{name} = {}\n", u32::from(kinds.contains(&name)))).collect();
     format!("[weights]\n{weights}")

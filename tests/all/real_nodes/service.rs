@@ -1,10 +1,8 @@
 //! Checks the record of service of real servers against clients in the same run.
 
-use sim_engine::service::{ServiceLog, ServiceRecord};
-use sim_fuzz::profile::Profile;
-use sim_fuzz::real_server::FuzzedServer;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_engine::{ServiceLog, ServiceRecord};
+use sim_fuzz::{FuzzedServer, Profile};
+use sim_runner::{Options, Silence};
 use sim_servers::virtual_time::{Servers, run_with_clients};
 
 use crate::real_nodes::servers;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sim_core::rules::Version;
+use sim_core::Version;
 use sim_servers::virtual_time::Servers;
 
 use crate::model::upgrades::{PATHS, outcomes};

@@ -1,9 +1,8 @@
 //! Runs the scenarios in `tests/data/version_rules` on real servers, which confirms that they describe
 //! the real behaviour.
 
-use sim_core::rules::Version;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_core::Version;
+use sim_runner::{Options, Silence};
 use sim_scenario::step::Step;
 use sim_servers::virtual_time::{self, Servers};
 

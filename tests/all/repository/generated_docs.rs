@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use sim_analysis::sweep;
-use sim_core::rules::{Defect, Rule, Version};
-use sim_engine::invariants::{Exemption, Invariant};
-use sim_fuzz::faults::kind::FaultKind;
+use sim_core::{Defect, Rule, Version};
+use sim_engine::{Exemption, Invariant};
+use sim_fuzz::FaultKind;
 
 use crate::common;
 use crate::fuzz::catalogue;

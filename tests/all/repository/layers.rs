@@ -8,7 +8,7 @@ use crate::common::{self, files_below};
 /// import from lower layers, not from its own layer.
 const LAYERS: &[(&str, &[&[&str]])] = &[
     (
-        "crates/store/src",
+        "crates/core/src",
         &[
             &["connection_map", "fnv", "shared_sort", "time"],
             &["rng"],
@@ -16,10 +16,9 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["resp3"],
             &["text"],
             &["rules"],
-            &["keys"],
-            &["commands", "script"],
         ],
     ),
+    ("crates/store/src", &[&["keys"], &["commands", "script"]]),
     (
         "crates/node/src",
         &[
@@ -40,8 +39,8 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         &[
             &["network", "codec"],
             &["world"],
-            &["admin", "service", "workload"],
-            &["stage", "invariants"],
+            &["redis_cli", "service", "workload"],
+            &["simulation", "invariants"],
         ],
     ),
     (
@@ -55,25 +54,38 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
                 "hash_tag",
                 "revision",
                 "suggest",
-                "visible",
+                "escape",
             ],
             &["spelling", "units"],
-            &["pod_options", "shell", "source"],
-            &["diagnostic", "located", "roster"],
+            &["pod_options", "filters", "source"],
+            &["diagnostic", "located", "node_directory"],
             &["file", "template", "text", "tree"],
-            &["schema", "shape", "words"],
+            &["schema", "schema_check", "words"],
             &["pasted"],
             &["condition", "step_lines"],
-            &["inquiry"],
+            &["query"],
             &["step"],
             &["listing", "steps_only"],
             &["imports", "plan"],
-            &["aliases", "draft", "relocate", "written_waits"],
+            &["aliases", "draft", "relocate", "explicit_waits"],
         ],
     ),
     (
         "crates/runner/src",
-        &[&["runner", "server_log"], &["story"], &["sweep"], &["lesson"], &["report"]],
+        &[
+            &["cancellation", "failed_step", "log_line", "options", "setup", "stopwatch"],
+            &["record"],
+            &["finished", "halt", "log_files"],
+            &["interpreter"],
+            &["simulator", "warnings"],
+            &["execution"],
+            &["report", "session"],
+            &["open_run", "tests"],
+        ],
+    ),
+    (
+        "crates/analysis/src",
+        &[&["server_log", "trace"], &["sweep", "traffic"], &["lesson"], &["report"]],
     ),
     (
         "crates/servers/src",
@@ -91,7 +103,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["generate"],
             &["shrink"],
             &["campaign", "model_check"],
-            &["exposure", "on_server", "remedy"],
+            &["exposure", "real_server", "remedy"],
             &["baseline"],
             &["report"],
             &["driver"],
@@ -100,7 +112,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     (
         "crates/advice/src",
         &[
-            &["settings", "traffic"],
+            &["settings"],
             &["trial"],
             &["remedy", "start"],
             &["whatif", "diagnosis", "incident"],
@@ -110,7 +122,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     (
         "src",
         &[
-            &["api", "shipped", "challenge", "page", "live", "tradeoff"],
+            &["api", "built_in", "challenge", "page", "live", "tradeoff"],
             &["catalogue"],
             &["playground"],
             &["cli"],

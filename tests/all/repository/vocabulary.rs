@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use sim_core::rules::Rule;
-use sim_engine::invariants::Invariant;
+use sim_core::Rule;
+use sim_engine::Invariant;
 
 use crate::common;
 

@@ -1,8 +1,8 @@
 //! Tests of the work budget for Lua scripts and the memory budget for a run.
 
 #[cfg(unix)]
-use sim_core::resp::Reply;
-use sim_runner::record::Ending;
+use sim_core::Reply;
+use sim_runner::Ending;
 
 use crate::common::{run, try_run};
 #[cfg(target_os = "linux")]

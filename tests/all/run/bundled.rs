@@ -1,7 +1,7 @@
 //! Tests of the bundled scenarios. `sim test` compares their output with snapshots, and
 //! `sim test --update` updates the snapshots.
 
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use crate::common;
 use crate::support::process::sim_command;
@@ -99,7 +99,7 @@ fn the_conformance_suite_passes_on_every_version_that_it_applies_to() {
     for (index, (path, text)) in files.into_iter().enumerate() {
         let name = path.display().to_string();
         let test = sim_scenario::parse(&name, text.as_bytes(), &[]).unwrap().test.unwrap();
-        let mut versions = Vec::from_iter((1_000..).zip(sim_core::rules::Version::ALL));
+        let mut versions = Vec::from_iter((1_000..).zip(sim_core::Version::ALL));
         versions.retain(|&(_, (version, _))| test.applies_to(version));
 
         // In a plain run the versions take turns, and each scenario runs on at least one.

@@ -1,8 +1,8 @@
 //! Tests that the same scenario and seed always produce identical output, and that a different seed
 //! changes the timings but not the outcome.
 
-use sim_runner::record::Summary;
-use sim_runner::report::width::Width;
+use sim_runner::Summary;
+use sim_runner::report::Width;
 use sim_scenario::plan::Plan;
 
 use crate::common;

@@ -1,9 +1,8 @@
 //! With `auto-wait`, a script without waits gives the result that a person at the terminal sees.
 
 use redis_cluster_sim::{Cluster, load, transcript};
-use sim_runner::options::Options;
-use sim_runner::record::{Sink, Summary};
 use sim_runner::report::snapshot;
+use sim_runner::{Options, Sink, Summary};
 use sim_scenario::plan::Plan;
 
 use crate::support::procedures::{self, Procedure};
@@ -63,9 +62,8 @@ pub fn check_procedure(
 
 #[test]
 fn each_procedure_stores_its_final_state() {
-    let on_model = |plan: &Plan, sink: &mut dyn Sink| {
-        sim_runner::execution::run(plan, &Options::default(), sink).summary
-    };
+    let on_model =
+        |plan: &Plan, sink: &mut dyn Sink| sim_runner::run(plan, &Options::default(), sink).summary;
     for version in sample(1, ["6.2.3", "redis-8.10", "valkey-9.1"]) {
         for procedure in sample(2, procedures::all(version)) {
             check_procedure(&procedure, version, scaled(2_000, 15_000), &on_model);

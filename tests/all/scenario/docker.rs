@@ -1,7 +1,7 @@
 //! Tests of the ways in which containers and pods behave differently from plain processes.
 
-use sim_core::time::Span;
-use sim_runner::session::LiveSession;
+use sim_core::Span;
+use sim_runner::LiveSession;
 
 use super::names::{NAMED, assert_refused, plan, printed, text};
 use crate::common;

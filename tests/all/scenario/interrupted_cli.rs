@@ -2,9 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use sim_core::time::{Span, Time};
-use sim_runner::record::{Ending, Record, RecordEvent, Sink};
+use sim_core::{Span, Time};
 use sim_runner::report::json::JsonLines;
+use sim_runner::{Ending, Record, RecordEvent, Sink};
 use sim_scenario::plan::Plan;
 
 use crate::common;
@@ -57,7 +57,7 @@ impl Sink for CollectingSink {
 /// Runs a plan and returns the last request that redis-cli sent before it was aborted.
 fn last_request(plan: &Plan) -> Option<String> {
     let mut sink = CollectingSink::default();
-    sim_runner::execution::run(plan, &sim_runner::options::Options::default(), &mut sink);
+    sim_runner::run(plan, &sim_runner::Options::default(), &mut sink);
     sink.0.into_iter().find_map(|record| match record.what {
         RecordEvent::Aborted { last, .. } => Some(last),
         _ => None,
@@ -277,8 +277,8 @@ fn waiting_for_background_redis_cli_can_time_out() {
     let (_, summary) = common::try_run(&limited);
     assert_eq!(summary.ending, Ending::Limit);
     let until = Some(Time::ZERO + Span::secs(8));
-    let stopped = sim_runner::options::Options { until, ..Default::default() };
-    let finished = sim_runner::execution::run(&limited, &stopped, &mut CollectingSink::default());
+    let stopped = sim_runner::Options { until, ..Default::default() };
+    let finished = sim_runner::run(&limited, &stopped, &mut CollectingSink::default());
     assert_eq!(finished.summary.ending, Ending::Stopped);
 }
 
@@ -319,7 +319,7 @@ fn json_records_mark_aborted_and_background_commands() {
     let plan = plan(&steps, &[]);
     let mut bytes = Vec::new();
     let mut sink = JsonLines::new(&mut bytes, &plan);
-    sim_runner::execution::run(&plan, &sim_runner::options::Options::default(), &mut sink);
+    sim_runner::run(&plan, &sim_runner::Options::default(), &mut sink);
     let text = String::from_utf8(bytes).unwrap();
     let records: Vec<serde_json::Value> =
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();

@@ -2,11 +2,9 @@
 //! users see.
 
 use sim_analysis::trace::why::Question;
-use sim_core::rules::Version;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence, Summary};
-use sim_runner::report::transcript::Transcript;
-use sim_runner::session::LiveSession;
+use sim_core::Version;
+use sim_runner::report::Transcript;
+use sim_runner::{Ending, LiveSession, Options, Silence, Summary};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::step;
@@ -39,7 +37,7 @@ fn errors(text: &str) -> Vec<Diagnostic> {
 fn run(plan: &Plan) -> (String, Summary) {
     let mut out = Vec::new();
     let mut transcript = Transcript::new(&mut out);
-    let summary = sim_runner::execution::run(plan, &Options::default(), &mut transcript).summary;
+    let summary = sim_runner::run(plan, &Options::default(), &mut transcript).summary;
     transcript.finish().unwrap();
     let text = anstream::adapter::strip_str(&String::from_utf8(out).unwrap()).to_string();
     (text.replace("\n# ", " "), summary)
@@ -348,11 +346,8 @@ fn questions_and_control_port_accept_synonyms() {
     session.step("KILL -9 7000").unwrap();
     session.step("wait until cluster is down").unwrap();
     assert!(session.step("cluster info").unwrap().output.contains("cluster_state:fail"));
-    let replay = sim_runner::execution::run(
-        &load(&session.scenario().unwrap()),
-        &Options::default(),
-        &mut Silence,
-    );
+    let replay =
+        sim_runner::run(&load(&session.scenario().unwrap()), &Options::default(), &mut Silence);
     assert_eq!(replay.summary.fingerprint, session.fingerprint());
 }
 
@@ -482,7 +477,7 @@ fn first_scenario_runs_with_notes() {
     assert_eq!(transcript.matches("note: no node has detected `segfault 7002` yet").count(), 1);
     assert!(transcript.contains("cluster-node-timeout is 15s"), "{transcript}");
     assert!(transcript.contains("`wait until 7002 is fail`"), "{transcript}");
-    let silent = sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary;
+    let silent = sim_runner::run(&plan, &Options::default(), &mut Silence).summary;
     assert_eq!(silent.fingerprint, run(&plan).1.fingerprint);
 }
 

@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use sim_core::time::{Span, Time};
-use sim_runner::record::{Ending, Record, RecordEvent, Sink, Summary};
+use sim_core::{Span, Time};
+use sim_runner::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
@@ -58,8 +58,7 @@ fn idle_year_is_skipped_in_few_steps() {
                 [script]\nsteps = [\"kill all\", \"wait 8783h\"]\n";
     let plan = sim_scenario::load("inline", text.as_bytes(), &[]).unwrap();
     let mut ticker = Ticker(0);
-    let finished =
-        sim_runner::execution::run(&plan, &sim_runner::options::Options::default(), &mut ticker);
+    let finished = sim_runner::run(&plan, &sim_runner::Options::default(), &mut ticker);
     assert_eq!(finished.summary.ending, Ending::Done);
     assert!(finished.world.now() >= Time::ZERO + Span::secs(8_783 * 3_600));
     assert!(ticker.0 < 100, "{}", ticker.0);
@@ -336,9 +335,7 @@ impl Sink for RecordLog {
 
 fn record_run(plan: &Plan) -> RecordLog {
     let mut log = RecordLog::default();
-    let summary =
-        sim_runner::execution::run(plan, &sim_runner::options::Options::default(), &mut log)
-            .summary;
+    let summary = sim_runner::run(plan, &sim_runner::Options::default(), &mut log).summary;
     assert_eq!(summary.failure, None);
     log
 }

@@ -1,6 +1,6 @@
 //! Tests for sequences of steps, lasting expectations, ambiguous keys and passwords.
 
-use sim_runner::session::LiveSession;
+use sim_runner::LiveSession;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 

@@ -1,6 +1,6 @@
 //! Tests of the shells and redis-cli sessions that stay open while a script goes on.
 
-use sim_runner::session::LiveSession;
+use sim_runner::LiveSession;
 use sim_scenario::plan::PlannedStep;
 
 use super::names::{NAMED, UNNAMED, arguments, assert_refused, plan, printed, text};

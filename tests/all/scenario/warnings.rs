@@ -1,8 +1,8 @@
 //! Tests for scenarios that could be misread: each has the expected meaning or gets a warning.
 
-use sim_runner::record::Ending;
+use sim_runner::Ending;
+use sim_scenario::GroupKind;
 use sim_scenario::diagnostic::render_warning;
-use sim_scenario::node_directory::GroupKind;
 use sim_scenario::plan::Plan;
 
 use crate::common;

@@ -9,12 +9,9 @@ use sim_analysis::traffic::{
     ClientRecovery, FaultWindow, ShardLayout, TrafficAudit, WorkProfile, WorkRecovery, WorkWindow,
     WriteFindings,
 };
-use sim_core::resp::args;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::external::ClientAction;
-use sim_engine::workload::WriteLossCause;
-use sim_runner::session::LiveSession;
+use sim_core::{Span, args};
+use sim_engine::{ClientAction, NodeNo, WriteLossCause};
+use sim_runner::LiveSession;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
@@ -324,7 +321,7 @@ fn measuring_a_retry_does_not_change_the_data() {
     run.call(7002, &["INCR a"]);
     for node in [NodeNo(2), NodeNo(5)] {
         let entry = run.session.world().node(node).unwrap().keys.get(b"a").unwrap();
-        assert_eq!(entry.value, sim_store::keys::value::Value::String(b"2".to_vec()));
+        assert_eq!(entry.value, sim_store::keys::Value::String(b"2".to_vec()));
     }
 }
 

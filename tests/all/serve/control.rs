@@ -5,8 +5,8 @@
 use std::fs;
 use std::path::Path;
 
-use sim_core::resp::Reply;
-use sim_runner::record::Ending;
+use sim_core::Reply;
+use sim_runner::Ending;
 
 use crate::support::process::sim_command;
 use crate::support::served::{Client, assert_error, assert_replays, pong, serve, wait_until};

@@ -2,10 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use sim_core::time::Span;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence};
-use sim_runner::session::{LiveSession, StepErrorKind};
+use sim_core::Span;
+use sim_runner::{Ending, LiveSession, Options, Silence, StepErrorKind};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
@@ -44,8 +42,7 @@ fn plan_of(session: &LiveSession<'_>) -> Plan {
 
 /// Returns the ending and the fingerprint of a session's replay.
 pub(super) fn replay(session: &LiveSession<'_>) -> (Ending, u64) {
-    let summary =
-        sim_runner::execution::run(&plan_of(session), &Options::default(), &mut Silence).summary;
+    let summary = sim_runner::run(&plan_of(session), &Options::default(), &mut Silence).summary;
     (summary.ending, summary.fingerprint)
 }
 
@@ -192,8 +189,7 @@ fn the_replay_of_a_session_that_ends_during_a_step_ends_there_too() {
         });
         session.finish_step(finished).unwrap_err();
 
-        let replayed =
-            sim_runner::execution::run(&plan_of(&session), &Options::default(), &mut Silence);
+        let replayed = sim_runner::run(&plan_of(&session), &Options::default(), &mut Silence);
         let actual = (replayed.summary.ending, replayed.world.now());
         assert_eq!(actual, (Ending::Done, session.now()), "{line}");
     }

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 use crate::support::process::sim_command;
 use crate::support::project::Project;

@@ -18,7 +18,7 @@ use std::io::{ErrorKind, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use sim_core::resp::{Reply, args};
+use sim_core::{Reply, args};
 use sim_engine::codec::write_command;
 use sim_servers::process::ports;
 

@@ -7,8 +7,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use redis_cluster_sim::internal::free_port;
-use sim_core::resp::Reply;
-use sim_runner::record::Ending;
+use sim_core::Reply;
+use sim_runner::Ending;
 
 use crate::common;
 use crate::support::served::{Client, assert_error, assert_ok, assert_replays, pong, serve};

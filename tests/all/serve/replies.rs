@@ -5,7 +5,7 @@
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::Stdio;
 
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 use crate::support::process::sim_command;
 use crate::support::served::{Client, Served, serve};

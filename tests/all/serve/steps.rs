@@ -5,8 +5,8 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use sim_core::resp::Reply;
-use sim_runner::record::Ending;
+use sim_core::Reply;
+use sim_runner::Ending;
 
 use crate::support::project::Project;
 use crate::support::served::{Client, assert_error, assert_ok, assert_replays, pong, serve};

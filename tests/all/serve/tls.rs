@@ -28,7 +28,7 @@ mod enabled {
 
     use rustls::pki_types::{CertificateDer, pem::PemObject as _};
     use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
-    use sim_core::resp::args;
+    use sim_core::args;
     use sim_engine::codec::write_command;
 
     use super::run;

@@ -1,8 +1,7 @@
 //! Sends every kind of step to a node that is paused, dead or cut off.
 
-use sim_core::time::Span;
-use sim_runner::record::Ending;
-use sim_runner::session::StepErrorKind;
+use sim_core::Span;
+use sim_runner::{Ending, StepErrorKind};
 use sim_scenario::step::{
     CliRunMode, Command, Pattern, PodAction, PodStep, ProcessAction, RedisCli, Step,
 };

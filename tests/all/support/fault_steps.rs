@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_engine::world::Fault;
+use sim_core::{RngPurpose, Seed, SmallRngStream};
+use sim_engine::Fault;
 use sim_scenario::step::{Pattern, ProcessAction, Step};
 
 /// Steps are separated by `; `. `N` and `M` are two nodes, `R` is a replica if there is one, and `P`

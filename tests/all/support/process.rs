@@ -53,7 +53,7 @@ pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
 #[cfg(unix)]
 fn reset_signals() {
     use rustix::process::Signal;
-    use sim_servers::process::child::is_ignored;
+    use sim_servers::process::is_ignored;
 
     nix::sys::signal::SigSet::empty().thread_set_mask().unwrap();
 

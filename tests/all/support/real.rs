@@ -12,11 +12,8 @@ use std::time::{Duration, Instant};
 use super::tcp_host::CliOutput;
 use crate::support::process::clean_command;
 use rustix::process::Signal;
-use sim_core::resp::{Reply, args};
-use sim_servers::process::client::RespClient;
-use sim_servers::process::group::ProcessGroup;
-use sim_servers::process::ports;
-use sim_servers::process::server::Server;
+use sim_core::{Reply, args};
+use sim_servers::process::{ProcessGroup, RespClient, Server, ports};
 
 /// The timeout for every wait in this module.
 const TIMEOUT: Duration = Duration::from_secs(40);

@@ -7,9 +7,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use sim_core::resp::{Reply, args};
+use sim_core::{Reply, args};
 use sim_engine::codec::{ReplyDecoder, write_command};
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use crate::common;
 use crate::support::process::sim_command;

@@ -5,15 +5,14 @@
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use sim_core::resp::{Args, Reply};
-use sim_core::time::{Span, Wall};
+use sim_core::{Args, Reply, Span, Wall};
 use sim_engine::redis_cli::{
-    Address, Connection, ConnectionLost, Echo, ExitCode, Host, OutputStream, ShellEnvironment,
-    executor, run,
+    Address, Connection, ConnectionLost, Echo, ExitCode, Host, OutputStream, ShellEnvironment, run,
+    run_ready,
 };
+use sim_servers::process::RespClient;
 
 use super::glibc_rand::GlibcRand;
-use sim_servers::process::client::RespClient;
 
 /// The output and exit code of a redis-cli run, either ours or the real one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +60,7 @@ fn run_host(
     let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
     host.input = input.iter().map(|line| format!("{line}\n").into_bytes()).collect();
     let ExitCode(exit) =
-        executor::run_ready(run(&mut host, shell, &words)).expect("the command is not supported");
+        run_ready(run(&mut host, shell, &words)).expect("the command is not supported");
     CliOutput {
         stdout: String::from_utf8_lossy(&host.stdout).into_owned(),
         stderr: String::from_utf8_lossy(&host.stderr).into_owned(),

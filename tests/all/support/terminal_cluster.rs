@@ -2,15 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use sim_core::resp::{Args, Reply, args};
-use sim_core::rng::Seed;
-use sim_core::slot::{SLOTS, Slot, SlotSet};
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::ShellEnvironment;
-use sim_engine::redis_cli::processes::{CliId, CliStatus, Invocation};
-use sim_engine::simulation::Simulation;
-use sim_engine::world::{ClientEvent, FaultError, NodeSetup, Setup, World};
+use sim_core::{Args, Millis, Reply, SLOTS, Seed, Slot, SlotSet, Span, Time, args};
+use sim_engine::redis_cli::{CliStatus, Invocation, ShellEnvironment};
+use sim_engine::{CliId, ClientEvent, FaultError, NodeNo, NodeSetup, Setup, Simulation, World};
 use sim_node::config::Config;
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};

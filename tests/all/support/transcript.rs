@@ -5,8 +5,9 @@ use std::collections::VecDeque;
 use std::fs;
 use std::path::Path;
 
-use sim_core::slot::{Slot, SlotSet};
-use sim_engine::redis_cli::{ShellEnvironment, split_args};
+use sim_core::text::split_args;
+use sim_core::{Slot, SlotSet};
+use sim_engine::redis_cli::ShellEnvironment;
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};
 

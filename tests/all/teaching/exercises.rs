@@ -191,7 +191,7 @@ fn challenges_can_be_solved_at_the_prompt() {
                 input += &format!("wait {}us\n", at.0 - clock.0);
             }
             input += &format!("{step}\n");
-            clock = at.max(clock) + sim_core::time::Span::millis(10);
+            clock = at.max(clock) + sim_core::Span::millis(10);
         }
         let output = sim(&["challenge", &challenge.name, "-"], &input, 0);
         assert!(output.contains("matching the best") && !output.contains("Ignored"), "{output}");

@@ -5,11 +5,10 @@ use redis_cluster_sim::internal::BuiltIn;
 use serde_json::json;
 use sim_analysis::lesson::{GoalResult, check_goal, prepare_statistic, starting_scenario};
 use sim_analysis::sweep::{Seeds, Sweep};
-use sim_core::rng::Seed;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence};
+use sim_core::Seed;
+use sim_runner::{Ending, Options, Silence};
 use sim_scenario::load;
-use sim_scenario::plan::lesson::{Check, Lesson};
+use sim_scenario::plan::{Check, Lesson};
 
 use crate::support::process::sim_command;
 use crate::support::size::{IS_FULL, extended, sample, scaled};
@@ -26,7 +25,7 @@ fn assert_lessons_pass(seeds: std::ops::Range<u64>) {
         let plan = load(&shipped.name(), shipped.text(), &[]).expect("the lesson should load");
         for seed in seeds.clone().map(Seed) {
             let options = Options { seed: Some(seed), without_logs: true, ..Options::default() };
-            let summary = sim_runner::execution::run(&plan, &options, &mut Silence).summary;
+            let summary = sim_runner::run(&plan, &options, &mut Silence).summary;
             let failure = summary.failure.map(|failure| (failure.message, failure.label));
             assert_eq!(
                 summary.ending,

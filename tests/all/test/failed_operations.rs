@@ -1,8 +1,7 @@
 //! An operation that fails is never stored in silence, whatever follows it.
 
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
 use sim_runner::warnings::{self, CollectOptions};
+use sim_runner::{Options, Silence};
 use sim_scenario::step::{Operation, StepKind};
 
 use super::automatic_waits::notes;
@@ -69,7 +68,7 @@ fn remarks(operation: &str, next: &str, auto_wait: bool) -> Vec<String> {
 
     let wanted = CollectOptions { notes: true, failed_steps: false };
     let (summary, found) = warnings::collect(&mut Silence, wanted, |sink| {
-        sim_runner::execution::run(&plan, &Options::default(), sink).summary
+        sim_runner::run(&plan, &Options::default(), sink).summary
     });
     assert!(summary.failure.is_none(), "{script}: {:?}", summary.failure);
     let mut remarks = found.notes;
@@ -149,7 +148,7 @@ fn no_shipped_scenario_gets_a_note_about_a_failure_or_an_automatic_wait() {
             noted.extend(plan.notes.iter().filter(|note| note.contains("does not run")).cloned());
             let wanted = CollectOptions { notes: true, failed_steps: false };
             let (_, found) = warnings::collect(&mut Silence, wanted, |sink| {
-                sim_runner::execution::run(&plan, &Options::default(), sink)
+                sim_runner::run(&plan, &Options::default(), sink)
             });
             noted.extend(found.notes);
         }

@@ -1,6 +1,6 @@
 //! Every command that runs a script reports each kind of failed step, and none for its twin.
 
-use sim_runner::session::LiveSession;
+use sim_runner::LiveSession;
 
 use crate::support::project::{Project, unwrapped};
 use crate::support::size::extended;

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 
 use redis_cluster_sim::{Cluster, ErrorKind, Plan, Seed, Span};
 use serde_json::Value;
-use sim_core::rng::RngPurpose;
-use sim_runner::record::{Ending, Summary};
+use sim_core::RngPurpose;
+use sim_runner::{Ending, Summary};
 
 use crate::scenario::assertions::run_on_model;
 use crate::support::project::{Finished, Project, unwrapped};
@@ -58,7 +58,7 @@ fn zones(layout: &Layout) -> BTreeSet<usize> {
 /// Returns a plan that writes the keys, lets them replicate, and then runs `steps`.
 fn plan(layout: &Layout, version: &str, steps: &[&str]) -> Plan {
     let text = scenario(layout, version, &[&[WRITE, "wait 1s"], steps].concat());
-    redis_cluster_sim::load("textbook.toml", text.as_bytes(), &[]).unwrap()
+    sim_scenario::load("textbook.toml", text.as_bytes(), &[]).unwrap()
 }
 
 fn scenario(layout: &Layout, version: &str, steps: &[&str]) -> String {

@@ -1,12 +1,9 @@
 //! Tests of `sim verify --random` that use the unmodified model in place of a server.
 #![cfg(unix)]
 
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
-use sim_fuzz::model_check::{
-    Breadth, CaseResult, DifferentialCampaign, Reference, RunProperty, Verdict,
-};
+use sim_core::{Seed, Version};
 use sim_fuzz::report::differential::DifferentialReport;
+use sim_fuzz::{Breadth, CaseResult, DifferentialCampaign, Reference, RunProperty, Verdict};
 
 use crate::support::project::Project;
 use crate::support::size::extended;

@@ -5,12 +5,11 @@ use std::fmt::Write as _;
 use std::ops::ControlFlow;
 
 use rayon::prelude::*;
-use sim_advice::whatif::{TrialRunner, WhatifQuestion};
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::time::{Span, Time};
-use sim_engine::workload::ClientOutage;
-use sim_runner::options::Options;
-use sim_runner::record::{Record, RecordEvent, Sink};
+use sim_advice::trial::TrialRunner;
+use sim_advice::whatif::WhatifQuestion;
+use sim_core::{RngPurpose, Seed, SmallRngStream, Span, Time};
+use sim_engine::ClientOutage;
+use sim_runner::{Options, Record, RecordEvent, Sink};
 use sim_scenario::draft;
 use sim_scenario::plan::Plan;
 
@@ -132,7 +131,7 @@ impl RunObservations {
 fn run_scenario(plan: &Plan) -> RunObservations {
     let mut observed = RunObservations::default();
     let options = Options { seed: Some(Seed(0)), without_logs: true, ..Options::default() };
-    sim_runner::execution::run(plan, &options, &mut observed);
+    sim_runner::run(plan, &options, &mut observed);
     observed
 }
 

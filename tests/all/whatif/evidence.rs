@@ -5,12 +5,10 @@ use sim_advice::diagnosis::Diagnosis;
 use sim_advice::report::diagnosis::DiagnosisReport;
 use sim_advice::report::diagnosis::concerns::write_unsimulated;
 use sim_advice::report::whatif::{WhatifCaseResult, json};
-use sim_advice::trial;
-use sim_advice::whatif::{
-    Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, TrialRunner,
-};
-use sim_core::rng::Seed;
-use sim_scenario::file::{Directive, Directives};
+use sim_advice::trial::{self, TrialRunner};
+use sim_advice::whatif::{Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind};
+use sim_core::Seed;
+use sim_scenario::{Directive, Directives};
 
 use super::pool;
 use super::state::{SHORT_TIMEOUT, SIX_HOSTS, ask, assert_contains, report};

@@ -10,12 +10,12 @@ mod pods;
 mod state;
 
 use sim_advice::report::whatif::WhatifReport;
+use sim_advice::trial::TrialRunner;
 use sim_advice::whatif::{
-    Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, TrialRunner, WhatifQuestion,
+    Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, WhatifQuestion,
 };
 use sim_analysis::sweep::{Measure, Sweep};
-use sim_core::rng::Seed;
-use sim_core::time::Span;
+use sim_core::{Seed, Span};
 use sim_scenario::draft;
 
 use crate::support::size::{extended, sample, scaled};

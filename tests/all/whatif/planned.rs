@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use sim_advice::whatif::{Advice, FaultOutcome, NoRecoveryReason, WhatifQuestion};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::draft;
 
 use super::{A_DEAD_PROCESS, THREE_HOSTS, answer, hit, question, render};

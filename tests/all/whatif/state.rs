@@ -3,11 +3,12 @@
 
 use std::fmt::Write as _;
 
+use sim_advice::CredentialError;
+use sim_advice::trial::TrialRunner;
 use sim_advice::whatif::{
-    Advice, CredentialError, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, TrialRunner,
-    WhatifQuestion,
+    Advice, FaultOutcome, NoRecoveryReason, Prediction, TargetKind, WhatifQuestion,
 };
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::draft;
 
 use super::{NODES, THREE_HOSTS, answer, pool, question, render};

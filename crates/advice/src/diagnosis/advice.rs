@@ -1,8 +1,7 @@
 //! The advice that a diagnosis gives.
 
 use crate::diagnosis::Problem;
-use sim_core::id::NodeId;
-use sim_core::slot::SlotSet;
+use sim_core::{NodeId, SlotSet};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 
 /// A problem and its part of the plan. The remedies of all findings are meant to be applied in
@@ -75,11 +74,11 @@ pub struct AdviceBranch {
     /// The test for whether the node in `case` has a copy at all.
     pub condition: Option<Precondition>,
     /// The master whose failure this branch repairs.
-    pub master: Option<NodeId>,
+    pub(crate) master: Option<NodeId>,
     /// The keys that are lost if this branch is followed.
     pub loss: Option<KeyLoss>,
     /// The nodes to start before running the commands.
-    pub starts: Vec<NodeId>,
+    pub(crate) starts: Vec<NodeId>,
     pub commands: Vec<String>,
     /// The checks and backups that precede the commands.
     pub safeguards: Vec<Safeguard>,
@@ -125,22 +124,22 @@ pub enum BranchCase {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Safeguard {
-    pub test: SafetyTest,
+    pub(crate) test: SafetyTest,
     /// Whether the input already fails the test, so that the step is withheld.
-    pub has_failed: bool,
+    pub(crate) has_failed: bool,
     /// The nodes that have the copies.
-    pub nodes: Vec<NodeId>,
+    pub(crate) nodes: Vec<NodeId>,
     /// The slots that the test is about.
-    pub slots: SlotSet,
+    pub(crate) slots: SlotSet,
     pub checks: Vec<String>,
     /// The commands that write the copies of running nodes to disk.
-    pub backups: Vec<String>,
+    pub(crate) backups: Vec<String>,
     /// The commands that copy missing keys from a standalone server to the cluster.
-    pub restores: Vec<String>,
+    pub(crate) restores: Vec<String>,
     /// The commands that prevent elections during the step.
-    pub election_blocks: Vec<String>,
+    pub(crate) election_blocks: Vec<String>,
     /// The commands that allow them again.
-    pub election_unblocks: Vec<String>,
+    pub(crate) election_unblocks: Vec<String>,
 }
 
 impl Safeguard {
@@ -221,7 +220,7 @@ impl RepairPhase {
 /// The observation that decides whether a step is safe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum SafetyTest {
+pub(crate) enum SafetyTest {
     /// The copy that is kept must be the most recent one.
     NewestCopy(Option<Staleness>),
     /// No replica may be ahead of its master.

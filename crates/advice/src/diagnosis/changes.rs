@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::diagnosis::evidence::queried_node;
 use crate::diagnosis::symptoms::name;
 use sim_analysis::trace::format::slots_phrase;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 use sim_scenario::listing::{ListedEntry, ListedHealth, NodeListing};
 
 /// Returns true if both listings are CLUSTER NODES replies from the same node.

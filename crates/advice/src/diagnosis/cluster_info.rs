@@ -1,7 +1,7 @@
 //! Interprets the counters of CLUSTER INFO, reply by reply.
 
 use crate::diagnosis::Symptom;
-use sim_core::slot::SLOTS;
+use sim_core::SLOTS;
 use sim_scenario::listing::{Evidence, EvidenceKind};
 
 /// Returns the symptoms in all replies, each with the fields that show it.

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::diagnosis::evidence::host_text;
 use crate::diagnosis::{Diagnosis, Problem, Symptom, symptoms, union};
 use crate::start::CredentialError;
-use sim_core::id::NodeId;
-use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::{NodeId, SLOTS, SlotSet};
 use sim_scenario::listing::{Evidence, EvidenceKind, ListedHost, NodeListing};
 
 /// Evidence that rules out an all-clear, but is not enough to plan a repair.
@@ -101,7 +100,7 @@ impl Diagnosis {
 
     /// Returns the lines that were not understood and do not look like errors, with their counts.
     #[must_use]
-    pub fn ignored_lines(&self) -> Vec<(&str, usize)> {
+    pub(crate) fn ignored_lines(&self) -> Vec<(&str, usize)> {
         let lines = count_distinct(&self.signals)
             .into_iter()
             .filter(|(evidence, _)| evidence.kind == EvidenceKind::Text);

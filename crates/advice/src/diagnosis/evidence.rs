@@ -6,9 +6,7 @@ use std::net::SocketAddr;
 use crate::diagnosis::advice::append_new;
 use crate::diagnosis::{Diagnosis, Problem};
 use crate::remedy::NodeAccess;
-use sim_core::id::NodeId;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::{NodeId, SLOTS, SharedSort, SlotSet};
 use sim_scenario::listing::{
     Evidence, EvidenceKind, ListedEntry, ListedHost, ListedNode, ListedRole, MergedListings,
     NodeListing, is_synthetic,
@@ -195,7 +193,7 @@ impl Diagnosis {
 
     /// Returns the slots that a node outside the cluster claims.
     #[must_use]
-    pub fn non_member_claims(&self, id: NodeId) -> Option<&SlotSet> {
+    pub(crate) fn non_member_claims(&self, id: NodeId) -> Option<&SlotSet> {
         let mut entries = self.non_members.iter().flat_map(|view| &view.entries);
         entries.find(|entry| entry.id == id && !entry.slots.is_empty()).map(|entry| &entry.slots)
     }

@@ -10,11 +10,11 @@ use sim_scenario::listing::{
 /// The symptoms in input from which no cluster can be modelled. It never justifies an all-clear.
 #[derive(Debug)]
 pub struct Excerpt {
-    pub symptoms: SymptomEvidence,
+    pub(crate) symptoms: SymptomEvidence,
     /// The lines that are neither routine nor evidence of a symptom, with their counts.
-    pub other_lines: Vec<(String, usize)>,
+    pub(crate) other_lines: Vec<(String, usize)>,
     /// The first error in a listing and its line number, if the input has a listing at all.
-    pub parse_error: Option<(ListingErrorKind, usize)>,
+    pub(crate) parse_error: Option<(ListingErrorKind, usize)>,
 }
 
 impl Excerpt {

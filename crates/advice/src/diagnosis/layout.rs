@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::push_if_nonempty;
 use crate::diagnosis::{Diagnosis, Problem, is_slotless_master};
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
+use sim_core::{NodeId, majority};
 use sim_scenario::listing::ListedNode;
 
 /// The minimum number of masters needed to keep a quorum when one master fails.

@@ -10,8 +10,7 @@ use crate::diagnosis::{
     TestedRemedy, is_slotless_master,
 };
 use crate::remedy::Action;
-use sim_core::id::NodeId;
-use sim_core::slot::SlotSet;
+use sim_core::{NodeId, SlotSet};
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
 
 /// The remedies that have been accepted so far.

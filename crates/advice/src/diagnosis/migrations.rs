@@ -9,7 +9,7 @@ use crate::diagnosis::setup::HistorySetup;
 use crate::diagnosis::{Diagnosis, OpenSlotMove};
 use crate::remedy::{Action, OPEN_SLOT_KEYS};
 use crate::trial;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
 

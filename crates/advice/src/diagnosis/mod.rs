@@ -36,28 +36,28 @@ mod tests;
 mod views;
 mod zones;
 
-pub(crate) use advice::RepairPhase;
-pub use advice::{
+pub use crate::diagnosis::advice::{
     AdviceBranch, BranchCase, Deferral, DiagnosisFinding, KeyLoss, Precondition, RemedyError,
-    RemedyKind, Safeguard, SafetyTest, Staleness, TestedRemedy,
+    RemedyKind, Safeguard, Staleness, TestedRemedy,
 };
-pub use concerns::{Concern, MissingEvidence};
-pub use excerpt::Excerpt;
+pub use crate::diagnosis::concerns::{Concern, MissingEvidence};
+pub use crate::diagnosis::excerpt::Excerpt;
+pub use crate::diagnosis::options::ZoneError;
+pub use crate::diagnosis::symptoms::Symptom;
+pub use crate::diagnosis::zones::ZoneProblem;
+pub(crate) use advice::RepairPhase;
+pub(crate) use advice::SafetyTest;
 pub(crate) use history::{has_never_connected, link_down_seconds};
-pub use options::ZoneError;
 pub(crate) use safety::KeyLossEvidence;
 pub(crate) use service::Availability;
-pub use symptoms::{Symptom, SymptomEvidence};
-pub use zones::{ZoneProblem, ZoneRisk};
+pub(crate) use zones::ZoneRisk;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::start::CredentialError;
-use sim_core::id::NodeId;
-use sim_core::rules::Version;
-use sim_core::slot::{Slot, SlotSet};
-use sim_scenario::file::Directives;
+use sim_core::{NodeId, Slot, SlotSet, Version};
+use sim_scenario::Directives;
 use sim_scenario::listing::{
     Evidence, ListedCluster, ListedNode, ListingError, MergedListings, NodeListing, Origin,
 };
@@ -179,11 +179,11 @@ pub enum Problem {
 /// An open slot: one that is migrating, importing, or both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OpenSlotMove {
-    pub slot: Slot,
+    pub(crate) slot: Slot,
     /// The node that is migrating the slot away.
-    pub from: Option<NodeId>,
+    pub(crate) from: Option<NodeId>,
     /// The node that is importing the slot.
-    pub to: Option<NodeId>,
+    pub(crate) to: Option<NodeId>,
 }
 
 /// Returns true if a listing has a single node, and that node is not a member of `cluster`.
@@ -279,19 +279,19 @@ impl Diagnosis {
 
     /// Returns the number of listings.
     #[must_use]
-    pub fn listing_count(&self) -> usize {
+    pub(crate) fn listing_count(&self) -> usize {
         self.views.len() + self.non_members.len()
     }
 
     /// Returns true if none of the listings uses a format that shows failed nodes.
     #[must_use]
-    pub fn may_hide_failures(&self) -> bool {
+    pub(crate) fn may_hide_failures(&self) -> bool {
         !self.views.is_empty() && self.views.iter().all(NodeListing::hides_failures)
     }
 
     /// Returns true if the listings might omit replicas that are down.
     #[must_use]
-    pub fn may_hide_replicas(&self) -> bool {
+    pub(crate) fn may_hide_replicas(&self) -> bool {
         // `redis-cli --cluster check` does not report the roles of the nodes that it could not
         // reach.
         let missing = self.merged.missing.len();
@@ -326,7 +326,7 @@ impl Diagnosis {
     /// Returns only the problems that currently make slots unavailable, along with their tested
     /// remedies.
     #[must_use]
-    pub fn outages(&self) -> Vec<DiagnosisFinding> {
+    pub(crate) fn outages(&self) -> Vec<DiagnosisFinding> {
         self.plan(self.outage_problems())
     }
 
@@ -338,14 +338,14 @@ impl Diagnosis {
     }
 
     #[must_use]
-    pub fn node(&self, id: NodeId) -> Option<&ListedNode> {
+    pub(crate) fn node(&self, id: NodeId) -> Option<&ListedNode> {
         self.cluster().nodes.iter().find(|node| node.id == id)
     }
 
     /// Returns a node's address for use in messages, or an abbreviated ID if the address is
     /// unknown.
     #[must_use]
-    pub fn name(&self, id: NodeId) -> String {
+    pub(crate) fn name(&self, id: NodeId) -> String {
         let known = self.node(id).filter(|node| self.has_host(node) && !node.facts.is_port_assumed);
         let name = known.map(ListedNode::display_name).or_else(|| self.non_member_name(id));
         name.unwrap_or_else(|| format!("{}...", &id.to_string()[..8]))
@@ -379,7 +379,7 @@ impl Diagnosis {
 
     /// Returns the given masters, followed by any of their replicas that are down.
     #[must_use]
-    pub fn with_dead_replicas(&self, masters: &[NodeId]) -> Vec<NodeId> {
+    pub(crate) fn with_dead_replicas(&self, masters: &[NodeId]) -> Vec<NodeId> {
         let replicas = masters.iter().flat_map(|master| self.replicas(*master));
         let dead = replicas.filter(|node| !node.is_up).map(|node| node.id);
         masters.iter().copied().chain(dead).collect()
@@ -387,7 +387,7 @@ impl Diagnosis {
 
     /// Returns the live replicas of `masters` that have automatic failover disabled.
     #[must_use]
-    pub fn nofailover_replicas(&self, masters: &[NodeId]) -> Vec<NodeId> {
+    pub(crate) fn nofailover_replicas(&self, masters: &[NodeId]) -> Vec<NodeId> {
         let replicas = masters.iter().flat_map(|master| self.replicas(*master));
         replicas.filter(|node| node.is_up && node.nofailover).map(|node| node.id).collect()
     }
@@ -395,11 +395,5 @@ impl Diagnosis {
     /// Returns true if a master and all of its replicas are down.
     fn is_shard_down(&self, master: &ListedNode) -> bool {
         !master.is_up && self.replicas(master.id).all(|replica| !replica.is_up)
-    }
-
-    /// Returns the IP addresses of all nodes.
-    #[must_use]
-    pub fn hosts(&self) -> BTreeSet<IpAddr> {
-        self.cluster().nodes.iter().map(|node| node.address.ip()).collect()
     }
 }

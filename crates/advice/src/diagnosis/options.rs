@@ -2,8 +2,8 @@
 
 use crate::diagnosis::{Diagnosis, Staleness};
 use crate::start::Credentials;
-use sim_core::id::NodeId;
-use sim_scenario::file::Directives;
+use sim_core::NodeId;
+use sim_scenario::Directives;
 
 /// An invalid assignment of hosts to zones.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -9,7 +9,7 @@ use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
 use crate::diagnosis::{
     AdviceBranch, Deferral, Diagnosis, DiagnosisFinding, Problem, RemedyError, TestedRemedy,
 };
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 impl DiagnosisFinding {
     /// Creates a finding that is left for the next round unless it is settled.
@@ -44,7 +44,7 @@ impl DiagnosisFinding {
 impl Diagnosis {
     /// Finds and tests the remedies for `problems`, which must come from [`Diagnosis::problems`].
     #[must_use]
-    pub fn plan(&self, problems: Vec<Problem>) -> Vec<DiagnosisFinding> {
+    pub(crate) fn plan(&self, problems: Vec<Problem>) -> Vec<DiagnosisFinding> {
         let mut findings: Vec<DiagnosisFinding> =
             problems.into_iter().map(DiagnosisFinding::deferred).collect();
 

@@ -17,9 +17,8 @@ use crate::diagnosis::{
 };
 use crate::remedy::{Action, Score, is_replication_working};
 use crate::trial::{ShardOutcome, TrialRun};
-use sim_core::rng::Seed;
-use sim_core::shared_sort::SharedSort;
-use sim_engine::world::World;
+use sim_core::{Seed, SharedSort};
+use sim_engine::World;
 use sim_scenario::argv;
 
 /// The tested advice for all broken shards.

@@ -11,10 +11,7 @@ use crate::diagnosis::setup::PlaceholderAddress;
 use crate::diagnosis::shards::GOSSIP_SECS;
 use crate::diagnosis::{Diagnosis, Problem, RemedyKind, spread, stopped_addresses};
 use crate::remedy::{Action, FailoverOption};
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{NodeId, SharedSort, Slot, SlotSet, majority};
 use sim_scenario::listing::{ListedNode, ListedRole};
 
 type ProposedRemedy = Option<(RemedyKind, Vec<Action>)>;

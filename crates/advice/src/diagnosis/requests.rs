@@ -5,8 +5,7 @@ use crate::diagnosis::setup::PlaceholderAddress;
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
 use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind};
 use crate::remedy::NodeAccess;
-use sim_core::id::NodeId;
-use sim_core::slot::SLOTS;
+use sim_core::{NodeId, SLOTS};
 use sim_scenario::argv;
 use sim_scenario::listing::{EvidenceKind, ListedHealth, ListedNode};
 

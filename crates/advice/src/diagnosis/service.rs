@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::{push_if_nonempty, queried_node};
 use crate::diagnosis::{Concern, Diagnosis, OpenSlotMove, Problem};
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
-use sim_core::slot::SlotSet;
+use sim_core::{NodeId, SlotSet, majority};
 use sim_scenario::listing::{EvidenceKind, ListedNode};
 
 /// The state of the slots, as far as the input shows it.

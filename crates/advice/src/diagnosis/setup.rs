@@ -8,18 +8,12 @@ use crate::diagnosis::{Diagnosis, RemedyError, union};
 use crate::remedy::{self, Action, CommandFormatter, NodeAccess, Score};
 use crate::start::StartingState;
 use crate::trial::{self, TrialRun};
-use sim_core::id::NodeId;
-use sim_core::rng::Seed;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, World};
-use sim_scenario::argv;
-use sim_scenario::file::{ClusterTable, Directive, NodeTable, ScenarioFile};
+use sim_core::{NodeId, Seed, Slot, SlotSet, Span};
+use sim_engine::{Fault, NodeNo, World};
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole, NodeFacts};
-use sim_scenario::located::Located;
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
+use sim_scenario::{ClusterTable, Directive, Located, NodeTable, ScenarioFile, argv};
 
 /// The longest time that the cluster is given to settle after a remedy.
 const HORIZON: Span = Span::secs(180);
@@ -101,7 +95,7 @@ pub(super) struct HistorySetup {
 impl Diagnosis {
     /// Returns true if only a part of the cluster is simulated.
     #[must_use]
-    pub fn is_scaled_down(&self) -> bool {
+    pub(crate) fn is_scaled_down(&self) -> bool {
         self.cluster().nodes.len() > UNSCALED_SIZE_MAX
     }
 

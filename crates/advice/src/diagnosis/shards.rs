@@ -8,11 +8,7 @@ use crate::diagnosis::reproduction::BLACKLIST_SECS;
 use crate::diagnosis::setup::{PlaceholderAddress, absent_node};
 use crate::diagnosis::{Diagnosis, RemedyKind, is_slotless_master};
 use crate::remedy::{Action, FailoverOption};
-use sim_core::id::NodeId;
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::rules::majority;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::{NodeId, RngPurpose, SLOTS, Seed, SharedSort, SlotSet, majority};
 use sim_scenario::listing::{ListedCluster, ListedEntry, ListedNode, ListedRole};
 
 /// The seconds that a change needs to reach all nodes through gossip.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::diagnosis::symptoms::name;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 use sim_scenario::listing::{ListedEntry, NodeListing};
 
 /// Describes each address that several nodes share, with the IDs of those nodes.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::diagnosis::cluster_info;
-use sim_core::slot::SLOTS;
+use sim_core::SLOTS;
 use sim_scenario::listing::{
     Evidence, EvidenceKind, ListedEntry, ListedFlags, ListedHealth, ListedHost, NodeListing,
 };
@@ -72,7 +72,7 @@ pub enum Symptom {
 }
 
 /// The evidence for each symptom: lines of the input, or the names of nodes.
-pub type SymptomEvidence = BTreeMap<Symptom, Vec<String>>;
+pub(crate) type SymptomEvidence = BTreeMap<Symptom, Vec<String>>;
 
 /// Returns the symptoms in `listings` and `evidences`, each with its evidence.
 pub(super) fn find(listings: &[NodeListing], evidences: &[Evidence]) -> SymptomEvidence {

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::queried_node;
 use crate::diagnosis::{Diagnosis, Problem};
-use sim_core::id::NodeId;
-use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::{NodeId, SLOTS, SlotSet};
 use sim_scenario::listing::{EvidenceKind, NodeListing};
 
 impl Diagnosis {

@@ -2,22 +2,21 @@
 
 use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::{Diagnosis, Problem};
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
+use sim_core::{NodeId, majority};
 use sim_scenario::listing::ListedNode;
 
 /// A zone whose loss would make slots unavailable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ZoneProblem {
-    pub kind: ZoneRisk,
-    pub zone: String,
+    pub(crate) kind: ZoneRisk,
+    pub(crate) zone: String,
     /// The masters in the zone that the problem concerns.
-    pub masters: Vec<NodeId>,
+    pub(crate) masters: Vec<NodeId>,
 }
 
 /// The reason why the cluster depends on a zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ZoneRisk {
+pub(crate) enum ZoneRisk {
     /// All nodes are in the zone.
     AllNodes,
     /// At least half of the masters with slots are in the zone.

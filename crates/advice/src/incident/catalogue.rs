@@ -7,8 +7,8 @@ use std::sync::LazyLock;
 
 use serde::Deserialize;
 
-use crate::incident::log_line::LogLevel;
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
+use sim_runner::log_line::LogLevel;
 
 /// Patterns are indexed by this many leading bytes.
 const KEY_BYTES: usize = 3;
@@ -20,15 +20,15 @@ const ERROR_WORDS: &str = "error fail fatal panic unable cannot can't couldn't d
 /// A group of messages with a common meaning.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LogTopic {
-    pub name: String,
-    pub meaning: String,
+pub(crate) struct LogTopic {
+    pub(crate) name: String,
+    pub(crate) meaning: String,
     #[serde(default)]
-    pub weight: LogSeverity,
+    pub(crate) weight: LogSeverity,
     /// The event that shows that the problem is over.
-    pub ends_with: Option<TopicEndCondition>,
+    pub(crate) ends_with: Option<TopicEndCondition>,
     /// Advice that only applies if the logs do not show that event.
-    pub if_ongoing: Option<String>,
+    pub(crate) if_ongoing: Option<String>,
     #[serde(default)]
     patterns: Vec<String>,
     pub(super) subject: Option<TopicSubject>,
@@ -54,7 +54,7 @@ pub(super) enum TopicSubject {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum LogSeverity {
+pub(crate) enum LogSeverity {
     /// A problem after which the server may exit without logging a shutdown.
     Fatal,
     #[default]
@@ -68,7 +68,7 @@ pub enum LogSeverity {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum TopicEndCondition {
+pub(crate) enum TopicEndCondition {
     Sync,
     StateOk,
 }

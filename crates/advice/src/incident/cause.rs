@@ -1,11 +1,11 @@
 //! Decides why a node failed. Each rule needs a line that the other causes do not produce.
 
 use crate::incident::episode::{DETECTION_MAX, EntryRef, Episode};
-use crate::incident::fact::LogFact;
 use crate::incident::log::{NodeLog, ProcessEnd};
-use crate::incident::log_line::LogRole;
 use crate::incident::reader::LogEntry;
 use crate::incident::unresponsive;
+use sim_analysis::server_log::fact::LogFact;
+use sim_runner::log_line::LogRole;
 
 /// A replica retries once a second, so a refusal that is this recent is still current.
 const RETRY_INTERVAL_MAX: i64 = 1_200;
@@ -15,7 +15,7 @@ const EXIT_QUOTES_MAX: usize = 3;
 
 /// The cause of a failure, and the kind of evidence for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FailureCause {
+pub(crate) enum FailureCause {
     /// The server wrote a crash report.
     CrashReport,
     /// The process exited without logging a shutdown.

@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::incident::fact::LogFact;
 use crate::incident::log::{NodeLog, UNKNOWN_SKEW};
 use crate::incident::reader::LogEntry;
-use sim_core::id::NodeId;
+use sim_analysis::server_log::fact::LogFact;
+use sim_core::NodeId;
 
 /// Offsets that differ by less than this many milliseconds confirm each other.
 const TOLERANCE: i64 = 400;

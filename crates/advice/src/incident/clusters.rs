@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::incident::LogError;
-use crate::incident::fact::{self, LogFact};
 use crate::incident::log::NodeLog;
-use crate::incident::log_line::LogRole;
-use sim_core::id::NodeId;
+use sim_analysis::server_log::fact::{self, LogFact};
+use sim_core::NodeId;
+use sim_runner::log_line::LogRole;
 use sim_scenario::listing::ListedCluster;
 
 /// Rejects input that does not come from one cluster. Otherwise, returns the indices of the logs

@@ -2,24 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use crate::incident::log_line::LogLevel;
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
+use sim_runner::log_line::LogLevel;
 
 /// Further kinds of lines are only counted. Warnings have as many places again.
 const GROUPS_MAX: usize = 100;
 
 /// Lines that differ only in numbers, addresses and IDs, represented by the first of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LineGroup {
-    pub file: String,
-    pub line: u64,
-    pub level: LogLevel,
-    pub text: String,
-    pub count: u64,
+pub(crate) struct LineGroup {
+    pub(crate) file: String,
+    pub(crate) line: u64,
+    pub(crate) level: LogLevel,
+    pub(crate) text: String,
+    pub(crate) count: u64,
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct LineCounts {
+pub(crate) struct LineCounts {
     groups: BTreeMap<String, LineGroup>,
     ungrouped: u64,
 }
@@ -27,13 +27,13 @@ pub struct LineCounts {
 impl LineCounts {
     /// Returns the number of lines, including those that are in no group.
     #[must_use]
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.ungrouped + self.groups.values().map(|group| group.count).sum::<u64>()
     }
 
     /// Returns the groups, the most severe first.
     #[must_use]
-    pub fn groups(&self) -> Vec<&LineGroup> {
+    pub(crate) fn groups(&self) -> Vec<&LineGroup> {
         let mut groups: Vec<&LineGroup> = self.groups.values().collect();
         groups.shared_sort_by_key(|group| (group.level, &group.file, group.line));
         groups

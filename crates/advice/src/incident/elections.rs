@@ -4,9 +4,9 @@
 use crate::incident::episode::{
     DETECTION_MAX, ELECTION_DELAY_MAX, EntryRef, Episode, EpisodeFinder,
 };
-use crate::incident::fact::LogFact;
 use crate::incident::identity::NodeKey;
-use sim_core::id::NodeId;
+use sim_analysis::server_log::fact::LogFact;
+use sim_core::NodeId;
 
 /// An election may seem to precede the FAIL flag by this many milliseconds.
 const CLOCK_ERROR: i64 = 200;

@@ -1,12 +1,11 @@
 //! Groups the lines of all logs into episodes, one for each failure or failover of a node.
 
-use crate::incident::fact::LogFact;
 use crate::incident::identity::{Identities, NodeKey};
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::single;
-use sim_core::id::NodeId;
-use sim_core::shared_sort::SharedSort;
+use sim_analysis::server_log::fact::LogFact;
+use sim_core::{NodeId, SharedSort};
 
 /// Only this many of the latest signs of each kind are examined.
 pub(super) const ENTRIES_PER_KIND_MAX: usize = 300;

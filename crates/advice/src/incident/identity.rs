@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::incident::fact::{self, LogFact};
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::single;
-use sim_core::id::NodeId;
+use sim_analysis::server_log::fact::{self, LogFact};
+use sim_core::NodeId;
 use sim_scenario::listing::ListedCluster;
 
 const ID_LENGTH: usize = 40;

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::incident::fact::LogFact;
-use crate::incident::log_line::LogRole;
 use crate::incident::reader::{LogEntry, LogSource};
-use sim_core::id::NodeId;
-use sim_core::shared_sort::SharedSort;
+use sim_analysis::server_log::fact::LogFact;
+use sim_core::{NodeId, SharedSort};
+use sim_runner::log_line::LogRole;
 
 /// Containers reuse the pids below this one, so these do not identify a process.
 const CONTAINER_PIDS: u32 = 100;

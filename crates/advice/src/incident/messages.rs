@@ -6,23 +6,23 @@ use crate::incident::LoggedIncident;
 use crate::incident::catalogue::{self, LogSeverity, LogTopic, TopicEndCondition, TopicSubject};
 use crate::incident::counts::{LineCounts, LineGroup};
 use crate::incident::episode::DETECTION_MAX;
-use crate::incident::fact::{self, LogFact};
 use crate::incident::log::NodeLog;
-use crate::incident::log_line::LogLevel;
 use crate::incident::reader::LogEntry;
 use crate::incident::sequences;
 use crate::incident::symptoms::{self, EndedProblem};
+use sim_analysis::server_log::fact::{self, LogFact};
+use sim_runner::log_line::LogLevel;
 use sim_scenario::listing::NodeListing;
 
 /// The lines of one topic.
 #[derive(Debug, Clone)]
-pub struct ExplainedLines {
-    pub topic: &'static LogTopic,
-    pub lines: LineCounts,
+pub(crate) struct ExplainedLines {
+    pub(crate) topic: &'static LogTopic,
+    pub(crate) lines: LineCounts,
     /// Explanations of the variants among the lines, such as their error codes.
-    pub details: Vec<&'static str>,
+    pub(crate) details: Vec<&'static str>,
     /// Each log with such a line later shows the event that ends the problem.
-    pub has_ended: bool,
+    pub(crate) has_ended: bool,
 }
 
 /// Returns the topics to report, given the lines that the reader has counted for each.

@@ -7,7 +7,7 @@
 //! The absence of a line is weak evidence, because an idle node logs nothing and an excerpt may be
 //! incomplete. If the lines fit several causes, the result is one of the undecided causes.
 //!
-//! Apart from that, each line is routine, belongs to a [`LogTopic`], or is reported as not understood.
+//! Apart from that, each line is routine, belongs to a [`LogTopic`](catalogue::LogTopic), or is reported as not understood.
 
 mod catalogue;
 mod cause;
@@ -35,26 +35,23 @@ mod symptoms;
 mod tests;
 mod unresponsive;
 
-pub use crate::incident::catalogue::{LogSeverity, LogTopic, TopicEndCondition};
-pub use crate::incident::cause::FailureCause;
-pub use crate::incident::counts::{LineCounts, LineGroup};
-pub use crate::incident::log_line::LogLevel;
-pub(crate) use crate::incident::log_line::has_year;
-pub use crate::incident::messages::ExplainedLines;
+pub(crate) use crate::incident::catalogue::{LogSeverity, TopicEndCondition};
+pub(crate) use crate::incident::cause::FailureCause;
+pub(crate) use crate::incident::counts::LineCounts;
+pub(crate) use crate::incident::messages::ExplainedLines;
 pub use crate::incident::outcome::FailoverOutcome;
 pub use crate::incident::reader::{LogReader, NonLogText, is_log};
 pub use crate::incident::replay::{IncidentScenario, REPLAY_HEADER};
-pub use crate::incident::stack::StackTrace;
+pub(crate) use crate::incident::stack::StackTrace;
+pub(crate) use sim_runner::log_line::LogLevel;
+pub(crate) use sim_runner::log_line::has_year;
 
 use crate::incident::episode::{EntryRef, Episode, EpisodeFinder};
-use crate::incident::fact::LogFact;
 use crate::incident::identity::{Identities, NodeKey};
 use crate::incident::log::NodeLog;
 use crate::incident::outcome::OutcomeFinder;
-use sim_analysis::server_log::fact;
-use sim_core::id::NodeId;
-use sim_core::shared_sort::SharedSort;
-use sim_runner::log_line;
+use sim_analysis::server_log::fact::LogFact;
+use sim_core::{NodeId, SharedSort};
 use sim_scenario::listing::{ListedCluster, NodeListing, Origin};
 
 /// Only the latest incidents are reported.
@@ -91,14 +88,14 @@ fn single<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
 
 /// A quoted log line.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LogQuote {
+pub(crate) struct LogQuote {
     /// The time on the common clock.
-    pub at: i64,
-    pub file: String,
-    pub line: u64,
+    pub(crate) at: i64,
+    pub(crate) file: String,
+    pub(crate) line: u64,
     /// The name of the log.
-    pub log: String,
-    pub text: String,
+    pub(crate) log: String,
+    pub(crate) text: String,
 }
 
 /// A node, as far as the logs identify it.
@@ -107,66 +104,66 @@ pub struct LoggedNode {
     pub id: Option<NodeId>,
     pub address: Option<String>,
     /// The name of its log.
-    pub log: Option<String>,
+    pub(crate) log: Option<String>,
 }
 
 /// A failure or a failover of one node.
 #[derive(Debug, Clone)]
 pub struct LoggedIncident {
     pub node: LoggedNode,
-    pub is_master: Option<bool>,
-    pub cause: FailureCause,
+    pub(crate) is_master: Option<bool>,
+    pub(crate) cause: FailureCause,
     pub outcome: FailoverOutcome,
-    pub successor: LoggedNode,
+    pub(crate) successor: LoggedNode,
     /// The time of the first sign of the incident.
-    pub at: i64,
+    pub(crate) at: i64,
     /// The time at which the process exited, if a line shows it.
-    pub exited_at: Option<i64>,
-    pub flagged_at: Option<i64>,
-    pub promoted_at: Option<i64>,
+    pub(crate) exited_at: Option<i64>,
+    pub(crate) flagged_at: Option<i64>,
+    pub(crate) promoted_at: Option<i64>,
     pub returned_at: Option<i64>,
     /// The time at which a peer's cluster state returned to `ok` before it cleared the FAIL flag.
     /// After a loss of the majority, the time at which the last node's state did.
-    pub recovered_at: Option<i64>,
-    pub has_returned_as_replica: bool,
+    pub(crate) recovered_at: Option<i64>,
+    pub(crate) has_returned_as_replica: bool,
     /// The master restarted without data, and a replica then copied it.
     pub wiped_replica: bool,
     /// No particular node is known to have failed, but some nodes lost the majority.
-    pub is_majority_loss: bool,
+    pub(crate) is_majority_loss: bool,
     /// The node's log begins after the failure, as that of a restarted container does.
-    pub lacks_earlier_lines: bool,
-    pub is_matched_by_time: bool,
+    pub(crate) lacks_earlier_lines: bool,
+    pub(crate) is_matched_by_time: bool,
     /// The cause assumes that the node's log has not been cut short.
-    pub assumes_complete_log: bool,
+    pub(crate) assumes_complete_log: bool,
     /// The same process continued, so a [`FailureCause::Unresponsive`] node stalled or was cut off.
-    pub has_survived: bool,
-    pub evidence: Vec<LogQuote>,
+    pub(crate) has_survived: bool,
+    pub(crate) evidence: Vec<LogQuote>,
 }
 
 /// A node's log and the correction of its clock.
 #[derive(Debug, Clone)]
-pub struct LogSummary {
-    pub name: String,
-    pub shift: i64,
-    pub is_aligned: bool,
+pub(crate) struct LogSummary {
+    pub(crate) name: String,
+    pub(crate) shift: i64,
+    pub(crate) is_aligned: bool,
     /// The log shares no ID with the others and shows no sign of their failures.
-    pub is_unrelated: bool,
-    pub is_mixed: bool,
+    pub(crate) is_unrelated: bool,
+    pub(crate) is_mixed: bool,
 }
 
 #[derive(Debug, Clone)]
 pub struct LogAnalysis {
     pub incidents: Vec<LoggedIncident>,
-    pub logs: Vec<LogSummary>,
-    pub lines: u64,
+    pub(crate) logs: Vec<LogSummary>,
+    pub(crate) lines: u64,
     pub origin: Option<Origin>,
     /// Older lines or incidents were left out to bound the memory and the report.
-    pub is_partial: bool,
-    pub notes: Vec<String>,
+    pub(crate) is_partial: bool,
+    pub(crate) notes: Vec<String>,
     /// The known messages that the incidents do not cover.
-    pub explained: Vec<ExplainedLines>,
-    pub stack_traces: Vec<StackTrace>,
-    pub unrecognised: LineCounts,
+    pub(crate) explained: Vec<ExplainedLines>,
+    pub(crate) stack_traces: Vec<StackTrace>,
+    pub(crate) unrecognised: LineCounts,
 }
 
 impl LogAnalysis {

@@ -4,9 +4,9 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-use crate::incident::fact::LogFact;
-use crate::incident::log_line::has_year;
 use crate::incident::reader::LogSource;
+use sim_analysis::server_log::fact::LogFact;
+use sim_runner::log_line::has_year;
 
 pub(super) fn normalise(sources: &mut [LogSource]) {
     supply_years(sources);

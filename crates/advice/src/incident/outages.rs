@@ -4,12 +4,12 @@
 use crate::incident::episode::{
     DETECTION_MAX, ENTRIES_PER_KIND_MAX, EntryRef, Episode, EpisodeFinder, LoggedLinkLoss,
 };
-use crate::incident::fact::LogFact;
 use crate::incident::identity::NodeKey;
 use crate::incident::log::NodeLog;
-use crate::incident::log_line::LogRole;
 use crate::incident::reader::LogEntry;
-use sim_core::shared_sort::SharedSort;
+use sim_analysis::server_log::fact::LogFact;
+use sim_core::SharedSort;
+use sim_runner::log_line::LogRole;
 
 /// The lines that different nodes log for one exit are less than this many milliseconds apart.
 const EXIT_TOLERANCE_MS: i64 = 1_000;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::incident::cause::{CauseFinding, FailureCause};
 use crate::incident::episode::{DETECTION_MAX, ELECTION_DELAY_MAX, EPISODE_MAX, EntryRef, Episode};
-use crate::incident::fact::LogFact;
 use crate::incident::log::NodeLog;
-use crate::incident::log_line::LogRole;
 use crate::incident::reader::LogEntry;
+use sim_analysis::server_log::fact::LogFact;
+use sim_runner::log_line::LogRole;
 use sim_scenario::listing::ListedCluster;
 
 /// A replica logs why it cannot fail over only after the node timeout plus this many milliseconds.

@@ -7,10 +7,10 @@ use encoding_rs_io::DecodeReaderBytes;
 
 use crate::incident::catalogue::{self, LogSeverity, LogTopic, MessageClass};
 use crate::incident::counts::{LineCounts, LineGroup};
-use crate::incident::fact::LogFact;
-use crate::incident::log_line::{self, LogLevel, LogRole, ServerLine};
 use crate::incident::scan::FileScan;
 use crate::incident::stack::StackTrace;
+use sim_analysis::server_log::fact::LogFact;
+use sim_runner::log_line::{self, LogLevel, LogRole, ServerLine};
 use sim_scenario::draft;
 use sim_scenario::listing::Origin;
 

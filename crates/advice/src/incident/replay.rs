@@ -6,8 +6,7 @@ use std::fmt::Write as _;
 use std::ops::ControlFlow;
 
 use crate::incident::{FailoverOutcome, FailureCause, LogAnalysis, LogReader, LoggedIncident};
-use sim_runner::options::{LiveLogs, Options};
-use sim_runner::record::{Ending, Record, RecordEvent, Sink};
+use sim_runner::{Ending, LiveLogs, Options, Record, RecordEvent, Sink};
 use sim_scenario::listing::ListedCluster;
 
 /// The first line of every generated scenario.
@@ -201,7 +200,7 @@ fn reproduces(text: &str, original: &LoggedIncident) -> bool {
     let Ok(plan) = sim_scenario::load("incident.toml", text.as_bytes(), &[]) else { return false };
     let mut logs = PrefixedLogs(String::new());
     let options = Options { live_logs: LiveLogs::All, ..Options::default() };
-    let ending = sim_runner::execution::run(&plan, &options, &mut logs).summary.ending;
+    let ending = sim_runner::run(&plan, &options, &mut logs).summary.ending;
     if ending != Ending::Done {
         return false;
     }

@@ -7,11 +7,11 @@ use crate::incident::catalogue::{self, LogSeverity, LogTopic, MessageClass};
 use crate::incident::chunks::{ChunkKind, LineChunks};
 use crate::incident::counts::{LineCounts, LineGroup};
 use crate::incident::creation::{self, CreationScan};
-use crate::incident::fact::LogFact;
-use crate::incident::log_line::{self, LogLevel, ServerLine};
 use crate::incident::other_lines::{self, OtherLine};
 use crate::incident::reader::{LogReader, NonLogText, printable};
 use crate::incident::stack::StackScan;
+use sim_analysis::server_log::fact::LogFact;
+use sim_runner::log_line::{self, LogLevel, ServerLine};
 use sim_scenario::listing::PastedSession;
 
 #[derive(Debug, Default)]

@@ -1,8 +1,8 @@
 //! Finds the problems that routine lines only show by their order, or beside a listing.
 
-use crate::incident::fact::LogFact;
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
+use sim_analysis::server_log::fact::LogFact;
 use sim_scenario::listing::NodeListing;
 
 const HOUR: i64 = 3_600_000;

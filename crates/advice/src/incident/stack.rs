@@ -10,17 +10,17 @@ const CRASH_HANDLER_NAMES: [&str; 7] =
     ["StackTrace", "sigsegv", "SignalHandler", "CrashReport", "Assert", "Panic", "sigreturn"];
 
 #[derive(Debug, Clone)]
-pub struct StackTrace {
-    pub file: String,
-    pub line: u64,
+pub(crate) struct StackTrace {
+    pub(crate) file: String,
+    pub(crate) line: u64,
     /// The named functions, the innermost first.
-    pub functions: Vec<String>,
+    pub(crate) functions: Vec<String>,
 }
 
 impl StackTrace {
     /// Returns explanations of the activities that the functions belong to.
     #[must_use]
-    pub fn details(&self) -> Vec<&'static str> {
+    pub(crate) fn details(&self) -> Vec<&'static str> {
         catalogue::details(
             catalogue::topic("stack-trace"),
             self.functions.iter().map(String::as_str),

@@ -2,10 +2,10 @@
 
 use crate::incident::catalogue::{LogTopic, TopicEndCondition};
 use crate::incident::episode::DETECTION_MAX;
-use crate::incident::fact::LogFact;
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::{FailoverOutcome, LoggedIncident};
+use sim_analysis::server_log::fact::LogFact;
 
 /// The topics that a master's failure causes on its replicas. Other replication errors, such as a
 /// wrong password or a full disk, have a cause of their own.

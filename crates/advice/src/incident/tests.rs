@@ -116,7 +116,7 @@ fn a_collectors_prefix_names_the_source() {
         ("2026-05-04T03:12:21Z stdout F ", ""),
     ] {
         let text = format!("{prefix}1:M 04 May 2026 03:12:21.410 * Ready");
-        let record = log_line::parse(&text).unwrap();
+        let record = sim_runner::log_line::parse(&text).unwrap();
         assert_eq!(record.label, label);
         assert_eq!(record.message, "Ready");
     }

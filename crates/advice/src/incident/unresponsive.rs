@@ -5,10 +5,10 @@
 
 use crate::incident::cause::{CauseFinding, FailureCause};
 use crate::incident::episode::{DETECTION_MAX, Episode};
-use crate::incident::fact::LogFact;
 use crate::incident::log::NodeLog;
-use crate::incident::log_line::LogRole;
 use crate::incident::reader::LogEntry;
+use sim_analysis::server_log::fact::LogFact;
+use sim_runner::log_line::LogRole;
 
 /// With the default node timeout, a partitioned master notices at most this long after its peers.
 const DETECTION_LAG_MAX: i64 = 7_500;

@@ -5,15 +5,11 @@ use std::net::SocketAddr;
 use crate::remedy::shell::CliArgument;
 use crate::remedy::{AssumedValue, CommandFormatter};
 use crate::trial::{key_in, running_nodes};
-use sim_core::id::NodeId;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::World;
-use sim_node::bus::Bus;
-use sim_node::wire::flags::Flags;
+use sim_core::{NodeId, Slot, SlotSet, Span};
+use sim_engine::{NodeNo, World};
+use sim_node::{Bus, Flags};
+use sim_runner::WorldView;
 use sim_runner::interpreter::ClusterView;
-use sim_runner::simulator::view::WorldView;
 use sim_scenario::argv;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{InputLine, ProcessAction, RedisCli, Step};
@@ -23,7 +19,7 @@ pub(crate) const OPEN_SLOT_KEYS: [&str; 3] = ["", "b", "c"];
 
 /// One step of a remedy. Nodes are identified by their current address.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Action {
+pub(crate) enum Action {
     Failover(SocketAddr, FailoverOption),
     /// Waits until a node reports the role `master`. It has no command.
     AwaitPromotion(SocketAddr),
@@ -34,11 +30,6 @@ pub enum Action {
     Replicate {
         node: SocketAddr,
         master: NodeId,
-    },
-    /// Sends CLUSTER FORGET to each of these nodes.
-    Forget {
-        on: Vec<SocketAddr>,
-        id: NodeId,
     },
     /// Sends CLUSTER FORGET to every node that `via` knows.
     ForgetEverywhere {
@@ -102,7 +93,7 @@ pub enum Action {
 
 /// The option of CLUSTER FAILOVER.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FailoverOption {
+pub(crate) enum FailoverOption {
     /// No option: the replica catches up with its master first.
     Planned,
     /// Does not need the master, but needs a quorum.
@@ -180,7 +171,7 @@ fn simulated_arguments(arguments: Vec<CliArgument>) -> Vec<String> {
 impl Action {
     /// Returns the steps that simulate the action.
     #[must_use]
-    pub fn steps(&self, plan: &Plan) -> Vec<Step> {
+    pub(crate) fn steps(&self, plan: &Plan) -> Vec<Step> {
         // An unknown address yields an invalid node, which makes the script fail validation.
         let node = |address: &SocketAddr| plan.roster.at(*address).unwrap_or(NodeNo(u32::MAX));
         match self {
@@ -231,7 +222,10 @@ impl Action {
     ///
     /// # Errors
     /// Fails if a command needs a node ID that the input does not show.
-    pub fn commands(&self, formatter: &CommandFormatter) -> Result<Vec<String>, AssumedValue> {
+    pub(crate) fn commands(
+        &self,
+        formatter: &CommandFormatter,
+    ) -> Result<Vec<String>, AssumedValue> {
         match self {
             Action::MoveKeys { from, to, slot } => Ok(vec![formatter.move_keys(*from, *to, *slot)]),
             Action::Sleep(seconds) => Ok(vec![format!("sleep {seconds}")]),
@@ -292,9 +286,6 @@ impl Action {
             Action::SetOwner(node, slot, owner) => {
                 vec![CliCall::Node(node, with_id(argv!["cluster", "setslot", slot, "node"], owner))]
             }
-            Action::Forget { ref on, id } => {
-                CliCall::on_each(on, &with_id(argv!["cluster", "forget"], id))
-            }
             Action::ConfigSet { ref on, name, ref value } => {
                 CliCall::on_each(on, &text_arguments(argv!["config", "set", name, value]))
             }
@@ -340,7 +331,7 @@ impl Action {
 
     /// Returns the nodes that the action addresses.
     #[must_use]
-    pub fn nodes(&self) -> Vec<SocketAddr> {
+    pub(crate) fn nodes(&self) -> Vec<SocketAddr> {
         match self {
             Action::Start(nodes) | Action::Resume(nodes) => nodes.clone(),
             Action::AddSlots(node, _) | Action::AwaitPromotion(node) => vec![*node],
@@ -352,7 +343,7 @@ impl Action {
     /// Returns true if the action has had its intended effect. redis-cli prints an error reply
     /// without failing the run, so a completed run does not show this.
     #[must_use]
-    pub fn has_taken_effect(&self, world: &World) -> bool {
+    pub(crate) fn has_taken_effect(&self, world: &World) -> bool {
         let view = WorldView(world);
         match self {
             Action::Failover(address, _)
@@ -367,10 +358,6 @@ impl Action {
             | Action::AddNode { node, master: Some(master), .. } => {
                 let Some(node) = running_at(world, *node) else { return false };
                 view.myself(node).is_some_and(|entry| entry.master == Some(*master))
-            }
-            Action::Forget { on, id } => {
-                let mut nodes = on.iter().filter_map(|address| running_at(world, *address));
-                nodes.all(|node| view.find(node, *id).is_none())
             }
             Action::ForgetEverywhere { via, id } => {
                 running_at(world, *via).is_some_and(|node| view.find(node, *id).is_none())

@@ -8,13 +8,13 @@ mod action;
 mod score;
 mod shell;
 
-pub use action::{Action, FailoverOption};
+pub(crate) use action::{Action, FailoverOption};
 pub(crate) use action::{OPEN_SLOT_KEYS, is_replication_working};
-pub use score::Score;
-pub use shell::{AssumedValue, CommandFormatter, NodeAccess};
+pub(crate) use score::Score;
+pub(crate) use shell::{AssumedValue, CommandFormatter, NodeAccess};
 
 use crate::trial;
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::Step;
@@ -23,7 +23,7 @@ use sim_scenario::step::Step;
 ///
 /// # Errors
 /// Fails if the resulting script is invalid.
-pub fn build_script(
+pub(crate) fn build_script(
     history: ScriptBuilder,
     actions: &[Action],
     horizon: Span,
@@ -35,7 +35,7 @@ pub fn build_script(
 ///
 /// # Errors
 /// Fails if the resulting script is invalid.
-pub fn build_script_with_follow_up(
+pub(crate) fn build_script_with_follow_up(
     mut history: ScriptBuilder,
     actions: &[Action],
     follow_up: impl IntoIterator<Item = Step>,

@@ -4,15 +4,15 @@ use crate::trial::{ShardOutcome, TrialRun};
 
 /// The result of a remedy. Keeping keys ranks above serving slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Score {
-    pub kept_keys: u32,
-    pub is_served: bool,
+pub(crate) struct Score {
+    kept_keys: u32,
+    pub(crate) is_served: bool,
 }
 
 impl Score {
     /// Scores a whole cluster.
     #[must_use]
-    pub fn of(run: &TrialRun) -> Score {
+    pub(crate) fn of(run: &TrialRun) -> Score {
         let mut total = Score { kept_keys: 0, is_served: true };
         for shard in run.shards.iter().map(Score::of_shard) {
             total.kept_keys += shard.kept_keys;
@@ -22,7 +22,7 @@ impl Score {
     }
 
     #[must_use]
-    pub fn of_shard(shard: &ShardOutcome) -> Score {
+    fn of_shard(shard: &ShardOutcome) -> Score {
         Score { kept_keys: shard.keys.kept, is_served: shard.served && !shard.is_split }
     }
 }

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use sim_core::id::NodeId;
-use sim_core::slot::Slot;
+use sim_core::{NodeId, Slot};
 use sim_runner::report::shell;
 use sim_scenario::argv;
 use sim_scenario::listing::{Deployment, ListedCluster, ListedNode, is_synthetic};
@@ -26,7 +25,7 @@ const FOR_EACH_KEY: &str = r"grep -a . | tr '\n' '\0' | xargs -0rn100";
 /// Takes the place of a value that was made up for the simulation. It does not contain the value,
 /// so no command can print it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AssumedValue;
+pub(crate) struct AssumedValue;
 
 /// An argument of a command. IDs and addresses stay typed, because only a [`CommandFormatter`] can decide
 /// whether they come from the input.
@@ -40,17 +39,17 @@ pub(super) enum CliArgument {
 
 /// How an operator reaches a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeAccess {
+pub(crate) struct NodeAccess {
     /// An IP address, a hostname, or a placeholder such as `NEW-HOST`.
-    pub host: String,
+    pub(crate) host: String,
     /// The client port, or 0 if it is unknown.
-    pub port: u16,
-    pub pod: Option<String>,
+    pub(crate) port: u16,
+    pub(crate) pod: Option<String>,
 }
 
 /// Translates simulated addresses into commands that an operator can paste.
 #[derive(Debug, Clone)]
-pub struct CommandFormatter {
+pub(crate) struct CommandFormatter {
     endpoints: BTreeMap<SocketAddr, NodeAccess>,
     bus_ports: BTreeMap<SocketAddr, u16>,
     /// The IDs that the input shows in full.
@@ -65,7 +64,7 @@ fn port_argument(port: u16) -> String {
 impl CommandFormatter {
     /// Collects the addresses, pods and node IDs that printed commands may use for `cluster`.
     #[must_use]
-    pub fn of(cluster: &ListedCluster) -> CommandFormatter {
+    pub(crate) fn of(cluster: &ListedCluster) -> CommandFormatter {
         let mut formatter = CommandFormatter {
             endpoints: BTreeMap::new(),
             bus_ports: BTreeMap::new(),
@@ -95,12 +94,12 @@ impl CommandFormatter {
     }
 
     /// Lets commands contain an ID that the input shows in full.
-    pub fn allow_id(&mut self, id: NodeId) {
+    pub(crate) fn allow_id(&mut self, id: NodeId) {
         self.listed_ids.insert(id);
     }
 
     /// Records that the node listed at `from` has moved, and keeps its bus port.
-    pub fn relocate(&mut self, from: SocketAddr, to: SocketAddr, endpoint: NodeAccess) {
+    pub(crate) fn relocate(&mut self, from: SocketAddr, to: SocketAddr, endpoint: NodeAccess) {
         if let Some(port) = self.bus_ports.get(&from).copied() {
             self.bus_ports.insert(to, port);
         }
@@ -108,13 +107,13 @@ impl CommandFormatter {
     }
 
     /// Sets how the node at a simulated address is reached.
-    pub fn alias(&mut self, address: SocketAddr, endpoint: NodeAccess) {
+    pub(crate) fn alias(&mut self, address: SocketAddr, endpoint: NodeAccess) {
         self.endpoints.insert(address, endpoint);
     }
 
     /// Returns the command line that sends `words` to a node.
     #[must_use]
-    pub fn command(&self, node: SocketAddr, words: &[String]) -> String {
+    pub(crate) fn command(&self, node: SocketAddr, words: &[String]) -> String {
         let NodeAccess { host, port, pod } = self.endpoint(node);
         let target = match (&pod, port) {
             (Some(_), DEFAULT_PORT) => Vec::new(),

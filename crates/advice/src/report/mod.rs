@@ -1,6 +1,8 @@
 //! Formats the results as text, JSON and CSV.
 
 pub mod diagnosis;
-pub mod incident;
+mod incident;
 pub mod whatif;
 mod words;
+
+pub use crate::report::incident::IncidentReport;

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::settings::{ConvertedSettings, PER_NODE_DIRECTIVES, SettingsError, SettingsNotes};
-use sim_engine::codec::split_args;
+use sim_core::text::split_args;
 use sim_node::config::{self, Support};
 use sim_scenario::listing::Origin;
 use sim_scenario::units::plural;

@@ -7,9 +7,9 @@ mod notes;
 pub use notes::{SettingsNotes, changed_directives};
 
 use sim_node::config::{self, Config};
-use sim_scenario::file::{Directive, Directives};
 use sim_scenario::listing::Origin;
 use sim_scenario::step::PodOptions;
+use sim_scenario::{Directive, Directives};
 
 /// Settings that were converted from another format.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -12,9 +12,9 @@ use sim_scenario::plan::Plan;
 pub struct SettingsNotes {
     /// The keys and directives that were neither used nor known to be irrelevant.
     pub unrecognised: BTreeSet<String>,
-    pub assumptions: Vec<String>,
+    pub(crate) assumptions: Vec<String>,
     /// Whether an operator manages the cluster. Its repairs are not simulated.
-    pub has_operator: bool,
+    pub(crate) has_operator: bool,
     /// The number of pods that the values ask for, and the key that sets it.
     pub(super) size: Option<(usize, &'static str)>,
 }

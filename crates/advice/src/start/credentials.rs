@@ -1,8 +1,7 @@
 //! Checks whether the passwords in the settings let replicas authenticate with their masters. The
 //! passwords themselves never reach the simulated servers.
 
-use sim_scenario::FileSource;
-use sim_scenario::draft;
+use sim_scenario::{FileSource, draft};
 
 const PASSWORD: &str = "requirepass";
 const REPLICA_PASSWORD: [&str; 2] = ["masterauth", "primaryauth"];

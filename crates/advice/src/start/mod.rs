@@ -18,11 +18,8 @@ use std::cmp::Reverse;
 use std::net::SocketAddr;
 
 use crate::trial;
-use sim_core::rng::Seed;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::{Seed, SharedSort, Span};
+use sim_engine::{Fault, NodeNo};
 use sim_node::config::Config;
 use sim_scenario::argv;
 use sim_scenario::diagnostic::Rejected;

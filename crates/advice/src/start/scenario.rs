@@ -1,10 +1,9 @@
 //! Writes a starting state into a scenario file, for tools that store or print their scenarios.
 
 use crate::start::{NodeDirective, StartingState};
-use sim_engine::network::NodeNo;
-use sim_scenario::file::{Directive, Directives, NodeTable, ScenarioFile};
-use sim_scenario::located::Located;
+use sim_engine::NodeNo;
 use sim_scenario::plan::Plan;
+use sim_scenario::{Directive, Directives, Located, NodeTable, ScenarioFile};
 
 impl StartingState {
     /// Adds the directives of this state to `file`, from which `plan` was loaded. Broken replication

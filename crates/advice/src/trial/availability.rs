@@ -1,11 +1,10 @@
 //! Reads the outages of each shard from the record of service.
 
 use crate::trial::{OutageDetails, ShardOutage, ShardOutcome};
-use sim_core::slot::SlotSet;
-use sim_core::time::{Span, Time};
-use sim_engine::service::{Downtime, OutagePeriod, ServiceHistory, ServiceRecord};
-use sim_engine::world::InitialMaster;
-use sim_engine::world::observe::LONG_STALL;
+use sim_core::{SlotSet, Span, Time};
+use sim_engine::{
+    Downtime, InitialMaster, LONG_STALL, OutagePeriod, ServiceHistory, ServiceRecord,
+};
 
 /// The outages of a run from its fault on.
 pub(super) struct TrialDowntime<'a> {

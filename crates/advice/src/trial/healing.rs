@@ -5,10 +5,8 @@
 use std::collections::BTreeSet;
 
 use crate::trial::{ShardOutcome, TrialRun};
-use sim_core::time::{Span, Time};
-use sim_engine::network::graph::{Path, Paths};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::World;
+use sim_core::{Span, Time};
+use sim_engine::{NodeNo, Path, Paths, Site, World};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
@@ -17,7 +15,7 @@ const SEVERE_LOSS_PER_MILLE: u16 = 500;
 
 /// The end of a partition, or of a delay or a packet loss that is as bad as one.
 #[derive(Debug, Clone)]
-pub struct Heal {
+pub(crate) struct Heal {
     /// The time since the first fault.
     pub(crate) after: Span,
     /// False if the paths were only slow or lossy.

@@ -2,17 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use sim_core::resp::args;
-use sim_core::slot::{Slot, SlotSet};
-use sim_engine::network::NodeNo;
-use sim_engine::world::data::KeyName;
-use sim_engine::world::{ClientNo, InitialMaster, World};
-use sim_scenario::hash_tag::hash_tag;
+use sim_core::{Slot, SlotSet, args};
+use sim_engine::{ClientNo, InitialMaster, NodeNo, World};
+use sim_node::KeyName;
+use sim_scenario::hash_tag;
 use sim_scenario::plan::Plan;
 
 const PREFIX: &str = "trial:";
 /// The number of keys per shard. They are spread evenly from its first slot to its last.
-pub const KEYS_PER_SHARD: usize = 4;
+pub(crate) const KEYS_PER_SHARD: usize = 4;
 
 /// What has become of the keys that a shard had before the fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -28,13 +26,13 @@ pub struct KeyCount {
 impl KeyCount {
     /// Returns the number of keys of which no copy is left.
     #[must_use]
-    pub fn lost(self) -> u32 {
+    pub(crate) fn lost(self) -> u32 {
         self.missing() - self.stranded
     }
 
     /// Returns the number of keys that clients cannot read.
     #[must_use]
-    pub fn missing(self) -> u32 {
+    pub(crate) fn missing(self) -> u32 {
         self.written - self.kept
     }
 }

@@ -18,9 +18,10 @@ mod roles;
 mod script;
 mod settling;
 
-pub use keys::{KEYS_PER_SHARD, KeyCount, key_in};
+pub use crate::trial::keys::{KeyCount, key_in};
+pub use crate::trial::outcome::{FinalNodeState, OutageDetails, ShardOutcome, TrialRun};
+pub use crate::trial::probe::run;
+pub use crate::trial::results::{SortedSample, Trial, TrialRunner};
 pub(crate) use keys::{key_slots, running_nodes};
-pub use outcome::{FinalNodeState, OutageDetails, ShardOutage, ShardOutcome, TrialRun};
-pub use probe::run;
-pub use results::{SortedSample, Trial, TrialRunner};
-pub use script::{begin, finish, mark_fault, mark_remedy};
+pub(crate) use outcome::ShardOutage;
+pub(crate) use script::{begin, finish, mark_fault, mark_remedy};

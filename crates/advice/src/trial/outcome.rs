@@ -4,13 +4,11 @@ use std::net::SocketAddr;
 
 use crate::trial::KeyCount;
 use crate::trial::healing::Heal;
-use sim_core::id::NodeId;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::service::Access;
-use sim_engine::world::World;
+use sim_core::{NodeId, Span};
+use sim_engine::{NodeNo, World};
+use sim_node::Access;
+use sim_runner::WorldView;
 use sim_runner::interpreter::ClusterView as _;
-use sim_runner::simulator::view::WorldView;
 use sim_scenario::diagnostic::Diagnostic;
 
 /// The result of one run.
@@ -19,22 +17,22 @@ pub struct TrialRun {
     /// The outcome for each master's slots, in the order of `Plan::masters`.
     pub shards: Vec<ShardOutcome>,
     /// The number of acknowledged writes that the plan's workloads lost.
-    pub lost_writes: u64,
+    pub(crate) lost_writes: u64,
     /// The nodes that are not running at the end.
-    pub down: Vec<NodeNo>,
+    pub(crate) down: Vec<NodeNo>,
     /// The final state of each node, indexed by node number.
     pub nodes: Vec<FinalNodeState>,
     /// The nodes that were stopped, paused or loading at each point at which this set changed, with
     /// the time since the fault.
-    pub down_periods: Vec<(Span, Vec<NodeNo>)>,
+    pub(crate) down_periods: Vec<(Span, Vec<NodeNo>)>,
     /// The times at which severed paths were restored, in order.
-    pub heals: Vec<Heal>,
+    pub(crate) heals: Vec<Heal>,
     /// The events of the pod steps, in order.
-    pub pods: Vec<sim_runner::record::PodEvent>,
+    pub(crate) pods: Vec<sim_runner::PodEvent>,
     /// Whether all slots were available before the fault.
-    pub started_healthy: bool,
+    pub(crate) started_healthy: bool,
     /// Whether a fault cut the clients off from a node.
-    pub partitions_clients: bool,
+    pub(crate) partitions_clients: bool,
     /// The error that ended the run early, if any.
     pub failure: Option<Diagnostic>,
 }
@@ -44,19 +42,19 @@ pub struct TrialRun {
 pub struct ShardOutcome {
     /// The outages after the fault, in order. An outage that never ends lasts until the end of the
     /// run.
-    pub outages: Vec<ShardOutage>,
+    pub(crate) outages: Vec<ShardOutage>,
     /// The outages of a client that switches to a serving master at once.
-    pub switching_client_outages: Vec<ShardOutage>,
+    pub(crate) switching_client_outages: Vec<ShardOutage>,
     /// Whether all of the slots accept writes at the end.
-    pub served: bool,
+    pub(crate) served: bool,
     /// Whether two running masters claim one of the slots at the end.
-    pub is_split: bool,
+    pub(crate) is_split: bool,
     /// The first node that took over from the original master after the fault.
     pub promoted: Option<NodeNo>,
     /// Every change of master, with the time since the fault.
-    pub successors: Vec<(Span, NodeNo)>,
+    pub(crate) successors: Vec<(Span, NodeNo)>,
     /// The time from the remedy to recovery. `None` if there was no remedy or no recovery.
-    pub mitigated_after: Option<Span>,
+    pub(crate) mitigated_after: Option<Span>,
     pub keys: KeyCount,
     pub details: OutageDetails,
 }
@@ -66,54 +64,54 @@ pub struct ShardOutcome {
 #[non_exhaustive]
 pub struct OutageDetails {
     /// The state at the end if the shard is not served, and otherwise the longest state of outage.
-    pub cause: Option<Access>,
+    pub(crate) cause: Option<Access>,
     /// The longest outage for a client that switches to a serving master at once.
     pub for_switching_client: Span,
     /// The longest outage on a side of a partition that contains the shard's original master.
-    pub on_master_side: Option<Span>,
+    pub(crate) on_master_side: Option<Span>,
     /// The longest outage on any other side.
-    pub on_other_side: Option<Span>,
+    pub(crate) on_other_side: Option<Span>,
     /// The time during which a master accepted doomed writes.
-    pub doomed_write_time: Span,
+    pub(crate) doomed_write_time: Span,
 }
 
 /// A period in which some slots of a shard do not accept writes. Times are relative to the fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ShardOutage {
-    pub from: Span,
-    pub to: Span,
+pub(crate) struct ShardOutage {
+    pub(crate) from: Span,
+    pub(crate) to: Span,
 }
 
 /// The state of a node at the end of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FinalNodeState {
-    pub address: SocketAddr,
-    pub id: Option<NodeId>,
+    pub(crate) address: SocketAddr,
+    pub(crate) id: Option<NodeId>,
     /// Whether the node is running as a master that claims slots.
-    pub owns_slots: bool,
-    pub is_master: bool,
+    pub(crate) owns_slots: bool,
+    pub(crate) is_master: bool,
     /// Whether the node is running under a new ID, because it has lost its nodes.conf or was reset.
     pub has_new_id: bool,
     /// Whether the node is running and has a working replication link to a master.
-    pub is_synced: bool,
+    pub(crate) is_synced: bool,
     /// Whether the node refuses writes because of `min-replicas-to-write`.
-    pub lacks_replicas: bool,
+    pub(crate) lacks_replicas: bool,
     /// Whether the node has a process, even a paused one.
-    pub has_process: bool,
+    pub(crate) has_process: bool,
     /// Whether the node lost acknowledged writes by restarting without an AOF.
-    pub has_lost_unsaved_writes: bool,
+    pub(crate) has_lost_unsaved_writes: bool,
 }
 
 impl TrialRun {
     /// Returns true if all slots are available at the end.
     #[must_use]
-    pub fn has_recovered(&self) -> bool {
+    pub(crate) fn has_recovered(&self) -> bool {
         self.shards.iter().all(|shard| shard.served)
     }
 
     /// Returns the nodes that were stopped, paused or loading at a time after the fault.
     #[must_use]
-    pub fn absent_at(&self, time: Span) -> &[NodeNo] {
+    pub(crate) fn absent_at(&self, time: Span) -> &[NodeNo] {
         let latest = self.down_periods.iter().rfind(|(since, _)| *since <= time);
         latest.map_or(&[], |(_, nodes)| nodes)
     }
@@ -121,7 +119,7 @@ impl TrialRun {
 
 impl ShardOutage {
     #[must_use]
-    pub fn length(self) -> Span {
+    pub(crate) fn length(self) -> Span {
         Span(self.to.0 - self.from.0)
     }
 }
@@ -130,13 +128,13 @@ impl ShardOutcome {
     /// Returns the number of keys that are gone. Once a shard accepts writes again without a key,
     /// a copy on another node no longer helps.
     #[must_use]
-    pub fn lost_keys(&self) -> u32 {
+    pub(crate) fn lost_keys(&self) -> u32 {
         if self.served { self.keys.missing() } else { self.keys.lost() }
     }
 
     /// Returns the time from the fault to the end of the last outage.
     #[must_use]
-    pub fn recovered_after(&self) -> Span {
+    pub(crate) fn recovered_after(&self) -> Span {
         self.outages.last().map_or(Span::ZERO, |outage| outage.to)
     }
 }

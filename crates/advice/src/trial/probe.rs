@@ -11,13 +11,9 @@ use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
 use crate::trial::settling::ActivityMonitor;
 use crate::trial::{FinalNodeState, ShardOutcome, TrialRun};
-use sim_core::id::NodeId;
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time};
-use sim_engine::simulation::Simulation;
-use sim_engine::workload::WriteLossCause;
-use sim_engine::world::{ClientNo, ProcessStatus, World};
-use sim_runner::options::{Options, Sampler};
+use sim_core::{NodeId, Seed, Span, Time};
+use sim_engine::{ClientNo, ProcessStatus, Simulation, World, WriteLossCause};
+use sim_runner::{Options, Sampler};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
@@ -86,8 +82,7 @@ pub fn run(plan: &Plan, seed: Seed) -> (TrialRun, World) {
     let observer = Box::new(Rc::clone(&probe.activity));
     // The runner's output sets the phase times, which the probe reads during the run.
     let mut sink = &marks;
-    let finished =
-        sim_runner::execution::run_sampled(plan, &options, &mut sink, observer, &mut probe);
+    let finished = sim_runner::run_sampled(plan, &options, &mut sink, observer, &mut probe);
     let run = TrialRun { failure: finished.summary.failure, ..probe.result(&finished.world) };
     (run, finished.world)
 }

@@ -4,9 +4,8 @@ use rayon::prelude::*;
 
 use crate::trial::{self, ShardOutage, ShardOutcome, TrialRun};
 use sim_analysis::sweep::nearest_rank;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::{Seed, Span};
+use sim_engine::NodeNo;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 
@@ -33,7 +32,7 @@ pub struct SortedSample<T>(Vec<T>);
 impl TrialRunner<'_> {
     /// Runs a plan with the seeds `0..runs`.
     #[must_use]
-    pub fn run(&self, plan: &Plan, runs: u32) -> Trial {
+    pub(crate) fn run(&self, plan: &Plan, runs: u32) -> Trial {
         self.run_seeds(plan, 0..runs)
     }
 
@@ -88,12 +87,6 @@ impl<T: Ord + Copy + Default> SortedSample<T> {
 }
 
 impl Trial {
-    /// Runs a plan with each of the seeds on the current thread.
-    #[must_use]
-    pub fn of(plan: &Plan, seeds: std::ops::Range<u64>) -> Trial {
-        Trial { results: seeds.map(|seed| trial::run(plan, Seed(seed)).0).collect() }
-    }
-
     /// Returns the result of each run, in the order of the seeds.
     #[must_use]
     pub fn results(&self) -> &[TrialRun] {
@@ -111,21 +104,15 @@ impl Trial {
         self.results.iter().map(measure).collect()
     }
 
-    /// Returns the number of keys of `shards` of which no copy is left at the end of each run.
-    #[must_use]
-    pub fn lost_keys(&self, shards: &[usize]) -> SortedSample<u32> {
-        self.sample(|run| shards.iter().map(|&shard| run.shards[shard].keys.lost()).sum())
-    }
-
     /// Returns the number of runs.
     #[must_use]
-    pub fn runs(&self) -> usize {
+    pub(crate) fn runs(&self) -> usize {
         self.results.len()
     }
 
     /// Returns the number of runs that ended with all slots available.
     #[must_use]
-    pub fn recovered_runs(&self) -> usize {
+    pub(crate) fn recovered_runs(&self) -> usize {
         self.results.iter().filter(|run| run.has_recovered()).count()
     }
 
@@ -144,7 +131,7 @@ impl Trial {
     /// Returns how long `shards` took to recover after the mitigation. Runs in which they did not
     /// recover are omitted.
     #[must_use]
-    pub fn mitigated_after(&self, shards: &[usize]) -> SortedSample<Span> {
+    pub(crate) fn mitigated_after(&self, shards: &[usize]) -> SortedSample<Span> {
         let per_run = self.results.iter().filter_map(|run| {
             let spans: Option<Vec<Span>> =
                 shards.iter().map(|&shard| run.shards[shard].mitigated_after).collect();
@@ -168,7 +155,7 @@ impl Trial {
 
     /// Returns the time from the fault to the start of the longest outage among `shards`.
     #[must_use]
-    pub fn outage_start(&self, shards: &[usize]) -> SortedSample<Span> {
+    pub(crate) fn outage_start(&self, shards: &[usize]) -> SortedSample<Span> {
         self.measure_longest_outage(shards, |outage| outage.from)
     }
 
@@ -246,7 +233,7 @@ impl Trial {
 
     /// Returns the share of each run's keys of `shards` that are gone, in per cent.
     #[must_use]
-    pub fn lost_share(&self, shards: &[usize]) -> SortedSample<u64> {
+    pub(crate) fn lost_share(&self, shards: &[usize]) -> SortedSample<u64> {
         self.sample(|run| {
             let mut lost = 0_u64;
             let mut written = 0_u64;

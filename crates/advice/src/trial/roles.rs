@@ -1,11 +1,8 @@
 //! Tracks which nodes are present, and which of them is the master of each shard.
 
-use sim_core::slot::SlotSet;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::{InitialMaster, ProcessStatus, World};
-use sim_node::Node;
-use sim_node::wire::packet::Epoch;
+use sim_core::{SlotSet, Span, Time};
+use sim_engine::{InitialMaster, NodeNo, ProcessStatus, World};
+use sim_node::{Epoch, Node};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct NodePresence {

@@ -3,8 +3,8 @@
 use std::cell::Cell;
 use std::ops::ControlFlow;
 
-use sim_core::time::{Span, Time};
-use sim_runner::record::{Record, RecordEvent, Sink};
+use sim_core::{Span, Time};
+use sim_runner::{Record, RecordEvent, Sink};
 use sim_scenario::plan::ScriptBuilder;
 use sim_scenario::step::Step;
 use sim_scenario::units::SpanRange;
@@ -19,24 +19,24 @@ const REMEDY: &str = "trial: the remedy";
 const FINISH: &str = "trial: the cluster settles";
 
 /// Starts a trial. Keys are written to every shard, and replicate during a warm-up of 5 to 7 s.
-pub fn begin(script: &mut ScriptBuilder) {
+pub(crate) fn begin(script: &mut ScriptBuilder) {
     script.push(Step::Note(BEGIN.to_owned()));
     script.push(Step::Wait(WARM_UP));
 }
 
 /// Marks the start of the fault. Outages are timed from here, and the keys that exist here are the
 /// ones that are looked for at the end.
-pub fn mark_fault(script: &mut ScriptBuilder) {
+pub(crate) fn mark_fault(script: &mut ScriptBuilder) {
     script.push(Step::Note(FAULT.to_owned()));
 }
 
 /// Marks the start of the remedy.
-pub fn mark_remedy(script: &mut ScriptBuilder) {
+pub(crate) fn mark_remedy(script: &mut ScriptBuilder) {
     script.push(Step::Note(REMEDY.to_owned()));
 }
 
 /// Ends a trial as soon as the cluster has settled, or after `horizon` at the latest.
-pub fn finish(script: &mut ScriptBuilder, horizon: Span) {
+pub(crate) fn finish(script: &mut ScriptBuilder, horizon: Span) {
     script.push(Step::Note(FINISH.to_owned()));
     script.push(Step::wait(horizon));
 }
@@ -48,7 +48,7 @@ pub(super) struct PhaseTimes {
     pub(super) fault: Cell<Option<Time>>,
     pub(super) remedy: Cell<Option<Time>>,
     pub(super) finish: Cell<Option<Time>>,
-    pub(super) pods: std::cell::RefCell<Vec<sim_runner::record::PodEvent>>,
+    pub(super) pods: std::cell::RefCell<Vec<sim_runner::PodEvent>>,
 }
 
 impl Sink for &PhaseTimes {

@@ -2,14 +2,12 @@
 
 use crate::trial::availability::since_fault;
 use crate::trial::running_nodes;
-use sim_core::id::Ids;
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::service::{Downtime, ServiceLog, UnavailableCause};
-use sim_engine::simulation::Simulation;
-use sim_engine::world::{Fault, Observer, RecordPayload, Subscription, View, World, WorldRecord};
-use sim_node::bus::Bus;
-use sim_node::wire::flags::Flags;
+use sim_core::{Ids, Millis, Span, Time};
+use sim_engine::{
+    Downtime, Fault, NodeNo, Observer, RecordPayload, ServiceLog, Simulation, Site, Subscription,
+    View, World, WorldRecord,
+};
+use sim_node::{Bus, Flags, UnavailableCause};
 
 /// How long a healthy cluster has to stay quiescent.
 const QUIESCENT_FOR: Span = Span::secs(2);

@@ -1,8 +1,7 @@
 //! Inspects the fault steps of a what-if scenario to find their targets and duration.
 
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::Span;
+use sim_engine::{Fault, NodeNo};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{self, Pattern, ProcessAction, Step};
 

@@ -5,9 +5,7 @@ use crate::whatif::WhatifQuestion;
 use crate::whatif::faults::FAULT_SOURCE_NAME;
 use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
 use sim_scenario::listing::ListedNode;
-use sim_scenario::source::Source;
-use sim_scenario::step;
-use sim_scenario::suggest;
+use sim_scenario::{Source, step, suggest};
 
 /// The verbs suggested in hints. Other steps are also accepted as faults, but are rarely useful.
 const FAULTS: [&str; 10] = [

@@ -8,27 +8,27 @@
 //! *Architecture invariant:* the result depends only on the [`WhatifQuestion`], never on threads or
 //! clocks. Formatting is left to the `report` module.
 
-pub mod advice;
+pub(crate) mod advice;
 pub(crate) mod faults;
 mod hints;
-pub mod names;
+pub(crate) mod names;
 mod outages;
-pub mod pods;
-pub mod prediction;
+pub(crate) mod pods;
+pub(crate) mod prediction;
 mod question;
 mod simultaneous;
 mod symmetry;
 mod targets;
 mod verdict;
 
-pub use crate::start::CredentialError;
-pub use crate::trial::{SortedSample, Trial, TrialRunner};
+pub(crate) use crate::trial::{SortedSample, Trial, TrialRunner};
 pub use crate::whatif::advice::Advice;
+pub use crate::whatif::advice::repair::Repair;
 pub use crate::whatif::faults::group_arguments;
+pub use crate::whatif::pods::stalled_runs;
 pub use crate::whatif::prediction::Prediction;
 pub use crate::whatif::question::WhatifQuestion;
 pub use crate::whatif::targets::{Case, TargetKind};
-pub use crate::whatif::verdict::{
-    FaultOutcome, NoRecoveryReason, roles_at, without_eligible_replica,
-};
+pub use crate::whatif::verdict::{FaultOutcome, NoRecoveryReason};
+pub(crate) use crate::whatif::verdict::{roles_at, without_eligible_replica};
 pub(crate) use verdict::roles_at_end;

@@ -3,14 +3,14 @@
 
 use std::net::IpAddr;
 
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
+use sim_scenario::GroupKind;
 use sim_scenario::listing::is_synthetic;
-use sim_scenario::node_directory::GroupKind;
 use sim_scenario::plan::Plan;
 
 /// Returns a host's IP address, or its hostname if the address is a placeholder.
 #[must_use]
-pub fn host(plan: &Plan, ip: IpAddr) -> String {
+pub(crate) fn host(plan: &Plan, ip: IpAddr) -> String {
     let address = ip.to_string();
     if !is_synthetic(ip) {
         return address;
@@ -33,14 +33,14 @@ pub fn host(plan: &Plan, ip: IpAddr) -> String {
 /// Returns the name of the machine that runs the node at an IP address: its Kubernetes worker if
 /// that is known, and otherwise its host.
 #[must_use]
-pub fn machine(plan: &Plan, ip: IpAddr) -> String {
+pub(crate) fn machine(plan: &Plan, ip: IpAddr) -> String {
     let node = plan.roster.all().find(|&node| plan.roster.address(node).ip() == ip);
     node.and_then(|node| plan.roster.machine(node)).map_or_else(|| host(plan, ip), str::to_owned)
 }
 
 /// Returns a node's pod name, which outlives its address, or else `host:port`.
 #[must_use]
-pub fn node(plan: &Plan, node: NodeNo) -> String {
+pub(crate) fn node(plan: &Plan, node: NodeNo) -> String {
     if let Some(pod) = plan.roster.pod(node) {
         return pod.to_owned();
     }

@@ -2,8 +2,7 @@
 
 use crate::trial::{ShardOutage, SortedSample, TrialRun};
 use crate::whatif::Prediction;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
+use sim_core::{SharedSort, Span};
 
 /// Times within this tolerance are treated as equal.
 pub(super) const OUTAGE_TOLERANCE: Span = Span::secs(1);
@@ -82,14 +81,14 @@ impl Prediction {
 
     /// Returns the median number of separate periods in which any of `shards` is unavailable.
     #[must_use]
-    pub fn separate_outages(&self, shards: &[usize]) -> usize {
+    pub(crate) fn separate_outages(&self, shards: &[usize]) -> usize {
         let counts = self.trial.results().iter().map(|run| count_periods(run, shards));
         SortedSample::from_iter(counts).median()
     }
 
     /// Returns the largest subset of `shards` that is unavailable at the same time in any run.
     #[must_use]
-    pub fn simultaneously_down(&self, shards: &[usize]) -> Vec<usize> {
+    pub(crate) fn simultaneously_down(&self, shards: &[usize]) -> Vec<usize> {
         let sizes: Vec<u32> =
             self.plan.masters.iter().map(|master| master.slots.len().into()).collect();
 
@@ -125,7 +124,7 @@ impl Prediction {
 
     /// Returns the median time from the fault until all of `shards` are unavailable for good.
     #[must_use]
-    pub fn permanent_outage_start(&self, shards: &[usize]) -> Span {
+    pub(crate) fn permanent_outage_start(&self, shards: &[usize]) -> Span {
         let begins = |run: &TrialRun| {
             let last = shards.iter().filter_map(|&shard| run.shards[shard].outages.last());
             last.map(|outage| outage.from).max().unwrap_or_default()

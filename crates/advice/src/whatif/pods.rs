@@ -2,8 +2,8 @@
 
 use crate::trial::{Trial, TrialRunner};
 use crate::whatif::Prediction;
-use sim_core::time::Span;
-use sim_runner::record::PodChange;
+use sim_core::Span;
+use sim_runner::PodChange;
 use sim_scenario::plan::{Plan, ScriptBuilder};
 use sim_scenario::step::{Budget, PodOptions, PodStep, Readiness, Step};
 
@@ -14,7 +14,7 @@ const TOLERANCE: Span = Span::millis(500);
 
 /// A change to the pods' specification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PodSetting {
+pub(crate) enum PodSetting {
     Volume,
     DisruptionBudget,
     GracePeriod,
@@ -24,10 +24,10 @@ pub enum PodSetting {
 
 /// The settings that make a fault harmless, or much less harmful.
 #[derive(Debug, Clone)]
-pub struct PodAdvice {
-    pub settings: Vec<PodSetting>,
+pub(crate) struct PodAdvice {
+    pub(crate) settings: Vec<PodSetting>,
     /// The longest outage that remains.
-    pub outage: Span,
+    pub(crate) outage: Span,
 }
 
 impl PodSetting {
@@ -42,7 +42,7 @@ impl PodSetting {
 
     /// Returns the options of a step with this setting.
     #[must_use]
-    pub fn applied_to(self, step: &PodStep, mut options: PodOptions) -> PodOptions {
+    pub(crate) fn applied_to(self, step: &PodStep, mut options: PodOptions) -> PodOptions {
         match self {
             PodSetting::Volume => {
                 options.keeps_volume = true;
@@ -64,7 +64,7 @@ impl PodSetting {
 }
 
 /// Returns the pod steps of a plan.
-pub fn steps(plan: &Plan) -> impl Iterator<Item = &PodStep> {
+pub(crate) fn steps(plan: &Plan) -> impl Iterator<Item = &PodStep> {
     plan.steps.iter().filter_map(|planned| match &planned.step {
         Step::Pods(pods) => Some(pods),
         _ => None,

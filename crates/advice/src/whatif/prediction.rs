@@ -12,9 +12,8 @@ use crate::whatif::symmetry::CanonicalForm;
 use crate::whatif::{
     Advice, Case, FaultOutcome, Trial, TrialRunner, WhatifQuestion, advice, names,
 };
-use sim_core::rules::majority;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::{Span, majority};
+use sim_engine::NodeNo;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::ListedCluster;
 use sim_scenario::plan::Plan;
@@ -33,29 +32,29 @@ pub struct Prediction {
     /// The mitigations that were tested, in display order.
     pub advice: Vec<Advice>,
     /// The pod settings that mitigate a Kubernetes fault.
-    pub pod_advice: Option<super::pods::PodAdvice>,
+    pub(crate) pod_advice: Option<super::pods::PodAdvice>,
     /// The validation errors for mitigations that could not be tested.
     pub untested: Vec<Rejected>,
     /// The nodes that are not running at the end.
     pub down: Vec<NodeNo>,
     /// The nodes that were already down, plus those that the fault stops or pauses, even
     /// temporarily.
-    pub down_nodes: Vec<NodeNo>,
+    pub(crate) down_nodes: Vec<NodeNo>,
     /// The total duration of the faults, from the first start to the last end. `None` if it is
     /// zero.
-    pub duration: Option<Span>,
+    pub(crate) duration: Option<Span>,
     /// Whether the faults only terminate processes.
-    pub only_kills: bool,
+    pub(crate) only_kills: bool,
     /// The assumed duration of a partition, if the user did not specify one.
-    pub assumed_partition_time: Option<Span>,
+    pub(crate) assumed_partition_time: Option<Span>,
     /// Whether a fault restarts a process without any downtime of its own.
-    pub restarts_immediately: bool,
+    pub(crate) restarts_immediately: bool,
     /// Whether a fault ends a process, as opposed to pausing it or cutting it off.
-    pub stops_processes: bool,
+    pub(crate) stops_processes: bool,
     /// The downtime of a reboot, if the faults include one.
-    pub reboot_time: Option<Span>,
+    pub(crate) reboot_time: Option<Span>,
     /// The downtime of a node that restarts at another address, if it has one.
-    pub move_time: Option<Span>,
+    pub(crate) move_time: Option<Span>,
     /// The name of the equivalent case that was simulated instead of this one.
     pub equivalent_case: Option<String>,
     /// The assumed and unused parts of the settings.
@@ -179,7 +178,7 @@ impl Prediction {
 
     /// Returns the address that a node has after the fault.
     #[must_use]
-    pub fn address(&self, node: NodeNo) -> SocketAddr {
+    pub(crate) fn address(&self, node: NodeNo) -> SocketAddr {
         let run = self.trial.representative_run();
         run.map_or(self.plan.roster.address(node), |run| run.nodes[node.index()].address)
     }

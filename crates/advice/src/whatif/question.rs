@@ -7,14 +7,13 @@ use crate::start::{CredentialError, Credentials, Link, StartingState};
 use crate::trial;
 use crate::whatif::faults::{FAULT_SOURCE_NAME, FaultTimes, has_unhealed_partition};
 use crate::whatif::{hints, simultaneous};
-use sim_core::time::Span;
-use sim_engine::world::Fault;
+use sim_core::Span;
+use sim_engine::Fault;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::listing::{ListedCluster, ListedNode};
 use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
-use sim_scenario::source::Source;
 use sim_scenario::step::{NodeCount, ProcessAction, Step, TimedStep};
-use sim_scenario::{FileSource, Files};
+use sim_scenario::{FileSource, Files, Source};
 
 const SETTINGS: &str = "the settings";
 /// The virtual time limit, which is generous because a fault may last for days.
@@ -318,8 +317,7 @@ fn ceil_secs(span: Span) -> Span {
 mod tests {
     use super::*;
     use crate::remedy::FailoverOption;
-    use sim_runner::options::Options;
-    use sim_runner::record::{Ending, Silence};
+    use sim_runner::{Ending, Options, Silence};
     use sim_scenario::{argv, draft};
 
     #[test]
@@ -354,13 +352,12 @@ mod tests {
             sim_scenario::parse("", question.scenario_header().as_bytes(), &question.overrides)
                 .unwrap();
         file.cluster.as_mut().unwrap().value.nodes =
-            Some(sim_scenario::located::Located::new(question.cluster.to_string()));
+            Some(sim_scenario::Located::new(question.cluster.to_string()));
         file.script.value = typed.steps.iter().flat_map(|step| step.lines()).collect();
         let saved = sim_scenario::load("", file.to_toml().unwrap().as_bytes(), &[]).unwrap();
 
-        let [typed, saved] = [typed, saved].map(|plan| {
-            sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary
-        });
+        let [typed, saved] = [typed, saved]
+            .map(|plan| sim_runner::run(&plan, &Options::default(), &mut Silence).summary);
         assert_eq!((typed.ending, typed.fingerprint), (Ending::Done, saved.fingerprint));
     }
 }

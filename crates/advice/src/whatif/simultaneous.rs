@@ -4,8 +4,8 @@
 //! A node that restarts in that way is back before its peers go down, which hides the worst effects.
 
 use crate::whatif::faults::FAULT_SOURCE_NAME;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::Span;
+use sim_engine::NodeNo;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Pattern, ProcessAction, Step};
 

@@ -9,9 +9,8 @@
 use crate::start::{Disconnection, StartingState};
 use crate::trial::{FinalNodeState, Trial, TrialRun};
 use crate::whatif::faults;
-use sim_core::shared_sort::SharedSort;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::SharedSort;
+use sim_engine::{Fault, NodeNo};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 

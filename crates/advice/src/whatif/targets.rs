@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::whatif::question::Mitigation;
 use crate::whatif::{TrialRunner, WhatifQuestion};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::listing::ListedNode;
 use sim_scenario::step::{ProcessAction, Step};
 
@@ -28,7 +28,7 @@ pub struct Case {
 
 impl TargetKind {
     /// All variants and their keywords.
-    pub const ALL: [(&'static str, TargetKind); 3] =
+    const ALL: [(&'static str, TargetKind); 3] =
         [("master", TargetKind::Master), ("host", TargetKind::Host), ("zone", TargetKind::Zone)];
 
     /// Returns the keyword that follows `kind`.

@@ -1,9 +1,8 @@
 //! Classifies whether a cluster recovers from a fault on its own.
 
 use crate::trial::{Trial, TrialRun};
-use sim_core::rules::majority;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::{Span, majority};
+use sim_engine::NodeNo;
 use sim_scenario::plan::Plan;
 
 /// The overall outcome of a fault across all runs.
@@ -48,7 +47,7 @@ pub enum NoRecoveryReason {
 impl FaultOutcome {
     /// Classifies the results of a trial.
     #[must_use]
-    pub fn of(plan: &Plan, trial: &Trial) -> FaultOutcome {
+    pub(crate) fn of(plan: &Plan, trial: &Trial) -> FaultOutcome {
         if !trial.started_healthy() {
             return FaultOutcome::AlreadyDown;
         }
@@ -69,7 +68,7 @@ impl FaultOutcome {
 impl NoRecoveryReason {
     /// Determines why slots are unavailable at the end of the first run that does not recover.
     #[must_use]
-    pub fn of_trial(plan: &Plan, trial: &Trial) -> NoRecoveryReason {
+    pub(crate) fn of_trial(plan: &Plan, trial: &Trial) -> NoRecoveryReason {
         trial
             .representative_run()
             .map_or(NoRecoveryReason::Unknown, |run| NoRecoveryReason::of_run(plan, run))
@@ -111,7 +110,7 @@ impl NoRecoveryReason {
 
     /// Determines what prevents a failover while the nodes in `down` are down.
     #[must_use]
-    pub fn of(plan: &Plan, down: &[NodeNo]) -> NoRecoveryReason {
+    pub(crate) fn of(plan: &Plan, down: &[NodeNo]) -> NoRecoveryReason {
         let voters = plan.masters.iter().filter(|master| !master.slots.is_empty());
         let total = voters.clone().count();
         let running = voters.filter(|master| !down.contains(&master.node)).count();
@@ -149,7 +148,7 @@ pub(crate) fn roles_at_end(plan: &Plan, run: &TrialRun) -> Plan {
 /// Returns `plan` with the masters and replicas that a run has at `time` after the fault, or at its
 /// end. Earlier failovers decide what a later fault hits.
 #[must_use]
-pub fn roles_at(plan: &Plan, run: &TrialRun, time: Option<Span>) -> Plan {
+pub(crate) fn roles_at(plan: &Plan, run: &TrialRun, time: Option<Span>) -> Plan {
     let mut plan = plan.clone();
     for (master, shard) in plan.masters.iter_mut().zip(&run.shards) {
         let latest =
@@ -164,7 +163,7 @@ pub fn roles_at(plan: &Plan, run: &TrialRun, time: Option<Span>) -> Plan {
 
 /// Returns the slot-owning masters that are down and have no replica eligible for failover.
 #[must_use]
-pub fn without_eligible_replica(plan: &Plan, down: &[NodeNo]) -> Vec<NodeNo> {
+pub(crate) fn without_eligible_replica(plan: &Plan, down: &[NodeNo]) -> Vec<NodeNo> {
     let mut masters = Vec::new();
     for master in &plan.masters {
         if master.slots.is_empty() || !down.contains(&master.node) {

@@ -1,11 +1,9 @@
 //! Checks a learner's scenario against the goal of a lesson.
 
 use crate::lesson::{ScenarioLoader, line, to_toml};
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence};
+use sim_runner::{Ending, Options, Silence};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::plan::lesson::Goal;
-use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::plan::{Goal, Plan, PlannedStep};
 use sim_scenario::step::canonical_verb;
 use sim_scenario::{load, parse};
 
@@ -44,7 +42,7 @@ pub fn check_goal_with(
     file.script.value.steps.extend(goal.steps.iter().map(|step| line(step)));
     let plan = load(to_toml(&file)?.as_bytes())?;
     let options = Options { without_logs: true, ..Options::default() };
-    let summary = sim_runner::execution::run(&plan, &options, &mut Silence).summary;
+    let summary = sim_runner::run(&plan, &options, &mut Silence).summary;
     Ok(match (summary.ending, summary.failure) {
         (Ending::Done, _) => GoalResult::Reached,
         (_, Some(failure)) => GoalResult::NotReached(describe_failure(&plan, goal, &failure)),

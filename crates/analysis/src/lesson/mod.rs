@@ -1,6 +1,6 @@
 //! Lessons: the learner's starting scenario, goal checking, and statistics over many seeds.
 //!
-//! A lesson is a scenario with a `[lesson]` table ([`Lesson`](sim_scenario::plan::lesson::Lesson)).
+//! A lesson is a scenario with a `[lesson]` table ([`Lesson`](sim_scenario::plan::Lesson)).
 //! The steps before `ask` set up the cluster, and the steps after it demonstrate the answer.
 //!
 //! *Architecture invariant:* this module does not display lessons or read the learner's input.
@@ -8,18 +8,17 @@
 mod goal;
 mod statistic;
 
-pub use goal::{GoalResult, check_goal, check_goal_with, forbidden_step};
-pub use statistic::{PreparedStatistic, StatisticError, prepare_statistic, prepare_statistic_with};
+pub use crate::lesson::goal::{GoalResult, check_goal, check_goal_with, forbidden_step};
+pub use crate::lesson::statistic::{
+    PreparedStatistic, StatisticError, prepare_statistic, prepare_statistic_with,
+};
 
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::file::{ScenarioFile, ScriptStep};
-use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::Source;
-use sim_scenario::{parse, reject};
+use sim_scenario::{Located, ScenarioFile, ScriptStep, Source, parse, reject};
 
 /// A function that loads the text of a scenario.
-pub type ScenarioLoader<'f> = dyn Fn(&[u8]) -> Result<Plan, Box<Rejected>> + 'f;
+pub(crate) type ScenarioLoader<'f> = dyn Fn(&[u8]) -> Result<Plan, Box<Rejected>> + 'f;
 
 /// The final step of the starting scenario, which gives the learner time to act.
 pub const FINAL_WAIT_STEP: &str = "wait 1m";

@@ -4,11 +4,10 @@ use thiserror::Error;
 
 use crate::lesson::{ScenarioLoader, line, strip_lesson, to_toml};
 use crate::sweep::{BadMeasure, Measure, Run, Unit, nearest_rank};
-use sim_runner::record::Ending;
-use sim_runner::report::number::count;
+use sim_runner::Ending;
+use sim_runner::report::count;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::plan::Plan;
-use sim_scenario::plan::lesson::LessonStatistic;
+use sim_scenario::plan::{LessonStatistic, Plan};
 use sim_scenario::{load, parse};
 
 /// A lesson statistic that is ready to be measured. Run the plan with many seeds, then format the
@@ -129,7 +128,7 @@ mod tests {
     use super::*;
     use crate::lesson::tests::LESSON;
     use crate::sweep::Sweep;
-    use sim_core::rng::Seed;
+    use sim_core::Seed;
 
     #[test]
     fn figures_summarise_their_runs() {

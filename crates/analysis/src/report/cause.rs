@@ -8,22 +8,20 @@ use crate::trace::why::{
     Answer, Question, Subject, answer, explain_final_obstacle, explain_missing_failover,
 };
 use crate::traffic::audited_trace;
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time};
-use sim_engine::workload::Counter;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence};
-use sim_runner::report::width::Width;
-use sim_runner::simulator::failure::{FailedAssertion, LateResult};
-use sim_runner::simulator::timing::assertions::{EarlyStep, TransientFailure};
+use sim_core::{Seed, Span, Time};
+use sim_engine::Counter;
+use sim_runner::report::Width;
+use sim_runner::{
+    EarlyStep, Ending, FailedAssertion, LateResult, Options, Silence, TransientFailure,
+};
 use sim_scenario::condition::{Comparison, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::recording::Interruption;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::query::QueryTarget;
 use sim_scenario::step::{Step, WorkloadOperand};
-use sim_scenario::units::human_readable;
 
 /// The longest time between a change and its notice, which waits until nodes.conf is saved.
 const NOTICE_DELAY: Span = Span::secs(1);

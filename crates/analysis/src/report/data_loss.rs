@@ -8,13 +8,12 @@ use serde::Serialize;
 use crate::report::timeline::format_time_of_day;
 use crate::trace::data_loss;
 use crate::trace::format::DisplayNames;
-use sim_core::time::Span;
-use sim_engine::world::data::{
-    DataEvidence, DataRecord, DropCause, KeyName, LostKeyGroup, slots_of_keys,
-};
-use sim_runner::report::width::Width;
+use sim_core::Span;
+use sim_engine::{DataEvidence, DataRecord, LostKeyGroup, slots_of_keys};
+use sim_node::{DropCause, KeyName};
+use sim_runner::report::Width;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::human_readable;
 
 /// Writes the totals, and a line for each loss. Writes nothing if all keys are intact.
 pub(super) fn write_lines(
@@ -43,7 +42,7 @@ pub(super) fn write_lines(
 
 /// The JSON form of a [`DataRecord`]. Unknown values are null.
 #[derive(Debug, Serialize)]
-pub struct DataJson {
+pub(crate) struct DataJson {
     lost_keys: Option<u64>,
     losses: Vec<KeyLossJson>,
     stranded_keys: Option<u64>,
@@ -77,7 +76,7 @@ impl KeyLossJson {
 
 impl DataJson {
     #[must_use]
-    pub fn new(data: &DataRecord, plan: &Plan) -> DataJson {
+    pub(crate) fn new(data: &DataRecord, plan: &Plan) -> DataJson {
         DataJson {
             lost_keys: data.lost_keys(),
             losses: data.losses.iter().map(|group| KeyLossJson::new(group, plan)).collect(),

@@ -5,10 +5,10 @@ use std::fmt;
 use crate::report::data_loss;
 use crate::trace::format::{DisplayNames, duration};
 use crate::trace::service_text;
-use sim_core::time::Span;
-use sim_engine::invariants::{Harm, Invariant, Report};
-use sim_runner::report::width::Width;
-use sim_runner::simulator::invariants::describe_violation;
+use sim_core::Span;
+use sim_engine::{Harm, Invariant, Report};
+use sim_runner::describe_violation;
+use sim_runner::report::Width;
 use sim_scenario::plan::Plan;
 
 /// Lists the time and nodes of each violation in a run. Also lists the harm, the exemptions that

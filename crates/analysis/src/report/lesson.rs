@@ -5,11 +5,10 @@ use std::ops::ControlFlow;
 
 use anstyle::Style;
 
-use sim_runner::record::{Record, RecordEvent, Sink};
-use sim_runner::report::width::Width;
+use sim_runner::report::Width;
+use sim_runner::{Record, RecordEvent, Sink};
 use sim_scenario::escape::Escaped;
-use sim_scenario::plan::Plan;
-use sim_scenario::plan::lesson::QuizQuestion;
+use sim_scenario::plan::{Plan, QuizQuestion};
 use sim_scenario::step::Step;
 
 const HEADING: Style = Style::new().bold();

@@ -1,11 +1,17 @@
 //! The output formats of the analyses: timelines, explanations, sweeps and lessons.
 
 pub mod cause;
-pub mod data_loss;
-pub mod invariants;
-pub mod lesson;
+mod data_loss;
+mod invariants;
+mod lesson;
 pub mod phases;
-pub(crate) mod service_json;
-pub mod sweep;
-pub mod timeline;
-pub mod why;
+mod service_json;
+mod sweep;
+mod timeline;
+mod why;
+
+pub use crate::report::invariants::{ViolationReport, coverage_gaps};
+pub use crate::report::lesson::{LearnerFilter, LessonWriter};
+pub use crate::report::sweep::{SettingSweep, SweepComparisonReport, SweepReport};
+pub use crate::report::timeline::{SVG_NODES_MAX, TimelineReport};
+pub use crate::report::why::{SuggestionsReport, WhyReport};

@@ -10,9 +10,8 @@ use crate::trace::phases::{Outage, OutagePhase, PhaseKind};
 use crate::trace::timeline::Timeline;
 use crate::trace::why::{Answer, Question};
 use crate::trace::{Trace, summary};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_runner::report::width::Width;
+use sim_core::{SharedSort, Span, Time};
+use sim_runner::report::Width;
 use sim_scenario::units::plural;
 
 /// The most lines of a title, an opening and its account, at the default width.
@@ -303,7 +302,7 @@ impl PhaseRecord {
     /// Returns the phases of all outages. In version 1 of the JSON output, the wait for the next
     /// ping is a part of its node timeout.
     #[must_use]
-    pub fn all(outages: &[Outage], names: &DisplayNames) -> Vec<PhaseRecord> {
+    pub(crate) fn all(outages: &[Outage], names: &DisplayNames) -> Vec<PhaseRecord> {
         let mut records = Vec::new();
         let mut next_ping = None;
         for &(mut phase) in outages.iter().flat_map(|outage| &outage.phases) {

@@ -2,10 +2,8 @@
 
 use serde::Serialize;
 
-use sim_engine::network::NodeNo;
-use sim_engine::service::{
-    OutagePeriod, ServiceHistory, ServiceRecord, StaleMasterPeriod, UnavailableCause,
-};
+use sim_engine::{NodeNo, OutagePeriod, ServiceHistory, ServiceRecord, StaleMasterPeriod};
+use sim_node::UnavailableCause;
 use sim_scenario::plan::Plan;
 
 #[derive(Serialize)]

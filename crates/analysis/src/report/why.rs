@@ -9,12 +9,9 @@ use serde::Serialize;
 use crate::report::timeline::TIME_RANGE_THRESHOLD;
 use crate::trace::formatter::sentence;
 use crate::trace::why::{Answer, ChainStep, SuggestedQuestion};
-use sim_core::time::Time;
+use sim_core::Time;
 use sim_runner::report::json::VERSION;
-use sim_runner::report::shell;
-use sim_runner::report::table::{Column, padded_row};
-use sim_runner::report::width::Width;
-use sim_runner::report::write_json_line;
+use sim_runner::report::{Column, Width, padded_row, shell, write_json_line};
 use sim_scenario::durations::offset;
 use sim_scenario::escape::Escaped;
 
@@ -223,7 +220,7 @@ impl WhyReport<'_> {
 
     /// Returns the answer after `label`, followed by only the first and last events of its chain.
     #[must_use]
-    pub fn summary(&self, label: &str, width: Width) -> String {
+    pub(crate) fn summary(&self, label: &str, width: Width) -> String {
         const EVENTS_AT_EACH_END: usize = 2;
         let mut text = width.wrap_hanging(label, &Escaped(&self.sentence()).to_string());
 

@@ -1,10 +1,8 @@
 //! The failures, elections and resyncs that a real server logs during a run.
 
 use crate::server_log::messages;
-use sim_core::id::NodeId;
-use sim_core::time::Millis;
-use sim_node::effect::notice::VoteDenial;
-use sim_node::wire::packet::Epoch;
+use sim_core::{Millis, NodeId};
+use sim_node::{Epoch, VoteDenial};
 use sim_runner::log_line;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //! decided by that command's catalogue, not here.
 
 use crate::server_log::messages;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 use sim_runner::log_line::LogRole;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,11 +7,8 @@ use std::str::FromStr;
 
 use crate::server_log::event::LogEvent;
 use crate::server_log::fact::{LogFact, address, ids};
-use sim_core::id::NodeId;
-use sim_core::slot::Slot;
-use sim_core::time::Millis;
-use sim_node::effect::notice::VoteDenial;
-use sim_node::wire::packet::Epoch;
+use sim_core::{Millis, NodeId, Slot};
+use sim_node::{Epoch, VoteDenial};
 
 type SuffixParser<T> = fn(&str) -> Option<T>;
 

@@ -6,12 +6,9 @@ use smallvec::{SmallVec, smallvec};
 
 use crate::sweep::event::{MeasuredAction, MeasuredNodeChange};
 use crate::trace::causes::is_repair;
-use sim_core::id::NodeIx;
-use sim_core::resp::Args;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::observe::Fault;
-use sim_engine::world::{RecordPayload, View};
-use sim_node::effect::Notice;
+use sim_core::{Args, NodeIx};
+use sim_engine::{Fault, NodeNo, RecordPayload, Site, View};
+use sim_node::Notice;
 use sim_scenario::step::{Operation, StepKind};
 
 /// A change that may start or stop a measurement.

@@ -10,11 +10,9 @@ use crate::sweep::event::{Event, MeasuredAction, MeasuredNodeChange, NodeSelecto
 use crate::sweep::measure::{TimedInterval, VictimSelector};
 use crate::trace::causes::silent_since;
 use crate::trace::quorum::Quorum;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
-use sim_node::effect::Notice;
+use sim_core::{Ids, NodeIx, Span, Time};
+use sim_engine::{NodeNo, Observer, RecordPayload, Subscription, View, WorldRecord};
+use sim_node::Notice;
 
 /// An observer that drives the stopwatches of all measured intervals.
 #[derive(Debug)]

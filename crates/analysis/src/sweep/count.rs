@@ -3,11 +3,8 @@
 
 use crate::sweep::measure::BadMeasure;
 use crate::sweep::service::AvailabilityTracker;
-use sim_engine::workload::{Counter, WorkloadSummary};
-use sim_engine::world::data::DataRecord;
-use sim_engine::world::stats::Stats;
-use sim_runner::failed_step::FailedStep;
-use sim_runner::record::{Record, RecordEvent, Sink, SinkHooks};
+use sim_engine::{Counter, DataRecord, Stats, WorkloadSummary};
+use sim_runner::{FailedStep, Record, RecordEvent, Sink, SinkHooks};
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest;
 

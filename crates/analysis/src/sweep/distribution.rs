@@ -1,6 +1,6 @@
 //! The distribution of a measure across the runs of a sweep.
 
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// A sorted sample of values.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

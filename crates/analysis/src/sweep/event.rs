@@ -2,8 +2,8 @@
 //! `ok by 7001`.
 
 use crate::sweep::measure::BadMeasure;
-use sim_engine::network::NodeNo;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_engine::NodeNo;
+use sim_scenario::NodeDirectory;
 
 /// An event that starts or ends a measured interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,7 +91,7 @@ pub enum NodeSelector {
 }
 
 /// The keyword for each action.
-pub const ACTIONS: [(&str, MeasuredAction); 13] = [
+const ACTIONS: [(&str, MeasuredAction); 13] = [
     ("crash", MeasuredAction::Crash),
     ("kill", MeasuredAction::Kill),
     ("segfault", MeasuredAction::Segfault),
@@ -108,7 +108,7 @@ pub const ACTIONS: [(&str, MeasuredAction); 13] = [
 ];
 
 /// The keyword for each state change, with its default node selector.
-pub const NODE_CHANGES: [(&str, MeasuredNodeChange, NodeSelector); 7] = [
+const NODE_CHANGES: [(&str, MeasuredNodeChange, NodeSelector); 7] = [
     ("pfail", MeasuredNodeChange::Pfail, NodeSelector::First),
     ("fail", MeasuredNodeChange::Fail, NodeSelector::First),
     ("cleared", MeasuredNodeChange::Cleared, NodeSelector::Last),
@@ -119,10 +119,10 @@ pub const NODE_CHANGES: [(&str, MeasuredNodeChange, NodeSelector); 7] = [
 ];
 
 /// The keyword for [`Event::AllNodesKnown`].
-pub const KNOWN_KEYWORD: &str = "known";
+pub(crate) const KNOWN_KEYWORD: &str = "known";
 
 /// The keyword for [`Event::NextPing`].
-pub const NEXT_PING_KEYWORD: &str = "next-ping";
+pub(crate) const NEXT_PING_KEYWORD: &str = "next-ping";
 
 /// Returns all keywords that an event can start with.
 pub fn keywords() -> impl Iterator<Item = &'static str> + Clone {

@@ -4,11 +4,8 @@ use crate::sweep::clock::IntervalTimers;
 use crate::sweep::count::{Count, Total, WorkloadSummaries};
 use crate::sweep::measure::{Measure, Quantity};
 use crate::sweep::service::AvailabilityTracker;
-use sim_core::id::Ids;
-use sim_core::time::Span;
-use sim_engine::world::data::DataRecord;
-use sim_engine::world::stats::Stats;
-use sim_engine::world::{Observer, Subscription, WorldRecord};
+use sim_core::{Ids, Span};
+use sim_engine::{DataRecord, Observer, Stats, Subscription, WorldRecord};
 
 /// The stopwatches and counters of a run.
 #[derive(Debug)]

@@ -4,7 +4,7 @@
 use crate::sweep::count::{self, Count, Unit};
 use crate::sweep::event::{self, Event, MeasuredAction, NodeSelector};
 use crate::sweep::script::{MeasuredScript, missing_action_error};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest;
 
@@ -36,12 +36,12 @@ pub struct TimedInterval {
     /// The event that ends the measurement.
     pub to: Event,
     /// The node whose failure is being measured.
-    pub victim: VictimSelector,
+    pub(crate) victim: VictimSelector,
 }
 
 /// Selects the node that `pfail`, `fail` and `cleared` events refer to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum VictimSelector {
+pub(crate) enum VictimSelector {
     /// The first node targeted by this action.
     First(MeasuredAction),
     /// A specific node.

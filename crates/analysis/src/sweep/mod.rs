@@ -24,23 +24,17 @@ use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
 use std::rc::Rc;
 
-pub use crate::sweep::count::{Count, TOTALS, Total, Unit};
+pub use crate::sweep::count::{Count, TOTALS, Total, Unit, WorkloadSummaries};
 pub use crate::sweep::distribution::{Distribution, nearest_rank};
 pub use crate::sweep::event::Event;
-pub use crate::sweep::measure::{
-    BadMeasure, Measure, PREDEFINED, Quantity, TimedInterval, VictimSelector,
-};
+pub use crate::sweep::instruments::RunMeasurements;
+pub use crate::sweep::measure::{BadMeasure, Measure, PREDEFINED, Quantity, TimedInterval};
 pub use crate::sweep::parallel::{NoThreads, run_in_parallel};
 pub use crate::sweep::seeds::{BadSeeds, Seeds};
 
-pub use crate::sweep::count::WorkloadSummaries;
-pub use crate::sweep::instruments::RunMeasurements;
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time};
-use sim_engine::simulation::Simulation;
-use sim_runner::failed_step::FailedStepStats;
-use sim_runner::options::{Options, Pacer};
-use sim_runner::record::Ending;
+use sim_core::{Seed, Span, Time};
+use sim_engine::Simulation;
+use sim_runner::{Ending, FailedStepStats, Options, Pacer};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 
@@ -148,13 +142,8 @@ impl Sweep<'_> {
         let observer = Box::new(Rc::clone(&measurements));
         let mut writes = WorkloadSummaries::default();
         writes.failed_steps = stats.map(|_| Vec::new());
-        let finished = sim_runner::execution::run_paced(
-            self.plan,
-            &options,
-            &mut writes,
-            Some(observer),
-            pacer,
-        );
+        let finished =
+            sim_runner::run_paced(self.plan, &options, &mut writes, Some(observer), pacer);
 
         let summary = finished.summary;
         if let Some(stats) = stats.filter(|_| summary.ending != Ending::CANCELLED) {

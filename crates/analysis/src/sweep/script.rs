@@ -2,10 +2,7 @@
 
 use crate::sweep::change::{TOTAL_LOSS, is_disruptive};
 use crate::sweep::event::MeasuredAction;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_engine::world::crash_points::DeathKind;
-use sim_engine::world::interception::Interception;
+use sim_engine::{DeathKind, Fault, Interception, NodeNo};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, Operation, ProcessAction, Step, StepKind};
 

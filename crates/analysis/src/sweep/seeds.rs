@@ -5,7 +5,7 @@
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use sim_core::rng::Seed;
+use sim_core::Seed;
 
 /// A non-empty, inclusive range of seeds: `Seeds::new(0..=99)?`, or `"0..99".parse()?`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

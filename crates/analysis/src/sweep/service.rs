@@ -1,10 +1,10 @@
 //! Measures slot downtime and counts failovers.
 
-use sim_core::id::Ids;
-use sim_core::time::Time;
-use sim_engine::service::{ServiceHistory, ServiceLog};
-use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
-use sim_node::effect::Notice;
+use sim_core::{Ids, Time};
+use sim_engine::{
+    Observer, RecordPayload, ServiceHistory, ServiceLog, Subscription, View, WorldRecord,
+};
+use sim_node::Notice;
 
 #[derive(Debug)]
 pub(super) struct AvailabilityTracker {

@@ -9,8 +9,7 @@ use crate::trace::formatter::{describe_loss, lost_writes};
 use crate::trace::timeline::annotations::TimelineAnnotations;
 use crate::trace::timeline::builder::{DraftRow, TimelineBuilder};
 use crate::trace::{CausalGraph, Trace, data_loss};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
+use sim_core::{SharedSort, Span, Time};
 
 /// Events in the same row are merged into one `PlaybackCaption` if they are at most this far apart.
 const MERGE_WINDOW: Span = Span::millis(50);

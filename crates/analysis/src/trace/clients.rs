@@ -3,42 +3,41 @@
 
 use std::collections::BTreeSet;
 
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WriteLossCause;
+use sim_core::Time;
+use sim_engine::{NodeNo, WriteLossCause};
 
 /// The audited traffic of real clients and of the script's commands.
 #[derive(Debug, Clone, Default)]
-pub struct ClientTraffic {
+pub(crate) struct ClientTraffic {
     /// The timeline rows for real clients, in chronological order.
-    pub rows: Vec<ClientRow>,
+    pub(crate) rows: Vec<ClientRow>,
     /// The totals for real clients, if there were any.
-    pub summary: Option<String>,
+    pub(crate) summary: Option<String>,
     /// The first lost write of each key, in chronological order.
-    pub losses: Vec<ClientLoss>,
+    pub(crate) losses: Vec<ClientLoss>,
     /// The keys with acknowledged writes that may or may not have survived.
-    pub undecided_keys: BTreeSet<String>,
+    pub(crate) undecided_keys: BTreeSet<String>,
 }
 
 /// A series of similar events on the connections of real clients.
 #[derive(Debug, Clone)]
-pub struct ClientRow {
-    pub at: Time,
-    pub until: Time,
+pub(crate) struct ClientRow {
+    pub(crate) at: Time,
+    pub(crate) until: Time,
     /// The row's kind, as used in JSON output.
-    pub kind: &'static str,
-    pub text: String,
+    pub(crate) kind: &'static str,
+    pub(crate) text: String,
 }
 
 /// An acknowledged write that was lost.
 #[derive(Debug, Clone)]
-pub struct ClientLoss {
-    pub key: String,
+pub(crate) struct ClientLoss {
+    pub(crate) key: String,
     /// The name of the command, in uppercase.
-    pub command: String,
+    pub(crate) command: String,
     /// When the write was acknowledged, and by which node.
-    pub acknowledged: (Time, NodeNo),
-    pub cause: WriteLossCause,
+    pub(crate) acknowledged: (Time, NodeNo),
+    pub(crate) cause: WriteLossCause,
     /// The time by which the write had been lost.
-    pub lost_at: Time,
+    pub(crate) lost_at: Time,
 }

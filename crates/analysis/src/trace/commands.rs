@@ -4,9 +4,9 @@ use std::mem::discriminant;
 use std::sync::Arc;
 
 use crate::trace::EventKind;
-use sim_engine::network::NodeNo;
-use sim_node::effect::{Exit, Notice};
-use sim_runner::record::{CliStart, Job, PodChange};
+use sim_engine::NodeNo;
+use sim_node::{Exit, Notice};
+use sim_runner::{CliStart, Job, PodChange};
 use sim_scenario::step::{CliRunMode, RedisCli};
 
 /// The payload of an [`EventKind::Input`] event.

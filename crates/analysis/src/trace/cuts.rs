@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sim_core::shared_sort::SharedSort;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_core::SharedSort;
+use sim_engine::{Fault, NodeNo, Site};
+use sim_scenario::NodeDirectory;
 
 /// The set of directed paths that are currently cut.
 #[derive(Debug, Default)]
@@ -60,12 +59,6 @@ impl Cuts {
 
     pub(super) fn paths(&self) -> &BTreeSet<(Site, Site)> {
         &self.0
-    }
-
-    /// Returns true if any path to or from the node is cut.
-    pub(super) fn is_cut_off(&self, node: NodeNo) -> bool {
-        let node = Site::Node(node);
-        self.0.iter().any(|&(from, to)| from == node || to == node)
     }
 }
 

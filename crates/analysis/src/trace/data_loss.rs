@@ -1,4 +1,4 @@
-//! Describes the [record of data](sim_engine::world::data). All reports use these sentences.
+//! Describes the [record of data](sim_engine). All reports use these sentences.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,12 @@ use crate::trace::format::{DisplayNames, NAMED_NODES_MAX, join, slots_phrase, ve
 use crate::trace::formatter::{self, describe_loss};
 use crate::trace::writes::LostScriptWrite;
 use crate::trace::{PlaybackCaption, Trace};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WriteLossCause;
-use sim_engine::world::data::{
-    DataEvidence, DataRecord, DropCause, KeyName, LossEvent, LostKeyGroup, slots_of_keys,
+use sim_core::{Span, Time};
+use sim_engine::{
+    DataEvidence, DataRecord, LossEvent, LostKeyGroup, NodeNo, WriteLossCause, slots_of_keys,
 };
-use sim_runner::report::number::count;
+use sim_node::{DropCause, KeyName};
+use sim_runner::report::count;
 use sim_scenario::escape::Escaped;
 
 /// Losses within this time count as one, as when a master restarts empty and its replica resyncs.
@@ -22,7 +21,7 @@ const LOSS_MERGE_WINDOW: Span = Span::secs(2);
 
 /// Returns a sentence each about the lost, the stranded and the unknown keys, if there are any.
 #[must_use]
-pub fn problems(data: &DataRecord, names: &DisplayNames) -> Vec<String> {
+pub(crate) fn problems(data: &DataRecord, names: &DisplayNames) -> Vec<String> {
     let mut sentences = Vec::new();
 
     let lost = data.lost().len();
@@ -54,7 +53,7 @@ pub fn problems(data: &DataRecord, names: &DisplayNames) -> Vec<String> {
 
 /// Summarises the fate of a run's keys and writes. Returns `None` if the run had no keys.
 #[must_use]
-pub fn summary(trace: &Trace<'_>, names: &DisplayNames) -> Option<String> {
+pub(crate) fn summary(trace: &Trace<'_>, names: &DisplayNames) -> Option<String> {
     let mut sentences = problems(&trace.data, names);
 
     // A key can survive with an older value, so "no keys were lost" alone would mislead.
@@ -293,7 +292,7 @@ pub(super) fn write_rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientR
 }
 
 /// Returns each loss whose event is known, with its description.
-pub fn events<'a>(
+pub(crate) fn events<'a>(
     data: &'a DataRecord,
     names: &'a DisplayNames,
 ) -> impl Iterator<Item = (LossEvent, String)> {

@@ -8,14 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use crate::trace::in_flight::InFlight;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{EventId, Span, Time};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_node::effect::notice::PfailReason;
-use sim_node::effect::{LinkId, Notice};
-use sim_node::wire::packet::{MessageType, Packet};
+use sim_core::{EventId, Ids, NodeIx, SharedSort, Span, Time};
+use sim_engine::{NodeNo, Observer, RecordPayload, Site, Subscription, WorldRecord};
+use sim_node::{LinkId, MessageType, Notice, Packet, PfailReason};
 use sim_scenario::plan::Plan;
 
 /// A message counts as late if it exceeds the normal latency by this much. TCP retransmits a lost

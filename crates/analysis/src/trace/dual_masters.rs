@@ -1,13 +1,9 @@
 //! Finds the masters that claimed the same slots, and the config epochs that decided between them.
 
 use crate::trace::{EventKind, Trace};
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::service::StaleMasterPeriod;
-use sim_engine::world::View;
-use sim_engine::world::view::NodeView;
-use sim_node::effect::Notice;
+use sim_core::{Slot, SlotSet, Span, Time};
+use sim_engine::{NodeNo, NodeView, StaleMasterPeriod, View};
+use sim_node::Notice;
 
 /// A period of [doomed writes](StaleMasterPeriod), seen from both masters.
 #[derive(Debug, Clone)]

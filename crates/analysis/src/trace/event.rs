@@ -1,11 +1,10 @@
 //! Owned copies of a run's events, which remain available after the run ends.
 
 use crate::trace::{Observation, ScriptInput};
-use sim_core::time::{EventId, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, RecordPayload, View};
+use sim_core::{EventId, Time};
+use sim_engine::{Fault, NodeNo, RecordPayload, View};
 use sim_node::config::Mode;
-use sim_node::effect::{Exit, Notice};
+use sim_node::{Exit, Notice};
 
 /// A recorded event.
 #[derive(Debug, Clone)]
@@ -13,10 +12,8 @@ pub struct TraceEvent {
     pub at: Time,
     /// The simulation event during which this happened.
     pub event: EventId,
-    /// The simulation event that caused this event, or [`EventId::EXTERNAL`] for an external cause.
-    pub cause: EventId,
     /// The sender of the bus message that the node was handling, if any.
-    pub sender: Option<NodeNo>,
+    pub(crate) sender: Option<NodeNo>,
     /// True if the node has just started and is reporting state that it loaded from disk.
     pub is_loaded_state: bool,
     /// The index of the command event that caused this event, if any.

@@ -1,12 +1,10 @@
 //! Formats node names, slots, numbers and durations for use in sentences.
 
-use sim_core::slot::{SLOTS, SlotSet};
-use sim_core::time::{Millis, Span};
-use sim_engine::network::NodeNo;
-pub use sim_runner::report::number::count;
-pub use sim_scenario::durations::duration;
+use sim_core::{Millis, SLOTS, SlotSet, Span};
+use sim_engine::NodeNo;
+pub(crate) use sim_scenario::durations::duration;
 use sim_scenario::escape::Escaped;
-use sim_scenario::node_directory::{GroupKind, NodeDirectory};
+use sim_scenario::{GroupKind, NodeDirectory};
 
 /// Longer lists of nodes are replaced by a count.
 pub(super) const NAMED_NODES_MAX: usize = 4;
@@ -18,13 +16,13 @@ const SLOT_RANGES_MAX: usize = 3;
 pub struct DisplayNames {
     names: Vec<String>,
     /// The removed prefix, which may be empty.
-    pub prefix: String,
+    pub(crate) prefix: String,
 }
 
 /// A list of nodes that keeps only what [`DisplayNames::list`] would print, and can be copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShortNodeList {
-    pub count: usize,
+    pub(crate) count: usize,
     first: [Option<NodeNo>; NAMED_NODES_MAX],
 }
 
@@ -148,7 +146,7 @@ pub(super) fn millis(millis: Millis) -> String {
 /// Formats slot ranges, such as `0-5461` or `5 and 7-9`. Scattered slots are counted instead, as in
 /// `312 slots`.
 #[must_use]
-pub fn slots(slots: &SlotSet) -> String {
+pub(crate) fn slots(slots: &SlotSet) -> String {
     let runs: Vec<String> = slots
         .runs()
         .map(
@@ -192,7 +190,7 @@ pub fn capitalize(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::slot::Slot;
+    use sim_core::Slot;
 
     #[test]
     fn scattered_slots_are_counted() {
@@ -213,11 +211,6 @@ mod tests {
         let names = ["10.0.11.1:6379", "10.0.12.1:6379"].map(String::from);
         assert_eq!(common_prefix(&names), "10.0.");
         assert_eq!(common_prefix(&names[..1]), "");
-    }
-
-    #[test]
-    fn count_has_thousands_separators() {
-        assert_eq!([0, 999, 3_125, 1_234_567].map(count), ["0", "999", "3,125", "1,234,567"]);
     }
 
     #[test]

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use sim_core::time::EventId;
-use sim_node::effect::LinkId;
-use sim_node::wire::packet::MessageType;
+use sim_core::EventId;
+use sim_node::{LinkId, MessageType};
 
 /// A value for each message that has been sent, but not yet read or lost.
 #[derive(Debug)]

@@ -3,10 +3,9 @@
 //! These values are only shown on the HTML page, so they are recorded only when message deliveries
 //! are.
 
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::World;
-use sim_store::keys::value::Value;
+use sim_core::{Span, Time};
+use sim_engine::{NodeNo, World};
+use sim_store::keys::Value;
 
 /// The interval between samples.
 const PERIOD: Span = Span::millis(20);

@@ -1,7 +1,7 @@
 //! The structured history of a run, from which timelines and explanations are built.
 //!
 //! A [`Trace`] combines the script's commands with the notices that the world sends to its
-//! [observers](sim_engine::world::observe). Each event records a time, a node and the evidence that
+//! [observers](sim_engine). Each event records a time, a node and the evidence that
 //! the node acted on. The history is analysed after the run, so descriptions can use information
 //! from later events. For example, they can state which failure reports completed the quorum and
 //! which votes decided an election.
@@ -11,72 +11,82 @@
 
 mod captions;
 pub(crate) mod causes;
-pub mod clients;
+pub(crate) mod clients;
 mod commands;
-pub mod cuts;
+mod cuts;
 pub mod data_loss;
-pub mod deliveries;
+mod deliveries;
 mod dual_masters;
 mod event;
 pub mod format;
 pub mod formatter;
-pub mod in_flight;
-pub mod key_samples;
+mod in_flight;
+mod key_samples;
 mod observation;
-pub mod observed;
+mod observed;
 mod operations;
-pub mod phases;
-pub mod playback;
-pub mod quorum;
+pub(crate) mod phases;
+pub(crate) mod playback;
+pub(crate) mod quorum;
 mod recorder;
 mod report_index;
 mod rescheduling;
 mod row;
-pub mod service_snapshot;
+mod service_snapshot;
 pub mod service_text;
 mod shard;
 mod stale_addresses;
 mod stalls;
 pub mod summary;
-pub mod timeline;
+pub(crate) mod timeline;
 pub mod why;
-pub mod writes;
+pub(crate) mod writes;
+
+pub use crate::trace::captions::{PlaybackCaption, captions};
+pub use crate::trace::causes::CausalGraph;
+pub use crate::trace::causes::impairments::NoReplyCause;
+pub use crate::trace::commands::ScriptInput;
+pub use crate::trace::cuts::Cuts;
+pub use crate::trace::deliveries::{Deliveries, MissedReport, PingOrPong, UnansweredPeriod};
+pub use crate::trace::event::{EventKind, TraceEvent};
+pub use crate::trace::in_flight::InFlight;
+pub use crate::trace::key_samples::KeySample;
+pub use crate::trace::observation::{AbortStatus, Observation};
+pub use crate::trace::observed::{ObservedTrace, ScriptEntry, ScriptLog};
+pub use crate::trace::phases::{Outage, OutagePhase, PhaseKind};
+pub use crate::trace::playback::{
+    ElectionProgress, PeerHealth, Playback, ShardService, describe_exit,
+};
+pub use crate::trace::quorum::Quorum;
+pub use crate::trace::rescheduling::Rescheduling;
+pub use crate::trace::row::Occupant;
+pub use crate::trace::service_snapshot::{ServiceSnapshot, ShardState};
+pub use crate::trace::shard::QuorumCount;
+pub use crate::trace::timeline::{
+    MasterCount, RowContent, Shard, StartKind, StopCause, Timeline, TimelineRow,
+};
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::OnceLock;
 
-pub use crate::trace::captions::{PlaybackCaption, captions};
-pub use crate::trace::causes::CausalGraph;
-pub use crate::trace::commands::ScriptInput;
-pub use crate::trace::event::{EventKind, TraceEvent};
-pub use crate::trace::observation::{AbortStatus, Observation};
-pub use crate::trace::rescheduling::Rescheduling;
-pub use crate::trace::timeline::Timeline;
-
 use crate::trace::causes::ImpairmentIndex;
 use crate::trace::clients::ClientTraffic;
-use crate::trace::deliveries::{Deliveries, DeliveryObserver};
+use crate::trace::deliveries::DeliveryObserver;
 use crate::trace::dual_masters::DualMasterPeriod;
-use crate::trace::key_samples::{KeySample, KeySampler};
+use crate::trace::key_samples::KeySampler;
 use crate::trace::operations::Operations;
 use crate::trace::recorder::{Recorder, ScriptRecorder};
 use crate::trace::shard::{Failover, FailureHistory};
 use crate::trace::writes::ScriptWrites;
-use sim_core::id::{GroupIx, Ids, NodeId, NodeIx};
-use sim_core::slot::SlotSet;
-use sim_core::time::Time;
-use sim_engine::invariants::Violation;
-use sim_engine::network::NodeNo;
-use sim_engine::service::ServiceRecord;
-use sim_engine::workload;
-use sim_engine::world::data::DataRecord;
-use sim_engine::world::{Observer, Subscription, View, World, WorldRecord};
+use sim_core::{GroupIx, Ids, NodeId, NodeIx, SlotSet, Time};
+use sim_engine::{
+    DataRecord, NodeNo, Observer, ServiceRecord, Subscription, View, Violation, WorkloadSummary,
+    World, WorldRecord,
+};
 use sim_node::Node;
-use sim_runner::failed_step::FailedStep;
-use sim_runner::options::Options;
-use sim_runner::record::{Sink, Summary};
+use sim_runner::{FailedStep, Options, Sink, Summary};
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::Plan;
 use sim_scenario::query::ClientQuery;
@@ -96,12 +106,12 @@ pub struct Trace<'a> {
     /// The slots that clients could read and write, over time.
     pub service: ServiceRecord,
     /// The results of the workloads.
-    pub workloads: Vec<workload::WorkloadSummary>,
+    pub workloads: Vec<WorkloadSummary>,
     /// The traffic of other clients, or `None` on real servers, where it is not audited.
-    pub clients: Option<ClientTraffic>,
+    pub(crate) clients: Option<ClientTraffic>,
     /// The changes in the truth value of the watched condition. The first entry is its initial
     /// value.
-    pub condition_changes: Vec<ConditionChange>,
+    pub(crate) condition_changes: Vec<ConditionChange>,
     /// The invariant violations, if invariants were checked.
     pub violations: Vec<Violation>,
     /// The delivery status of each message, if deliveries were recorded.
@@ -146,11 +156,11 @@ pub struct RecordingOptions {
 
 /// A change in the truth value of the watched condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ConditionChange {
-    pub at: Time,
+pub(crate) struct ConditionChange {
+    pub(crate) at: Time,
     /// The number of events recorded before the change.
-    pub event_count: usize,
-    pub holds: bool,
+    event_count: usize,
+    holds: bool,
 }
 
 /// Two observers, each of which receives only the records that it subscribes to.
@@ -176,7 +186,7 @@ impl Observer for ObserverPair {
 
 impl<'a> Trace<'a> {
     /// Runs a plan and records its history. `sink` receives the same records as with
-    /// [`sim_runner::execution::run`].
+    /// [`sim_runner::run`].
     pub fn of(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Trace<'a> {
         Trace::with_options(plan, options, &RecordingOptions::default(), sink)
     }
@@ -192,7 +202,7 @@ impl<'a> Trace<'a> {
     }
 
     /// Like [`Trace::with_options`], but also attaches `observer`, and returns the final state.
-    pub fn with_observer(
+    pub(crate) fn with_observer(
         plan: &'a Plan,
         options: &Options,
         recording: &RecordingOptions,
@@ -229,9 +239,10 @@ impl<'a> Trace<'a> {
             sink,
             plan,
             options: recording,
-            detector: recording.condition.as_ref().and_then(|condition| {
-                sim_runner::simulator::changes::ChangeDetector::new_if_exact(plan, condition)
-            }),
+            detector: recording
+                .condition
+                .as_ref()
+                .and_then(|condition| sim_runner::ChangeDetector::new_if_exact(plan, condition)),
             last_queried: None,
             changes: Vec::new(),
             keys: deliveries.is_some().then(KeySampler::default),
@@ -250,8 +261,7 @@ impl<'a> Trace<'a> {
             ];
             observer = Box::new(ObserverPair(pair));
         }
-        let finished =
-            sim_runner::execution::run_watched(plan, options, &mut script_recorder, Some(observer));
+        let finished = sim_runner::run_watched(plan, options, &mut script_recorder, Some(observer));
 
         let condition_changes = script_recorder.changes;
         let key_samples = script_recorder.keys.map_or_else(Vec::new, |keys| keys.samples);
@@ -315,14 +325,6 @@ impl<'a> Trace<'a> {
         trace.service =
             recorder.service.to_record_without(ended_at, &trace.failures.silent_masters);
         trace
-    }
-
-    /// Returns the sentences on downtime and data loss with which every report on the run opens.
-    #[must_use]
-    pub fn outcome_sentences(&self, names: &format::DisplayNames) -> Vec<String> {
-        let mut sentences = vec![service_text::summary(&self.service.clients)];
-        sentences.extend(data_loss::summary(self, names));
-        sentences
     }
 
     /// Returns true if the run was [observed] on real servers.

@@ -8,13 +8,11 @@ use std::ops::ControlFlow;
 
 use crate::trace::recorder::Recorder;
 use crate::trace::{EventKind, Trace};
-use sim_core::id::Ids;
-use sim_core::time::{EventId, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::data::DataRecord;
-use sim_engine::world::observe::{RecordPayload, ServiceUpdate};
-use sim_runner::failed_step::FailedStep;
-use sim_runner::record::{CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary};
+use sim_core::{EventId, Ids, Time};
+use sim_engine::{DataRecord, NodeNo, RecordPayload, ServiceUpdate};
+use sim_runner::{
+    CliStart, FailedStep, Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary,
+};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{self, Command, Context, Entry, Step};
 use sim_scenario::words::Line;
@@ -34,18 +32,6 @@ impl<'s> ScriptLog<'s> {
     #[must_use]
     pub fn into_script(self) -> Vec<ScriptEntry> {
         self.records
-    }
-
-    /// Like [`into_script`](Self::into_script), without the targets of commands.
-    #[must_use]
-    pub fn into_records(self) -> Vec<Record> {
-        self.records
-            .into_iter()
-            .filter_map(|entry| match entry {
-                ScriptEntry::Record(record) => Some(record),
-                ScriptEntry::Cli(_) => None,
-            })
-            .collect()
     }
 }
 

@@ -6,14 +6,12 @@
 
 use std::cmp::Reverse;
 
-pub use crate::trace::causes::NoReplyCause;
-pub use crate::trace::shard::{PhaseKind, QuorumCount};
+pub use crate::trace::shard::PhaseKind;
 
 use crate::trace::Trace;
 use crate::trace::shard::TraceCursor;
-use sim_core::time::{Span, Time};
-use sim_engine::service::{Downtime, OutagePeriod};
-use sim_engine::world::observe::LONG_STALL;
+use sim_core::{Span, Time};
+use sim_engine::{Downtime, LONG_STALL, OutagePeriod};
 
 /// The unit in which phases are shown. A shorter phase is added to its neighbour.
 pub(super) const RESOLUTION: Span = Span::millis(10);
@@ -25,7 +23,7 @@ pub struct Outage {
     pub from: Time,
     pub to: Time,
     /// True if the run ended first.
-    pub is_ongoing: bool,
+    pub(crate) is_ongoing: bool,
     /// Each phase starts when the previous one ends. A change in a figure starts a new one.
     pub phases: Vec<OutagePhase>,
     pub(super) downtime: Downtime,
@@ -82,7 +80,7 @@ impl Outage {
     }
 
     #[must_use]
-    pub fn length(&self) -> Span {
+    pub(crate) fn length(&self) -> Span {
         self.to.since(self.from)
     }
 

@@ -10,14 +10,9 @@ use crate::trace::service_snapshot::{ServiceSnapshot, ShardState};
 use crate::trace::timeline::Shard;
 use crate::trace::timeline::annotations::slots_of;
 use crate::trace::{EventKind, Observation, Trace};
-use sim_core::slot::SlotSet;
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::service::Access;
-use sim_engine::world::view::NodeView;
-use sim_engine::world::{Fault, View};
-use sim_node::effect::notice::NodeRole;
-use sim_node::effect::{Exit, Notice};
+use sim_core::{Millis, SlotSet, Span, Time};
+use sim_engine::{Fault, NodeNo, NodeView, View};
+use sim_node::{Access, Exit, NodeRole, Notice};
 
 /// Describes how a process exited.
 #[must_use]
@@ -225,12 +220,6 @@ impl<'s> Playback<'s> {
         self.candidates.get(&node)
     }
 
-    /// Returns true if any path to or from the node is cut.
-    #[must_use]
-    pub fn is_cut_off(&self, node: NodeNo) -> bool {
-        self.cuts.is_cut_off(node)
-    }
-
     /// Returns the peers that a node considers unhealthy.
     #[must_use]
     pub fn unhealthy_peers(&self, node: NodeNo) -> BTreeMap<NodeNo, PeerHealth> {
@@ -341,17 +330,9 @@ impl<'s> Playback<'s> {
 
     /// Returns the worst state of a shard's slots, or `None` if clients do not use the shard.
     #[must_use]
-    pub fn shard_state(&self, shard: &Shard) -> Option<ShardState> {
+    fn shard_state(&self, shard: &Shard) -> Option<ShardState> {
         let is_member = |node| node == shard.master || shard.replicas.contains(&node);
         self.service.shards(|node| is_member(node).then_some(())).remove(&())
-    }
-
-    /// Returns true if two masters serve a shard's slots. This is a split brain, and the writes to
-    /// one of the two will be lost.
-    #[must_use]
-    pub fn has_dual_masters(&self, shard: &Shard) -> bool {
-        self.shard_state(shard)
-            .is_some_and(|state| !self.dual_master_slots(&state.slots).is_empty())
     }
 
     /// Returns those of `slots` that two masters serve.
@@ -373,7 +354,7 @@ impl<'s> Playback<'s> {
 
     /// Returns whether a shard is serving clients, and if not, why.
     #[must_use]
-    pub fn service(&self, shard: &Shard) -> ShardService {
+    pub(crate) fn service(&self, shard: &Shard) -> ShardService {
         let Some(state) = self.shard_state(shard) else { return ShardService::NoSlots };
         match state.service.access {
             Access::Served => ShardService::Served,

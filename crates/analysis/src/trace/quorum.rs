@@ -1,11 +1,8 @@
 //! A node's progress towards a quorum, for the times between its recorded decisions.
 
-use sim_core::id::NodeIx;
-use sim_core::rules::{Defect, Defects, Rule, majority};
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_engine::world::view::NodeView;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{Defect, Defects, NodeIx, Rule, majority};
+use sim_engine::{NodeNo, NodeView, View};
+use sim_node::NodeRole;
 
 /// The quorum in one node's view (§6.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

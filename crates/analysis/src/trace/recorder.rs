@@ -14,17 +14,15 @@ use crate::trace::stale_addresses::AddressWatch;
 use crate::trace::stalls::StallLog;
 use crate::trace::writes::WriteLog;
 use crate::trace::{ConditionChange, RecordingOptions};
-use sim_core::id::{GroupIx, Ids, NodeId, NodeIx};
-use sim_core::resp::Reply;
-use sim_core::time::{EventId, Span, Time};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::service::ServiceLog;
-use sim_engine::workload;
-use sim_engine::world::{Observer, RecordPayload, Subscription, View, World, WorldRecord};
-use sim_node::effect::notice::{FailEvidence, PromotionBasis};
-use sim_node::effect::{Exit, LinkId, Notice};
-use sim_runner::failed_step::FailedStep;
-use sim_runner::record::{self, CliStart, Sink, SinkHooks, StepProgress};
+use sim_core::{EventId, GroupIx, Ids, NodeId, NodeIx, Reply, Span, Time};
+use sim_engine::{
+    NodeNo, Observer, RecordPayload, ServiceLog, Site, Subscription, View, WorkloadDriver,
+    WorkloadSummary, World, WorldRecord,
+};
+use sim_node::{Exit, FailEvidence, LinkId, Notice, PromotionBasis};
+use sim_runner::{
+    CliStart, FailedStep, PodChange, Record, RecordEvent, Sink, SinkHooks, StepProgress,
+};
 use sim_scenario::plan::{Plan, PlannedStep};
 
 /// The polling interval for a watched query. It is the same interval that `wait until` uses.
@@ -39,7 +37,7 @@ pub(super) struct Recorder {
     pub(super) events: Vec<TraceEvent>,
     pub(super) service: ServiceLog,
     pub(super) stall_log: StallLog,
-    pub(super) workloads: Vec<workload::WorkloadSummary>,
+    pub(super) workloads: Vec<WorkloadSummary>,
     pub(super) node_by_id: BTreeMap<NodeIx, NodeNo>,
     pub(super) ids: BTreeMap<NodeNo, NodeId>,
     pub(super) node_lists: BTreeMap<GroupIx, Vec<NodeIx>>,
@@ -104,7 +102,6 @@ impl Recorder {
         self.store_event(TraceEvent {
             at,
             event: EventId::EXTERNAL,
-            cause: EventId::EXTERNAL,
             sender: None,
             is_loaded_state: false,
             command_event: None,
@@ -135,11 +132,9 @@ impl Recorder {
         } else {
             None
         };
-        let cause = EventId::EXTERNAL;
         self.store_event(TraceEvent {
             at,
             event,
-            cause,
             sender: None,
             is_loaded_state,
             command_event: command,
@@ -148,19 +143,19 @@ impl Recorder {
     }
 
     /// Records the commands and workload results of the script.
-    pub(super) fn record_script_event(&mut self, record: &record::Record) {
+    pub(super) fn record_script_event(&mut self, record: &Record) {
         match &record.what {
-            record::RecordEvent::Command(text) => {
+            RecordEvent::Command(text) => {
                 self.record_input(record.at, ScriptInput::new(text.clone()));
             }
             // The start has rows of its own.
-            record::RecordEvent::Pod(event) if event.change != record::PodChange::Started => {
+            RecordEvent::Pod(event) if event.change != PodChange::Started => {
                 let mut input = ScriptInput::new(event.text.clone());
                 input.pod_event = Some((event.node, event.change));
                 self.record_input(record.at, input);
             }
-            record::RecordEvent::Typed(text) => self.record_repl_input(record.at, text),
-            record::RecordEvent::Exited(job, code) => {
+            RecordEvent::Typed(text) => self.record_repl_input(record.at, text),
+            RecordEvent::Exited(job, code) => {
                 let command = self.running.end(*job);
                 let cli = command.and_then(|command| self.input_mut(command)?.cli.as_ref());
                 let outcome = match code {
@@ -170,11 +165,11 @@ impl Recorder {
                 };
                 self.record_exit(command, outcome);
             }
-            record::RecordEvent::Aborted { .. } => {
+            RecordEvent::Aborted { .. } => {
                 let command = self.running.end_aborted();
                 self.record_exit(command, CliOutcome::Killed);
             }
-            record::RecordEvent::Workload(outcome) => self.workloads.push(outcome.summary.clone()),
+            RecordEvent::Workload(outcome) => self.workloads.push(outcome.summary.clone()),
             _ => {}
         }
     }
@@ -309,7 +304,6 @@ impl Observer for Recorder {
         self.store_event(TraceEvent {
             at: record.at,
             event: record.event,
-            cause: record.cause,
             sender: heard_from,
             is_loaded_state,
             command_event,
@@ -325,7 +319,7 @@ pub(super) struct ScriptRecorder<'s> {
     pub(super) plan: &'s Plan,
     /// The condition or query to watch.
     pub(super) options: &'s RecordingOptions,
-    pub(super) detector: Option<sim_runner::simulator::changes::ChangeDetector<'s>>,
+    pub(super) detector: Option<sim_runner::ChangeDetector<'s>>,
     /// The time at which the query was last polled.
     pub(super) last_queried: Option<Time>,
     /// The changes in the result of the watched condition or query.
@@ -336,9 +330,9 @@ pub(super) struct ScriptRecorder<'s> {
 }
 
 impl Sink for ScriptRecorder<'_> {
-    fn record(&mut self, record: &record::Record) -> ControlFlow<()> {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let Some(keys) = &mut self.keys
-            && let record::RecordEvent::Typed(line) = &record.what
+            && let RecordEvent::Typed(line) = &record.what
         {
             keys.watch(line);
         }
@@ -376,7 +370,7 @@ impl SinkHooks for ScriptRecorder<'_> {
         self.sink.hooks().cli_started(start);
     }
 
-    fn inspect_unfinished_workload(&mut self, workload: &workload::WorkloadDriver, world: &World) {
+    fn inspect_unfinished_workload(&mut self, workload: &WorkloadDriver, world: &World) {
         let summary = workload.summary(world);
         let recorded = &mut self.recorder.borrow_mut().workloads;
         if workload.is_running() {
@@ -386,7 +380,7 @@ impl SinkHooks for ScriptRecorder<'_> {
         {
             // Writes can still be lost after their clients have stopped.
             let outages = std::mem::take(&mut at_stop.outages);
-            *at_stop = workload::WorkloadSummary { outages, ..summary };
+            *at_stop = WorkloadSummary { outages, ..summary };
         }
     }
 
@@ -427,12 +421,12 @@ impl SinkHooks for ScriptRecorder<'_> {
             if !may_have_changed {
                 return;
             }
-            sim_runner::execution::condition_holds(self.plan, condition, output, world)
+            sim_runner::condition_holds(self.plan, condition, output, world)
         } else if let Some(query) = &self.options.query
             && self.last_queried.is_none_or(|last| now >= last + PERIOD)
         {
             self.last_queried = Some(now);
-            sim_runner::execution::query_would_pass(self.plan, query, world)
+            sim_runner::query_would_pass(self.plan, query, world)
         } else {
             return;
         };

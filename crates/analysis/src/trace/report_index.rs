@@ -1,8 +1,7 @@
 //! Finds the events in which failure reports arrived. In a large cluster, most events are reports.
 
-use sim_core::id::NodeIx;
-use sim_engine::network::NodeNo;
-use sim_engine::world::id_map::IdMap;
+use sim_core::NodeIx;
+use sim_engine::{IdMap, NodeNo};
 
 #[derive(Debug, Default)]
 pub(super) struct ReportIndex {

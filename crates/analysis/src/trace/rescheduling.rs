@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_node::effect::Notice;
+use sim_core::{Span, Time};
+use sim_engine::{Fault, NodeNo};
+use sim_node::Notice;
 
 /// An election that is due can still move until the next cron run starts it.
 const CRON_SLACK: Span = Span::millis(300);

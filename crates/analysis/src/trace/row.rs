@@ -1,12 +1,9 @@
 //! The structured content of a timeline row, before it is turned into text.
 
 use crate::trace::Observation;
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_node::effect::notice::{AdminCommand, Coverage, VoteDenial};
-use sim_node::wire::packet::Epoch;
+use sim_core::{Millis, SlotSet};
+use sim_engine::{Fault, NodeNo};
+use sim_node::{AdminCommand, Coverage, Epoch, VoteDenial};
 
 /// The content of a timeline row. Nodes are listed in the order in which they acted.
 #[derive(Debug, Clone, PartialEq)]
@@ -266,7 +263,7 @@ impl RowContent {
 
     /// Returns the log lines to show with the row.
     #[must_use]
-    pub fn log(&self) -> &[String] {
+    pub(crate) fn log(&self) -> &[String] {
         match self {
             RowContent::Observed(_, observation) => observation.log(),
             _ => &[],

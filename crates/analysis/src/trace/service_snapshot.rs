@@ -4,14 +4,11 @@ use std::collections::BTreeMap;
 
 use crate::trace::format::{DisplayNames, slots_phrase};
 use crate::trace::service_text::{reason, side_name, state_name};
-use sim_core::slot::owners::OwnedRun;
-use sim_core::slot::{SLOTS, SlotSet};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::service::{
-    Access, ServiceCursor, ServiceRecord, SideService, SlotService, StaleMasterPeriod,
-    UnavailableCause,
+use sim_core::{OwnedRun, SLOTS, SlotSet, Time};
+use sim_engine::{
+    NodeNo, ServiceCursor, ServiceRecord, SideService, SlotService, StaleMasterPeriod,
 };
+use sim_node::{Access, UnavailableCause};
 
 /// The maximum number of causes, of doomed masters and of sides that are described.
 const ITEMS_MAX: usize = 3;
@@ -109,13 +106,13 @@ impl<'a> ServiceSnapshot<'a> {
 
     /// Returns the periods of doomed writes that are in progress.
     #[must_use]
-    pub fn doomed_writes(&self) -> &[&'a StaleMasterPeriod] {
+    pub(crate) fn doomed_writes(&self) -> &[&'a StaleMasterPeriod] {
         &self.doomed_writes
     }
 
     /// Returns the slots that different masters serve on different sides of a partition.
     #[must_use]
-    pub fn dual_master_slots(&self) -> SlotSet {
+    pub(crate) fn dual_master_slots(&self) -> SlotSet {
         let mut served_once = SlotSet::default();
         let mut dual_master = SlotSet::default();
         for side in self.sides.values() {

@@ -3,15 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::trace::format::{DisplayNames, duration, slots, slots_phrase};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{SLOTS, SlotSet};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::service::{
-    Access, DownReason, Downtime, OutageCause, PauseReason, ServiceHistory, ServiceRecord,
-    SlotService, UnavailableCause,
+use sim_core::{SLOTS, SharedSort, SlotSet, Span};
+use sim_engine::{
+    Downtime, LONG_STALL, NodeNo, OutageCause, ServiceHistory, ServiceRecord, SlotService,
 };
-use sim_engine::world::observe::LONG_STALL;
+use sim_node::{Access, DownReason, PauseReason, UnavailableCause};
 
 /// The maximum number of slot groups in a sentence.
 const GROUPS_MAX: usize = 3;
@@ -79,7 +75,7 @@ pub(super) fn causes(downtime: &Downtime, names: &DisplayNames) -> Vec<String> {
 
 /// Returns true if reads always succeeded, and writes were only delayed.
 #[must_use]
-pub fn is_only_paused(downtime: &Downtime) -> bool {
+pub(crate) fn is_only_paused(downtime: &Downtime) -> bool {
     downtime
         .periods()
         .iter()
@@ -88,7 +84,7 @@ pub fn is_only_paused(downtime: &Downtime) -> bool {
 
 /// Describes the outages of one cause.
 #[must_use]
-pub fn describe_cause(cause: &OutageCause, names: &DisplayNames) -> String {
+pub(crate) fn describe_cause(cause: &OutageCause, names: &DisplayNames) -> String {
     let OutageCause { service, nodes, downtime, .. } = cause;
     let groups = downtime.by_slots();
     let longest = groups.first().map_or(Span::ZERO, |group| group.time);
@@ -145,7 +141,7 @@ fn describe_master_switch(
 
 /// Returns the reason for a slot's state as a clause in the past tense, with `nodes` as its subject.
 #[must_use]
-pub fn reason(service: &SlotService, nodes: &[NodeNo], names: &DisplayNames) -> String {
+pub(crate) fn reason(service: &SlotService, nodes: &[NodeNo], names: &DisplayNames) -> String {
     let subject = if nodes.is_empty() { "the target".to_owned() } else { names.list(nodes) };
     let was = if nodes.len() > 1 { "were" } else { "was" };
     let mut text = match service.access.cause() {

@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use crate::trace::EventKind;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, World};
+use sim_core::{Span, Time};
+use sim_engine::{Fault, NodeNo, World};
 
 /// Stale addresses are usually corrected within this time, so they are only reported if they
 /// persist for longer.

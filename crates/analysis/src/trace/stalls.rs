@@ -3,11 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::world::RecordPayload;
-use sim_engine::world::interception::MessageFilter;
-use sim_engine::world::observe::ServiceUpdate;
+use sim_core::Time;
+use sim_engine::{MessageFilter, NodeNo, RecordPayload, ServiceUpdate};
 
 /// A period in which a running process handled no input.
 #[derive(Debug, Clone, Copy)]

@@ -5,10 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::traffic::command::{ReplyClass, SentCommand};
 use crate::traffic::observer::AuditedConnection;
 use crate::traffic::{ShardLayout, TrafficAudit, WorkWindow};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
+use sim_core::{SharedSort, Slot, Span, Time};
+use sim_engine::NodeNo;
 
 /// The time that a client gets to complete a command, including redirections and loading a script.
 pub(super) const COMPLETION_GRACE: Span = Span::secs(1);

@@ -6,8 +6,7 @@ use crate::trace::writes::AppliedWrite;
 use crate::traffic::effects::SHORTEST_TIMEOUT;
 use crate::traffic::kinds::NameTable;
 use crate::traffic::rewritten::IdWords;
-use sim_core::slot::Slot;
-use sim_core::time::Time;
+use sim_core::{Slot, Time};
 
 /// The error codes with which a node refuses a command because of the state of the cluster.
 const UNAVAILABLE_CODES: [&str; 7] =

@@ -9,7 +9,7 @@ use crate::traffic::TrafficAudit;
 use crate::traffic::command::{SentCommand, digest};
 use crate::traffic::effects::for_each_string;
 use crate::traffic::retries::SurvivingWrite;
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 /// A write whose success makes its own condition false.
 #[derive(Debug, Clone, Copy)]

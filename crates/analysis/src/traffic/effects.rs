@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::traffic::TrafficAudit;
 use crate::traffic::command::{SentCommand, digest};
-use sim_core::resp::Reply;
-use sim_core::time::{Span, Time};
-use sim_node::effect::prediction::PredictedWrite;
+use sim_core::{Reply, Span, Time};
+use sim_node::PredictedWrite;
 
 /// Identical commands that follow each other faster than this are a pipeline or concurrent work,
 /// rather than a retry after a timeout.

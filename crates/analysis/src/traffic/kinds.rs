@@ -62,7 +62,7 @@ pub(super) fn key_pattern(key: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     #[test]
     fn patterns_mask_parts_with_digits() {

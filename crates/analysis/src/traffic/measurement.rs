@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::traffic::{FaultName, LostWrite, WorkProfile, WriteFindings};
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// No client can learn of a failover at once, so writes to the old master within this period are
 /// not held against it.
@@ -35,19 +35,19 @@ pub struct MeasuredWrites {
     /// Lost writes that an unresponsive master executed after it had been replaced.
     pub lost_by_this_client: u64,
     /// The part of `lost_by_this_client` that a timeout and a fresh slot map would have avoided.
-    pub lost_avoidably: u64,
+    pub(crate) lost_avoidably: u64,
     pub lost_unknown: u64,
     pub applied_twice: u64,
     pub applied_twice_unknown: u64,
     /// The command and key of the first write in `applied_twice`.
-    pub first_applied_twice: Option<String>,
-    pub first_applied_twice_unknown: Option<String>,
+    pub(crate) first_applied_twice: Option<String>,
+    pub(crate) first_applied_twice_unknown: Option<String>,
     /// Writes, such as pops, that took data which no client ever received.
-    pub undelivered: u64,
-    pub first_undelivered: Option<String>,
+    pub(crate) undelivered: u64,
+    pub(crate) first_undelivered: Option<String>,
     /// Conditional writes that succeeded unseen, and whose retry was declined.
-    pub unseen_claims: u64,
-    pub first_unseen_claim: Option<String>,
+    pub(crate) unseen_claims: u64,
+    pub(crate) first_unseen_claim: Option<String>,
 }
 
 impl MeasuredWrites {

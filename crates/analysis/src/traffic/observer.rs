@@ -11,15 +11,11 @@ use crate::traffic::effects::EffectLog;
 use crate::traffic::kinds::{self, NameTable};
 use crate::traffic::rewritten::IdWords;
 use crate::traffic::subscriptions::SubscriptionLog;
-use sim_core::id::Ids;
-use sim_core::resp::Reply;
-use sim_core::slot::Slot;
 use sim_core::text::number;
-use sim_core::time::Time;
-use sim_engine::network::{ClientNo, NodeNo};
-use sim_engine::world::traffic::TrafficRecord;
-use sim_engine::world::{
-    ClientEvent, ClientOwner, Observer, RecordPayload, Subscription, World, WorldRecord,
+use sim_core::{Ids, Reply, Slot, Time};
+use sim_engine::{
+    ClientEvent, ClientNo, ClientOwner, NodeNo, Observer, RecordPayload, Subscription,
+    TrafficRecord, World, WorldRecord,
 };
 use sim_node::clients::command::{may_block, may_write, name_and_key};
 
@@ -88,7 +84,7 @@ pub(super) struct AuditedConnection {
     transaction: Option<OpenTransaction>,
     /// The commands with keys.
     keyed_commands: Vec<usize>,
-    /// The length of `keyed` at the last WAIT.
+    /// The length of `keyed_commands` at the last WAIT.
     last_wait_index: usize,
     waits: VecDeque<PendingWaitCommand>,
 }
@@ -493,7 +489,7 @@ impl Observer for TrafficAudit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     /// Returns the audit of a real client that sends `commands` and gets `1` for each of them.
     fn audit_of(commands: &[&str]) -> TrafficAudit {

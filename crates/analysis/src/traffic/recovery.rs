@@ -8,7 +8,7 @@ use std::fmt;
 
 use crate::traffic::attempts::COMPLETION_GRACE;
 use crate::traffic::work::{WorkFailure, WorkKind, WorkProfile, WorkRecord, WorkScope};
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// Work is frequent if the run is this many times as long as its longest pause. Rarer work may be
 /// absent by chance, unless it is periodic.

@@ -1,7 +1,7 @@
 //! Finds the writes that a retry applied twice.
 //!
 //! There are two questions. The traffic shows whether a repeated command is a retry or a new
-//! command, and a [`Rehearsal`](sim_node::effect::prediction::Rehearsal) shows whether it did harm.
+//! command, and a [`PredictedWrite`](sim_node::PredictedWrite) shows whether it did harm.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -10,8 +10,8 @@ use crate::traffic::command::{ReplyClass, SentCommand};
 use crate::traffic::effects::SHORTEST_TIMEOUT;
 use crate::traffic::kinds::key_pattern;
 use crate::traffic::{TrafficAudit, WriteFindings};
-use sim_core::time::{Span, Time};
-use sim_node::effect::prediction::PredictedChange;
+use sim_core::{Span, Time};
+use sim_node::PredictedChange;
 
 /// The number of distinct commands of one kind that show that a client's commands are unique.
 pub(super) const DISTINCT_MIN: usize = 4;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::traffic::TrafficAudit;
 use crate::traffic::command::digest;
 use crate::traffic::retries::{DISTINCT_MIN, SurvivingWrite};
-use sim_node::effect::prediction::PredictedChange;
+use sim_node::PredictedChange;
 
 /// The number of words that are kept for each command.
 const WORDS_MAX: usize = 8;

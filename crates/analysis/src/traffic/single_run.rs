@@ -3,8 +3,8 @@
 
 use crate::traffic::work::WorkScope;
 use crate::traffic::{ShardLayout, TrafficAudit, WorkWindow};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
+use sim_core::{Span, Time};
+use sim_engine::NodeNo;
 
 /// The course of a fault.
 #[derive(Debug, Clone, Copy)]

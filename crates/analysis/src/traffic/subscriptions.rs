@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use crate::traffic::kinds::NameTable;
-use sim_core::resp::Reply;
-use sim_core::time::Time;
+use sim_core::{Reply, Time};
 
 #[derive(Debug)]
 pub(super) struct AuditedSubscription {

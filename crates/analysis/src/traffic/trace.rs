@@ -9,13 +9,10 @@ use crate::trace::format::DisplayNames;
 use crate::trace::{RecordingOptions, Trace};
 use crate::traffic::command::{ReplyClass, SentCommand};
 use crate::traffic::{TrafficAudit, WriteFindings};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::World;
-use sim_runner::options::Options;
-use sim_runner::record::Sink;
-use sim_runner::report::number::count;
+use sim_core::{SharedSort, Span, Time};
+use sim_engine::{NodeNo, World};
+use sim_runner::report::count;
+use sim_runner::{Options, Sink};
 use sim_scenario::plan::Plan;
 
 /// Events of one kind share a row unless they are this far apart.

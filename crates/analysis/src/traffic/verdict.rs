@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use crate::trace::format::duration;
 use crate::traffic::{FaultMeasurement, FaultName, FaultStage, StalledWork, WorkRecovery};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
+use sim_core::{SharedSort, Span};
 
 /// A client fails for not recovering only if it had this long, or the whole `--timeout`.
 const RECOVERY_TIME_LIMIT: Span = Span::secs(10);

@@ -10,8 +10,8 @@ use crate::traffic::attempts::{Attempt, AttemptKind, AttemptOutcome};
 use crate::traffic::command::ReplyClass;
 use crate::traffic::kinds::key_pattern;
 use crate::traffic::{ShardLayout, TrafficAudit};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_core::Time;
+use sim_engine::NodeNo;
 
 /// The number of keys, and of key patterns, that are followed individually.
 const NAMES_MAX: usize = 1_000;

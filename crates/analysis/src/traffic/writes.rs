@@ -5,10 +5,8 @@ use std::collections::BTreeSet;
 use crate::trace::writes::WriteStatus;
 use crate::traffic::retries::SurvivingWrite;
 use crate::traffic::{ShardLayout, TrafficAudit};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WriteLossCause;
-use sim_engine::world::World;
+use sim_core::{Span, Time};
+use sim_engine::{NodeNo, World, WriteLossCause};
 
 /// An acknowledged write that the owner of its slot does not have.
 #[derive(Debug, Clone)]
@@ -16,14 +14,14 @@ pub struct LostWrite {
     pub command: &'static str,
     pub key: String,
     /// True if a real client sent the write, rather than the script.
-    pub is_real: bool,
+    pub(crate) is_real: bool,
     /// When the write was acknowledged, and by which node.
-    pub acknowledged: (Time, NodeNo),
+    pub(crate) acknowledged: (Time, NodeNo),
     /// How long the client had waited for the acknowledgement.
-    pub ack_latency: Span,
+    pub(crate) ack_latency: Span,
     pub cause: WriteLossCause,
     /// The time of the promotion, restart or flush that lost the write, if one did.
-    pub lost_at: Option<Time>,
+    pub(crate) lost_at: Option<Time>,
     /// For a write that a replaced master executed: how long after the replacement the client sent
     /// it. This is zero if the client sent it earlier.
     pub sent_after_replacement: Option<Span>,
@@ -37,17 +35,17 @@ pub struct WriteFindings {
     pub lost: Vec<LostWrite>,
     /// The number of writes that may or may not have survived.
     pub undecided: u64,
-    pub undecided_keys: BTreeSet<String>,
+    pub(crate) undecided_keys: BTreeSet<String>,
     /// The number of retries that changed the data a second time.
     pub duplicates: u64,
     /// The command and key of the first of them.
     pub first_duplicate: Option<String>,
     /// The number of repeated writes that may be such retries.
     pub possible_duplicates: u64,
-    pub first_possible_duplicate: Option<String>,
+    pub(crate) first_possible_duplicate: Option<String>,
     /// The number of writes, such as pops, that took data which no client ever received.
     pub undelivered: u64,
-    pub first_undelivered: Option<String>,
+    pub(crate) first_undelivered: Option<String>,
     /// The number of conditional writes that succeeded unseen, and whose retry was declined.
     pub unseen_conditional_writes: u64,
     pub first_unseen_conditional_write: Option<String>,

@@ -5,11 +5,11 @@
 //! injected [defect](Defect) changes the behaviour of a node but leaves these constants unchanged,
 //! which is why the checks can detect the defect.
 
-pub mod defects;
+mod defects;
 mod resolve;
-pub mod since;
-pub mod timing;
-pub mod version;
+mod since;
+mod timing;
+pub(crate) mod version;
 
 pub use crate::rules::defects::{Defect, Defects};
 pub use crate::rules::resolve::{ResolvedVersion, UnknownVersion};

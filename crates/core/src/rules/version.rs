@@ -22,18 +22,6 @@ pub enum Release {
 }
 
 impl Release {
-    /// Returns true for releases before Redis 7.0. Many error messages were reworded in Redis 7.0.
-    #[must_use]
-    pub const fn is_before_7(self) -> bool {
-        matches!(self, Redis(..7, ..))
-    }
-
-    /// Returns true for releases before Redis 7.2, the version Valkey was forked from.
-    #[must_use]
-    pub const fn is_before_7_2(self) -> bool {
-        matches!(self, Redis(..7, ..) | Redis(7, ..2, _))
-    }
-
     #[must_use]
     pub const fn number(self) -> (u8, u8, u8) {
         let (Redis(major, minor, patch) | Valkey(major, minor, patch)) = self;
@@ -709,11 +697,6 @@ impl Version {
     #[must_use]
     pub fn redis_compat_version(self) -> String {
         if Since::VALKEY.is_in(self.release) { "7.2.4".to_owned() } else { self.to_string() }
-    }
-
-    #[must_use]
-    pub const fn is_valkey(self) -> bool {
-        matches!(self.release, Valkey(..))
     }
 
     #[must_use]

@@ -1,6 +1,6 @@
 //! Hash slots and slot sets.
 
-pub mod owners;
+pub(crate) mod owners;
 
 use std::fmt;
 use std::ops::RangeInclusive;

@@ -2,14 +2,19 @@
 //!
 //! These helpers only deal with text and have no dependency on server state.
 
-pub mod file;
+mod file;
 pub mod float;
 pub mod glob;
 mod grisu;
-pub mod log;
-pub mod long_double;
+mod log;
+mod long_double;
 pub mod number;
-pub mod split_args;
+pub(crate) mod split_args;
+
+pub use crate::text::file::FileText;
+pub use crate::text::log::{Level, LogDate, Role};
+pub use crate::text::long_double::{LongDouble, ParsedLongDouble};
+pub use crate::text::split_args::split_args;
 
 use std::fmt::{self, Write};
 

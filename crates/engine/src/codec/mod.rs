@@ -12,6 +12,6 @@ mod incoming;
 mod replies;
 mod requests;
 
-pub use replies::{ReplyDecodeError, ReplyDecoder, write_frame, write_reply, write_resp3};
-pub use requests::{ProtocolError, RequestDecoder, write_command};
-pub use sim_core::text::split_args::split_args;
+pub use crate::codec::replies::{ReplyDecodeError, ReplyDecoder, write_frame, write_reply};
+pub use crate::codec::requests::{ProtocolError, RequestDecoder, write_command};
+pub(crate) use sim_core::text::split_args;

@@ -2,7 +2,7 @@
 
 use crate::codec::incoming::{ByteQueue, LINE_END};
 use crate::codec::requests::write_string;
-use sim_core::resp::Reply;
+use sim_core::Reply;
 use sim_core::resp3::{self, Frame};
 use sim_core::text::number;
 
@@ -53,7 +53,7 @@ pub fn write_frame(frame: Frame, out: &mut Vec<u8>) {
 }
 
 /// Encodes a reply in RESP3.
-pub fn write_resp3(reply: &resp3::Reply, out: &mut Vec<u8>) {
+pub(crate) fn write_resp3(reply: &resp3::Reply, out: &mut Vec<u8>) {
     use resp3::Reply::*;
 
     match reply {
@@ -101,10 +101,10 @@ pub(super) fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
 /// An incremental decoder for RESP2 and RESP3 replies.
 ///
 /// ```
-/// use crate::codec::Replies;
-/// use sim_core::resp::Reply;
+/// use sim_engine::codec::ReplyDecoder;
+/// use sim_core::Reply;
 ///
-/// let mut replies = Replies::default();
+/// let mut replies = ReplyDecoder::default();
 /// replies.push(b"+OK\r\n*2\r\n:1\r\n$3\r\nf");
 /// assert_eq!(replies.take(), Ok(Some(Reply::ok())));
 /// assert_eq!(replies.take(), Ok(None));

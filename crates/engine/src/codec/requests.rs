@@ -3,7 +3,7 @@
 use crate::codec::incoming::{ByteQueue, LINE_END};
 use crate::codec::replies::write_number;
 use crate::codec::split_args;
-use sim_core::resp::Args;
+use sim_core::Args;
 use sim_core::text::number;
 
 /// The maximum length of an unterminated line (`PROTO_INLINE_MAX_SIZE`).
@@ -50,10 +50,10 @@ pub(super) fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
 /// An incremental decoder for client commands.
 ///
 /// ```
-/// use crate::codec::Requests;
-/// use sim_core::resp::args;
+/// use sim_engine::codec::RequestDecoder;
+/// use sim_core::args;
 ///
-/// let mut requests = Requests::default();
+/// let mut requests = RequestDecoder::default();
 /// requests.push(b"*2\r\n$3\r\nGET\r\n$3\r\nfo");
 /// assert_eq!(requests.take(), Ok(None));
 /// requests.push(b"o\r\nPING\r\n");
@@ -175,8 +175,8 @@ impl RequestDecoder {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use sim_core::resp::args;
-    use sim_node::wire::replication::StreamCommand;
+    use sim_core::args;
+    use sim_node::StreamCommand;
 
     /// Decodes all commands in `bytes`, stopping at the first error.
     fn read(bytes: &[u8]) -> (Vec<Args>, Option<ProtocolError>) {

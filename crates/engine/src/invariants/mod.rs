@@ -26,7 +26,7 @@ mod state;
 pub use catalogue::{Exemption, Invariant, InvariantKind};
 pub use messages::{ViolationKind, migrate_violation_messages};
 pub use properties::replication::ReplicaState;
-pub use properties::{PropertyChecker, recovery_bound, settling_bound};
+pub use properties::{PropertyChecker, settling_bound};
 pub use report::{Harm, Report, Violation, WriteTotals};
 pub use sampled::SampledChecker;
 
@@ -38,8 +38,7 @@ use crate::world::RecordPayload;
 use crate::world::data::{DataRecord, KeyName};
 use crate::world::observe::{Observer, Subscription, WorldRecord};
 use crate::world::{ProcessStatus, Program, View, World};
-use sim_core::id::Ids;
-use sim_core::time::{Span, Time};
+use sim_core::{Ids, Span, Time};
 
 /// The last result of an expensive computation, with the key for which it is valid.
 #[derive(Debug, Clone)]
@@ -164,16 +163,9 @@ impl InvariantChecker {
         &self.safety_report
     }
 
-    /// Returns the time of the earliest violation that has been reported.
-    #[must_use]
-    pub fn first_violation(&self) -> Option<Time> {
-        let violations = self.safety_report.violations().chain(self.report.violations());
-        violations.map(|violation| violation.at).min()
-    }
-
     /// Returns true if all deadlines since the last fault have passed.
     #[must_use]
-    pub fn has_settled(&self, now: Time) -> bool {
+    fn has_settled(&self, now: Time) -> bool {
         self.properties.last_deadline() <= now
     }
 

@@ -11,8 +11,7 @@ use crate::network::NodeNo;
 use crate::service::{Downtime, OutagePeriod, ServiceLog, ServiceRecord, UnavailableCause};
 use crate::world::data::DataRecord;
 use crate::world::observe::WorldRecord;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::{EventId, Span, Time};
+use sim_core::{EventId, Slot, SlotSet, Span, Time};
 
 /// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -390,12 +389,6 @@ impl Report {
             }
         }
         slots
-    }
-
-    /// Returns the number of keys that lost writes in the event that caused a violation.
-    #[must_use]
-    pub fn lost_keys_of(&self, violation: &Violation) -> u64 {
-        self.harm_of(violation).lost_keys
     }
 
     /// Returns the longest period during which two masters served the same slot.

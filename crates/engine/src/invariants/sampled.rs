@@ -7,9 +7,9 @@ use crate::network::NodeNo;
 use crate::network::graph::Paths;
 use crate::world::View;
 use crate::world::observe::WorldRecord;
-use sim_core::id::Ids;
+use sim_core::Ids;
+use sim_node::Epoch;
 use sim_node::config::Config;
-use sim_node::wire::packet::Epoch;
 
 /// Applies the model's safety checks to records that were reconstructed from samples of the nodes'
 /// state. A sample can combine several decisions, so the caller names the rules for which a record

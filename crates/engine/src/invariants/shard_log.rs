@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::invariants::state::ObservedState;
 use crate::network::NodeNo;
-use sim_core::slot::Slot;
-use sim_core::time::Time;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{Slot, Time};
+use sim_node::NodeRole;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ShardLog(BTreeMap<NodeNo, Vec<ShardSlots>>);

@@ -11,9 +11,8 @@ use crate::network::nagle::{LoopIteration, Nagle};
 use crate::network::ports::PortIx;
 use crate::network::send_buffers::SendBuffer;
 use crate::network::{NodeNo, Site};
-use sim_core::rng::{SmallRngStream, SmoothNoise};
-use sim_core::time::{Span, Time};
-use sim_node::effect::LinkId;
+use sim_core::{SmallRngStream, SmoothNoise, Span, Time};
+use sim_node::LinkId;
 
 /// The start of Linux's default ephemeral port range.
 const EPHEMERAL_FIRST: u16 = 32_768;
@@ -21,7 +20,7 @@ const EPHEMERAL_COUNT: u32 = 28_232;
 
 /// The state of one end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EndState {
+pub(crate) enum EndState {
     /// The connection has not been accepted on this side yet.
     Absent,
     /// The handshake is in progress.
@@ -36,7 +35,7 @@ pub enum EndState {
 impl EndState {
     /// Returns true if this end has a socket.
     #[must_use]
-    pub const fn is_in_use(self) -> bool {
+    pub(crate) const fn is_in_use(self) -> bool {
         matches!(self, EndState::Connecting | EndState::Open)
     }
 }

@@ -4,12 +4,11 @@
 use crate::network::NetworkConfig;
 use crate::network::graph::Path;
 use crate::network::kernel::{RTO_MAX, RetransmitSchedule};
-use sim_core::rng::{SmallRngStream, SmoothNoise};
-use sim_core::time::{Span, Time};
+use sim_core::{SmallRngStream, SmoothNoise, Span, Time};
 
 /// The delivery decision for a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SendDecision {
+pub(crate) enum SendDecision {
     /// The message arrives after the given delay.
     Deliver(Span),
     /// The message is buffered in the sender's kernel until the path reopens.
@@ -22,7 +21,7 @@ pub enum SendDecision {
 
 /// The state of the receiving end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PeerSocket {
+pub(crate) enum PeerSocket {
     /// The socket is open.
     Open,
     /// The socket is closed, and its FIN is already on the way to the sender.
@@ -33,18 +32,18 @@ pub enum PeerSocket {
 
 /// The inputs to a delivery decision.
 #[derive(Debug, Clone, Copy)]
-pub struct SendContext {
-    pub now: Time,
-    pub path: Path,
-    pub latency: SmoothNoise,
+pub(crate) struct SendContext {
+    pub(crate) now: Time,
+    pub(crate) path: Path,
+    pub(crate) latency: SmoothNoise,
     /// The send time of the first unacknowledged message, if the return path is cut.
-    pub unanswered_since: Option<Time>,
-    pub receiver: PeerSocket,
+    pub(crate) unanswered_since: Option<Time>,
+    pub(crate) receiver: PeerSocket,
     /// Whether earlier messages in this direction are still buffered. If so, the new message must
     /// queue behind them.
-    pub has_queued_data: bool,
+    pub(crate) has_queued_data: bool,
     /// The sender's retransmission schedule.
-    pub retransmit_schedule: RetransmitSchedule,
+    pub(crate) retransmit_schedule: RetransmitSchedule,
 }
 
 impl SendContext {
@@ -57,7 +56,7 @@ impl SendContext {
     /// at its first retransmission timeout. On Linux 6.18, data sent in the first 200 ms arrives
     /// immediately and the rest arrives after the path heals.
     #[inline(always)]
-    pub fn decide(self, network: &NetworkConfig) -> SendDecision {
+    pub(crate) fn decide(self, network: &NetworkConfig) -> SendDecision {
         if self.receiver == PeerSocket::Closed {
             return SendDecision::Drop;
         }
@@ -136,7 +135,7 @@ mod tests {
     use super::*;
     use crate::network::graph::Delay;
     use crate::network::kernel::{Segmentation, TimerWheel};
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed};
 
     fn rule(path: Path) -> SendContext {
         SendContext {

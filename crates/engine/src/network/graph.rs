@@ -14,7 +14,7 @@ use petgraph::graphmap::GraphMap;
 use petgraph::visit::EdgeRef as _;
 
 use crate::network::{NodeNo, Site};
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The impairments on the path from one site to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -58,7 +58,7 @@ impl fmt::Display for Delay {
 }
 
 impl Path {
-    pub const INTACT: Path = Path { cut: false, delay: Delay::NONE, loss_per_mille: 0 };
+    pub(crate) const INTACT: Path = Path { cut: false, delay: Delay::NONE, loss_per_mille: 0 };
 
     /// Returns true if the path is cut or loses every segment.
     #[must_use]
@@ -277,7 +277,7 @@ impl Paths {
 
     /// Returns the complete graph, with an edge for every ordered pair of sites.
     #[must_use]
-    pub fn complete_graph(&self) -> DiGraph<Site, Path> {
+    fn complete_graph(&self) -> DiGraph<Site, Path> {
         let mut graph = DiGraph::new();
         let sites: Vec<_> = self.graph.nodes().map(|site| (site, graph.add_node(site))).collect();
         for &(from, from_ix) in &sites {

@@ -3,7 +3,7 @@
 //! The values were measured on Linux 6.18 with HZ=250. Linux's timer wheel gets coarser for longer
 //! timeouts, so every timer fires slightly late.
 
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 /// The Linux kernel version. Versions with the same TCP timing share a variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -37,13 +37,13 @@ impl Kernel {
 
     /// Returns the timeout for the SYN with the given zero-based attempt number (§3.9.1).
     #[must_use]
-    pub const fn connect_retry(self, attempt: u32) -> Span {
+    pub(crate) const fn connect_retry(self, attempt: u32) -> Span {
         Span::secs(1 << (attempt + 1).saturating_sub(self.linear_syn_timeouts()))
     }
 
     /// Returns the number of SYNs sent before a connect fails.
     #[must_use]
-    pub const fn connect_attempts(self) -> u32 {
+    pub(crate) const fn connect_attempts(self) -> u32 {
         self.linear_syn_timeouts() + 6
     }
 }
@@ -52,13 +52,13 @@ impl Kernel {
 pub(crate) const SYN_ATTEMPTS_NO_BACKOFF: u32 = 127;
 
 /// The delayed ACK timeout (§3.9.3).
-pub const DELAYED_ACK: Span = Span::millis(40);
+pub(crate) const DELAYED_ACK: Span = Span::millis(40);
 
 /// The initial retransmission timeout: 200 ms plus one round trip, rounded up to whole jiffies.
 pub const RTO_INITIAL: Span = Span::millis(204);
 
 /// The maximum retransmission timeout.
-pub const RTO_MAX: Span = Span::secs(120);
+pub(crate) const RTO_MAX: Span = Span::secs(120);
 
 /// The delay before a tail loss probe for a message that spans several segments.
 const LOSS_PROBE: Span = Span::millis(4);
@@ -68,11 +68,11 @@ const RTO_NO_BACKOFF: Span = Span::millis(200);
 
 /// How long Linux keeps a closed socket that still has unsent data: eight retransmissions plus the
 /// final timeout (§3.9.2).
-pub const ORPHAN_TIMEOUT: Span = Span::millis(107_400);
+pub(crate) const ORPHAN_TIMEOUT: Span = Span::millis(107_400);
 
 /// A model of the Linux timer wheel.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct TimerWheel {
+pub(crate) struct TimerWheel {
     /// The offset of the kernel's clock from simulation time.
     pub(crate) phase: Span,
 }
@@ -85,7 +85,7 @@ impl TimerWheel {
     /// for timeouts under 64 jiffies, and grows eightfold at each level of the wheel.
     #[inline]
     #[must_use]
-    pub fn fires_at(self, now: Time, after: Span) -> Time {
+    pub(crate) fn fires_at(self, now: Time, after: Span) -> Time {
         let mut granularity = JIFFY.0;
         while after.0 >= granularity * 64 {
             granularity *= 8;
@@ -100,7 +100,7 @@ impl TimerWheel {
 
 /// How a message is split into TCP segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Segmentation {
+pub(crate) enum Segmentation {
     /// A single segment. Nagle's algorithm delays the next message until this segment is
     /// acknowledged.
     SingleWithNagle,
@@ -112,18 +112,18 @@ pub enum Segmentation {
 
 /// A TCP retransmission schedule.
 #[derive(Debug, Clone, Copy)]
-pub struct RetransmitSchedule {
-    pub wheel: TimerWheel,
+pub(crate) struct RetransmitSchedule {
+    pub(crate) wheel: TimerWheel,
     /// Whether the timeout doubles after each attempt. If false, it is fixed at 200 ms.
-    pub back_off: bool,
-    pub segments: Segmentation,
+    pub(crate) back_off: bool,
+    pub(crate) segments: Segmentation,
 }
 
 impl RetransmitSchedule {
     /// Returns the retransmission times for a message first sent at `sent`. The first
     /// retransmission is a tail loss probe. From the third retransmission onwards, the interval
     /// doubles each time.
-    pub fn times(self, sent: Time) -> impl Iterator<Item = Time> {
+    pub(crate) fn times(self, sent: Time) -> impl Iterator<Item = Time> {
         let mut last_sent = sent;
         let mut timeout = match self.segments {
             Segmentation::SingleWithNagle | Segmentation::Single => RTO_INITIAL,
@@ -146,7 +146,7 @@ impl RetransmitSchedule {
     /// Returns the next retransmission time at or after `now`. `sent` is the message's original
     /// send time.
     #[must_use]
-    pub fn next(self, sent: Time, now: Time) -> Time {
+    pub(crate) fn next(self, sent: Time, now: Time) -> Time {
         if !self.back_off {
             let times = now.since(sent).0.div_ceil(RTO_NO_BACKOFF.0).max(1);
             return sent + Span(RTO_NO_BACKOFF.0 * times);
@@ -157,7 +157,7 @@ impl RetransmitSchedule {
     /// Returns the time at which a sender stalls if no ACKs arrive. This is normally the first
     /// retransmission timeout, but with Nagle's algorithm the sender stalls immediately.
     #[must_use]
-    pub fn stalls_at(self, sent: Time) -> Time {
+    pub(crate) fn stalls_at(self, sent: Time) -> Time {
         if self.segments == Segmentation::SingleWithNagle {
             return sent + Span::micros(1);
         }

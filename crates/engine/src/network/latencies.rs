@@ -1,6 +1,6 @@
 //! The base latency between each pair of sites.
 
-use sim_core::rng::{NoiseFamily, RngPurpose, Seed, SmoothNoise};
+use sim_core::{NoiseFamily, RngPurpose, Seed, SmoothNoise};
 
 /// The size of the cache, which is enough for every site pair in a small cluster.
 const CACHE_SIZE: usize = 256;
@@ -49,7 +49,7 @@ impl Latencies {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::time::{Span, Time};
+    use sim_core::{Span, Time};
 
     #[test]
     fn cache_collisions_return_correct_latency() {

@@ -3,17 +3,15 @@
 use std::sync::Arc;
 
 use crate::network::ClientNo;
-use sim_core::resp::{Args, Reply};
 use sim_core::resp3::Frame;
-use sim_node::table::PeerIx;
-use sim_node::wire::packet::Packet;
-use sim_node::wire::replication::ReplMessage;
+use sim_core::{Args, Reply};
+use sim_node::{Packet, PeerIx, ReplMessage};
 
 /// A message sent over a connection.
 ///
 /// Large payloads are boxed to keep a message down to two words in the event queue.
 #[derive(Debug, Clone)]
-pub enum Message {
+pub(crate) enum Message {
     /// The final ACK of the three-way handshake, which makes the connection visible to the
     /// accepting process.
     Established,

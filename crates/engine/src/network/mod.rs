@@ -15,26 +15,26 @@
 //! socket does not trigger an RST either; the sender sees the earlier close instead.
 
 mod addresses;
-pub mod connection;
-pub mod delivery;
-pub mod graph;
-pub mod kernel;
+pub(crate) mod connection;
+mod delivery;
+pub(crate) mod graph;
+pub(crate) mod kernel;
 mod latencies;
-pub mod message;
-pub mod nagle;
+pub(crate) mod message;
+pub(crate) mod nagle;
 pub(crate) mod ports;
 mod send_buffers;
-pub mod streams;
+pub(crate) mod streams;
 mod transport;
 
 use std::net::{IpAddr, Ipv4Addr};
 
-pub use crate::network::transport::Network;
+pub(crate) use crate::network::transport::Network;
 
 use crate::network::kernel::{Kernel, Segmentation};
 use crate::network::message::{LinkKind, Message};
-use sim_core::time::{Span, Time};
-use sim_node::effect::LinkId;
+use sim_core::{Span, Time};
+use sim_node::LinkId;
 
 /// Identifies a node by its index in the simulation's setup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -154,7 +154,7 @@ impl Default for NetworkConfig {
 
 /// The outcome of sending a message.
 #[derive(Debug)]
-pub enum SendOutcome {
+pub(crate) enum SendOutcome {
     /// The message arrives at the given time.
     Arrives(Time, Message),
     /// The message is buffered in the sender's kernel.
@@ -203,7 +203,7 @@ pub enum TcpReachability {
 
 /// The outcome of sending a SYN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConnectOutcome {
+pub(crate) enum ConnectOutcome {
     /// A process is listening, and the SYN arrives at the given time.
     Arrives(Time),
     /// Connection refused: no process is listening, and the refusal arrives at the given time.
@@ -216,13 +216,13 @@ pub enum ConnectOutcome {
 
 /// The parameters of an outgoing connection.
 #[derive(Debug, Clone, Copy)]
-pub struct ConnectRequest {
+pub(crate) struct ConnectRequest {
     /// The initiator's end of the link.
-    pub link: LinkId,
-    pub kind: LinkKind,
-    pub from: Site,
-    pub to_ip: IpAddr,
-    pub to_port: u16,
+    pub(crate) link: LinkId,
+    pub(crate) kind: LinkKind,
+    pub(crate) from: Site,
+    pub(crate) to_ip: IpAddr,
+    pub(crate) to_port: u16,
 }
 
 /// The course of a connection attempt to a closed port.

@@ -2,15 +2,15 @@
 //! side (§3.9.3).
 
 use crate::network::kernel::{DELAYED_ACK, TimerWheel};
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 /// One iteration of a process's event loop. Writes to a socket within one iteration are sent
 /// together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct LoopIteration {
-    pub at: Time,
+pub(crate) struct LoopIteration {
+    pub(crate) at: Time,
     /// Distinguishes iterations that occur at the same instant.
-    pub number: u8,
+    pub(crate) number: u8,
 }
 
 /// The Nagle and delayed ACK state of a connection.

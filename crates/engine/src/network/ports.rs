@@ -10,7 +10,7 @@ use crate::network::NodeNo;
 use crate::network::addresses::address_bits;
 use crate::network::graph::SiteHasher;
 use crate::network::message::LinkKind;
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// An index into `Ports`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -196,7 +196,7 @@ impl Ports {
 mod tests {
     use super::*;
     use crate::network::ClientNo;
-    use sim_node::table::PeerIx;
+    use sim_node::PeerIx;
 
     const ADDR_A: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
     const ADDR_B: IpAddr = IpAddr::V6(std::net::Ipv6Addr::LOCALHOST);

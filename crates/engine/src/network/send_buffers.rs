@@ -2,7 +2,7 @@
 //! allocate in the steady state, and an empty list takes four bytes.
 
 use crate::network::message::Message;
-use sim_core::time::{EventId, Time};
+use sim_core::{EventId, Time};
 
 const NONE: u32 = u32::MAX;
 
@@ -137,7 +137,7 @@ impl SendBufferSlab {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     fn request(word: &str) -> Message {
         Message::Request(args([word]).into())

@@ -5,8 +5,7 @@
 
 use std::net::SocketAddr;
 
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 use sim_node::config::Config;
 
 const PROTECTS_DEBUG: Since = Since::redis(7, 0);

@@ -6,17 +6,17 @@
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
-pub struct LocalTask<'a, T> {
+pub(crate) struct LocalTask<'a, T> {
     future: Pin<Box<dyn Future<Output = T> + 'a>>,
 }
 
 impl<'a, T> LocalTask<'a, T> {
-    pub fn new(future: impl Future<Output = T> + 'a) -> LocalTask<'a, T> {
+    pub(crate) fn new(future: impl Future<Output = T> + 'a) -> LocalTask<'a, T> {
         LocalTask { future: Box::pin(future) }
     }
 
     /// Polls the task once, returning its output if it has finished.
-    pub fn run(&mut self) -> Option<T> {
+    pub(crate) fn run(&mut self) -> Option<T> {
         match self.future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(output) => Some(output),
             Poll::Pending => None,

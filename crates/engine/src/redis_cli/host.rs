@@ -6,10 +6,7 @@
 
 use std::fmt;
 
-use sim_core::resp::{Args, Reply};
-use sim_core::resp3;
-use sim_core::rules::version::Release;
-use sim_core::time::{Span, Wall};
+use sim_core::{Args, Release, Reply, Span, Wall, resp3};
 
 /// A server address as given on the command line or in a reply.
 ///

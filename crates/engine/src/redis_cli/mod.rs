@@ -6,28 +6,34 @@
 //! program, including its bugs. Citations for the client have a `cli` prefix (`cli §9.2`) and are
 //! numbered separately from those for the server.
 //!
-//! Shell filters such as `grep` are implemented in `sim_scenario::filters`.
+//! Shell filters such as `grep` are implemented in `sim_scenario`.
 //!
 //! This module may use floating point: `redis-cli` computes its plans and percentages with 32-bit
 //! floats, and IEEE 754 arithmetic is deterministic.
 
 mod cluster;
 mod debug_access;
-pub mod executor;
+mod executor;
 pub mod format;
 mod host;
 pub mod layout;
 mod numbers;
 mod options;
-pub mod processes;
+pub(crate) mod processes;
 mod release;
 mod session;
 mod uri;
 
-pub use crate::codec::split_args;
-pub use debug_access::DebugAccess;
-pub use host::{Address, Connection, ConnectionLoss, ConnectionLost, Echo, Host, OutputStream};
-pub use session::is_simulated;
+pub use crate::redis_cli::debug_access::DebugAccess;
+pub use crate::redis_cli::executor::run_ready;
+pub use crate::redis_cli::host::{
+    Address, Connection, ConnectionLoss, ConnectionLost, Echo, Host, OutputStream,
+};
+pub use crate::redis_cli::processes::{
+    BlockedOn, CliProcesses, CliStatus, CliTransport, Invocation, OutputChunk, SentRequest,
+    TextSource, resolve,
+};
+pub use crate::redis_cli::session::is_simulated;
 
 use options::{CliOptions, OptionError};
 use release::CliRelease;

@@ -9,9 +9,7 @@ use super::host::Address;
 use super::layout::{Argument, arguments};
 use super::numbers::{atof, atoi, strtod, strtol};
 use super::release::{CliRelease, MOVES_SLOT_RANGES, USES_PRIMARY};
-use sim_core::resp::{Args, args};
-use sim_core::rules::Since;
-use sim_core::time::Span;
+use sim_core::{Args, Since, Span, args};
 
 const HELP_SUCCEEDS: Since = Since::redis(7, 0);
 const HAS_JSON: Since = Since::redis(7, 0);
@@ -444,7 +442,7 @@ fn unrecognized(word: &str) -> OptionError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rules::version::Release;
+    use sim_core::Release;
 
     const FIRST: CliRelease = CliRelease(Release::Redis(6, 2, 3));
 

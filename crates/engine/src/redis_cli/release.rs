@@ -1,7 +1,6 @@
 //! Differences between releases of redis-cli and valkey-cli. The baseline is redis-cli 6.2.3.
 
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Release, Since};
 use sim_node::help;
 
 /// valkey-cli prints "primary" and "replica" instead of "master" and "slave". Its options accept

@@ -7,11 +7,8 @@ use std::net::SocketAddr;
 use crate::network::NodeNo;
 use crate::service::log::NodeServiceChange;
 use crate::service::{FailoverVeto, SlotService};
-use sim_core::id::NodeIx;
-use sim_core::slot::Slot;
-use sim_core::slot::owners::Owners;
-use sim_node::effect::admission::{Access, AskTarget, SlotRoute, UnavailableCause};
-use sim_node::wire::packet::Epoch;
+use sim_core::{NodeIx, Owners, Slot};
+use sim_node::{Access, AskTarget, Epoch, SlotRoute, UnavailableCause};
 
 pub(super) struct ServingNodes<'a> {
     pub(super) nodes: Vec<ServingNode>,

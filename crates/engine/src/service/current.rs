@@ -7,10 +7,8 @@ use crate::network::NodeNo;
 use crate::service::SlotService;
 use crate::service::cluster::ServingNodes;
 use crate::service::log::NodeServiceChange;
-use sim_core::id::NodeIx;
-use sim_core::slot::Slot;
-use sim_node::effect::admission::Admission;
-use sim_node::wire::packet::Epoch;
+use sim_core::{NodeIx, Slot};
+use sim_node::{Admission, Epoch};
 
 /// The state of a running node, as far as it matters to clients.
 #[derive(Debug, Clone)]

@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
 use crate::service::{OutagePeriod, ServiceHistory, SlotService};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::SlotSet;
-use sim_core::slot::owners::Owners;
-use sim_core::time::{Span, Time};
+use sim_core::{Owners, SharedSort, SlotSet, Span, Time};
 
 /// A set of outages, ordered by their start.
 #[derive(Debug, Clone, Default)]

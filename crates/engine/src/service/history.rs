@@ -1,11 +1,8 @@
 //! The state of every slot over time, for the clients at one place in the network.
 
 use crate::network::NodeNo;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::owners::{OwnedRun, Owners};
-use sim_core::slot::{SLOTS, Slot, SlotSet};
-use sim_core::time::{Span, Time};
-use sim_node::effect::admission::{Access, UnavailableCause};
+use sim_core::{OwnedRun, Owners, SLOTS, SharedSort, Slot, SlotSet, Span, Time};
+use sim_node::{Access, UnavailableCause};
 
 /// The state of a slot for a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,7 +93,7 @@ impl OutagePeriod {
     }
 
     #[must_use]
-    pub fn length(&self) -> Span {
+    pub(crate) fn length(&self) -> Span {
         self.to.since(self.from)
     }
 }

@@ -9,14 +9,8 @@ use crate::service::replay::{ReplayDetail, replay};
 use crate::service::{FailoverVeto, ServiceHistory, ServiceRecord};
 use crate::world::observe::{LONG_STALL, ServiceUpdate};
 use crate::world::{Fault, Observer, RecordPayload, Subscription, View, WorldRecord};
-use sim_core::id::{Ids, NodeIx};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Time;
-use sim_node::effect::Notice;
-use sim_node::effect::admission::{Access, Admission, SlotRoute};
-use sim_node::effect::notice::{AdminCommand, NodeRole};
-use sim_node::wire::packet::Epoch;
+use sim_core::{Ids, NodeIx, SharedSort, Slot, SlotSet, Time};
+use sim_node::{Access, AdminCommand, Admission, Epoch, NodeRole, Notice, SlotRoute};
 
 /// An observer from which the [`ServiceRecord`] is built.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::network::NodeNo;
 use crate::service::{DownReason, ServiceRecord, UnavailableCause};
-use sim_core::rules::majority;
-use sim_core::time::Time;
+use sim_core::{Time, majority};
 
 /// A period in which the majority got no timely replies from a running master, and replaced it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

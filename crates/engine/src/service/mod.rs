@@ -2,7 +2,7 @@
 //!
 //! Every report takes its downtime from here. `docs/downtime.md` defines the terms.
 //!
-//! 1. Each node publishes its [`Admission`](sim_node::effect::admission::Admission).
+//! 1. Each node publishes its [`Admission`](sim_node::Admission).
 //! 2. A [`ServiceLog`] observes the run, and keeps the changes that matter to clients.
 //! 3. [`ServiceLog::to_record`] replays them for the scenario's clients and for each side of each
 //!    partition. This needs hindsight, for example to tell that a master's writes were doomed.
@@ -12,7 +12,7 @@
 mod cluster;
 mod current;
 mod downtime;
-mod history;
+pub(crate) mod history;
 mod log;
 mod majority;
 mod replay;
@@ -20,10 +20,11 @@ mod stale_masters;
 
 pub use current::{NodeService, first_unserved};
 pub use downtime::{Downtime, OutageCause, SlotsOutage};
-pub use history::{FailoverVeto, OutagePeriod, ServiceCursor, ServiceHistory, SlotService};
+pub(crate) use history::FailoverVeto;
+pub use history::{OutagePeriod, ServiceCursor, ServiceHistory, SlotService};
 pub use log::ServiceLog;
 pub use majority::UnresponsiveMaster;
-pub use sim_node::effect::admission::{Access, DownReason, PauseReason, UnavailableCause};
+pub(crate) use sim_node::{Access, DownReason, UnavailableCause};
 pub use stale_masters::StaleMasterPeriod;
 
 use crate::network::NodeNo;

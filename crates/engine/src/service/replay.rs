@@ -8,10 +8,7 @@ use crate::service::majority::MinorityPeriod;
 use crate::service::stale_masters::Takeovers;
 use crate::service::{ServiceHistory, ServiceLog, ServiceRecord, SideService, SlotService};
 use crate::world::Fault;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
-use sim_core::slot::owners::{OwnedRun, Owners};
-use sim_core::time::Time;
+use sim_core::{OwnedRun, Owners, SharedSort, Slot, Time};
 
 const ALL_SLOTS: (Slot, Slot) = (Slot::FIRST, Slot::LAST);
 

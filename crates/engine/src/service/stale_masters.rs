@@ -8,9 +8,7 @@ use crate::network::graph::Paths;
 use crate::service::Access;
 use crate::service::cluster::ServingNodes;
 use crate::service::log::ServiceChange;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::{Span, Time};
+use sim_core::{SharedSort, Slot, SlotSet, Span, Time};
 
 /// A period in which a master accepted writes although it had been replaced, or was cut off from
 /// the replica that went on to replace it.

@@ -10,9 +10,7 @@ use std::sync::Arc;
 use crate::network::{ClientNo, Site, TcpReachability};
 use crate::world::remote::{RemoteAction, RemoteLink};
 use crate::world::{ClientEvent, ClientOwner, World};
-use sim_core::connection_map::ConnectionMap;
-use sim_core::resp::Args;
-use sim_core::time::{Span, Time};
+use sim_core::{Args, ConnectionMap, Span, Time};
 
 /// An action by an external client.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use crate::network::NodeNo;
 use crate::simulation::SHUTDOWN_DELAY;
 use crate::world::schedule::Schedule;
 use crate::world::{Fault, FaultError, ProcessStatus, World};
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 /// The machines on which the nodes run. The methods behave like those of [`World`].
 pub trait Machines {

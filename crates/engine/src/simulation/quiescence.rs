@@ -6,14 +6,9 @@ use fixedbitset::FixedBitSet;
 use crate::network::NodeNo;
 use crate::simulation::Simulation;
 use crate::world::{BudgetSpent, ProcessStatus, World};
-use sim_core::id::NodeIx;
-use sim_core::rules::Timing;
-use sim_core::slot::Slot;
-use sim_core::time::{Millis, Span, Time};
-use sim_node::Node;
-use sim_node::bus::Bus;
+use sim_core::{Millis, NodeIx, Slot, Span, Time, Timing};
 use sim_node::config::Config;
-use sim_node::wire::flags::Flags;
+use sim_node::{Bus, Flags, Node};
 
 /// The polling interval for quiescence checks.
 const POLL_INTERVAL: Span = Span::millis(250);

@@ -9,8 +9,7 @@ use crate::network::NodeNo;
 use crate::workload::event::{WriteLossCause, WriteLossEvent};
 use crate::workload::history::WriteLoss;
 use crate::workload::summary::WorkloadSummary;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Time;
+use sim_core::{SharedSort, Time};
 
 /// The acknowledged writes of a workload.
 #[derive(Debug, Clone, Default)]

@@ -5,10 +5,8 @@ use std::rc::Rc;
 
 use crate::network::NodeNo;
 use crate::world::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_core::id::{Ids, NodeIx};
-use sim_core::slot::Slot;
-use sim_core::time::Time;
-use sim_node::effect::Notice;
+use sim_core::{Ids, NodeIx, Slot, Time};
+use sim_node::Notice;
 
 /// An event that replaces some or all of a node's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

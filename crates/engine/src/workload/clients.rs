@@ -17,8 +17,7 @@ use crate::workload::summary::{AuditedWrites, ClientStats, WorkloadSummary};
 use crate::workload::timers::ClientTimers;
 use crate::workload::transport::Transport;
 use crate::world::{ClientNotification, WorkloadClient, World};
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::Time;
+use sim_core::{RngPurpose, Seed, Time};
 
 /// A client is considered livelocked if it wakes up more than this many times at the same instant.
 /// Most clients wake up at most twice.
@@ -129,7 +128,7 @@ impl WorkloadDriver {
         self.close_with(world);
     }
 
-    /// Like [`Workload::close`], but for any transport.
+    /// Like [`WorkloadDriver::close`], but for any transport.
     pub fn close_with(&mut self, net: &mut impl Transport) {
         for client in &mut self.clients {
             client.close(net);
@@ -138,7 +137,7 @@ impl WorkloadDriver {
         self.timers.clear();
     }
 
-    /// Returns the deadline for the next call to [`Workload::advance`].
+    /// Returns the deadline for the next call to [`WorkloadDriver::advance`].
     #[inline]
     pub fn next_deadline(&self) -> Option<Time> {
         self.timers.first().map(|(time, _)| time)
@@ -209,9 +208,9 @@ impl WorkloadDriver {
         WorkloadSummary::new(&self.shared, self.shared.history.audit(world), world.now())
     }
 
-    /// Like [`Workload::summary`], but also finds the replicas that had received the lost writes.
+    /// Like [`WorkloadDriver::summary`], but also finds the replicas that had received the lost writes.
     #[must_use]
-    pub fn audited_writes(&self, world: &World) -> AuditedWrites {
+    pub(crate) fn audited_writes(&self, world: &World) -> AuditedWrites {
         let audit = self.shared.history.audit(world);
         let holders = self.shared.history.holders(world, &audit);
         AuditedWrites { summary: WorkloadSummary::new(&self.shared, audit, world.now()), holders }

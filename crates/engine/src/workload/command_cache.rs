@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::workload::history::{KeyNo, WriteHistory};
 use crate::workload::settings::{WorkloadSettings, WriteCommand};
-use sim_core::resp::{Args, args};
+use sim_core::{Args, args};
 
 #[derive(Debug, Clone)]
 pub(crate) struct CommandCache {

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use crate::network::NodeNo;
 use crate::workload::transport::Transport;
 use crate::world::World;
-use sim_core::resp::Reply;
+use sim_core::Reply;
 use sim_node::Node;
 
 /// An index into [`EndpointTable`].

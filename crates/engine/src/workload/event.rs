@@ -1,7 +1,7 @@
 //! The events that can cause acknowledged writes to be lost.
 
 use crate::network::NodeNo;
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// An event that caused, or could have caused, the loss of acknowledged writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use crate::workload::WorkloadDriver;
 use crate::workload::change_log::{MasterLinkObserver, SharedChangeLog};
 use crate::world::{ClientNotification, WorkloadClient, World};
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// The workloads of a simulation.
 #[derive(Debug, Default)]
@@ -77,7 +77,7 @@ impl ClientGroups {
     /// Returns the earliest time at which any workload needs to wake up.
     #[inline]
     #[must_use]
-    pub fn wakes_at(&self) -> Option<Time> {
+    pub(crate) fn wakes_at(&self) -> Option<Time> {
         self.workloads.iter().filter_map(WorkloadDriver::next_deadline).min()
     }
 
@@ -89,7 +89,7 @@ impl ClientGroups {
 
     /// Processes data changes, connection events and expired timers, in that order.
     #[inline]
-    pub fn advance(&mut self, world: &mut World) {
+    pub(crate) fn advance(&mut self, world: &mut World) {
         if !self.changes.borrow().0.is_empty() {
             self.process_changes(world);
         }

@@ -10,31 +10,31 @@
 //! allows every lost write to be attributed to an event ([`event`]).
 //!
 //! Clients communicate through a [`Transport`], so they also work against real servers. In that
-//! case, lost writes are inferred from the replies alone ([`AckLog`]).
+//! case, lost writes are inferred from the replies alone ([`AckLog`](crate::AckLog)).
 //!
 //! *Architecture invariant:* a workload may inspect nodes but only affects them through
 //! connections, and it does not depend on scenarios. All of its randomness comes from the
-//! [`WorkloadDriver`](sim_core::rng::RngPurpose::Workload) stream.
+//! [`WorkloadDriver`](sim_core::RngPurpose::Workload) stream.
 
-mod acks;
+pub(crate) mod acks;
 mod change_log;
 mod checks;
 mod client;
 mod clients;
 mod command_cache;
 mod endpoints;
-pub mod event;
-pub mod groups;
-pub mod history;
+mod event;
+mod groups;
+mod history;
 mod outage;
-pub mod settings;
+mod settings;
 mod shared;
 mod slot_map;
-pub mod summary;
+mod summary;
 mod timers;
 mod transport;
 
-pub use acks::{Ack, AckLog};
+pub use acks::Ack;
 pub use clients::WorkloadDriver;
 pub use event::{WriteLossCause, WriteLossEvent};
 pub use groups::ClientGroups;

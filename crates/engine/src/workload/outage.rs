@@ -10,9 +10,7 @@
 //! to be failing on all slots.
 
 use crate::workload::endpoints::EndpointNo;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{SLOTS, Slot};
-use sim_core::time::Time;
+use sim_core::{SLOTS, SharedSort, Slot, Time};
 
 /// A period during which every attempted write to a slot range failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

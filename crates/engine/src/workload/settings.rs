@@ -1,7 +1,7 @@
 //! Workload configuration.
 
 use crate::network::Site;
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The configuration of a workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,7 +104,7 @@ pub struct WaitArgs {
 
 impl WorkloadSettings {
     /// The maximum retry delay.
-    pub const BACK_OFF_MAX: Span = Span::secs(1);
+    pub(crate) const BACK_OFF_MAX: Span = Span::secs(1);
 
     /// Returns the default settings: one client making 100 writes per second across 1,000 keys.
     #[must_use]
@@ -139,7 +139,7 @@ impl WorkloadSettings {
 
     /// Returns the backoff delay for a zero-based retry number.
     #[must_use]
-    pub fn retry_delay(&self, attempt: u32) -> Span {
+    pub(crate) fn retry_delay(&self, attempt: u32) -> Span {
         let doubled = self.back_off.0.saturating_mul(1 << attempt.min(20));
         Span(doubled.min(WorkloadSettings::BACK_OFF_MAX.0.max(self.back_off.0)))
     }

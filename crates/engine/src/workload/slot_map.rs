@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::workload::endpoints::{EndpointNo, EndpointTable};
-use sim_core::resp::Reply;
-use sim_core::slot::{SLOTS, Slot};
+use sim_core::{Reply, SLOTS, Slot};
 
 /// A mapping from slots to server endpoints.
 #[derive(Debug, Clone, Default)]

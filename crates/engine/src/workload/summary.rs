@@ -7,7 +7,7 @@ use crate::workload::event::{WriteLossCause, WriteLossEvent};
 use crate::workload::history::{WriteAudit, WriteLoss};
 use crate::workload::outage::ClientOutage;
 use crate::workload::shared::SharedClientState;
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 /// The counters that clients update as they run.
 #[derive(Debug, Clone, Default)]

@@ -1,6 +1,6 @@
 //! A timer queue for the clients of a workload.
 
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// A sentinel that sorts after every real alarm.
 const UNSET: (Time, u32) = (Time(u64::MAX), u32::MAX);

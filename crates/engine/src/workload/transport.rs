@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use crate::network::{ClientNo, NodeNo, Site};
 use crate::world::{ClientEvent, ClientOwner, WorkloadClient, World};
-use sim_core::resp::Args;
-use sim_core::time::{EventId, Time};
+use sim_core::{Args, EventId, Time};
 
 /// Provides a clock and non-blocking client connections.
 pub trait Transport {

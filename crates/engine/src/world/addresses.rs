@@ -11,7 +11,12 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node is running or a running node has that address.
-    pub fn move_node(&mut self, node: NodeNo, ip: IpAddr, port: u16) -> Result<(), FaultError> {
+    pub(crate) fn move_node(
+        &mut self,
+        node: NodeNo,
+        ip: IpAddr,
+        port: u16,
+    ) -> Result<(), FaultError> {
         self.check_node(node)?;
         if self.machines[node.index()].running.is_some() {
             return Err(FaultError::AlreadyRunning);
@@ -57,7 +62,11 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the address is in use.
-    pub fn check_address(&self, node: NodeNo, address: SocketAddr) -> Result<(), FaultError> {
+    pub(crate) fn check_address(
+        &self,
+        node: NodeNo,
+        address: SocketAddr,
+    ) -> Result<(), FaultError> {
         // A running node always owns its address, so checking the owner is enough.
         if let Some(owner) = self.network.ports().owner(address.ip(), address.port())
             && owner != node

@@ -9,9 +9,7 @@ use crate::network::{NodeNo, Site};
 use crate::world::event::WorldEvent;
 use crate::world::machine::BusyState;
 use crate::world::{Program, World};
-use sim_node::Node;
-use sim_node::bus::Bus;
-use sim_node::wire::link::LinkId;
+use sim_node::{Bus, LinkId, Node};
 
 /// The number of events that pay for the audit of one peer, key or connection.
 const EVENTS_PER_ENTRY: u64 = 64;
@@ -182,13 +180,9 @@ mod tests {
     use crate::network::connection::EndState;
     use crate::network::message::Message;
     use crate::world::Setup;
-    use sim_core::rng::Seed;
-    use sim_core::slot::Slot;
-    use sim_core::time::{Span, Time};
+    use sim_core::{Seed, Slot, Span, Time};
     use sim_node::config::Config;
-    use sim_node::effect::Input;
-    use sim_node::table::{PeerIx, Table};
-    use sim_node::wire::packet::Epoch;
+    use sim_node::{Epoch, Input, PeerIx, Table};
 
     /// A bus link of the test cluster.
     const LINK: LinkId = LinkId(0);

@@ -3,7 +3,7 @@
 //! Items are pushed in the order of their IDs, so a bucket never needs sorting.
 
 use crate::world::queue::EventKey;
-use sim_core::time::Span;
+use sim_core::Span;
 
 const WORDS: usize = 64;
 const BUCKETS: usize = WORDS * 64;
@@ -161,7 +161,7 @@ mod tests {
 
     use super::*;
     use proptest::prelude::*;
-    use sim_core::time::{EventId, Time};
+    use sim_core::{EventId, Time};
 
     proptest! {
         #[test]

@@ -6,11 +6,9 @@ use crate::world::event::ProcessTimer;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::{BusyState, PendingInput, ProcessInput, SyncCall};
 use crate::world::{Program, World};
-use sim_core::id::Endpoint;
-use sim_core::resp::Args;
-use sim_core::time::Span;
+use sim_core::{Args, Endpoint, Span};
 use sim_node::clients::command::REPORTS_CONNECT_TIMEOUT;
-use sim_node::effect::{CallError, CallResult, LinkId};
+use sim_node::{CallError, CallResult, LinkId};
 
 impl<P: Program> World<P> {
     /// Sends requests to another server and blocks the process until the replies arrive.

@@ -6,11 +6,8 @@ use std::sync::Arc;
 use crate::network::NodeNo;
 use crate::world::activity::{ActivityCounter, ChangeScope};
 use crate::world::{Program, World};
-use sim_core::id::{NodeId, NodeIx};
-use sim_core::slot::SlotSet;
-use sim_core::slot::owners::Owners;
-use sim_node::Node;
-use sim_node::bus::Bus;
+use sim_core::{NodeId, NodeIx, Owners, SlotSet};
+use sim_node::{Bus, Node};
 
 /// The strength of a master's slot claims. The higher config epoch wins. In a tie, the smaller ID
 /// wins, because that node resolves the collision by taking a new epoch (§5.11).
@@ -34,8 +31,8 @@ impl ClaimPriority {
 pub struct Claimant<'w> {
     pub node: NodeNo,
     pub server: &'w Node,
-    pub bus: &'w Bus,
-    pub name: NodeIx,
+    pub(crate) bus: &'w Bus,
+    pub(crate) name: NodeIx,
     /// The slots that the master owns in its own view.
     pub slots: &'w SlotSet,
     pub priority: ClaimPriority,

@@ -10,19 +10,17 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-pub use crate::network::ClientNo;
+pub(crate) use crate::network::ClientNo;
 
 use crate::network::message::{LinkKind, Message};
 use crate::network::{ConnectRequest, NodeNo, ProbeOutcome, Site, TcpReachability};
 use crate::world::fingerprint::{EventTag, ExternalTag};
 use crate::world::traffic::TrafficRecord;
 use crate::world::{BudgetSpent, Program, RecordPayload, World};
-use sim_core::connection_map::ConnectionMap;
-use sim_core::resp::{Args, Reply};
 use sim_core::resp3::Frame;
-use sim_core::time::{EventId, Time};
-use sim_node::effect::LinkId;
-use sim_store::keys::footprint::Footprint;
+use sim_core::{Args, ConnectionMap, EventId, Reply, Time};
+use sim_node::LinkId;
+use sim_store::keys::Footprint;
 
 /// An event on a client connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,9 +44,9 @@ pub struct CliId(pub usize);
 pub struct WorkloadClient {
     pub workload: u32,
     /// The client's index within the workload.
-    pub client: u32,
+    pub(crate) client: u32,
     /// The endpoint index: the server's position in the workload's endpoint table.
-    pub endpoint: u32,
+    pub(crate) endpoint: u32,
 }
 
 /// The actor that receives a connection's events. [`Simulation`](crate::simulation::Simulation) does the routing,
@@ -144,7 +142,7 @@ impl<P: Program> World<P> {
     }
 
     /// Opens a client connection from a site, routing its events to `owner`.
-    pub fn client_connect_from(
+    pub(crate) fn client_connect_from(
         &mut self,
         from: Site,
         address: SocketAddr,
@@ -194,7 +192,7 @@ impl<P: Program> World<P> {
 
     /// Overrides a client's source port, so that the server reports the port of the client's real
     /// socket.
-    pub fn client_set_source_port(&mut self, client: ClientNo, port: u16) {
+    pub(crate) fn client_set_source_port(&mut self, client: ClientNo, port: u16) {
         if let Some(client) = self.clients.clients.get_mut(&client) {
             client.port = Some(port);
         }
@@ -240,7 +238,7 @@ impl<P: Program> World<P> {
     /// Returns the event that is recorded as the cause of client actions. It is set when
     /// [`World::set_cause`] is called or a client event is dequeued, and cleared when time advances.
     #[must_use]
-    pub fn current_cause(&self) -> EventId {
+    pub(crate) fn current_cause(&self) -> EventId {
         let (at, event) = self.clients.cause;
         if at == self.now { event } else { EventId::EXTERNAL }
     }
@@ -248,20 +246,21 @@ impl<P: Program> World<P> {
     /// Sets the event that is recorded as the cause of client actions. If a client responds later
     /// or interleaves several connections, it should save the [reason](World::current_cause) and restore
     /// it with this method.
-    pub fn set_cause(&mut self, event: EventId) {
+    pub(crate) fn set_cause(&mut self, event: EventId) {
         self.clients.cause = (self.now, event);
     }
 
     /// Returns the number of clients that are connecting, connected or have unread events.
     #[must_use]
-    pub fn client_count(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn client_count(&self) -> usize {
         self.clients.clients.len()
     }
 
     /// Returns the outcome of a keepalive probe on a client's connection. Returns `ProbeOutcome::Answered`
     /// if the connection is already closed.
     #[must_use]
-    pub fn client_probe(&self, client: ClientNo) -> ProbeOutcome {
+    pub(crate) fn client_probe(&self, client: ClientNo) -> ProbeOutcome {
         let link = self.clients.clients.get(&client).and_then(|state| state.link);
         link.map_or(ProbeOutcome::Answered, |link| self.network.probe(self.now, link))
     }
@@ -284,7 +283,7 @@ impl<P: Program> World<P> {
 
     /// Removes and returns the next event of any client that has a `ClientOwner`.
     #[inline]
-    pub fn take_notification(&mut self) -> Option<(ClientOwner, ClientNotification)> {
+    pub(crate) fn take_notification(&mut self) -> Option<(ClientOwner, ClientNotification)> {
         self.clients.notifications.pop_front()
     }
 
@@ -317,7 +316,7 @@ impl<P: Program> World<P> {
     }
 
     /// Drops a client's connection without notifying either side, as after a keepalive failure.
-    pub fn client_abort(&mut self, client: ClientNo) {
+    pub(crate) fn client_abort(&mut self, client: ClientNo) {
         self.begin_client_action(ExternalTag::ClientClose, client);
         if let Some(link) = self.clients.update(client, |state| state.link.take()) {
             self.record_close(client);

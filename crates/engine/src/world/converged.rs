@@ -8,9 +8,8 @@ use crate::network::{ConnectRequest, NodeNo, Site};
 use crate::world::fingerprint::EventTag;
 use crate::world::initial_topology::InitialTopology;
 use crate::world::{Program, RecordPayload, World};
-use sim_core::time::Span;
-use sim_node::effect::{Ctx, Effect, Input, LinkId};
-use sim_node::table::PeerIx;
+use sim_core::Span;
+use sim_node::{Ctx, Effect, Input, LinkId, PeerIx};
 
 impl<P: Program> World<P> {
     /// Brings up a cluster that is already converged. If any member fails to start, the other

@@ -8,9 +8,7 @@
 use crate::network::NodeNo;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, RecordPayload, World};
-use sim_node::Milestone;
-use sim_node::effect::Effect;
-use sim_node::wire::packet::MessageType;
+use sim_node::{Effect, MessageType, Milestone};
 
 /// A position within an event loop iteration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,7 +142,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node is not running or already has a point armed.
-    pub fn arm_crash(&mut self, node: NodeNo, armed: Armed) -> Result<(), FaultError> {
+    pub(crate) fn arm_crash(&mut self, node: NodeNo, armed: Armed) -> Result<(), FaultError> {
         self.running_process(node)?;
         if self.armed_crashes.contains_key(&node) {
             return Err(FaultError::IsArmed);
@@ -158,7 +156,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if no point is armed, including when it has already fired.
-    pub fn disarm_crash(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    pub(crate) fn disarm_crash(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.armed_crashes.remove(&node).ok_or(FaultError::NotArmed)?;
         self.begin_fault(&Fault::Disarm(node));
         Ok(())
@@ -210,9 +208,9 @@ impl<P: Program> World<P> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::id::NodeIx;
-    use sim_core::text::log::{Level, Role};
-    use sim_node::effect::{LinkId, Outbox};
+    use sim_core::NodeIx;
+    use sim_core::text::{Level, Role};
+    use sim_node::{LinkId, Outbox};
 
     fn send(kind: MessageType) -> Effect {
         Effect::Send(LinkId(0), Outbox::default().packets.take(kind, NodeIx(0)))
@@ -297,7 +295,7 @@ mod tests {
     #[test]
     fn writes_are_not_moved_before_a_sleep() {
         let mut effects =
-            vec![send(MessageType::Ping), Effect::Sleep(sim_core::time::Span(1)), save(true)];
+            vec![send(MessageType::Ping), Effect::Sleep(sim_core::Span(1)), save(true)];
         write_before_sending(&mut effects, true);
         assert!(matches!(effects[2], Effect::SaveConfig { .. }));
     }

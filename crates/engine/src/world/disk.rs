@@ -1,11 +1,9 @@
 //! A node's simulated disk, which persists across restarts.
 
-use sim_core::rng::SmallRngStream;
-use sim_core::text::file::FileText;
-use sim_core::time::{Span, Time, Wall};
-use sim_node::persistence::append_only::WRITE_BACK_AGE;
-use sim_node::process::{Disk, Termination};
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::text::FileText;
+use sim_core::{SmallRngStream, Span, Time, Wall};
+use sim_node::{Disk, Termination, WRITE_BACK_AGE};
+use sim_store::keys::Keyspace;
 
 /// The distribution of an operation's duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +19,7 @@ pub enum DurationModel {
 impl DurationModel {
     /// Samples a duration.
     #[must_use]
-    pub fn sample(self, mut rng: SmallRngStream) -> Span {
+    pub(crate) fn sample(self, mut rng: SmallRngStream) -> Span {
         match self {
             DurationModel::Fixed(span) => span,
             DurationModel::Jittered(span) => {
@@ -71,7 +69,7 @@ impl Default for DiskConfig {
 /// Unsynced writes survive a process crash because they are in the page cache. They are only lost
 /// on power failure, and only if the kernel has not written them back yet.
 #[derive(Debug, Clone)]
-pub struct VirtualDisk {
+pub(crate) struct VirtualDisk {
     files: Disk,
     synced: Option<FileText>,
     /// The time of the oldest unsynced write to nodes.conf.
@@ -84,7 +82,7 @@ pub struct VirtualDisk {
 impl VirtualDisk {
     /// Creates a disk on which the given files are already durable.
     #[must_use]
-    pub fn new(mut files: Disk, config: DiskConfig) -> VirtualDisk {
+    pub(crate) fn new(mut files: Disk, config: DiskConfig) -> VirtualDisk {
         files.ignores_syncs = !config.honours_fsync;
         VirtualDisk {
             synced: files.nodes_conf.clone(),
@@ -97,7 +95,7 @@ impl VirtualDisk {
 
     /// Returns the files as a process would see them, including unsynced writes.
     #[must_use]
-    pub fn files(&self) -> &Disk {
+    pub(crate) fn files(&self) -> &Disk {
         &self.files
     }
 

@@ -10,13 +10,10 @@ use crate::world::interception::MessageMatch;
 use crate::world::machine::BusyState;
 use crate::world::observe::{LONG_STALL, ServiceUpdate};
 use crate::world::{ClientOwner, Program, RecordPayload, World};
-use sim_core::id::Endpoint;
 use sim_core::resp3::Frame;
-use sim_core::text::file::FileText;
-use sim_core::time::Span;
-use sim_node::effect::{Effect, Exit, LinkId, Notice};
-use sim_node::table::PeerIx;
-use sim_node::wire::packet::Packet;
+use sim_core::text::FileText;
+use sim_core::{Endpoint, Span};
+use sim_node::{Effect, Exit, LinkId, Notice, Packet, PeerIx};
 
 /// The delay between opening the listening ports and the first cron tick (§0.1.3).
 const FIRST_TICK_DELAY: Span = Span::millis(1);

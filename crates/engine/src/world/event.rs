@@ -4,9 +4,8 @@ use crate::network::NodeNo;
 use crate::network::message::Message;
 use crate::world::initial_topology::InitialTopology;
 use crate::world::queue::EventId;
-use sim_core::rng::Seed;
-use sim_core::time::Time;
-use sim_node::effect::LinkId;
+use sim_core::{Seed, Time};
+use sim_node::LinkId;
 
 /// A queued event and its cause.
 #[derive(Debug, Clone)]

@@ -14,8 +14,7 @@ use crate::world::fingerprint::ExternalTag;
 use crate::world::interception::{Interception, MessageFilter};
 use crate::world::schedule::NetworkBaseline;
 use crate::world::{FaultError, Program, World};
-use sim_core::rules::Version;
-use sim_core::time::Span;
+use sim_core::{Span, Version};
 
 /// A fault or repair applied to a process, disk, clock or network path.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,8 +7,7 @@ use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::{BusyState, ProcessInput, RunningProcess};
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, RecordPayload, World};
-use sim_core::rules::Rule;
-use sim_core::time::Time;
+use sim_core::{Rule, Time};
 
 impl<P: Program> World<P> {
     /// Starts a node's process.
@@ -45,7 +44,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node is not running or is already crashing.
-    pub fn crash(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    pub(crate) fn crash(&mut self, node: NodeNo) -> Result<(), FaultError> {
         if matches!(self.running_process(node)?.busy, BusyState::Crashing) {
             return Err(FaultError::AlreadyCrashing);
         }
@@ -102,7 +101,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node is not running.
-    pub fn power_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    pub(crate) fn power_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running_process(node)?;
         self.begin_fault(&Fault::PowerOff(node));
         self.lose_power(node);
@@ -114,7 +113,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node is running or the machine is already off.
-    pub fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    pub(crate) fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), FaultError> {
         let machine = self.machines.get_mut(node.index()).ok_or(FaultError::NoSuchNode(node))?;
         if machine.running.is_some() {
             return Err(FaultError::AlreadyRunning);
@@ -155,7 +154,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
-    pub fn set_clock(&mut self, node: NodeNo, offset: i64) -> Result<(), FaultError> {
+    pub(crate) fn set_clock(&mut self, node: NodeNo, offset: i64) -> Result<(), FaultError> {
         self.check_node(node)?;
         self.begin_fault(&Fault::Clock(node, offset));
 
@@ -179,7 +178,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
-    pub fn drift_clock(&mut self, node: NodeNo, drift: i32) -> Result<(), FaultError> {
+    pub(crate) fn drift_clock(&mut self, node: NodeNo, drift: i32) -> Result<(), FaultError> {
         self.check_node(node)?;
         self.begin_fault(&Fault::Drift(node, drift));
         self.machines[node.index()].set_drift(drift, self.now);
@@ -204,12 +203,13 @@ impl<P: Program> World<P> {
     }
 
     /// Restores a path in one direction.
-    pub fn restore_path(&mut self, from: impl Into<Site>, to: impl Into<Site>) {
+    #[cfg(test)]
+    pub(crate) fn restore_path(&mut self, from: impl Into<Site>, to: impl Into<Site>) {
         self.change_cuts(&[(from.into(), to.into())], false);
     }
 
     /// Cuts or restores several one-way paths simultaneously.
-    pub fn change_cuts(&mut self, paths: &[(Site, Site)], cut: bool) {
+    fn change_cuts(&mut self, paths: &[(Site, Site)], cut: bool) {
         let fault = if cut { Fault::Cut(paths.to_vec()) } else { Fault::Mend(paths.to_vec()) };
         self.apply_network_fault(&fault);
     }
@@ -227,7 +227,7 @@ impl<P: Program> World<P> {
 
     /// Returns true if no fault is active. The state of the processes is not considered.
     #[must_use]
-    pub fn has_no_active_faults(&self) -> bool {
+    pub(crate) fn has_no_active_faults(&self) -> bool {
         self.network.is_healthy(self.now) && self.has_only_network_faults()
     }
 

@@ -1,6 +1,6 @@
 //! A small ordered map with interned node IDs as its keys.
 
-use sim_core::id::NodeIx;
+use sim_core::NodeIx;
 
 /// A sorted vector. The members of a formed cluster are interned first, so in a map of all members,
 /// each ID is also its position.

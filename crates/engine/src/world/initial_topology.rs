@@ -8,15 +8,8 @@ use std::sync::Arc;
 
 use crate::network::NodeNo;
 use crate::world::setup::NodeSetup;
-use sim_core::id::{Endpoint, Ids, NodeId};
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::slot::{Slot, SlotSet, split_evenly};
-use sim_core::time::Span;
-use sim_node::bus::FormedCluster;
-use sim_node::bus::nodes_conf::NodesConfEntry;
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::Epoch;
-use sim_node::wire::section::AnnouncedNames;
+use sim_core::{Endpoint, Ids, NodeId, RngPurpose, Seed, Slot, SlotSet, Span, split_evenly};
+use sim_node::{AnnouncedNames, Epoch, Flags, FormedCluster, NodesConfEntry};
 
 /// The membership and slot assignment of a preformed cluster.
 #[derive(Debug, Clone)]
@@ -99,7 +92,7 @@ impl InitialTopology {
     }
 
     /// Returns all masters and replicas.
-    pub fn members(&self) -> impl Iterator<Item = NodeNo> {
+    pub(crate) fn members(&self) -> impl Iterator<Item = NodeNo> {
         self.masters
             .iter()
             .flat_map(|master| std::iter::once(master.node).chain(master.replicas.iter().copied()))
@@ -107,7 +100,7 @@ impl InitialTopology {
 
     /// Returns true if a member is running at the start.
     #[must_use]
-    pub fn is_present(&self, node: NodeNo) -> bool {
+    pub(crate) fn is_present(&self, node: NodeNo) -> bool {
         !self.absent.contains(&node)
     }
 
@@ -189,7 +182,7 @@ fn entry(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::slot::SLOTS;
+    use sim_core::SLOTS;
     use sim_node::config::Config;
 
     #[test]

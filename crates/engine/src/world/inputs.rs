@@ -9,12 +9,8 @@ use crate::world::fingerprint::EventTag;
 use crate::world::machine::{BusyState, PendingInput, ProcessInput};
 use crate::world::queue::EventKey;
 use crate::world::{NextTick, Program, RecordPayload, World};
-use sim_core::resp::Args;
-use sim_core::rules::Rule;
-use sim_core::time::Span;
-use sim_node::effect::{Ctx, Input, LinkId, LinkLoss};
-use sim_node::wire::packet::{MessageType, Packet};
-use sim_node::wire::replication::ReplMessage;
+use sim_core::{Args, Rule, Span};
+use sim_node::{Ctx, Input, LinkId, LinkLoss, MessageType, Packet, ReplMessage};
 
 /// The bounds of the jitter added to each cron period (§0.1.3).
 const TICK_JITTER_MIN: Span = Span::micros(300);

@@ -13,8 +13,7 @@ use crate::world::event::LinkEvent;
 use crate::world::fingerprint::ExternalTag;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, RecordPayload, World};
-use sim_node::effect::LinkId;
-use sim_node::wire::packet::MessageType;
+use sim_node::{LinkId, MessageType};
 
 /// Selects the messages to intercept by sender, receiver and kind.
 pub type MessageFilter = (NodeNo, NodeNo, MessageMatch);
@@ -54,7 +53,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the same filter is already active.
-    pub fn intercept(
+    pub(crate) fn intercept(
         &mut self,
         filter: MessageFilter,
         action: Interception,

@@ -10,9 +10,8 @@ use crate::world::event::LinkEvent;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::ProcessInput;
 use crate::world::{Program, World};
-use sim_core::rules::Rule;
-use sim_core::time::Span;
-use sim_node::effect::{LinkId, LinkLoss};
+use sim_core::{Rule, Span};
+use sim_node::{LinkId, LinkLoss};
 
 /// The number of unanswered probes after which the kernel gives up (`anetKeepAlive`).
 const PROBES_MAX: u8 = 3;

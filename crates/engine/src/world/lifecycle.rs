@@ -13,13 +13,10 @@ use crate::world::fingerprint::EventTag;
 use crate::world::machine::{BusyState, Machine, PendingInput, ProcessInput, RunningProcess};
 use crate::world::setup::NodeSetup;
 use crate::world::{Program, RecordPayload, World};
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::{Span, Time};
+use sim_core::{RngPurpose, Seed, Span, Time};
 use sim_node::config::{Config, Mode};
-use sim_node::effect::key_log::KeyName;
-use sim_node::effect::{Ctx, Exit, LinkId};
-use sim_node::process::{Boot, Termination};
-use sim_store::keys::keyspace::Keyspace;
+use sim_node::{Boot, Ctx, Exit, KeyName, LinkId, Termination};
+use sim_store::keys::Keyspace;
 
 /// A tag that gives tick jitter its own random stream, separate from the one used at startup.
 const TICK_RNG_TAG: u64 = 1 << 32;

@@ -13,9 +13,8 @@ use crate::world::event::LinkEvent;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::ProcessInput;
 use crate::world::{ClientEvent, Program, RecordPayload, World};
-use sim_core::id::Endpoint;
-use sim_core::time::{EventId, Time};
-use sim_node::effect::{CallError, LinkId, LinkLoss};
+use sim_core::{Endpoint, EventId, Time};
+use sim_node::{CallError, LinkId, LinkLoss};
 
 impl<P: Program> World<P> {
     /// Starts opening a connection.

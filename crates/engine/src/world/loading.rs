@@ -6,8 +6,8 @@ use crate::network::{Network, NodeNo};
 use crate::world::event::ProcessTimer;
 use crate::world::machine::{BusyState, ProcessInput, RunningProcess};
 use crate::world::{Program, World};
-use sim_core::time::Span;
-use sim_node::effect::LinkId;
+use sim_core::Span;
+use sim_node::LinkId;
 
 impl<P: Program> RunningProcess<P> {
     /// Returns the inbox index of the next input that the process can accept now.

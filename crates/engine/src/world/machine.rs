@@ -8,10 +8,8 @@ use crate::world::disk::VirtualDisk;
 use crate::world::event::Incarnation;
 use crate::world::queue::EventId;
 use crate::world::setup::NodeSetup;
-use sim_core::resp::Reply;
-use sim_core::rng::RngStream;
-use sim_core::time::{Span, Time, Wall};
-use sim_node::effect::{CallResult, Effect, LinkId, LinkLoss};
+use sim_core::{Reply, RngStream, Span, Time, Wall};
+use sim_node::{CallResult, Effect, LinkId, LinkLoss};
 
 /// The state of a node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,13 +1,12 @@
-//! Measurement and enforcement of the [memory budget](sim_node::effect::memory).
+//! Measurement and enforcement of the [memory budget](sim_node).
 
 use crate::network::message::Message;
 use crate::world::event::{LinkEvent, WorldEvent};
 use crate::world::machine::{Machine, ProcessInput};
 use crate::world::{ClientOwner, Program, World};
 use sim_core::resp3::Reply;
-use sim_node::effect::LinkId;
-use sim_node::effect::memory::MemoryExceeded;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_node::{LinkId, MemoryExceeded};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// What to do when the memory budget is exceeded. The allocation fails under every policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

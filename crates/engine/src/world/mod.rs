@@ -8,49 +8,49 @@
 //! *Architecture invariant:* the world does no formatting and does not depend on scenarios. Its
 //! activity is only visible through [`observe`], [`stats`] and the [`fingerprint`].
 
-pub mod activity;
+pub(crate) mod activity;
 mod addresses;
 mod audit;
 mod box_pool;
 mod calendar;
 mod calls;
-pub mod claims;
-pub mod clients;
+pub(crate) mod claims;
+mod clients;
 mod converged;
-pub mod crash_points;
-pub mod data;
-pub mod disk;
+pub(crate) mod crash_points;
+pub(crate) mod data;
+pub(crate) mod disk;
 mod effects;
-pub mod error;
+mod error;
 mod event;
-pub mod fault;
+mod fault;
 mod faults;
-pub mod fingerprint;
-pub mod id_map;
-pub mod initial_topology;
+pub(crate) mod fingerprint;
+pub(crate) mod id_map;
+mod initial_topology;
 mod inputs;
-pub mod interception;
+pub(crate) mod interception;
 mod keepalive;
 mod lifecycle;
 mod links;
 mod loading;
-pub mod machine;
+mod machine;
 mod memory;
-pub mod observe;
-pub mod program;
-pub mod queue;
+pub(crate) mod observe;
+mod program;
+pub(crate) mod queue;
 mod read_order;
-pub mod record_log;
+pub(crate) mod record_log;
 mod refusals;
-pub mod remote;
-pub mod schedule;
-pub mod served;
-pub mod setup;
-pub mod stats;
+pub(crate) mod remote;
+pub(crate) mod schedule;
+pub(crate) mod served;
+mod setup;
+mod stats;
 mod storage;
-pub mod tick_queue;
-pub mod traffic;
-pub mod view;
+pub(crate) mod tick_queue;
+pub(crate) mod traffic;
+pub(crate) mod view;
 
 #[cfg(test)]
 mod tests;
@@ -58,10 +58,10 @@ mod tests;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use crate::network::graph;
-pub use crate::network::{NodeNo, Site};
+pub(crate) use crate::network::NodeNo;
+pub(crate) use crate::world::clients::ClientNo;
 pub use crate::world::clients::{
-    CliId, ClientEvent, ClientNo, ClientNotification, ClientOwner, WorkloadClient,
+    CliId, ClientEvent, ClientNotification, ClientOwner, WorkloadClient,
 };
 pub use crate::world::error::{BudgetSpent, FaultError};
 pub use crate::world::fault::Fault;
@@ -93,15 +93,8 @@ use crate::world::refusals::Refusals;
 use crate::world::remote::RemoteServers;
 use crate::world::storage::{SlowDisk, Snapshot};
 use crate::world::tick_queue::TickQueue;
-use sim_core::id::{Ids, NodeId};
-use sim_core::resp::Reply;
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::{Span, Time, Wall};
-use sim_node::Node;
-use sim_node::effect::memory::MemoryLedger;
-use sim_node::effect::{LinkId, Outbox};
-use sim_node::process::Disk;
-use sim_node::wire::replication::ReplMessage;
+use sim_core::{Ids, NodeId, Reply, RngPurpose, Seed, Span, Time, Wall};
+use sim_node::{Disk, LinkId, MemoryLedger, Node, Outbox, ReplMessage};
 
 /// The complete state of a simulation.
 #[derive(Debug, Clone)]
@@ -376,13 +369,13 @@ impl<P: Program> World<P> {
 
     /// Returns the known differences from real servers that any node has reached, oldest first.
     #[must_use]
-    pub fn known_differences(&self) -> &[sim_node::effect::KnownDifference] {
+    pub fn known_differences(&self) -> &[sim_node::KnownDifference] {
         self.outbox.known_differences.as_slice()
     }
 
     /// Returns the unmodelled features that clients have requested from any node.
     #[must_use]
-    pub fn unmodelled(&self) -> &sim_node::effect::UnmodelledRequests {
+    pub fn unmodelled(&self) -> &sim_node::UnmodelledRequests {
         &self.outbox.unmodelled
     }
 
@@ -424,7 +417,7 @@ impl<P: Program> World<P> {
     /// Returns the time of the next event.
     #[must_use]
     #[inline]
-    pub fn next_event(&self) -> Option<Time> {
+    pub(crate) fn next_event(&self) -> Option<Time> {
         let next = self.queue.peek().min(self.ticks.peek()).min(self.refusals.peek());
         (next != EventKey::NEVER).then_some(next.at)
     }

@@ -18,18 +18,14 @@ use crate::network::message::LinkKind;
 use crate::network::{NodeNo, Site};
 use crate::world::clients::{ClientEvent, ClientNo};
 use crate::world::data::KeyLedger;
-pub use crate::world::fault::Fault;
+pub(crate) use crate::world::fault::Fault;
 use crate::world::interception::{Interception, MessageFilter};
 use crate::world::queue::EventId;
 use crate::world::traffic::TrafficRecord;
-use sim_core::id::Ids;
-use sim_core::resp::{Args, Reply};
-use sim_core::text::log::{Level, Role};
-use sim_core::time::{Span, Time, Wall};
+use sim_core::text::{Level, Role};
+use sim_core::{Args, Ids, Reply, Span, Time, Wall};
 use sim_node::config::Mode;
-use sim_node::effect::admission::Admission;
-use sim_node::effect::{Exit, LinkId, LinkLoss, Notice};
-use sim_node::wire::packet::Packet;
+use sim_node::{Admission, Exit, LinkId, LinkLoss, Notice, Packet};
 
 /// A subscriber to simulation records.
 pub trait Observer {

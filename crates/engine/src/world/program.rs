@@ -4,18 +4,12 @@
 
 use std::sync::Arc;
 
-use sim_core::rng::{RngPurpose, RngStream};
-use sim_core::time::{Span, Wall};
-use sim_node::Node;
+use sim_core::{RngPurpose, RngStream, Span, Wall};
 use sim_node::config::Config;
-use sim_node::effect::{Ctx, Input, LinkEnd, LinkId};
-use sim_node::process::dataset::DatasetState;
-use sim_node::process::{Boot, Termination};
-use sim_node::table::PeerIx;
-use sim_node::wire::capabilities::Capabilities;
-use sim_store::keys::dump::Dump;
-use sim_store::keys::footprint::MemoryUsage;
-use sim_store::keys::keyspace::Keyspace;
+use sim_node::{
+    Boot, Capabilities, Ctx, DatasetState, Input, LinkEnd, LinkId, Node, PeerIx, Termination,
+};
+use sim_store::keys::{Dump, Keyspace, MemoryUsage};
 
 /// A server process, modelled as a state machine with no I/O of its own.
 pub trait Program: Sized {

@@ -10,8 +10,8 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
-pub use sim_core::time::EventId;
-use sim_core::time::Time;
+pub(crate) use sim_core::EventId;
+use sim_core::Time;
 
 /// The sort key of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,7 +22,7 @@ pub struct EventKey {
 
 impl EventKey {
     /// A key that sorts after every real event.
-    pub const NEVER: EventKey = EventKey { at: Time(u64::MAX), id: EventId(u64::MAX) };
+    pub(crate) const NEVER: EventKey = EventKey { at: Time(u64::MAX), id: EventId(u64::MAX) };
 }
 
 /// A tick is 2^6 µs, which is comparable to the minimum network latency.
@@ -162,7 +162,7 @@ impl<T> Queue<T> {
     /// Returns the earliest key, or [`EventKey::NEVER`] if the queue is empty.
     #[must_use]
     #[inline]
-    pub fn peek(&self) -> EventKey {
+    pub(crate) fn peek(&self) -> EventKey {
         match self.imminent[..] {
             [.., (key, _)] => key,
             [] => match self.overflow.heap.peek() {

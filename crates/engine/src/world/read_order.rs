@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::network::Network;
 use crate::network::message::{LinkKind, Message};
 use crate::world::machine::{ProcessInput, RunningProcess};
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_node::effect::LinkId;
+use sim_core::{Release, Since};
+use sim_node::LinkId;
 
 /// Redis 6.2 frees a disconnected client only at the end of the event loop iteration.
 const FREES_CLIENTS_IMMEDIATELY: Since = Since::redis(7, 0);
@@ -122,9 +121,9 @@ impl<P> RunningProcess<P> {
 mod tests {
     use super::*;
     use crate::network::NetworkConfig;
-    use sim_core::rng::Seed;
+    use sim_core::Seed;
+    use sim_node::ReplMessage;
     use sim_node::config::Config;
-    use sim_node::wire::replication::ReplMessage;
 
     #[test]
     fn only_an_eof_behind_replica_data_is_postponed() {

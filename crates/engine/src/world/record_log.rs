@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crate::network::NodeNo;
 use crate::world::{Fault, RecordPayload};
-use sim_core::time::Time;
+use sim_core::Time;
+use sim_node::Notice;
 use sim_node::config::Mode;
-use sim_node::effect::Notice;
 
 /// The number of records per chunk.
 const CHUNK_LEN: usize = 256;

@@ -14,10 +14,8 @@ use crate::world::event::{LinkEvent, WorldEvent};
 use crate::world::fingerprint::EventTag;
 use crate::world::queue::EventKey;
 use crate::world::{BudgetSpent, Program, World};
-use sim_core::id::Endpoint;
-use sim_core::time::{EventId, Time};
-use sim_node::effect::{Ctx, LinkId};
-use sim_node::table::PeerIx;
+use sim_core::{Endpoint, EventId, Time};
+use sim_node::{Ctx, LinkId, PeerIx};
 
 /// The marker of a position that holds no refusal.
 const VACANT: u32 = u32::MAX;

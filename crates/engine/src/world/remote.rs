@@ -17,9 +17,8 @@ use crate::world::event::LinkEvent;
 use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::ProcessInput;
 use crate::world::{Program, World};
-use sim_core::id::NodeIx;
-use sim_node::effect::LinkId;
-use sim_node::table::PeerIx;
+use sim_core::NodeIx;
+use sim_node::{LinkId, PeerIx};
 
 /// The ID of a connection to or from a real server.
 pub type RemoteLink = u32;
@@ -97,12 +96,6 @@ impl<P: Program> World<P> {
         self.remote.nodes.insert(node);
     }
 
-    /// Returns true if a node is a real server.
-    #[must_use]
-    pub fn is_remote(&self, node: NodeNo) -> bool {
-        self.remote.contains(node)
-    }
-
     /// Returns a real server's node ID, once it has sent a bus packet.
     #[must_use]
     pub fn remote_name(&self, node: NodeNo) -> Option<NodeIx> {
@@ -126,7 +119,7 @@ impl<P: Program> World<P> {
     }
 
     /// Applies an action from a real server. Actions on closed connections are ignored.
-    pub fn apply_remote_action(&mut self, link: RemoteLink, action: RemoteAction) {
+    pub(crate) fn apply_remote_action(&mut self, link: RemoteLink, action: RemoteAction) {
         self.begin_external(ExternalTag::Remote, link);
         if let RemoteAction::Connect(from, to) = action {
             self.on_remote_connect(from, to);

@@ -4,15 +4,13 @@
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
+use crate::world::View;
 use crate::world::view::NodeView;
-use crate::world::{Fault, RecordPayload, View};
-use sim_core::slot::{SLOTS, SlotSet};
-use sim_core::time::Time;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{SLOTS, SlotSet, Time};
+use sim_node::NodeRole;
 
 /// The masters that have paused writes for a manual failover, with the start time of each pause.
-pub type PausedMasters = BTreeMap<NodeNo, Time>;
+pub(crate) type PausedMasters = BTreeMap<NodeNo, Time>;
 
 /// Returns the slots that are being served, ignoring manual failover pauses.
 pub fn served_ignoring_pauses(view: &View) -> SlotSet {
@@ -21,7 +19,7 @@ pub fn served_ignoring_pauses(view: &View) -> SlotSet {
 
 /// Returns the slots that are being served. A master serves its slots if it is responsive, its
 /// cluster state is OK and it is not paused for a failover.
-pub fn served_slots(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
+fn served_slots(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
     slots_of_acting_masters(view, |node, node_view| {
         let pause = node_view.timing().failover_pause().span();
         paused.get(&node).is_none_or(|&since| now >= since + pause)
@@ -61,24 +59,5 @@ impl View {
         let served =
             slots_of_acting_masters(self, |_, node| !node.blocks_writes && !node.is_stalled);
         served.len() == SLOTS
-    }
-}
-
-/// Returns true if a record can change the set of served slots.
-pub fn may_change_served_slots(payload: &RecordPayload<'_>) -> bool {
-    match payload {
-        RecordPayload::Fault(fault) => matches!(fault, Fault::Pause(_) | Fault::Resume(_)),
-        RecordPayload::Started { .. }
-        | RecordPayload::Crashed { .. }
-        | RecordPayload::Exited { .. } => true,
-        RecordPayload::Notice { notice, .. } => matches!(
-            notice,
-            Notice::State { .. }
-                | Notice::Slots { .. }
-                | Notice::Role { .. }
-                | Notice::Promoted { .. }
-                | Notice::WritesPaused(_)
-        ),
-        _ => false,
     }
 }

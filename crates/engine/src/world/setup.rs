@@ -5,12 +5,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use crate::network::NetworkConfig;
 use crate::world::disk::DiskConfig;
 use crate::world::initial_topology::InitialTopology;
-use sim_core::id::{Endpoint, NodeId};
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Wall};
+use sim_core::{Endpoint, NodeId, Seed, Span, Wall};
 use sim_node::config::Config;
-use sim_node::effect::memory::DEFAULT_MEMORY_BUDGET;
-use sim_node::process::{Disk, HostProperties};
+use sim_node::{DEFAULT_MEMORY_BUDGET, Disk, HostProperties};
 
 /// The complete initial state of a run.
 #[derive(Debug, Clone)]

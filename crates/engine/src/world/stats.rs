@@ -1,7 +1,7 @@
 //! Counters for a simulation run.
 
-use sim_core::time::Time;
-use sim_node::wire::packet::MessageType;
+use sim_core::Time;
+use sim_node::MessageType;
 
 /// Event and traffic counts. Wall-clock time is not included, so callers must measure it
 /// themselves.

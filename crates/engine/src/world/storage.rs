@@ -6,11 +6,9 @@ use crate::world::disk::{DurationModel, VirtualDisk};
 use crate::world::machine::BusyState;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, World};
-use sim_core::id::NodeId;
-use sim_core::rng::{RngPurpose, SmallRngStream};
-use sim_core::time::Span;
-use sim_node::process::Termination;
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::{NodeId, RngPurpose, SmallRngStream, Span};
+use sim_node::Termination;
+use sim_store::keys::Keyspace;
 
 /// The state of a slow disk fault.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +41,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
-    pub fn slow_disk(&mut self, node: NodeNo, latency: Span) -> Result<(), FaultError> {
+    pub(crate) fn slow_disk(&mut self, node: NodeNo, latency: Span) -> Result<(), FaultError> {
         self.check_node(node)?;
         self.begin_fault(&Fault::SlowDisk(node, latency));
 
@@ -116,7 +114,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the file does not exist.
-    pub fn tear_config(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    pub(crate) fn tear_config(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         let full_text = self.nodes_conf(node);
         let disk = &mut self.machines[node.index()].disk;
@@ -138,7 +136,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
-    pub fn snapshot(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    pub(crate) fn snapshot(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         self.begin_fault(&Fault::Snapshot(node));
         let machine = &self.machines[node.index()];
@@ -160,7 +158,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node is running, has no snapshot, or its disk has not changed.
-    pub fn restore(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    pub(crate) fn restore(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         let snapshot = self.snapshots.get(&node).ok_or(FaultError::NoSnapshot)?;
         let machine = &self.machines[node.index()];
@@ -191,7 +189,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node is running or its disk is already empty.
-    pub fn lose_disk(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    pub(crate) fn lose_disk(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
         let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];

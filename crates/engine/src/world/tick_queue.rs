@@ -57,7 +57,7 @@ impl<T> TickQueue<T> {
     /// Returns the earliest key, or [`EventKey::NEVER`] if the lane is empty.
     #[must_use]
     #[inline]
-    pub fn peek(&self) -> EventKey {
+    pub(crate) fn peek(&self) -> EventKey {
         self.earliest
     }
 }
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
     use crate::world::queue::{EventId, Queue};
     use proptest::prelude::*;
-    use sim_core::time::Time;
+    use sim_core::Time;
 
     proptest! {
         #[test]

@@ -3,9 +3,7 @@
 use crate::network::message::LinkKind;
 use crate::network::{ClientNo, NodeNo};
 use crate::world::{ClientOwner, Program, RecordPayload, World};
-use sim_node::effect::LinkId;
-use sim_node::effect::prediction::PredictedWrite;
-use sim_node::process::dataset::DatasetState;
+use sim_node::{DatasetState, LinkId, PredictedWrite};
 
 /// A detail of client traffic, for observers of [commands](crate::world::Subscription::commands).
 #[derive(Debug, Clone, Copy)]

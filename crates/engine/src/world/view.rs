@@ -10,17 +10,16 @@
 //! ```
 //! use std::{cell::RefCell, net::Ipv4Addr, rc::Rc};
 //!
-//! use sim_node::config::Config;
-//! use sim_node::effect::notice::NodeRole;
-//! use sim_core::rng::Seed;
-//! use sim_core::time::{Span, Time};
-//! use crate::world::{Formation, NodeNo, NodeSetup, Setup, View, World};
+//! use sim_core::{Seed, Span, Time};
+//! use sim_engine::{InitialTopology, NodeNo, NodeSetup, Setup, View, World};
+//! use sim_node::{NodeRole, config::Config};
 //!
 //! let nodes = (7000..7006).map(|port| {
 //!     NodeSetup::new(Ipv4Addr::LOCALHOST.into(), Config { port, ..Config::default() })
 //! });
-//! let formed = Some(Formation::even(3, 1));
-//! let mut world: World = World::new(Setup { formed, ..Setup::new(Seed(1), nodes.collect()) });
+//! let mut setup = Setup::new(Seed(1), nodes.collect());
+//! setup.initial_topology = Some(InitialTopology::evenly_split(3, 1));
+//! let mut world: World = World::new(setup);
 //! let view = Rc::new(RefCell::new(View::default()));
 //! world.observe(Box::new(Rc::clone(&view)));
 //!
@@ -44,13 +43,9 @@ use crate::network::NodeNo;
 use crate::world::id_map::IdMap;
 use crate::world::observe::ServiceUpdate;
 use crate::world::observe::{Fault, Observer, RecordPayload, Subscription, WorldRecord};
-use sim_core::id::{Ids, NodeIx};
-use sim_core::rules::Timing;
-use sim_core::slot::owners::Owners;
-use sim_core::time::Millis;
+use sim_core::{Ids, Millis, NodeIx, Owners, Timing};
 use sim_node::config::Mode;
-use sim_node::effect::notice::{ClusterSettings, NodeRole, Notice};
-use sim_node::wire::packet::Epoch;
+use sim_node::{ClusterSettings, Epoch, NodeRole, Notice};
 
 /// The state of every node, reconstructed from the records of a run.
 #[derive(Debug, Clone, Default)]

@@ -9,24 +9,18 @@ use crate::base::layout::{Layout, LayoutSnapshot};
 use crate::base::topology::Topology;
 use crate::trial;
 use crate::trial::promise::failed_step;
-use sim_core::id::Ids;
-use sim_core::rng::Seed;
-use sim_core::slot::SlotSet;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::service::ServiceLog;
-use sim_engine::simulation::Simulation;
-use sim_engine::workload::WorkloadDriver;
-use sim_engine::world::World;
-use sim_engine::world::data::DataEvidence;
-use sim_engine::world::observe::{self, Observer, Subscription};
+use sim_core::{Ids, Seed, SlotSet, Span, Time};
+use sim_engine::{
+    DataEvidence, NodeNo, Observer, ServiceLog, Simulation, Subscription, WorkloadDriver, World,
+    WorldRecord,
+};
 use sim_node::config::Config;
-use sim_runner::failed_step::FailedStep;
 use sim_runner::interpreter::ClusterView;
-use sim_runner::options::{Options, Sampler};
-use sim_runner::record::{Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary};
-use sim_runner::simulator::view::WorldView;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_runner::{
+    FailedStep, Options, Record, RecordEvent, Sampler, Sink, SinkHooks, StepProgress, Summary,
+    WorldView,
+};
+use sim_scenario::NodeDirectory;
 use sim_scenario::plan::{Plan, PlannedStep};
 
 /// The time between two samples. A layout counts if two of them show it.
@@ -115,7 +109,7 @@ impl ProcedureDryRun {
         let service = Rc::new(RefCell::new(ServiceAndKeyObserver::default()));
         let mut sampler =
             StateSampler { roster: &plan.roster, next_sample_at: Time::ZERO, samples: Vec::new() };
-        let finished = sim_runner::execution::run_sampled(
+        let finished = sim_runner::run_sampled(
             plan,
             &options,
             &mut log,
@@ -286,7 +280,7 @@ impl Observer for ServiceAndKeyObserver {
         true
     }
 
-    fn record(&mut self, record: &observe::WorldRecord<'_>, ids: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.0.record(record, ids);
     }
 }

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
-use sim_engine::network::NodeNo;
-use sim_engine::world::World;
+use sim_core::{NodeId, majority};
+use sim_engine::{NodeNo, World};
+use sim_runner::WorldView;
 use sim_runner::interpreter::ClusterView;
-use sim_runner::simulator::view::WorldView;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_scenario::NodeDirectory;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Layout {

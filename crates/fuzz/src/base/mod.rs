@@ -17,11 +17,9 @@ use crate::base::procedure::ProcedureDryRuns;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::base::topology::Topology;
 use crate::trial::signature::Signature;
-use sim_core::rules::Version;
-use sim_core::time::Span;
-use sim_engine::invariants::settling_bound;
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::source::Source;
+use sim_core::{Span, Version};
+use sim_engine::settling_bound;
+use sim_scenario::{ScenarioFile, Source};
 
 pub(crate) const FIRST_PORT: u32 = 7000;
 
@@ -114,7 +112,7 @@ impl BaseScenario {
 
     /// Returns true if the script has an operation.
     #[must_use]
-    pub fn has_procedure(&self) -> bool {
+    pub(crate) fn has_procedure(&self) -> bool {
         self.procedure.is_some()
             || self.script.iter().any(|script| script.operations().next().is_some())
     }
@@ -148,7 +146,7 @@ impl BaseScenario {
 
     /// Returns true if test cases include setup steps or promises from the scenario's script.
     #[must_use]
-    pub fn has_script(&self) -> bool {
+    pub(crate) fn has_script(&self) -> bool {
         self.has_line_with_role(LineRole::Setup) || self.has_line_with_role(LineRole::Promise)
     }
 
@@ -158,7 +156,7 @@ impl BaseScenario {
 
     /// Returns true if a permanent fault could trivially break one of the scenario's promises.
     #[must_use]
-    pub fn needs_all_nodes(&self) -> bool {
+    pub(crate) fn needs_all_nodes(&self) -> bool {
         self.script.iter().any(|script| script.needs_all_nodes())
     }
 
@@ -170,7 +168,7 @@ impl BaseScenario {
 
     /// Returns true if an `expect` step of the scenario rules out `signature`.
     #[must_use]
-    pub fn has_promise_against(&self, signature: &Signature) -> bool {
+    pub(crate) fn has_promise_against(&self, signature: &Signature) -> bool {
         let mut invariants = self.script.iter().flat_map(|script| script.invariants());
         signature.promise().is_some() || invariants.any(|invariant| signature.violates(invariant))
     }

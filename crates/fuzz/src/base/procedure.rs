@@ -4,7 +4,7 @@ use crate::base::dry_run::{FinalCluster, ProcedureDryRun};
 use crate::base::promises::{concerns_availability, concerns_data, is_client_visible};
 use crate::base::script::{LineRole, UserScript};
 use crate::trial::promise::{is_operation, is_promise};
-use sim_scenario::files::NodeFile;
+use sim_scenario::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep, auto_wait};
 use sim_scenario::step::{Command, Step, StepKind};
 

@@ -4,9 +4,8 @@ use crate::base::script::LineRole;
 use crate::base::{BaseScenario, max_recovery_time};
 use crate::trial::TrialResult;
 use crate::trial::signature::Signature;
-use sim_core::time::Span;
-use sim_engine::invariants::{Invariant, settling_bound};
-use sim_engine::workload::Counter;
+use sim_core::Span;
+use sim_engine::{Counter, Invariant, settling_bound};
 use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 

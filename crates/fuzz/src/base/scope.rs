@@ -5,8 +5,7 @@
 
 use crate::base::promises::concerns_data;
 use crate::base::script::{LineRole, ScriptLine};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_engine::{Fault, NodeNo};
 use sim_scenario::condition::Condition;
 use sim_scenario::query::QueryTarget;
 use sim_scenario::step::{ProcessAction, Step, TimedStep};

@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 
 use crate::trial;
 use crate::trial::promise::{is_fault, is_promise};
-use sim_core::time::Span;
-use sim_engine::invariants::Invariant;
-use sim_scenario::file::{RepeatTable, ScenarioFile, ScriptStep, ScriptTable};
-use sim_scenario::located::Located;
+use sim_core::Span;
+use sim_engine::Invariant;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, Command, Operation, ProcessAction, RedisCli, Step, StepKind};
+use sim_scenario::{ByteSpan, Located, RepeatTable, ScenarioFile, ScriptStep, ScriptTable};
 
 /// How test cases use a line of the base scenario's script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

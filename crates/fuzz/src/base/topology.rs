@@ -3,22 +3,20 @@
 use std::net::SocketAddr;
 
 use crate::base::FIRST_PORT;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::SlotSet;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{InitialMaster, InitialTopology};
+use sim_core::{SharedSort, SlotSet};
+use sim_engine::{InitialMaster, InitialTopology, NodeNo};
 use sim_runner::interpreter::{ClusterView, PeerEntry};
-use sim_scenario::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory};
 use sim_scenario::plan::Plan;
+use sim_scenario::{DEFAULT_IP, GroupKind, NodeDirectory};
 
 /// The running members of a cluster, grouped by shard, host and zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topology {
     pub shards: Vec<TopologyShard>,
     /// The members on each host that the scenario names.
-    pub hosts: Vec<Vec<NodeNo>>,
+    pub(crate) hosts: Vec<Vec<NodeNo>>,
     /// The members in each zone that the scenario names.
-    pub zones: Vec<Vec<NodeNo>>,
+    pub(crate) zones: Vec<Vec<NodeNo>>,
     /// The name and address of every node in the scenario, including non-members.
     pub(crate) roster: Vec<(String, SocketAddr)>,
 }
@@ -28,7 +26,7 @@ pub struct Topology {
 pub struct TopologyShard {
     /// The running nodes, starting with the master if it is running.
     pub nodes: Vec<NodeNo>,
-    pub slots: SlotSet,
+    pub(crate) slots: SlotSet,
 }
 
 impl Topology {
@@ -114,7 +112,7 @@ impl Topology {
 
     /// Returns all members in ascending order.
     #[must_use]
-    pub fn nodes(&self) -> Vec<NodeNo> {
+    pub(crate) fn nodes(&self) -> Vec<NodeNo> {
         let mut nodes: Vec<_> =
             self.shards.iter().flat_map(|shard| &shard.nodes).copied().collect();
         nodes.shared_sort();

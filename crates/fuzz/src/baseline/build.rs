@@ -6,16 +6,15 @@ use crate::model_check::outcome::ObservedOutcome;
 use crate::real_server::{CaseEnd, FuzzedServer, IncompleteRun};
 use crate::trial;
 use crate::trial::signature::Signature;
-use sim_engine::invariants::{Invariant, Report};
+use sim_engine::{Invariant, Report};
 use sim_runner::cancellation::CancellationToken;
-use sim_runner::options::Options;
-use sim_runner::record::{Silence, Sink, Summary};
+use sim_runner::{Options, Silence, Sink, Summary};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 
 /// The work was stopped by the caller, or by a [problem of the host](BuildPair::host_problem).
 #[derive(Debug, Clone, Copy)]
-pub struct Cancelled;
+pub(crate) struct Cancelled;
 
 #[derive(Debug)]
 pub enum Build {
@@ -38,7 +37,7 @@ impl BuildPair {
     }
 
     #[must_use]
-    pub fn host_problem(&self) -> Option<&str> {
+    pub(crate) fn host_problem(&self) -> Option<&str> {
         [&self.new, &self.baseline].into_iter().find_map(|build| build.server()?.host_problem())
     }
 }
@@ -184,11 +183,7 @@ impl Build {
         sink: &mut dyn Sink,
     ) -> Result<RunOutcome, IncompleteRun> {
         let Some(server) = self.server() else {
-            let run = sim_runner::execution::run(
-                plan,
-                &Options { judged: true, ..Options::default() },
-                sink,
-            );
+            let run = sim_runner::run(plan, &Options { judged: true, ..Options::default() }, sink);
             return Ok(RunOutcome::of_script(
                 plan,
                 run.summary,

@@ -10,11 +10,10 @@ use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::probes;
 use crate::trial;
 use crate::trial::change::with_version;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
+use sim_core::{Seed, Span};
 use sim_runner::cancellation::CancellationToken;
+use sim_scenario::ScenarioFile;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
@@ -34,7 +33,7 @@ pub enum CaseId {
 
 impl CaseId {
     #[must_use]
-    pub fn is_in_suite(&self) -> bool {
+    pub(crate) fn is_in_suite(&self) -> bool {
         matches!(self, CaseId::Suite(_))
     }
 }
@@ -82,7 +81,7 @@ impl ComparedCase {
     ///
     /// # Errors
     /// Fails if the test case is invalid, which indicates a bug in the generator.
-    pub fn generated(
+    pub(crate) fn generated(
         file: ScenarioFile,
         builds: &BuildPair,
     ) -> Result<ComparedCase, Box<Rejected>> {

@@ -4,7 +4,7 @@ use crate::baseline::build::{BuildPair, Cancelled};
 use crate::baseline::case::ComparedCase;
 use crate::baseline::sequential::{self, TestEffort};
 use crate::baseline::symptom::FailureSymptom;
-use sim_core::rng::Seed;
+use sim_core::Seed;
 use sim_runner::cancellation::CancellationToken;
 
 /// The number of fresh seeds that the baseline must survive for a rare crash to count as new.
@@ -12,7 +12,7 @@ const SEEDS_FOR_RARE_CRASH: usize = 24;
 
 /// The state of the test of one symptom, from the least to the most alarming.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SymptomStatus {
+pub(crate) enum SymptomStatus {
     Shared,
     /// The baseline fails in another way, or the driver cannot run the scenario.
     Incomparable,
@@ -25,11 +25,11 @@ pub enum SymptomStatus {
 
 /// The runs that a test has used, including the one with the scenario's own seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SeedCounts {
-    pub new_failures: usize,
-    pub new_runs: usize,
-    pub baseline_failures: usize,
-    pub baseline_runs: usize,
+pub(crate) struct SeedCounts {
+    pub(crate) new_failures: usize,
+    pub(crate) new_runs: usize,
+    pub(crate) baseline_failures: usize,
+    pub(crate) baseline_runs: usize,
 }
 
 impl SeedCounts {
@@ -189,12 +189,12 @@ impl FailedCase {
     }
 
     #[must_use]
-    pub fn status(&self) -> SymptomStatus {
+    pub(crate) fn status(&self) -> SymptomStatus {
         self.primary_test().status
     }
 
     #[must_use]
-    pub fn counts(&self) -> SeedCounts {
+    pub(crate) fn counts(&self) -> SeedCounts {
         self.primary_test().counts
     }
 
@@ -217,7 +217,12 @@ impl FailedCase {
     }
 
     /// Runs fresh seeds until a symptom is confirmed, all tests have ended, or the work is cancelled.
-    pub fn retest(&mut self, builds: &BuildPair, effort: TestEffort, token: &CancellationToken) {
+    pub(crate) fn retest(
+        &mut self,
+        builds: &BuildPair,
+        effort: TestEffort,
+        token: &CancellationToken,
+    ) {
         for test in &mut self.tests {
             let result = test.resume(&mut self.case, builds, effort, token);
             if result.is_err() || test.status == SymptomStatus::Confirmed {

@@ -11,24 +11,24 @@
 
 mod build;
 mod case;
-mod failed_case;
+pub(crate) mod failed_case;
 mod observation;
 mod outcomes;
 mod queue;
-mod regression;
+pub(crate) mod regression;
 mod replies;
 mod results;
 mod schedule;
 mod sequential;
 mod symptom;
 
-pub use build::{Build, BuildPair, Cancelled};
+pub use build::{Build, BuildPair};
 pub use case::{CaseId, ComparedCase};
-pub use failed_case::{FailedCase, SeedCounts, SymptomStatus};
+pub(crate) use failed_case::{FailedCase, SeedCounts, SymptomStatus};
 pub use queue::SearchStages;
-pub use regression::Regression;
+pub(crate) use regression::Regression;
 pub use results::{
     CaseClass, CaseRecord, CaseStatus, ComparisonResults, ComparisonVerdict, InconclusiveReason,
 };
 pub use schedule::{ComparisonError, ComparisonObserver, ComparisonRun, Suite};
-pub use sequential::TestEffort;
+pub(crate) use sequential::TestEffort;

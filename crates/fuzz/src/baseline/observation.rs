@@ -5,8 +5,8 @@ use std::fmt;
 
 use crate::model_check::outcome::ObservedOutcome;
 use crate::model_check::{Aspect, RunProperty, TimedEvent};
-use sim_core::time::Span;
-use sim_scenario::units::human_readable;
+use sim_core::Span;
+use sim_scenario::durations::human_readable;
 
 /// A property that a run of the new build had, and the baseline's run with the same seed did not.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,8 +12,7 @@ use crate::model_check::{ScriptPoint, expectation, probes, timing};
 use crate::trial;
 use sim_runner::cancellation::CancellationToken;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
+use sim_scenario::{Located, ScenarioFile};
 
 /// For each selecting seed after the first, the number of runs by which the new build must lead.
 pub(super) const REQUIRED_MARGINS: [i32; 2] = [1, 2];

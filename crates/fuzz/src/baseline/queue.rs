@@ -5,8 +5,7 @@ use std::ops::RangeInclusive;
 use crate::baseline::{BuildPair, CaseId, ComparedCase};
 use crate::campaign::Campaign;
 use crate::model_check::{Breadth, generate};
-use sim_core::rng::Seed;
-use sim_core::shared_sort::SharedSort;
+use sim_core::{Seed, SharedSort};
 use sim_scenario::diagnostic::Rejected;
 
 /// The batches of random scenarios for each batch of test cases, which cost several times as much.

@@ -11,8 +11,8 @@ use crate::model_check::probes;
 use crate::shrink::{ShrinkScope, focused_on, shrink_while};
 use crate::trial;
 use sim_runner::cancellation::CancellationToken;
+use sim_scenario::ScenarioFile;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 
 const CANDIDATES_MAX: usize = 40;
@@ -35,7 +35,7 @@ pub struct Regression {
 impl FailedCase {
     /// Returns a confirmed case as it is. Returns `None` if a complete run does not fail.
     #[must_use]
-    pub fn to_regression(
+    pub(crate) fn to_regression(
         &self,
         builds: &BuildPair,
         token: &CancellationToken,
@@ -46,7 +46,7 @@ impl FailedCase {
     /// Shrinks a confirmed test case until `shrink_token` is cancelled, and rechecks the result with
     /// fresh seeds. Returns `None` if that yields no smaller regression.
     #[must_use]
-    pub fn shrink_to_regression(
+    pub(crate) fn shrink_to_regression(
         &self,
         builds: &BuildPair,
         shrink_token: &CancellationToken,

@@ -13,12 +13,11 @@ use crate::baseline::failed_case::SymptomTest;
 use crate::baseline::outcomes::REQUIRED_MARGINS;
 use crate::baseline::symptom::FailureSymptom;
 use crate::model_check::outcome::{self, MASK};
-use sim_core::resp::Reply;
-use sim_core::time::Time;
+use sim_core::{Reply, Time};
 use sim_engine::redis_cli::format;
 use sim_runner::cancellation::CancellationToken;
-use sim_runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks, StepProgress};
 use sim_runner::report::masking::split_token;
+use sim_runner::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks, StepProgress};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{CliRunMode, Command, Step};
 
@@ -303,13 +302,13 @@ impl SinkHooks for ReplyRecorder {
 mod tests {
     use super::*;
     use crate::trial;
-    use sim_runner::options::Options;
+    use sim_runner::Options;
 
     fn replies(steps: &str) -> RecordedReplies {
         let cluster = "cluster = { masters = 1, formed = true }";
         let plan = trial::read(&format!("{cluster}\nscript.steps = [{steps}]")).unwrap();
         let mut recorder = ReplyRecorder::default();
-        let run = sim_runner::execution::run(&plan, &Options::default(), &mut recorder);
+        let run = sim_runner::run(&plan, &Options::default(), &mut recorder);
         assert!(run.summary.failure.is_none(), "{:?}", run.summary.failure);
         recorder.into_replies()
     }

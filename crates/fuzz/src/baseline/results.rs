@@ -9,7 +9,7 @@ use crate::baseline::failed_case::{FailedCase, SymptomStatus, SymptomTest};
 use crate::baseline::regression::Regression;
 use crate::baseline::sequential;
 use crate::baseline::symptom::FailureSymptom;
-use sim_engine::invariants::Invariant;
+use sim_engine::Invariant;
 use sim_runner::cancellation::CancellationToken;
 
 #[derive(Debug)]
@@ -45,14 +45,14 @@ pub struct CaseRecord {
 
 impl CaseRecord {
     #[must_use]
-    pub fn new(id: CaseId, status: CaseStatus) -> CaseRecord {
+    pub(crate) fn new(id: CaseId, status: CaseStatus) -> CaseRecord {
         CaseRecord { id, status, elapsed: Duration::ZERO, checked_invariants: Vec::new() }
     }
 
     /// Runs a case with its own seed on the new build. The baseline follows if that run fails, or
     /// if the case compares outcomes or replies.
     #[must_use]
-    pub fn run(
+    pub(crate) fn run(
         id: CaseId,
         mut case: ComparedCase,
         builds: &BuildPair,
@@ -100,7 +100,7 @@ impl CaseRecord {
     }
 
     #[must_use]
-    pub fn as_failed(&self) -> Option<&FailedCase> {
+    pub(crate) fn as_failed(&self) -> Option<&FailedCase> {
         match &self.status {
             CaseStatus::Failed(failed) => Some(failed),
             _ => None,
@@ -191,7 +191,7 @@ pub struct ComparisonResults {
 
 impl ComparisonResults {
     /// Adds a case, and gives each of its tests a share of the allowed false alarms.
-    pub fn add(&mut self, mut record: CaseRecord) {
+    pub(crate) fn add(&mut self, mut record: CaseRecord) {
         if let CaseStatus::Failed(failed) = &mut record.status {
             for test in failed.tests.iter_mut().filter(|test| test.is_undecided()) {
                 test.required_evidence = sequential::required_evidence(self.tests_started);
@@ -209,12 +209,12 @@ impl ComparisonResults {
         failed.flat_map(|failed| failed.case.baseline.outcomes.values())
     }
 
-    pub fn of_class(&self, class: CaseClass) -> impl Iterator<Item = &CaseRecord> {
+    pub(crate) fn of_class(&self, class: CaseClass) -> impl Iterator<Item = &CaseRecord> {
         self.records.iter().filter(move |record| record.class() == class)
     }
 
     #[must_use]
-    pub fn count(&self, class: CaseClass) -> usize {
+    pub(crate) fn count(&self, class: CaseClass) -> usize {
         self.of_class(class).count()
     }
 
@@ -294,7 +294,7 @@ mod tests {
     use super::*;
     use crate::trial;
     use crate::trial::signature::Signature;
-    use sim_core::rng::Seed;
+    use sim_core::Seed;
 
     /// Returns the verdict of a search that ended before it had examined its only failure.
     fn verdict_with_pending(symptom: FailureSymptom, passes: u64) -> ComparisonVerdict {

@@ -12,8 +12,8 @@ use crate::baseline::{
     BuildPair, CaseClass, CaseId, CaseRecord, CaseStatus, ComparedCase, ComparisonResults,
     FailedCase, Regression, SymptomStatus, TestEffort,
 };
+use sim_runner::Stopwatch;
 use sim_runner::cancellation::CancellationToken;
-use sim_runner::stopwatch::Stopwatch;
 use sim_scenario::diagnostic::Rejected;
 
 /// The number of cases per thread that run before their failures are examined.

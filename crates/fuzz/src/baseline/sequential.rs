@@ -63,7 +63,7 @@ pub(super) fn required_evidence(earlier_tests: usize) -> f64 {
 
 /// How long a test continues while the new build passes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TestEffort {
+pub(crate) enum TestEffort {
     /// Enough runs for a failure rate of 50 % or more.
     Brief,
     /// Enough runs for a failure rate of about 20 %.

@@ -6,7 +6,7 @@ use crate::campaign::stats::CampaignStats;
 use crate::campaign::{FailingCase, Finding, ShrinkCache, ShrinkProgress, selection};
 use crate::shrink::ShrunkCase;
 use crate::trial::signature::Signature;
-use sim_core::rng::Seed;
+use sim_core::Seed;
 use sim_runner::cancellation;
 
 /// The number of test cases per additional thread that are shrunk together. Larger batches keep

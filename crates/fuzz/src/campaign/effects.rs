@@ -7,27 +7,26 @@ use rayon::prelude::*;
 use crate::campaign::Campaign;
 use crate::trial;
 use crate::trial::change::{RuleChange, with_change};
-use sim_core::rng::Seed;
-use sim_core::shared_sort::SharedSort;
+use sim_core::{Seed, SharedSort};
 use sim_scenario::diagnostic::Rejected;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RuleEffect {
-    pub change: RuleChange,
+pub(crate) struct RuleEffect {
+    pub(crate) change: RuleChange,
     /// The number of violations that the change removes.
-    pub removed: u64,
+    pub(crate) removed: u64,
     /// The number of violations that the change introduces.
-    pub introduced: u64,
+    pub(crate) introduced: u64,
 }
 
 /// The effects of all rule changes. Each signature is counted at most once per test case.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RuleEffects {
-    pub cases: u64,
+    pub(crate) cases: u64,
     /// The baseline number of violations.
-    pub violations: u64,
+    pub(crate) violations: u64,
     /// The applicable changes, sorted by the number of violations removed, highest first.
-    pub effects: Vec<RuleEffect>,
+    pub(crate) effects: Vec<RuleEffect>,
 }
 
 impl Campaign {

@@ -10,7 +10,7 @@ use crate::campaign::Campaign;
 use crate::exhaustive::survival::SurvivalFaultKind;
 
 /// The start of the ID of a test case.
-pub const ID_PREFIX: &str = "during-";
+const ID_PREFIX: &str = "during-";
 
 /// Identifies a fault during the script, as `during-SEED-NUMBER`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +18,7 @@ pub struct ScriptCaseId {
     /// `None` in the IDs of retired generators, which stored reports still name.
     #[serde(default)]
     pub seed: Option<u64>,
-    pub number: usize,
+    pub(crate) number: usize,
 }
 
 impl ScriptCaseId {

@@ -7,9 +7,8 @@ use crate::base::BaseScenario;
 use crate::base::script::LineRole;
 use crate::campaign::Campaign;
 use crate::trial;
-use sim_runner::failed_step::FailedStep;
-use sim_runner::record::{Silence, Sink};
 use sim_runner::warnings::{self, CollectOptions};
+use sim_runner::{FailedStep, Silence, Sink};
 use sim_scenario::plan::Plan;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,8 +8,8 @@ use crate::trial;
 use sim_analysis::trace::format::DisplayNames;
 use sim_analysis::trace::formatter::sentence;
 use sim_analysis::trace::{Trace, data_loss};
-use sim_core::rng::Seed;
-use sim_runner::options::Options;
+use sim_core::Seed;
+use sim_runner::Options;
 use sim_scenario::plan::Plan;
 
 /// The worst results of a procedure's runs as written.

@@ -4,19 +4,19 @@
 //! failing test cases is shrunk.
 
 pub(crate) mod dedup;
-pub mod effects;
-pub mod exposure;
-pub mod failed_step;
+pub(crate) mod effects;
+pub(crate) mod exposure;
+pub(crate) mod failed_step;
 pub(crate) mod fault_free_harm;
-pub mod procedure;
-pub mod script;
-pub mod search;
+pub(crate) mod procedure;
+pub(crate) mod script;
+pub(crate) mod search;
 pub(crate) mod selection;
 mod setup_cache;
-pub mod stats;
+pub(crate) mod stats;
 mod survival;
 mod upgrades;
-pub mod verdict;
+pub(crate) mod verdict;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,10 +40,9 @@ use crate::shrink::ShrunkCase;
 use crate::trial::harm::HarmMetric;
 use crate::trial::signature::Signature;
 use crate::trial::{self, LoggedTrial, PhaseProgress, TrialResult};
+use sim_core::Seed;
+use sim_scenario::ScenarioFile;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::ScenarioFile;
-
-use sim_core::rng::Seed;
 
 /// Generates and runs test cases, and shrinks the ones that fail.
 #[derive(Debug, Clone)]
@@ -54,7 +53,7 @@ pub struct Campaign {
 }
 
 /// A violation and the seed of a test case that triggers it.
-pub type FailingCase = (Signature, u64);
+pub(crate) type FailingCase = (Signature, u64);
 
 /// Cached shrinking results, which let a campaign resume without repeating work.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -62,7 +61,7 @@ pub struct ShrinkCache {
     /// The shrunk test cases. `None` means that the violation could not be reproduced.
     pub shrunk: BTreeMap<FailingCase, Option<ShrunkCase>>,
     /// The findings so far, each paired with its [`Finding::merged_signatures`].
-    pub findings: Vec<(FailingCase, Vec<Signature>)>,
+    pub(crate) findings: Vec<(FailingCase, Vec<Signature>)>,
 }
 
 impl ShrinkCache {
@@ -135,7 +134,7 @@ impl Finding {
 
     /// Returns true if the finding covers this signature.
     #[must_use]
-    pub fn covers(&self, signature: &Signature) -> bool {
+    pub(crate) fn covers(&self, signature: &Signature) -> bool {
         self.signature == *signature || self.merged_signatures.contains(signature)
     }
 }
@@ -301,7 +300,7 @@ impl Campaign {
 
     /// Returns true if `signature` breaks a promise. Every campaign promises that no server crashes.
     #[must_use]
-    pub fn is_promise_violation(&self, signature: &Signature) -> bool {
+    pub(crate) fn is_promise_violation(&self, signature: &Signature) -> bool {
         signature.is_crash()
             || self.base.as_ref().is_some_and(|base| base.has_promise_against(signature))
     }
@@ -320,7 +319,7 @@ impl Campaign {
     }
 
     /// Like [`Campaign::findings`], but also passes the current progress to the callback.
-    pub fn findings_with_progress(
+    fn findings_with_progress(
         &self,
         stats: &CampaignStats,
         cache: &mut ShrinkCache,

@@ -85,7 +85,7 @@ impl Campaign {
 
         // Run it again with the checker, which records the outages.
         let mut log = OperationStartLog::default();
-        let finished = sim_runner::execution::run(&plan, &trial::full_run_options(), &mut log);
+        let finished = sim_runner::run(&plan, &trial::full_run_options(), &mut log);
         let index = failed_step_index(&plan, &finished.summary)?;
         let failed = &plan.steps[index];
         let downtime = finished.report.as_ref()?.downtime();

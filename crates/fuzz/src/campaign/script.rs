@@ -8,10 +8,10 @@ use crate::shrink::ShrunkCase;
 use crate::trial::promise::failed_step;
 use crate::trial::signature::Signature;
 use crate::trial::{self, LoggedTrial};
-use sim_core::rng::Seed;
-use sim_engine::invariants::Report;
-use sim_runner::record::Summary;
-use sim_scenario::file::ScenarioFile;
+use sim_core::Seed;
+use sim_engine::Report;
+use sim_runner::Summary;
+use sim_scenario::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
@@ -20,7 +20,7 @@ pub const SCRIPT_SEED: Seed = Seed(u64::MAX);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum ScriptResult {
+pub(crate) enum ScriptResult {
     Passed,
     Failed(Signature),
 }

@@ -10,7 +10,7 @@ use crate::campaign::stats::{CampaignStats, FailingCases};
 use crate::campaign::{FailingCase, ShrinkCache};
 use crate::trial::signature::Signature;
 use crate::trigger::Triggers;
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 /// The most test cases per violation that are chosen because they may need a planted bug.
 const DEFECT_CASES_MAX: usize = 4;

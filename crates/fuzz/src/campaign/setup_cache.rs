@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 
 use crate::trial::LoggedTrial;
 use crate::trial::checkpoint::Checkpoint;
-use sim_runner::simulator::paused::PausedRun;
-use sim_scenario::file::ScenarioFile;
+use sim_runner::PausedRun;
+use sim_scenario::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 

@@ -15,8 +15,8 @@ use crate::trial::coverage::{BlindSpots, CoveragePoint};
 use crate::trial::harm::{CaseHarm, HarmCount, HarmKind};
 use crate::trial::signature::Signature;
 use crate::trial::{ClientImpact, TrialResult};
-use sim_core::rng::Seed;
-use sim_engine::invariants::{Exemption, Invariant, WriteTotals};
+use sim_core::Seed;
+use sim_engine::{Exemption, Invariant, WriteTotals};
 
 /// The combined results of a set of test cases. Merging is associative and commutative, so the
 /// result does not depend on how the seeds were split or ordered.
@@ -99,30 +99,30 @@ pub struct CampaignStats {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SurvivalCaseResult {
-    pub promises: BTreeMap<String, PromiseCount>,
+    pub(crate) promises: BTreeMap<String, PromiseCount>,
     /// `None` if no workload was audited.
-    pub clients: Option<ClientImpact>,
+    pub(crate) clients: Option<ClientImpact>,
     /// Whether some slot is not served at the end.
-    pub is_down: bool,
+    pub(crate) is_down: bool,
     /// Whether no master serves some slot at the moment when a partial cut heals.
     #[serde(default)]
     #[serde(rename = "awaits_heal")]
-    pub is_down_at_heal: bool,
+    pub(crate) is_down_at_heal: bool,
     /// Whether the wait for a redis-cli in the background has timed out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "redis_cli_hangs")]
-    pub has_cli_hang: bool,
+    pub(crate) has_cli_hang: bool,
     /// The longest time for which no master served some slot. Older campaigns lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub longest_downtime_ms: Option<u64>,
+    pub(crate) longest_downtime_ms: Option<u64>,
     /// Whether the figures leave out an outage or a loss from before the fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "has_earlier_harm")]
-    pub has_harm_before_fault: bool,
+    pub(crate) has_harm_before_fault: bool,
     /// Whether an outage was already in progress when the fault began.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "starts_down")]
-    pub was_down_before_fault: bool,
+    pub(crate) was_down_before_fault: bool,
 }
 
 /// The numbers of test cases in which a promise held and failed. The others did not test it.
@@ -130,16 +130,16 @@ pub struct SurvivalCaseResult {
 pub struct PromiseCount {
     #[serde(rename = "held")]
     pub passed: u64,
-    pub failed: u64,
+    pub(crate) failed: u64,
 }
 
 /// Statistics on test cases in which two masters served the same slots at once.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DualMasterStats {
     #[serde(rename = "plans")]
-    pub cases: u64,
+    pub(crate) cases: u64,
     /// The longest overlap, in microseconds.
-    pub longest_us: u64,
+    pub(crate) longest_us: u64,
 }
 
 impl DualMasterStats {
@@ -162,7 +162,7 @@ impl CampaignStats {
     }
 
     /// Records the result of one test case.
-    pub fn add(&mut self, seed: Seed, kinds: FaultKindSet, verdict: &TrialResult) {
+    pub(crate) fn add(&mut self, seed: Seed, kinds: FaultKindSet, verdict: &TrialResult) {
         let report = &verdict.report;
         self.recorded_blind_spots = Some(self.blind_spots().union(BlindSpots::of(report)));
         self.case_count += 1;
@@ -207,7 +207,7 @@ impl CampaignStats {
     }
 
     /// Records a test case that neither passed nor failed.
-    pub fn add_incomplete(&mut self, seed: Seed, error: String) {
+    pub(crate) fn add_incomplete(&mut self, seed: Seed, error: String) {
         self.case_count += 1;
         self.incomplete_cases.insert(seed.0, error);
         // An empty map would mean that the campaign predates the properties.
@@ -259,7 +259,7 @@ impl CampaignStats {
 
     /// Returns the parts of the protocol for which a count of zero proves nothing.
     #[must_use]
-    pub fn blind_spots(&self) -> BlindSpots {
+    pub(crate) fn blind_spots(&self) -> BlindSpots {
         if let Some(spots) = &self.recorded_blind_spots {
             return spots.clone();
         }

@@ -13,9 +13,8 @@ use crate::generate::SHARD_WRITE_INTERVAL;
 use crate::shrink::ShrunkCase;
 use crate::trial::signature::Signature;
 use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress, promise};
-use sim_core::rng::Seed;
-use sim_core::time::Time;
-use sim_scenario::file::ScenarioFile;
+use sim_core::{Seed, Time};
+use sim_scenario::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 

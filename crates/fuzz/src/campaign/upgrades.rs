@@ -11,11 +11,10 @@ use crate::shrink::{self, Effort, ShrunkCase};
 use crate::trial;
 use crate::trial::change::with_version;
 use crate::trial::signature::Signature;
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
-use sim_scenario::file::{ScenarioFile, ScriptStep};
+use sim_core::{Seed, Version};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
+use sim_scenario::{ScenarioFile, ScriptStep};
 
 impl Campaign {
     /// Shrinks the test case for `seed`. Returns `None` if it does not trigger `target`, or if the

@@ -7,8 +7,8 @@ use crate::campaign::stats::{CampaignStats, PromiseCount};
 use crate::campaign::{Campaign, Finding};
 use crate::faults::kind::FaultKind;
 use crate::trial::signature::Signature;
-use sim_core::time::Span;
-use sim_engine::invariants::InvariantKind;
+use sim_core::Span;
+use sim_engine::InvariantKind;
 
 /// The results that make a campaign fail. Each level includes the one before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub enum CampaignStatus {
 pub struct PromiseResult {
     pub(crate) promise: Promise,
     pub count: PromiseCount,
-    pub fails_in_script: bool,
+    pub(crate) fails_in_script: bool,
 }
 
 impl PromiseResult {
@@ -62,12 +62,12 @@ impl PromiseResult {
 
     /// Returns false if the step only applies to the script as written.
     #[must_use]
-    pub fn is_fuzzed(&self) -> bool {
+    pub(crate) fn is_fuzzed(&self) -> bool {
         self.promise.coverage != PromiseCoverage::ScriptOnly
     }
 
     #[must_use]
-    pub fn is_untested(&self) -> bool {
+    pub(crate) fn is_untested(&self) -> bool {
         self.is_fuzzed() && !self.fails_in_script && self.count == PromiseCount::default()
     }
 }
@@ -75,7 +75,7 @@ impl PromiseResult {
 /// The facts besides the tally and the findings on which a campaign's status depends.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CampaignVerdict {
-    pub fail_on: FailOn,
+    pub(crate) fail_on: FailOn,
     /// Whether some of the planned test cases have no result.
     pub has_missing_cases: bool,
     /// Whether the search has ended at its first counterexample.
@@ -83,17 +83,17 @@ pub struct CampaignVerdict {
     /// The violations all of whose samples belong to another version or do not reproduce.
     pub(crate) dismissed_violations: Vec<Signature>,
     /// `None` if the scenario's script was not run as written.
-    pub script: Option<ScriptResult>,
+    pub(crate) script: Option<ScriptResult>,
     pub promises: Vec<PromiseResult>,
     /// The failures that break a promise.
-    pub promise_violations: Vec<Signature>,
+    pub(crate) promise_violations: Vec<Signature>,
     /// The shortest time between the end of the faults and the final checks.
     pub(crate) recovery_period: Span,
     /// A kind of fault that the profile lists, but that no test case has.
     pub(crate) missing_fault: Option<FaultKind>,
     pub fails_on_exposure: bool,
     /// The format of the campaign, if an earlier version of `sim` has stored its results.
-    pub earlier_format: Option<u32>,
+    pub(crate) earlier_format: Option<u32>,
 }
 
 impl CampaignVerdict {

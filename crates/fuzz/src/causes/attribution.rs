@@ -13,8 +13,8 @@ use crate::trial::experiment::{Experiment, PairedFailures, SEEDS_MAX};
 use crate::trial::find_first::find_first;
 use crate::trial::signature::{Signature, property};
 use crate::trial::{self, LoggedTrial};
-use sim_core::shared_sort::SharedSort;
-use sim_engine::invariants::Invariant;
+use sim_core::SharedSort;
+use sim_engine::Invariant;
 use sim_scenario::plan::Plan;
 
 /// The number of other seeds to try if a scenario does not fail with its own, as can happen to a

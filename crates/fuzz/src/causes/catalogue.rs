@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::trial::change::RuleChange;
 use crate::trigger::Triggers;
-use sim_engine::invariants::Invariant;
+use sim_engine::Invariant;
 
 /// The GitHub repositories that the catalogue cites, as owner and name.
 const REPOSITORIES: [(&str, &str); 3] =
@@ -100,7 +100,7 @@ impl fmt::Display for RootCauseKind {
     }
 }
 
-/// The file format of a [`Weakness`](crate::causes::known::Weakness). The ID and the name default to
+/// The file format of a [`KnownIssue`](crate::causes::known::KnownIssue). The ID and the name default to
 /// those of the cause.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -9,8 +9,8 @@ use crate::trial;
 use crate::trial::change::with_version;
 use crate::trial::experiment::{Experiment, FailureCount};
 use crate::trial::signature::Signature;
-use sim_core::rules::Version;
-use sim_scenario::file::ScenarioFile;
+use sim_core::Version;
+use sim_scenario::ScenarioFile;
 use sim_scenario::step::Step;
 
 /// Selects the experiments to run.

@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::faults::kind::FaultKindSet;
 use crate::trial::harm::CaseHarm;
-use sim_core::rng::Seed;
-use sim_core::shared_sort::SharedSort;
+use sim_core::{Seed, SharedSort};
 
 /// The test cases that triggered a given signature.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +57,7 @@ impl FailingCases {
 
     /// Returns the simplest test cases, sorted by the number of fault kinds and then by seed.
     #[must_use]
-    pub fn simplest_cases(&self) -> Vec<(FaultKindSet, Seed)> {
+    pub(crate) fn simplest_cases(&self) -> Vec<(FaultKindSet, Seed)> {
         let mut all: Vec<(FaultKindSet, Seed)> =
             self.seeds_by_fault_kinds.iter().map(|(&kinds, &seed)| (kinds, Seed(seed))).collect();
         all.shared_sort_by_key(|(kinds, seed)| (kinds.len(), seed.0));

@@ -6,8 +6,8 @@ use crate::trial::change::{RuleChange, with_changes};
 use crate::trial::experiment::{Experiment, PairedFailures};
 use crate::trial::signature::{Signature, property};
 use crate::trial::{self, TrialResult, harm};
-use sim_engine::invariants::Invariant;
-use sim_scenario::file::ScenarioFile;
+use sim_engine::Invariant;
+use sim_scenario::ScenarioFile;
 use sim_scenario::plan::Plan;
 
 /// The effect of a rule change on a violation, from the weakest to the strongest.

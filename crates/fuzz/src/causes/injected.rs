@@ -6,7 +6,7 @@ use crate::causes::known::release_of;
 use crate::trial;
 use crate::trial::change::{RuleChange, seeds_starting_with, with_changes, with_seed};
 use crate::trial::signature::Signature;
-use sim_core::rules::{Defect, Defects};
+use sim_core::{Defect, Defects};
 use sim_scenario::plan::Plan;
 
 /// The number of other seeds with which a failing test case is screened.

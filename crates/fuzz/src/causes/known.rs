@@ -6,9 +6,8 @@ use crate::causes::catalogue::{CauseVariant, RootCause, RootCauseKind};
 use crate::trial::change::{RuleChange, with_changes};
 use crate::trial::signature::{Signature, property};
 use crate::trigger::Triggers;
-use sim_core::rules::Version;
-use sim_core::shared_sort::SharedSort;
-use sim_engine::invariants::Invariant;
+use sim_core::{SharedSort, Version};
+use sim_engine::Invariant;
 use sim_scenario::plan::Plan;
 
 /// A variant of a [`RootCause`]: the events by which the fuzzer recognises it, and at most one fix.
@@ -19,13 +18,13 @@ pub struct KnownIssue {
     /// A one-sentence description.
     pub name: String,
     /// The URL of an upstream report, or the path of a scenario or manual page.
-    pub link: String,
+    pub(crate) link: String,
     /// The rule change that fixes the weakness, or `None` for a protocol limitation.
     pub fix: Option<RuleChange>,
     /// The events that set the weakness off. One of them is enough.
-    pub triggers: Triggers,
+    pub(crate) triggers: Triggers,
     /// The classification of the root cause.
-    pub kind: RootCauseKind,
+    pub(crate) kind: RootCauseKind,
     cause: &'static RootCause,
     variant: &'static CauseVariant,
 }
@@ -86,7 +85,7 @@ impl KnownIssue {
 
     /// Returns the weakness that `change` fixes.
     #[must_use]
-    pub fn fixed_by(change: RuleChange) -> Option<&'static KnownIssue> {
+    pub(crate) fn fixed_by(change: RuleChange) -> Option<&'static KnownIssue> {
         ALL.iter().find(|issue| issue.fix == Some(change))
     }
 
@@ -220,7 +219,7 @@ mod tests {
     use crate::campaign::Campaign;
     use crate::profile::Profile;
     use crate::trial;
-    use sim_core::rng::Seed;
+    use sim_core::Seed;
 
     fn plan_with(version: &'static str, rules: Vec<RuleChange>) -> Plan {
         let mut profile = Profile::default();

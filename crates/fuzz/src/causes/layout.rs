@@ -5,13 +5,9 @@ use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::domains::{FailureDomain, OutageReason};
 use crate::trial::promise::{failed_step, is_promise};
 use crate::trial::{self, LoggedTrial};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::SLOTS;
-use sim_core::time::Time;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{ProcessStatus, World};
-use sim_runner::options::Options;
-use sim_runner::simulator::view::WorldView;
+use sim_core::{SLOTS, SharedSort, Time};
+use sim_engine::{NodeNo, ProcessStatus, Site, World};
+use sim_runner::{Options, WorldView};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 

@@ -5,14 +5,14 @@
 //! [`ExperimentResults`] holds the counts.
 
 mod attribution;
-pub mod catalogue;
+pub(crate) mod catalogue;
 mod evidence;
 pub(crate) mod failing_cases;
 mod fix_effect;
 pub(crate) mod injected;
-pub mod known;
+pub(crate) mod known;
 pub(crate) mod layout;
-pub mod triage;
+pub(crate) mod triage;
 
 use std::fmt;
 
@@ -23,8 +23,8 @@ use crate::causes::known::KnownIssue;
 pub use crate::trial::change::RuleChange;
 use crate::trial::names::serde_by_name;
 use crate::trial::signature::Signature;
-use sim_core::rules::Defect;
-use sim_scenario::file::ScenarioFile;
+use sim_core::Defect;
+use sim_scenario::ScenarioFile;
 
 /// The root cause of a violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub enum ViolationCause {
 pub struct ViolationOrigin {
     pub cause: ViolationCause,
     /// The affected versions. Empty if the violation is too rare to reproduce with other seeds.
-    pub versions: Vec<&'static str>,
+    pub(crate) versions: Vec<&'static str>,
 }
 
 impl ViolationOrigin {
@@ -70,7 +70,7 @@ impl ViolationOrigin {
 impl ViolationCause {
     /// Parses the output of [`fmt::Display`].
     #[must_use]
-    pub fn named(text: &str) -> Option<ViolationCause> {
+    fn named(text: &str) -> Option<ViolationCause> {
         if text == "unknown" {
             return Some(ViolationCause::Unknown);
         }
@@ -91,7 +91,7 @@ impl ViolationCause {
 
     /// Returns false for a known weakness, and for a side effect of the known fixes.
     #[must_use]
-    pub fn is_new(&self) -> bool {
+    pub(crate) fn is_new(&self) -> bool {
         self.is_injected()
             || matches!(self, ViolationCause::FixedByRule(_) | ViolationCause::Unknown)
     }
@@ -107,21 +107,6 @@ impl ViolationCause {
             ViolationCause::KnownIssue(issue) => std::slice::from_ref(issue),
             ViolationCause::MultipleIssues(issues) => issues,
             _ => &[],
-        }
-    }
-
-    /// Returns the single rule change that removes the violation, if there is one.
-    #[must_use]
-    pub fn fix(&self) -> Option<RuleChange> {
-        match self {
-            ViolationCause::RuleOverride(change) | ViolationCause::FixedByRule(change) => {
-                Some(*change)
-            }
-            ViolationCause::SideEffect(change) => *change,
-            ViolationCause::KnownIssue(issue) => issue.fix,
-            ViolationCause::MultipleIssues(_)
-            | ViolationCause::Defect(_)
-            | ViolationCause::Unknown => None,
         }
     }
 }

@@ -12,8 +12,8 @@ use crate::causes::known::KnownIssue;
 use crate::faults::kind::FaultKindSet;
 use crate::trial::signature::{Signature, property};
 use crate::trigger::{EventLog, Triggers};
-use sim_core::rng::Seed;
-use sim_engine::invariants::{Invariant, Report};
+use sim_core::Seed;
+use sim_engine::{Invariant, Report};
 use sim_scenario::plan::Plan;
 
 /// The features by which failures with the same signature are told apart.

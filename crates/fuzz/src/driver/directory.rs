@@ -22,7 +22,7 @@ use crate::driver::state::CampaignState;
 use crate::profile::{GENERATOR_REVISION, Profile};
 use crate::report::replay::{self, FindingFiles};
 use crate::report::{ReplayCache, directory_name_in};
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 const STATE_FILE: &str = "campaign.json";
 pub const PROFILE_FILE: &str = "profile.toml";
@@ -145,7 +145,7 @@ impl CampaignDir {
         self.0.write(INPUT_FILE, text)
     }
 
-    pub fn path(&self) -> &Path {
+    fn path(&self) -> &Path {
         self.0.root()
     }
 
@@ -322,7 +322,7 @@ fn finding_files(
     let frequency = (case_count, state.stats.case_count);
     let unshrunk = state.case_text(campaign, finding.seed);
     let FindingFiles { scenario, timeline } =
-        replay::finding_files_with_cache(finding, frequency, unshrunk.is_some(), replays);
+        replay::render_finding_files(finding, frequency, unshrunk.is_some(), replays);
 
     let mut files = vec![("scenario.toml", scenario), ("timeline.txt", timeline)];
     if let Some(text) = unshrunk {

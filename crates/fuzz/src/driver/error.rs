@@ -5,7 +5,7 @@ use std::{fmt, io};
 
 use sim_scenario::diagnostic::Rejected;
 
-pub type CampaignResult<T> = Result<T, CampaignError>;
+pub(crate) type CampaignResult<T> = Result<T, CampaignError>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CampaignError {

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use crate::driver::error::CampaignResult;
 use crate::driver::search::CampaignRun;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_runner::stopwatch::Stopwatch;
+use sim_core::{Seed, Span};
+use sim_runner::Stopwatch;
 
 /// How long to run sample test cases for the time estimate.
 const SAMPLE_TIME: Duration = Duration::from_millis(250);

@@ -19,11 +19,10 @@ use crate::real_server::ServerEvidence;
 use crate::report::replay;
 use crate::shrink::ShrunkCase;
 use crate::trial::harm;
-use sim_core::rules::Version;
-use sim_engine::invariants::Harm;
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
+use sim_core::Version;
+use sim_engine::Harm;
 use sim_scenario::revision::MODEL_REVISION;
+use sim_scenario::{Located, ScenarioFile};
 
 /// The format version of the file, which follows the model revision. Older versions are still
 /// accepted, but their results are kept apart (see `driver::migrate`).

@@ -26,8 +26,8 @@ use crate::exhaustive::{PartitionDuration, PartitionUnit, SearchBounds};
 use crate::faults::kind::FaultKindSet;
 use crate::profile::{GENERATOR_REVISION, Profile};
 use crate::trial;
-use sim_core::rng::Seed;
-use sim_scenario::file::ScenarioFile;
+use sim_core::Seed;
+use sim_scenario::ScenarioFile;
 
 /// The last release that has the generators 1 to 6 and the numberings of all older formats.
 pub const LAST_RELEASE_WITH_ALL_GENERATORS: &str = "sim 0.1.0 (commit c99497dd)";

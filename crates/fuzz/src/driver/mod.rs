@@ -12,7 +12,7 @@ mod error;
 mod estimate;
 mod experiments;
 mod format;
-pub mod migrate;
+mod migrate;
 mod named_cases;
 mod observer;
 mod owned_files;
@@ -24,15 +24,18 @@ mod server_record;
 mod shrinking;
 mod state;
 
-pub use error::{CampaignError, CampaignResult, CampaignSetting, MergeConflict};
-pub use named_cases::ABORTED_SEEDS_MAX;
-pub use observer::{
+pub use crate::driver::error::{CampaignError, CampaignSetting, MergeConflict};
+pub use crate::driver::migrate::{
+    LAST_RELEASE_WITH_ALL_GENERATORS, RetiredCases, STORED_RESULTS_NOTE,
+};
+pub use crate::driver::named_cases::ABORTED_SEEDS_MAX;
+pub use crate::driver::observer::{
     ActivityGuard, CampaignActivity, CampaignObserver, NullObserver, SearchProgress,
 };
-pub use owned_files::KeptFile;
-pub use promise::PromiseReport;
-pub use search::{CampaignOutcome, CampaignRun, Limits, Throughput, UnfinishedWork};
-pub use seeds::{GAPS_MAX, SeedGap, SeedShard};
-pub use server_record::{ServerRecord, check_same_server};
-pub use shrinking::ShrinkPhase;
-pub use state::CampaignState;
+pub use crate::driver::owned_files::KeptFile;
+pub use crate::driver::promise::PromiseReport;
+pub use crate::driver::search::{CampaignOutcome, CampaignRun, Limits, Throughput, UnfinishedWork};
+pub use crate::driver::seeds::{GAPS_MAX, SeedGap, SeedShard};
+pub use crate::driver::server_record::{ServerRecord, check_same_server};
+pub use crate::driver::shrinking::ShrinkPhase;
+pub use crate::driver::state::CampaignState;

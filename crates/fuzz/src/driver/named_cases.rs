@@ -8,7 +8,7 @@ use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
 use crate::campaign::script::SCRIPT_SEED;
 use crate::driver::state::CampaignState;
 use crate::report::replay;
-use sim_core::rng::Seed;
+use sim_core::Seed;
 
 /// The number of aborted test cases whose seeds are listed.
 pub const ABORTED_SEEDS_MAX: usize = 10;

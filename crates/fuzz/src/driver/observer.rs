@@ -11,7 +11,7 @@ use crate::driver::shrinking::ShrinkPhase;
 use crate::remedy::{PartialRemedy, RemedyReport};
 use crate::report::ReplayCache;
 use crate::trial::PhaseProgress;
-use sim_runner::stopwatch::Stopwatch;
+use sim_runner::Stopwatch;
 
 /// A value that is dropped when its activity ends, such as a progress line.
 pub type ActivityGuard = Box<dyn Any>;

@@ -15,8 +15,8 @@ use crate::driver::shrinking::FailureScope;
 use crate::remedy::{RemedyReport, RemedySkipReason, RemedyVerdict};
 use crate::shrink::ShrunkCase;
 use crate::trial::PhaseProgress;
-use sim_core::rng::Seed;
-use sim_runner::stopwatch::Stopwatch;
+use sim_core::Seed;
+use sim_runner::Stopwatch;
 
 /// The results about the user's promises that have been reported.
 #[derive(Debug, Default)]

@@ -10,8 +10,7 @@ use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
 use crate::report::reason_for_promise;
 use crate::trial::{self, PhaseProgress};
-use sim_runner::options::Options;
-use sim_runner::record::Sink;
+use sim_runner::{Options, Sink};
 use sim_scenario::plan::Plan;
 
 impl CampaignRun {
@@ -70,7 +69,7 @@ impl CampaignRun {
             Some(server) => drop(server.run_as_written(plan, sink)),
             None => {
                 let options = Options { without_logs: true, ..Options::default() };
-                trial::count_events(&sim_runner::execution::run(plan, &options, sink).summary);
+                trial::count_events(&sim_runner::run(plan, &options, sink).summary);
             }
         };
         let failure =

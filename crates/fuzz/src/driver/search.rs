@@ -18,9 +18,9 @@ use crate::driver::shrinking::{FailureScope, shrinking_share};
 use crate::driver::state::CampaignState;
 use crate::real_server::FuzzedServer;
 use crate::report::ReplayCache;
-use sim_core::rng::Seed;
+use sim_core::Seed;
+use sim_runner::Stopwatch;
 use sim_runner::cancellation::CancellationToken;
-use sim_runner::stopwatch::Stopwatch;
 
 /// The maximum number of test cases to run between checks of the clock and the token.
 const BATCH_MAX: usize = 256;

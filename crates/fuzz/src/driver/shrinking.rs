@@ -18,8 +18,8 @@ use crate::driver::search::{
 };
 use crate::driver::state::CampaignState;
 use crate::report;
+use sim_runner::Stopwatch;
 use sim_runner::cancellation::CancellationToken;
-use sim_runner::stopwatch::Stopwatch;
 
 /// The failures that a pass shrinks.
 #[derive(Clone, Copy, PartialEq, Eq)]

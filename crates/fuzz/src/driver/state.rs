@@ -15,7 +15,7 @@ use crate::driver::server_record::ServerRecord;
 use crate::exhaustive::SearchBounds;
 use crate::report::ReplayCache;
 
-use sim_core::rng::Seed;
+use sim_core::Seed;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct CampaignState {

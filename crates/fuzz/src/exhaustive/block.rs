@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use crate::exhaustive::risk::RiskModel;
 use crate::exhaustive::splits::SplitSequences;
 use crate::exhaustive::timing::Timings;
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 /// Every combination of some sequences of partitions with some timings.
 #[derive(Debug, PartialEq, Eq)]

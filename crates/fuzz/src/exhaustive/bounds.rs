@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The maximum number of partitions in a schedule.
 pub const PARTITIONS_MAX: u8 = 4;
@@ -23,10 +23,10 @@ pub struct SearchBounds {
     /// an outage counts, and `grids` gives the number of seeds.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "survive")]
-    pub survival_units: BTreeSet<PartitionUnit>,
+    pub(crate) survival_units: BTreeSet<PartitionUnit>,
     /// Whether a search of failure domains fails for a fatal fault during the script.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub fails_on_exposure: bool,
+    pub(crate) fails_on_exposure: bool,
 }
 
 /// The durations and the number of seeds for the schedules of one length.
@@ -76,7 +76,7 @@ impl SearchBounds {
 
     /// Returns the bounds of a search that loses each failure domain of these kinds.
     #[must_use]
-    pub fn for_survival(survival_units: BTreeSet<PartitionUnit>) -> SearchBounds {
+    pub(crate) fn for_survival(survival_units: BTreeSet<PartitionUnit>) -> SearchBounds {
         let durations = [PartitionDuration::For(TimeoutMultiple(5_000))].into();
         SearchBounds {
             grids: vec![DurationGrid { durations, runs_per_schedule: 3 }],
@@ -200,7 +200,7 @@ pub enum PartitionShape {
 }
 
 impl PartitionShape {
-    pub const ALL: [PartitionShape; 3] =
+    pub(crate) const ALL: [PartitionShape; 3] =
         [PartitionShape::TwoWay, PartitionShape::OneWay, PartitionShape::Bridged];
 }
 

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use crate::base::topology::{Topology, TopologyShard};
 use crate::exhaustive::PartitionUnit;
 use crate::trial;
-use sim_core::rules::majority;
-use sim_core::slot::SlotSet;
-use sim_engine::network::NodeNo;
-use sim_scenario::file::{ScenarioFile, ScriptStep};
+use sim_core::{SlotSet, majority};
+use sim_engine::NodeNo;
 use sim_scenario::listing::is_synthetic;
-use sim_scenario::node_directory::GroupKind;
 use sim_scenario::plan::Plan;
+use sim_scenario::{GroupKind, ScenarioFile, ScriptStep};
 
 /// A node, host or zone.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,9 +5,8 @@ use crate::base::promises::{concerns_data, is_zero_check};
 use crate::base::script::LineRole;
 use crate::exhaustive::partial_cuts::NodeClass;
 use crate::exhaustive::symmetry::first_occurrence_indices;
-use sim_core::slot::{SLOTS, Slot, SlotSet};
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{ClientLibrary, WorkloadSettings};
+use sim_core::{SLOTS, Slot, SlotSet};
+use sim_engine::{ClientLibrary, NodeNo, WorkloadSettings};
 use sim_node::config::Config;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep};
@@ -17,7 +16,7 @@ use sim_scenario::step::Step;
 const KEYS_MAX: usize = 1_000_000;
 /// The percentage by which a shard may have more keys than an equivalent one. Hashing spreads a few
 /// hundred keys this unevenly over equal slot ranges.
-pub const KEY_SKEW_PERCENT: u64 = 50;
+pub(crate) const KEY_SKEW_PERCENT: u64 = 50;
 
 /// The properties that two shards must share to be interchangeable.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,9 +10,9 @@ use crate::exhaustive::domains::{named_groups, named_hosts};
 use crate::exhaustive::equivalence::ShardClass;
 use crate::exhaustive::symmetry::{LabelledGraph, first_occurrence_indices};
 use crate::exhaustive::{Equivalence, equivalence};
-use sim_engine::network::{NodeNo, Site};
+use sim_engine::{NodeNo, Site};
 use sim_node::config::Config;
-use sim_scenario::node_directory::GroupKind;
+use sim_scenario::GroupKind;
 use sim_scenario::plan::{Plan, ServerChoice};
 
 /// The nodes of a cluster and the relations between them.

@@ -9,7 +9,7 @@
 //! `--survive` numbers its test cases in the same way, but takes its faults from `survival`.
 
 mod block;
-mod bounds;
+pub(crate) mod bounds;
 pub(crate) mod domains;
 mod equivalence;
 mod layout;
@@ -27,10 +27,9 @@ mod timing;
 use std::ops::RangeInclusive;
 
 pub use bounds::{
-    DurationGrid, InvalidBound, PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape,
-    PartitionUnit, SearchBounds, TimeoutMultiple,
+    PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit, SearchBounds,
 };
-pub use equivalence::KEY_SKEW_PERCENT;
+pub(crate) use equivalence::KEY_SKEW_PERCENT;
 pub use survival::SurvivalOptions;
 
 use crate::base::{BaseScenario, InvalidBaseScenario};
@@ -40,8 +39,8 @@ use crate::exhaustive::risk::RiskModel;
 use crate::exhaustive::splits::{SplitSequences, UnitSplit};
 use crate::exhaustive::survival::SurvivalSearch;
 use crate::exhaustive::timing::Timings;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::Span;
+use sim_engine::NodeNo;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::TimedStep;
@@ -74,7 +73,7 @@ pub enum InvalidSearch {
 
 /// The nodes that a search treats as interchangeable, given equal settings and placement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Equivalence {
+pub(crate) enum Equivalence {
     None,
     /// The replicas of one master.
     Replicas,
@@ -161,24 +160,24 @@ impl ScheduleSpace {
     }
 
     #[must_use]
-    pub fn bounds(&self) -> &SearchBounds {
+    pub(crate) fn bounds(&self) -> &SearchBounds {
         &self.bounds
     }
 
     /// Returns the cluster that is searched.
     #[must_use]
-    pub fn base(&self) -> &BaseScenario {
+    pub(crate) fn base(&self) -> &BaseScenario {
         &self.base
     }
 
     /// Returns the number of nodes, hosts or zones that the partitions separate.
     #[must_use]
-    pub fn units(&self) -> usize {
+    pub(crate) fn units(&self) -> usize {
         self.units.len()
     }
 
     #[must_use]
-    pub fn equivalence(&self) -> Equivalence {
+    pub(crate) fn equivalence(&self) -> Equivalence {
         self.equivalence
     }
 

@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::topology::Topology;
 use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
-use sim_core::rules::majority;
-use sim_engine::network::NodeNo;
+use sim_core::majority;
+use sim_engine::NodeNo;
 
 /// The properties of a node that can affect the result of a cut. Equal numbers mean equal settings,
 /// or interchangeable shards.

@@ -1,9 +1,8 @@
 //! Estimates how likely a partition is to harm clients, so that the likeliest ones run first.
 
 use crate::exhaustive::splits::UnitSplit;
-use sim_core::rules::majority;
-use sim_engine::network::NodeNo;
-use sim_engine::world::InitialMaster;
+use sim_core::majority;
+use sim_engine::{InitialMaster, NodeNo};
 
 /// The expected effect of a long partition on a shard, from the least to the most dangerous.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

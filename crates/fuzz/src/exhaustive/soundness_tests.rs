@@ -6,8 +6,8 @@ use super::*;
 use crate::generate::{self, TestCase};
 use crate::profile::Profile;
 use crate::{Signature, trial};
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_engine::world::Fault;
+use sim_core::{RngPurpose, Seed, SmallRngStream};
+use sim_engine::Fault;
 
 const NODES: u32 = 6;
 const RUNS: u32 = 3;
@@ -129,7 +129,7 @@ fn reduced_search_finds_the_failures_of_the_unreduced_one() {
     let mut bounds = SearchBounds::up_to(1);
     bounds.shapes = [PartitionShape::TwoWay].into();
     bounds.grids[0] =
-        DurationGrid { durations: ["5T".parse().unwrap()].into(), runs_per_schedule: RUNS };
+        crate::DurationGrid { durations: ["5T".parse().unwrap()].into(), runs_per_schedule: RUNS };
 
     let mut reduced_and_failing = 0;
     let mut missed_without_sizes = 0;

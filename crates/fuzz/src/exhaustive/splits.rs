@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 use crate::exhaustive::bounds::PartitionShape;
 use crate::exhaustive::layout::ClusterLayout;
 use crate::faults::cut::{paths, two_way_cut};
-use sim_core::shared_sort::SharedSort;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::SharedSort;
+use sim_engine::{Fault, NodeNo};
 
 /// The maximum number of sequences of one length to examine. This limits the enumeration to a few
 /// seconds.

@@ -11,10 +11,8 @@ use crate::exhaustive::{
     SearchBounds, equivalence, partial_cuts,
 };
 use crate::faults::cut::{paths, two_way_cut};
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::Span;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
+use sim_core::{RngPurpose, Seed, Span};
+use sim_engine::{Fault, NodeNo, Site};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{ProcessAction, Step, TimedStep};
 

@@ -4,9 +4,8 @@ use super::*;
 use crate::campaign::Campaign;
 use crate::profile::Profile;
 use crate::trial;
-use sim_core::rng::Seed;
-use sim_engine::network::graph::Paths;
-use sim_engine::world::Fault;
+use sim_core::Seed;
+use sim_engine::{Fault, Paths};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Step, TimedStep};
 

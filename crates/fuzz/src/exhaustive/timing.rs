@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::exhaustive::bounds::{PartitionDuration, PartitionGap};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
-use sim_engine::world::Fault;
+use sim_core::{SharedSort, Span};
+use sim_engine::Fault;
 use sim_scenario::step::{Step, TimedStep};
 
 /// The start of the first partition. By then, the workloads have written some data.

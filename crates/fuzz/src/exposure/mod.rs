@@ -26,7 +26,7 @@ use crate::trial::PhaseProgress;
 use procedure::Procedure;
 use search::ExposureSearch;
 use sim_runner::cancellation;
-use sim_scenario::file::ScenarioFile;
+use sim_scenario::ScenarioFile;
 
 impl Campaign {
     /// Injects the faults on the current rayon pool. `stats` has the results of the other test cases,

@@ -8,13 +8,10 @@ use crate::exhaustive::survival::SMALL_CLUSTER_NODES_MAX;
 use crate::exposure::procedure::Procedure;
 use crate::exposure::requests::{self, CliRequestInfo};
 use crate::trial::checkpoint::Checkpoint;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::CliId;
-use sim_engine::simulation::Simulation;
-use sim_engine::world::World;
-use sim_runner::options::Sampler;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_core::{Span, Time};
+use sim_engine::{CliId, NodeNo, Simulation, World};
+use sim_runner::Sampler;
+use sim_scenario::NodeDirectory;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{CliRunMode, Command, Operation, Step, StepKind};
 

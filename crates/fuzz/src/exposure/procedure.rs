@@ -14,12 +14,11 @@ use crate::exhaustive::survival::{SurvivalFault, SurvivalSearch};
 use crate::exposure::points::{InjectionPoint, ScriptPrefix};
 use crate::generate::{quiet_period, time_limit};
 use crate::trial;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_scenario::file::{ScenarioFile, ScriptTable};
-use sim_scenario::located::Located;
+use sim_core::Span;
+use sim_engine::NodeNo;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Step, TimedStep, UnwritableStep};
+use sim_scenario::{Located, ScenarioFile, ScriptTable};
 
 pub(super) struct Procedure<'a> {
     pub(super) campaign: &'a Campaign,

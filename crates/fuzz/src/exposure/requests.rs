@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use crate::exposure::points::FaultTargets;
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::{SentRequest, resolve};
-use sim_engine::world::World;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_engine::redis_cli::{SentRequest, resolve};
+use sim_engine::{NodeNo, World};
+use sim_scenario::NodeDirectory;
 use sim_scenario::step::StepKind;
 
 /// A request of redis-cli.

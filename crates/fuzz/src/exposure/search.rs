@@ -18,10 +18,8 @@ use crate::exposure::procedure::{Procedure, ScriptLoss};
 use crate::trial::checkpoint::Checkpoint;
 use crate::trial::signature::Signature;
 use crate::trial::{self, ClientImpact, LoggedTrial, PhaseProgress};
-use sim_core::rng::Seed;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_core::{Seed, SharedSort, Time};
+use sim_engine::NodeNo;
 use sim_runner::cancellation;
 
 /// The result of one loss at one point.

@@ -10,7 +10,7 @@ use crate::base::layout::LayoutSnapshot;
 use crate::campaign::exposure::ScriptFault;
 use crate::exposure::points::{FaultTargets, ScriptScan};
 use crate::exposure::procedure::Procedure;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 /// A part of a layout on which the result of a loss depends.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

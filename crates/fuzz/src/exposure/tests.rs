@@ -4,9 +4,8 @@ use crate::exhaustive::{PartitionUnit, SurvivalOptions};
 use crate::profile::Profile;
 use crate::trial::checkpoint::Checkpoint;
 use crate::trial::{self, LoggedTrial};
-use sim_core::rng::Seed;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_core::Seed;
+use sim_runner::{Options, Silence};
 use sim_scenario::plan::{Plan, auto_wait};
 
 const RESHARD: &str = "redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id} \
@@ -109,7 +108,7 @@ fn the_run_without_faults_is_that_of_sim_run() {
                   'expect slots are served']";
     let options = Options { without_logs: true, ..Options::default() };
     let fingerprint =
-        |plan: &Plan| sim_runner::execution::run(plan, &options, &mut Silence).summary.fingerprint;
+        |plan: &Plan| sim_runner::run(plan, &options, &mut Silence).summary.fingerprint;
     let expected = fingerprint(&trial::read(text).unwrap());
 
     let campaign = search_of(text);

@@ -12,9 +12,8 @@ use crate::exposure::points::{FaultTargets, InjectionPoint, POST_SCRIPT_TIME, Sc
 use crate::exposure::procedure::Procedure;
 use crate::exposure::search::{InjectionResult, SearchResults};
 use crate::exposure::seeds;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::{SharedSort, Span};
+use sim_engine::NodeNo;
 use sim_scenario::step::{Operation, StepKind};
 
 /// `lines` has the number of each line of the user's script.

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::faults::kind::{FaultKind, FaultKindSet};
-use sim_engine::world::Fault;
-use sim_engine::world::interception::Interception;
-use sim_node::effect::notice::AdminCommand;
-use sim_scenario::file::ScenarioFile;
+use sim_engine::{Fault, Interception};
+use sim_node::AdminCommand;
+use sim_scenario::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{
     CliRunMode, Command, Entry, Pattern, ProcessAction, RedisCli, Step, detached,

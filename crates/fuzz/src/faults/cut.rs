@@ -1,12 +1,11 @@
 //! Builds the faults that cut the network between groups of nodes.
 
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
+use sim_engine::{Fault, NodeNo, Site};
 
 /// Returns the fault that drops all traffic between two disjoint groups of nodes. If some nodes are
 /// in neither group, they bridge the cut.
 #[must_use]
-pub fn two_way_cut(one: &[NodeNo], other: &[NodeNo]) -> Fault {
+pub(crate) fn two_way_cut(one: &[NodeNo], other: &[NodeNo]) -> Fault {
     Fault::Cut([paths(one, other), paths(other, one)].concat())
 }
 

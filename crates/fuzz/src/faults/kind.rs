@@ -6,7 +6,7 @@ use crate::trial::names::serde_by_name;
 
 /// The source of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FaultSource {
+pub(crate) enum FaultSource {
     Network,
     /// A process, disk or clock failure.
     Machine,
@@ -114,7 +114,7 @@ impl FaultKind {
     }
 
     #[must_use]
-    pub fn source(self) -> FaultSource {
+    pub(crate) fn source(self) -> FaultSource {
         self.info().source
     }
 
@@ -139,14 +139,14 @@ impl FaultKind {
     }
 
     #[must_use]
-    pub fn named(name: &str) -> Option<FaultKind> {
+    pub(crate) fn named(name: &str) -> Option<FaultKind> {
         FaultKind::all().find(|kind| kind.name() == name)
     }
 
     /// Returns the kind that `FaultKind::of` would report for this fault. All partition kinds
     /// generate the same step, so they cannot be told apart.
     #[must_use]
-    pub fn as_classified(self) -> FaultKind {
+    pub(crate) fn as_classified(self) -> FaultKind {
         match self {
             FaultKind::Split | FaultKind::Isolate => FaultKind::Partition,
             other => other,
@@ -186,31 +186,31 @@ pub struct FaultKindSet(u64);
 
 impl FaultKindSet {
     #[must_use]
-    pub fn len(self) -> u32 {
+    pub(crate) fn len(self) -> u32 {
         self.0.count_ones()
     }
 
     #[must_use]
-    pub fn is_empty(self) -> bool {
+    pub(crate) fn is_empty(self) -> bool {
         self.0 == 0
     }
 
     /// Returns true if this set is a superset of `others`.
     #[must_use]
-    pub fn is_superset(self, others: FaultKindSet) -> bool {
+    pub(crate) fn is_superset(self, others: FaultKindSet) -> bool {
         others.0 & !self.0 == 0
     }
 
     /// Like `include`, but treats similar kinds as equal.
     #[must_use]
-    pub fn includes_similar(self, others: FaultKindSet) -> bool {
+    pub(crate) fn includes_similar(self, others: FaultKindSet) -> bool {
         let representatives = |kinds: FaultKindSet| {
             kinds.iter().map(FaultKind::representative).collect::<FaultKindSet>()
         };
         representatives(self).is_superset(representatives(others))
     }
 
-    pub fn iter(self) -> impl Iterator<Item = FaultKind> {
+    pub(crate) fn iter(self) -> impl Iterator<Item = FaultKind> {
         FaultKind::all().filter(move |&kind| self.0 & (1 << kind as u64) != 0)
     }
 }

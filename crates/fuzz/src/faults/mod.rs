@@ -2,4 +2,4 @@
 
 mod classify;
 pub(crate) mod cut;
-pub mod kind;
+pub(crate) mod kind;

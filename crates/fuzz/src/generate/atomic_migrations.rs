@@ -2,10 +2,8 @@
 
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{choose, one_in};
-use sim_core::rules::{ByRelease, Since, Version};
-use sim_core::time::Span;
-use sim_engine::world::Fault;
-use sim_engine::world::crash_points::{Armed, DeathKind, Point};
+use sim_core::{ByRelease, Since, Span, Version};
+use sim_engine::{Armed, DeathKind, Fault, Point};
 use sim_node::Milestone;
 use sim_scenario::argv;
 

@@ -14,19 +14,14 @@ use crate::trial;
 use crate::trial::change::with_version;
 use crate::trial::promise;
 use crate::trial::signature::Signature;
-use sim_core::rng::{Seed, SmallRngStream};
-use sim_core::rules::Version;
-use sim_core::time::Span;
-use sim_runner::options::Options;
-use sim_runner::record::{Record, RecordEvent, Sink};
-use sim_runner::simulator::view::WorldView;
+use sim_core::{Seed, SmallRngStream, Span, Version};
+use sim_runner::{Options, Record, RecordEvent, Sink, WorldView};
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::{
-    ClusterTable, Directive, Directives, NetworkTable, ScenarioFile, ScriptStep,
-};
-use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Step, StepKind};
+use sim_scenario::{
+    ClusterTable, Directive, Directives, Located, NetworkTable, ScenarioFile, ScriptStep,
+};
 
 /// The largest supported cluster. Beyond this size a single test case takes hours.
 const NODES_MAX: usize = 1_000;
@@ -91,15 +86,6 @@ impl BaseScenario {
     /// Takes over the source text from which `original` was made.
     pub(super) fn derived_from(self, original: &BaseScenario) -> BaseScenario {
         BaseScenario { source: original.source.clone(), ..self }
-    }
-
-    /// Adds the promise that the cluster recovers, unless the scenario has promises and all of them
-    /// can be checked after a permanent kill.
-    ///
-    /// # Errors
-    /// Fails if the extended script is invalid.
-    pub fn with_default_promise(self) -> Result<BaseScenario, InvalidBaseScenario> {
-        if self.needs_default_promise() { self.with_availability_promise() } else { Ok(self) }
     }
 
     pub(crate) fn needs_default_promise(&self) -> bool {
@@ -174,7 +160,7 @@ impl BaseScenario {
         file.script.value.steps = setup;
         let plan = trial::load(&file).ok()?;
         let options = Options { without_logs: true, ..Options::default() };
-        let world = sim_runner::execution::run(&plan, &options, sink).world;
+        let world = sim_runner::run(&plan, &options, sink).world;
         Some(Topology::from_running_cluster(&WorldView(&world), &plan.roster))
     }
 

@@ -11,15 +11,12 @@ use crate::generate::{GeneratorStream, default_workload};
 use crate::profile::Profile;
 use crate::trial;
 use crate::trial::change::with_version;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_engine::invariants::{Invariant, settling_bound};
+use sim_core::{Seed, Span};
+use sim_engine::{Invariant, settling_bound};
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::{ClusterTable, ScenarioFile, ScriptTable};
-use sim_scenario::located::Located;
 use sim_scenario::plan::{LIMIT, Plan, ScriptBuilder};
 use sim_scenario::step::{Command, Step, TimedStep, UnwritableStep};
-use sim_scenario::units;
+use sim_scenario::{ClusterTable, Located, ScenarioFile, ScriptTable, units};
 
 /// How long a forgotten node may take to reappear: the 60 s ban, plus a handshake.
 const FORGET_BLACKLIST_TIME: Span = Span::secs(62);

@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use crate::generate::schedule::{ACTION_GAP, ScheduleBuilder};
 use crate::generate::{choose, one_in};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::argv;
 use sim_scenario::step::{CliRunMode, RedisCli};
 

@@ -2,7 +2,7 @@
 
 use crate::generate::nodes::CaseNodes;
 use crate::generate::{GeneratorStream, chance, choose};
-use sim_core::rng::{Seed, SmallRngStream};
+use sim_core::{Seed, SmallRngStream};
 
 /// Picks the replica for a concurrent election. It uses a separate random stream so that enabling
 /// this feature does not change the rest of the test case.

@@ -6,10 +6,8 @@ use crate::faults::cut::{paths, two_way_cut};
 use crate::generate::schedule::{ACTION_GAP, ScheduleBuilder};
 use crate::generate::{chance, one_in, pick};
 use crate::profile::NORMAL_FAULT_TIMEOUTS_MAX;
-use sim_core::rng::SmallRngStream;
-use sim_core::rules::majority;
-use sim_core::time::Span;
-use sim_engine::world::Fault;
+use sim_core::{SmallRngStream, Span, majority};
+use sim_engine::Fault;
 use sim_scenario::argv;
 use sim_scenario::step::{Step, TimedStep};
 

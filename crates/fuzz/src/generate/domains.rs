@@ -3,10 +3,8 @@
 use crate::generate::cuts::single_fault;
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{chance, choose};
-use sim_core::rng::SmallRngStream;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::{SmallRngStream, Span};
+use sim_engine::{Fault, NodeNo};
 use sim_scenario::step::ProcessAction::{Kill, PowerOff};
 use sim_scenario::step::{Step, TimedStep};
 

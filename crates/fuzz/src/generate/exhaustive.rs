@@ -5,10 +5,8 @@ use crate::exhaustive::survival::PartialCuts;
 use crate::exhaustive::{InvalidSearch, ScheduleSpace, SearchBounds};
 use crate::generate::{NODE_TIMEOUT_DIRECTIVE, TestCase, settings};
 use crate::profile::Profile;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_scenario::file::{ClusterTable, Directive, Directives, ScenarioFile};
-use sim_scenario::located::Located;
+use sim_core::{Seed, Span};
+use sim_scenario::{ClusterTable, Directive, Directives, Located, ScenarioFile};
 
 impl ScheduleSpace {
     pub(crate) fn new(

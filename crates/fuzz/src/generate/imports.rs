@@ -1,9 +1,7 @@
 //! Embeds the files that a base scenario refers to, so that its test cases run anywhere.
 
 use crate::trial;
-use sim_scenario::file::{Directive, Directives, ScenarioFile};
-use sim_scenario::located::Located;
-use sim_scenario::{FileSource, draft, listing};
+use sim_scenario::{Directive, Directives, FileSource, Located, ScenarioFile, draft, listing};
 
 /// Replaces the names of a listing and a redis.conf in `file` with their contents. Only the nodes
 /// and the modelled directives are embedded, so passwords do not end up in findings.

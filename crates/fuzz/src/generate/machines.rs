@@ -2,11 +2,9 @@
 
 use crate::generate::schedule::{ACTION_GAP, PermanentKill, ScheduleBuilder};
 use crate::generate::{choose, one_in};
-use sim_core::rules::majority;
-use sim_core::time::Span;
-use sim_engine::world::Fault;
-use sim_engine::world::crash_points::{Armed, DeathKind, Point};
-use sim_node::wire::packet::MessageType::{AuthAck, AuthRequest, Fail};
+use sim_core::{Span, majority};
+use sim_engine::{Armed, DeathKind, Fault, Point};
+use sim_node::MessageType::{AuthAck, AuthRequest, Fail};
 use sim_scenario::step::ProcessAction::{Kill, PowerOff, Restart, Start};
 
 impl ScheduleBuilder<'_> {

@@ -2,7 +2,7 @@
 
 use crate::generate::choose;
 use crate::generate::schedule::ScheduleBuilder;
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::argv;
 use sim_scenario::step::{ProcessAction, RedisCli};
 

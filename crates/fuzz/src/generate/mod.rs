@@ -39,12 +39,9 @@ use crate::generate::nodes::CaseNodes;
 use crate::generate::restarts::Upgrade;
 use crate::generate::schedule::ScheduleBuilder;
 use crate::profile::Profile;
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::rules::Version;
-use sim_core::shared_sort::SharedSort;
-use sim_scenario::file::WorkloadTable;
-use sim_scenario::located::Located;
+use sim_core::{RngPurpose, Seed, SharedSort, SmallRngStream, Version};
 use sim_scenario::step::Step;
+use sim_scenario::{Located, WorkloadTable};
 
 pub(crate) const NODE_TIMEOUT_DIRECTIVE: &str = "cluster-node-timeout";
 
@@ -255,7 +252,7 @@ mod tests {
     use super::*;
     use crate::faults::kind::FaultKindSet;
     use crate::trial;
-    use sim_scenario::file::ScriptStep;
+    use sim_scenario::ScriptStep;
     use sim_scenario::plan::Plan;
 
     fn compare_with_loaded_files(seeds: u64) {

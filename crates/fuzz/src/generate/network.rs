@@ -3,14 +3,10 @@
 use crate::faults::cut::paths;
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{choose, one_in, pick};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Delay;
-use sim_engine::world::Fault;
-use sim_engine::world::interception::Interception;
-use sim_node::wire::packet::MessageType::{
-    self, AuthAck, AuthRequest, Fail, MfStart, Ping, Pong, Update,
-};
+use sim_core::Span;
+use sim_engine::{Delay, Fault, Interception, NodeNo};
+use sim_node::MessageType;
+use sim_node::MessageType::{AuthAck, AuthRequest, Fail, MfStart, Ping, Pong, Update};
 use sim_scenario::step::{Pattern, Step};
 
 /// The message types that can be dropped or held. PONG is listed twice because it matters most.

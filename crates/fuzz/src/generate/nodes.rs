@@ -4,10 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::base::topology::Topology;
-use sim_engine::network::NodeNo;
-use sim_scenario::file::NodeTable;
-use sim_scenario::located::Located;
-use sim_scenario::node_directory::DEFAULT_IP;
+use sim_engine::NodeNo;
+use sim_scenario::{DEFAULT_IP, Located, NodeTable};
 
 /// The highest client port that leaves room for the bus port, which is 10,000 higher.
 const LAST_PORT: u32 = u16::MAX as u32 - BUS_PORT_OFFSET;

@@ -12,9 +12,8 @@ use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX, max_recovery_t
 use crate::generate::time_limit;
 use crate::profile::Profile;
 use crate::trial::{self, PhaseProgress};
-use sim_scenario::file::ScriptStep;
-use sim_scenario::located::Located;
 use sim_scenario::plan::auto_wait;
+use sim_scenario::{Located, ScriptStep};
 
 /// The number of seeds with which a procedure runs as written.
 const DRY_RUN_SEEDS: u64 = 12;

@@ -2,9 +2,7 @@
 
 use crate::generate::schedule::ScheduleBuilder;
 use crate::generate::{choose, one_in, pick};
-use sim_core::rules::{Since, Version};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
+use sim_core::{SharedSort, Since, Span, Version};
 use sim_scenario::argv;
 use sim_scenario::step::ProcessAction;
 

@@ -5,10 +5,9 @@ use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::profile::Profile;
 use crate::trial;
 use crate::trial::promise::without_invariant_steps;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_runner::{Options, Silence};
+use sim_scenario::Source;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::source::Source;
 use sim_scenario::step::{Step, StepKind};
 
 /// The number of steps that a note quotes.
@@ -35,9 +34,7 @@ impl BaseScenario {
 
         let plan = without_invariant_steps(&self.without_faults(profile)?);
         let options = Options { without_logs: true, ..Options::default() };
-        let Some(failure) =
-            sim_runner::execution::run(&plan, &options, &mut Silence).summary.failure
-        else {
+        let Some(failure) = sim_runner::run(&plan, &options, &mut Silence).summary.failure else {
             return Ok(());
         };
 

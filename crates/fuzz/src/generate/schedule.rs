@@ -7,13 +7,11 @@ use crate::generate::atomic_migrations::MigrationCommand;
 use crate::generate::concurrent_elections::ConcurrentReplicaPicker;
 use crate::generate::nodes::CaseNodes;
 use crate::generate::{Upgrade, choose, one_in, pick};
-use sim_core::rng::SmallRngStream;
-use sim_core::time::Span;
-use sim_engine::world::Fault;
-use sim_scenario::argv;
-use sim_scenario::node_directory::DEFAULT_IP;
-use sim_scenario::step::ProcessAction::{self, Kill, Pause, PowerOff, Segfault};
-use sim_scenario::step::{CliRunMode, RedisCli, Step, TimedStep};
+use sim_core::{SmallRngStream, Span};
+use sim_engine::Fault;
+use sim_scenario::step::ProcessAction::{Kill, Pause, PowerOff, Segfault};
+use sim_scenario::step::{CliRunMode, ProcessAction, RedisCli, Step, TimedStep};
+use sim_scenario::{DEFAULT_IP, argv};
 
 /// The delay between consecutive actions of one fault.
 pub(super) const ACTION_GAP: Span = Span::millis(20);

@@ -2,10 +2,9 @@
 
 use crate::generate::{DEFAULT_VERSION, GeneratorStream, pick};
 use crate::profile::RandomisedSetting;
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
+use sim_core::{Seed, Version};
 use sim_node::config::Config;
-use sim_scenario::file::Directive;
+use sim_scenario::Directive;
 
 /// Picks a value for each setting, omitting defaults and settings that the version does not
 /// support.

@@ -12,10 +12,8 @@ use crate::model_check::outcome::{Aspect, ObservedOutcome, RunProperty, ScriptPo
 use crate::model_check::scenario_pair::{ReferenceFailure, ScenarioPair};
 use crate::model_check::timing::TimedEvent;
 use crate::trial::statistics::fisher_p_value;
-use sim_core::rng::Seed;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
-use sim_scenario::units::human_readable;
+use sim_core::{Seed, SharedSort, Span};
+use sim_scenario::durations::human_readable;
 
 /// The sample sizes and the significance level of a comparison.
 pub(super) struct SequentialTest {
@@ -53,7 +51,8 @@ pub enum Verdict {
 impl Verdict {
     /// Returns the name of the variant, as used in reports and file names.
     #[must_use]
-    pub const fn name(&self) -> &'static str {
+    #[cfg(all(feature = "servers", unix))]
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Verdict::Agrees => "agrees",
             Verdict::Undecided(_) => "undecided",
@@ -88,7 +87,7 @@ pub struct RunCounts {
 /// The values of an aspect with the number of runs that produced each, most frequent first. `None`
 /// stands for the runs to which the aspect does not apply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ValueCounts(pub Vec<(Option<String>, usize)>);
+pub(crate) struct ValueCounts(pub Vec<(Option<String>, usize)>);
 
 impl ValueCounts {
     fn of(aspect: &Aspect, outcomes: &[ObservedOutcome]) -> ValueCounts {
@@ -143,10 +142,10 @@ impl std::fmt::Display for ValueCounts {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Difference {
     pub aspect: Aspect,
-    pub reference: ValueCounts,
-    pub model: ValueCounts,
+    pub(crate) reference: ValueCounts,
+    pub(crate) model: ValueCounts,
     /// The lowest p-value among the values.
-    pub p_value: f64,
+    pub(crate) p_value: f64,
 }
 
 impl Difference {

@@ -2,7 +2,7 @@
 
 use crate::model_check::outcome::{Aspect, MASK, RunProperty, ScriptPoint};
 use crate::model_check::probes::{self, cli_step};
-use sim_scenario::file::ScenarioFile;
+use sim_scenario::ScenarioFile;
 
 /// Returns variants of `case` that end by asserting the `expected` value of `aspect`, or the absence
 /// of the `unexpected` one.

@@ -14,12 +14,12 @@
 //! *Architecture invariant:* results depend only on the seeds and the binary, never on the number
 //! of threads.
 
-mod compare;
+pub(crate) mod compare;
 pub(crate) mod expectation;
 pub(crate) mod generate;
 pub(crate) mod outcome;
 pub(crate) mod probes;
-mod reproducer;
+pub(crate) mod reproducer;
 mod scenario_pair;
 mod slot_maps;
 pub(crate) mod timing;
@@ -28,18 +28,22 @@ use std::ops::Range;
 
 use rayon::prelude::*;
 
-pub use compare::{Difference, RunCounts, ValueCounts, Verdict};
+pub(crate) use compare::RunCounts;
+pub use compare::Verdict;
+#[cfg(all(feature = "servers", unix))]
+pub(crate) use compare::{Difference, ValueCounts};
 pub use generate::Breadth;
-pub use outcome::{Aspect, RunProperty, ScriptPoint};
-pub use reproducer::Reproducer;
+pub use outcome::RunProperty;
+pub(crate) use outcome::{Aspect, ScriptPoint};
+pub(crate) use reproducer::Reproducer;
 pub use scenario_pair::Reference;
-pub use timing::TimedEvent;
+pub(crate) use timing::TimedEvent;
 
 use crate::model_check::compare::{FULL_TEST, compare};
 use crate::model_check::scenario_pair::ScenarioPair;
-use sim_core::rng::Seed;
+use sim_core::Seed;
+use sim_scenario::ScenarioFile;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::ScenarioFile;
 use sim_servers::virtual_time::RunError;
 
 /// The parameters of a differential test.
@@ -57,7 +61,7 @@ pub struct DifferentialCampaign<'a> {
 #[derive(Debug, Clone, PartialEq)]
 pub struct CaseResult {
     /// The seed from which the scenario was generated.
-    pub seed: Seed,
+    pub(crate) seed: Seed,
     pub verdict: Verdict,
     /// The runs that the verdict is based on. Runs for shrinking are not included.
     pub runs: RunCounts,

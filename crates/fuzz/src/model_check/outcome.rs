@@ -12,13 +12,11 @@ use std::rc::Rc;
 
 use crate::model_check::timing::{EventTimeRecorder, TimedEvent};
 use crate::model_check::{probes, slot_maps};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_node::wire::flags::Flags;
+use sim_core::{SharedSort, Span, Time};
+use sim_node::Flags;
 use sim_runner::interpreter::info_field;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_runner::report::masking::{is_reply_time, replace_ids};
+use sim_runner::{Ending, Job, Options, Record, RecordEvent, Sink};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, RunError, ServerRun, Servers};
@@ -32,7 +30,7 @@ const COMPARED_INFO_FIELDS: [&str; 5] =
 
 /// The point in the script at which a value was observed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ScriptPoint {
+pub(crate) enum ScriptPoint {
     /// The step with this index.
     Step(usize),
     #[default]
@@ -129,7 +127,7 @@ impl fmt::Display for RunProperty {
 /// A fact at a point in the script.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Aspect {
-    pub point: ScriptPoint,
+    pub(crate) point: ScriptPoint,
     pub fact: RunProperty,
 }
 
@@ -163,7 +161,7 @@ impl ObservedOutcome {
     pub(crate) fn of_model(plan: &Plan, options: &Options) -> ObservedOutcome {
         let mut recorder = OutputRecorder::default();
         let clock = Rc::new(RefCell::new(EventTimeRecorder::default()));
-        let finished = sim_runner::execution::run_watched(
+        let finished = sim_runner::run_watched(
             plan,
             options,
             &mut recorder,

@@ -1,10 +1,9 @@
 //! Adds the settings and steps that a generated scenario needs in order to be compared.
 
 use crate::model_check::outcome::{RunProperty, ScriptPoint};
-use sim_core::rules::Since;
+use sim_core::Since;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::{DiskTable, ScenarioFile, ScriptStep, ScriptTable, SessionTable};
-use sim_scenario::located::Located;
+use sim_scenario::{DiskTable, Located, ScenarioFile, ScriptStep, ScriptTable, SessionTable};
 
 pub(super) const NODES_COMMAND: &str = "cluster nodes";
 pub(super) const CLUSTER_INFO_COMMAND: &str = "cluster info";

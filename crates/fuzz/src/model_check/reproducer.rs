@@ -10,10 +10,9 @@ use crate::model_check::outcome::RunProperty;
 use crate::model_check::scenario_pair::{Reference, ReferenceFailure, ScenarioPair};
 use crate::model_check::{expectation, probes};
 use crate::shrink::{ShrinkScope, shrink_while};
-use sim_core::rng::Seed;
-use sim_runner::record::{Ending, Silence};
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
+use sim_core::Seed;
+use sim_runner::{Ending, Silence};
+use sim_scenario::{Located, ScenarioFile};
 
 /// The number of differences that a file's header lists, and that may supply its expectation.
 const DIFFERENCES_MAX: usize = 4;
@@ -25,8 +24,8 @@ const SEEDS_MAX: u64 = 16;
 pub struct Reproducer {
     /// The verdict for this scenario, whose nodes and steps may differ from the generated one.
     pub verdict: Verdict,
-    /// The steps that [`Moment::Step`](super::Moment::Step) refers to.
-    pub steps: Vec<String>,
+    /// The steps that [`ScriptPoint::Step`](super::ScriptPoint::Step) refers to.
+    steps: Vec<String>,
     /// The contents of the scenario file.
     pub text: String,
     /// True if the file ends with an expectation that holds on the reference and fails on the model.
@@ -76,7 +75,7 @@ impl Reproducer {
 
     /// Describes what a difference is about, such as `the role of 7003 at the end`.
     #[must_use]
-    pub fn subject(&self, difference: &Difference) -> String {
+    pub(crate) fn subject(&self, difference: &Difference) -> String {
         difference.aspect.describe(&self.steps)
     }
 

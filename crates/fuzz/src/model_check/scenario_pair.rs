@@ -3,15 +3,12 @@
 use crate::model_check::outcome::ObservedOutcome;
 use crate::model_check::{probes, timing};
 use crate::trial;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
+use sim_core::{Seed, Span};
 use sim_runner::log_line::{self, LogLevel};
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence, Sink};
+use sim_runner::{Ending, Options, Silence, Sink};
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
+use sim_scenario::{Located, ScenarioFile};
 use sim_servers::virtual_time::{self, RunError, ServerRun, ServerTraceEvent, Servers};
 
 /// The implementation that the model is compared with.
@@ -127,7 +124,7 @@ impl<'a> ScenarioPair<'a> {
     }
 
     pub(super) fn run_model(&self, seed: Seed, sink: &mut dyn Sink) -> Ending {
-        sim_runner::execution::run(&self.model_plan, &options(seed), sink).summary.ending
+        sim_runner::run(&self.model_plan, &options(seed), sink).summary.ending
     }
 
     pub(super) fn run_reference(
@@ -137,9 +134,7 @@ impl<'a> ScenarioPair<'a> {
     ) -> Result<Ending, ReferenceFailure> {
         let plan = &self.reference_plan;
         let Reference::Binary(servers) = self.reference else {
-            return Ok(sim_runner::execution::run(plan, &options(Seed(!seed.0)), sink)
-                .summary
-                .ending);
+            return Ok(sim_runner::run(plan, &options(Seed(!seed.0)), sink).summary.ending);
         };
         let run = if self.is_replayable { virtual_time::run } else { virtual_time::run_unchecked };
         let finished = run(plan, servers, &options(seed), sink).map_err(ReferenceFailure::Error)?;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 /// Returns the ports for each range, such as `0-5460`, with the master's first.
 pub(super) fn slots(reply: &str) -> BTreeMap<String, String> {

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use sim_core::id::Ids;
-use sim_core::time::{Span, Time};
-use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_node::effect::Notice;
+use sim_core::{Ids, Span, Time};
+use sim_engine::{Observer, RecordPayload, Subscription, WorldRecord};
+use sim_node::Notice;
 use sim_scenario::plan::Plan;
 
 /// Real servers act on a cron tick, so a smaller difference says nothing.

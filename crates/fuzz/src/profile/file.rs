@@ -8,15 +8,12 @@ use crate::faults::kind::FaultKind;
 use crate::profile::settings::{self, SettingTable};
 use crate::profile::{GENERATOR_REVISION, NORMAL_FAULT_TIMEOUTS_MAX, Profile};
 use crate::trial::change::RuleChange;
-use sim_core::rules::Version;
-use sim_core::time::Span;
+use sim_core::{Span, Version};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::file::{Directive, Directives};
-use sim_scenario::located::Located;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{defects, versions};
-use sim_scenario::source::{ByteSpan, Source};
 use sim_scenario::units::{self, InvalidValue, SpanRange};
-use sim_scenario::{FileKind, suggest};
+use sim_scenario::{ByteSpan, Directive, Directives, FileKind, Located, Source, suggest};
 
 /// Larger clusters are slow to simulate and do not find additional bugs.
 const MASTERS_MAX: u64 = 50;
@@ -170,7 +167,7 @@ fn string_list(items: impl IntoIterator<Item: ToString>) -> Located<Vec<Located<
 fn parse_duration(text: &str, longest: Span) -> Result<Span, InvalidValue> {
     let span = units::duration(text)?;
     if !(Span::millis(1)..=longest).contains(&span) {
-        let problem = format!("must be between 1ms and {}", units::human_readable(longest));
+        let problem = format!("must be between 1ms and {}", human_readable(longest));
         return Err(InvalidValue { problem, hint: None });
     }
     Ok(span)
@@ -179,7 +176,7 @@ fn parse_duration(text: &str, longest: Span) -> Result<Span, InvalidValue> {
 fn parse_latency(text: &str) -> Result<(Span, Span), InvalidValue> {
     let SpanRange { low, high } = units::nonzero_span_range(text)?;
     if high > TIMEOUT_MAX {
-        let problem = format!("must be at most {}", units::human_readable(TIMEOUT_MAX));
+        let problem = format!("must be at most {}", human_readable(TIMEOUT_MAX));
         return Err(InvalidValue { problem, hint: None });
     }
     Ok((low, high))
@@ -443,7 +440,7 @@ impl ProfileReader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rules::Defect;
+    use sim_core::Defect;
 
     #[test]
     fn a_list_of_faults_excludes_all_others() {

@@ -11,8 +11,7 @@ use crate::exhaustive::ScheduleSpace;
 use crate::exhaustive::survival::SurvivalSearch;
 use crate::faults::kind::{FaultKind, FaultSource};
 use crate::trial::change::RuleChange;
-use sim_core::rules::Defect;
-use sim_core::time::Span;
+use sim_core::{Defect, Span};
 use sim_scenario::diagnostic::Rejected;
 
 /// The revision of the generator. Raise it with any change to the test case that a number stands
@@ -42,17 +41,17 @@ pub struct Profile {
     /// The maximum number of nodes to kill permanently.
     pub max_permanent_kills: u32,
     /// The percentage of manual failovers that coincide with a manual failover in another shard.
-    pub concurrent_failover_percent: u32,
+    pub(crate) concurrent_failover_percent: u32,
     /// The percentage of cuts that last longer than four node timeouts.
     pub long_cut_percent: u32,
     /// The maximum duration of a long cut, in node timeouts.
     pub longest_cut: u32,
     /// The percentage of two-sided partitions in which one node still reaches both sides.
-    pub bridged_cut_percent: u32,
+    pub(crate) bridged_cut_percent: u32,
     /// The percentage of test cases with a cut that never heals.
-    pub permanent_cut_percent: u32,
+    pub(crate) permanent_cut_percent: u32,
     /// The percentage of kills, power failures and partitions that affect a whole host or zone.
-    pub domain_fault_percent: u32,
+    pub(crate) domain_fault_percent: u32,
     /// The revision of the generator for which the profile was written. It selects no behaviour.
     pub generator_revision: u32,
     /// Whether the user has named the kinds of faults.

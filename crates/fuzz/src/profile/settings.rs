@@ -6,20 +6,18 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
-use sim_core::rules::Version;
-use sim_core::shared_sort::SharedSort;
+use sim_core::{SharedSort, Version};
 use sim_node::config::Config;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::file::Directive;
-use sim_scenario::located::Located;
-use sim_scenario::plan::directive::bad_directive;
+use sim_scenario::plan::bad_directive;
+use sim_scenario::{Directive, Located};
 
 /// A redis.conf directive and the values to choose from for each test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RandomisedSetting {
     pub name: String,
     /// The candidate values. Repeating a value makes it more likely.
-    pub values: Vec<String>,
+    pub(crate) values: Vec<String>,
 }
 
 impl RandomisedSetting {

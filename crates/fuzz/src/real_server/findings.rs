@@ -4,24 +4,19 @@
 //! shrunk, each with a fixed number of runs. The model is the baseline: a violation that it lacks
 //! must not shrink to one that it has, and a violation that it shares is shrunk on the model.
 
-use crate::campaign::dedup::{self, Postponed, ShrinkAttempt};
+use crate::campaign::Finding;
+use crate::campaign::dedup::{Postponed, ShrinkAttempt};
 use crate::campaign::script::{self, SCRIPT_SEED};
-use crate::campaign::stats::CampaignStats;
-use crate::campaign::{Finding, ShrinkCache};
 use crate::causes::{ViolationCause, ViolationOrigin};
 use crate::real_server::{CaseEnd, FuzzedServer, IncompleteRun, ServerEvidence};
 use crate::shrink::{self, Effort, ShrinkScope, ShrunkCase, focused_on, shrink_while};
 
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
-use sim_analysis::report::timeline::TimelineReport;
-use sim_analysis::trace::Timeline;
-use sim_analysis::trace::observed::{ObservedTrace, ScriptLog};
-use sim_runner::cancellation;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
+use sim_analysis::report::TimelineReport;
+use sim_analysis::trace::{ObservedTrace, ScriptLog, Timeline};
+use sim_runner::{Options, Silence, cancellation};
+use sim_scenario::{Located, ScenarioFile};
 use sim_servers::virtual_time::{self, ServerRun};
 
 /// The maximum number of candidates to run for one test case.
@@ -66,12 +61,6 @@ impl FuzzedServer {
 
     fn should_stop(&self) -> bool {
         cancellation::is_cancelled() || self.host_problem().is_some()
-    }
-
-    /// Returns the findings that have already been shrunk, and whether they are all. This needs
-    /// no server.
-    pub fn stored_findings(stats: &CampaignStats, cache: &mut ShrinkCache) -> (Vec<Finding>, bool) {
-        dedup::cached_findings(stats, cache)
     }
 
     /// Shrinks `file` while it violates `target`. Returns `None` if `sim run` would not show that.

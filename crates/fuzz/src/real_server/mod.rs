@@ -2,7 +2,7 @@
 
 mod findings;
 
-pub use crate::trial::server_evidence::ServerEvidence;
+pub(crate) use crate::trial::server_evidence::ServerEvidence;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,11 +20,9 @@ use crate::trial::coverage::CoverageCounter;
 use crate::trial::promise::PromiseLog;
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
-use sim_core::rng::Seed;
-use sim_engine::world::Stats;
-use sim_runner::cancellation;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Sink, Summary};
+use sim_core::Seed;
+use sim_engine::Stats;
+use sim_runner::{Ending, Options, Sink, Summary, cancellation};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, RunError, ServerRun, Servers};
@@ -48,12 +46,12 @@ pub struct FuzzedServer {
 
 /// Identifies a build of a server, regardless of its path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServerIdentity {
+pub(crate) struct ServerIdentity {
     /// The product and its version, such as `Valkey 9.1.2`.
     #[serde(rename = "title")]
-    pub label: String,
+    label: String,
     /// A hash of the program's file and of its output for `--version`.
-    pub hash: String,
+    hash: String,
 }
 
 impl std::fmt::Display for ServerIdentity {
@@ -101,7 +99,7 @@ impl FuzzedServer {
     }
 
     #[must_use]
-    pub fn identity(&self) -> &ServerIdentity {
+    pub(crate) fn identity(&self) -> &ServerIdentity {
         &self.identity
     }
 
@@ -267,19 +265,6 @@ impl FuzzedServer {
             plan.header.seed.0 = plan.header.seed.0.wrapping_add(1);
         }
         Ok(has_evidence.then_some(count))
-    }
-
-    /// Like [`Self::try_count_reproductions`], but returns 0 if the runs lack evidence.
-    ///
-    /// # Errors
-    /// Fails if a run cannot be completed.
-    pub fn count_reproductions(
-        &self,
-        plan: &Plan,
-        target: &Signature,
-        runs: usize,
-    ) -> Result<usize, IncompleteRun> {
-        Ok(self.try_count_reproductions(plan, target, runs)?.unwrap_or(0))
     }
 }
 

@@ -5,17 +5,16 @@ use std::mem::discriminant;
 
 use crate::base::{BaseScenario, TIMEOUT_MAX};
 use crate::generate::NODE_TIMEOUT_DIRECTIVE;
-use sim_core::time::Span;
-use sim_scenario::file::{Directive, ScenarioFile};
-use sim_scenario::located::Located;
+use sim_core::Span;
 use sim_scenario::plan::Plan;
+use sim_scenario::{Directive, Located, ScenarioFile};
 
 /// Shorter node timeouts are not proposed, because ordinary stalls would then cause failovers.
 const TIMEOUT_MIN: Span = Span::millis(500);
 
 /// The variants are ordered from the least to the most disruptive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OperatorChange {
+pub(crate) enum OperatorChange {
     /// `cluster-replica-no-failover no`.
     AllowFailover,
     /// Every workload confirms its writes with a WAIT for at least this many replicas.
@@ -34,7 +33,7 @@ pub enum OperatorChange {
 impl OperatorChange {
     /// Returns the keys of a scenario that the change sets, with their values.
     #[must_use]
-    pub fn settings(self) -> Vec<(&'static str, String)> {
+    pub(crate) fn settings(self) -> Vec<(&'static str, String)> {
         let setting = |name, value: &dyn ToString| vec![(name, value.to_string())];
         match self {
             OperatorChange::AllowFailover => setting("cluster-replica-no-failover", &"no"),
@@ -102,7 +101,7 @@ fn set_on_all_nodes(file: &mut ScenarioFile, name: &str, value: String) {
 
 /// One or two changes that are made together.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Remedy(pub Vec<OperatorChange>);
+pub(crate) struct Remedy(pub Vec<OperatorChange>);
 
 impl Remedy {
     /// Returns the single changes and then the pairs, smallest first. `plan` is a test case of `base`.

@@ -3,19 +3,19 @@
 use crate::base::BaseScenario;
 use crate::trial;
 
-use sim_core::time::Span;
-use sim_runner::record::Ending;
+use sim_core::Span;
+use sim_runner::Ending;
 use sim_scenario::plan::Plan;
 
 /// Sums over the test cases that ran on one cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct ServiceTotals {
+pub(crate) struct ServiceTotals {
     /// The number of test cases that broke a promise.
-    pub failed_cases: u64,
+    pub(crate) failed_cases: u64,
     /// The number of test cases that ended during an outage.
-    pub cases_ending_down: u64,
-    pub downtime: Span,
-    pub confirmed_writes: u64,
+    pub(crate) cases_ending_down: u64,
+    pub(crate) downtime: Span,
+    pub(crate) confirmed_writes: u64,
 }
 
 impl ServiceTotals {
@@ -48,10 +48,10 @@ impl ServiceTotals {
 
 /// The results of the same schedules and seeds, with and without a remedy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct RemedyCost {
-    pub cases: u64,
-    pub unchanged: ServiceTotals,
-    pub changed: ServiceTotals,
+pub(crate) struct RemedyCost {
+    pub(crate) cases: u64,
+    pub(crate) unchanged: ServiceTotals,
+    pub(crate) changed: ServiceTotals,
 }
 
 impl RemedyCost {

@@ -4,22 +4,22 @@ use crate::campaign::{FailingCase, Finding};
 use crate::remedy::change::Remedy;
 use crate::trial;
 use crate::trial::experiment::{Experiment, PairedFailures, SEEDS_TO_CONFIRM_FIX};
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 use sim_scenario::plan::Plan;
 
 /// The effect of a remedy on one counterexample.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CounterexampleTest {
-    pub case: FailingCase,
-    pub first_seed: u64,
-    pub failures: PairedFailures,
+pub(crate) struct CounterexampleTest {
+    pub(crate) case: FailingCase,
+    pub(crate) first_seed: u64,
+    pub(crate) failures: PairedFailures,
     /// Whether the counterexample still fails with its own seed.
-    pub replay_fails: bool,
+    pub(crate) replay_fails: bool,
 }
 
 impl CounterexampleTest {
     #[must_use]
-    pub fn passes(&self) -> bool {
+    pub(crate) fn passes(&self) -> bool {
         !self.replay_fails && self.failures.changed == 0
     }
 }
@@ -27,8 +27,8 @@ impl CounterexampleTest {
 /// A change that ends the first counterexample, but is not shown to keep the promises.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartialRemedy {
-    pub remedy: Remedy,
-    pub counterexamples: Vec<CounterexampleTest>,
+    pub(crate) remedy: Remedy,
+    pub(crate) counterexamples: Vec<CounterexampleTest>,
 }
 
 pub(super) struct Counterexample<'a> {

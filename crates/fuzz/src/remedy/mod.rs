@@ -9,9 +9,10 @@ mod change;
 mod cost;
 mod counterexamples;
 
-pub use change::{OperatorChange, Remedy};
-pub use cost::{RemedyCost, ServiceTotals};
-pub use counterexamples::{CounterexampleTest, PartialRemedy};
+pub(crate) use change::Remedy;
+pub(crate) use cost::{RemedyCost, ServiceTotals};
+pub(crate) use counterexamples::CounterexampleTest;
+pub use counterexamples::PartialRemedy;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,12 +28,10 @@ use crate::trial;
 use crate::trial::PhaseProgress;
 use crate::trial::experiment::PairedFailures;
 use sim_analysis::trace::Trace;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
+use sim_core::{Seed, Span};
 use sim_runner::cancellation::CancellationToken;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
-use sim_scenario::file::ScenarioFile;
+use sim_runner::{Options, Silence};
+use sim_scenario::ScenarioFile;
 use sim_scenario::plan::Plan;
 
 /// The most failing test cases of the campaign with which a candidate is screened.
@@ -57,10 +56,10 @@ const STRIDE: u64 = 2_654_435_761;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemedyReport {
     /// The candidates that were ruled out, smallest first.
-    pub rejected: Vec<(Remedy, RemedyRejection)>,
+    pub(crate) rejected: Vec<(Remedy, RemedyRejection)>,
     pub verdict: RemedyVerdict,
     /// If no candidate survives, the smallest one that ends the first counterexample.
-    pub partial: Option<PartialRemedy>,
+    pub(crate) partial: Option<PartialRemedy>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,7 +91,7 @@ impl From<RemedyVerdict> for RemedyReport {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RemedyRejection {
+pub(crate) enum RemedyRejection {
     FailsFirstCounterexample,
     FailsOtherSchedule,
     /// A workload's writes go unconfirmed even without faults.
@@ -104,21 +103,21 @@ pub enum RemedyRejection {
 /// A new search in which no promise was broken.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemedyEvidence {
-    pub remedy: Remedy,
-    pub counterexamples: Vec<CounterexampleTest>,
+    pub(crate) remedy: Remedy,
+    pub(crate) counterexamples: Vec<CounterexampleTest>,
     /// The schedules of an exhaustive search, or `None` for random test cases.
-    pub space: Option<Arc<ScheduleSpace>>,
-    pub first_seed: u64,
-    pub planned_cases: u64,
+    pub(crate) space: Option<Arc<ScheduleSpace>>,
+    pub(crate) first_seed: u64,
+    pub(crate) planned_cases: u64,
     /// The number of test cases that ran to their end.
-    pub passed_cases: u64,
-    pub cost: RemedyCost,
+    pub(crate) passed_cases: u64,
+    pub(crate) cost: RemedyCost,
 }
 
 impl RemedyEvidence {
     /// Returns false if the unchanged cluster fails so rarely that a useless change could pass too.
     #[must_use]
-    pub fn is_significant(&self) -> bool {
+    pub(crate) fn is_significant(&self) -> bool {
         let RemedyCost { cases, unchanged, changed } = self.cost;
         let in_search = PairedFailures {
             seeds: cases as u32,

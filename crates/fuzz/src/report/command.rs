@@ -4,8 +4,7 @@ use textwrap::core::display_width;
 
 use crate::Signature;
 use crate::campaign::script::SCRIPT_SEED;
-use sim_core::fnv::fnv1a_32;
-use sim_core::rng::Seed;
+use sim_core::{Seed, fnv1a_32};
 use sim_runner::report::shell;
 
 /// Identifies a finding within its campaign. One test case can have several violations, so the seed

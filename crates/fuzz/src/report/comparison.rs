@@ -13,8 +13,8 @@ use crate::real_server::FuzzedServer;
 use crate::report::json::VERSION;
 use crate::report::layout::{escape_control_chars, wrap};
 use crate::report::{ReplayCommand, comma_separated, replay};
-use sim_core::rng::Seed;
-use sim_engine::invariants::Invariant;
+use sim_core::Seed;
+use sim_engine::Invariant;
 use sim_runner::report::shell;
 use sim_scenario::units::plural;
 

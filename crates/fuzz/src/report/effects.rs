@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::campaign::effects::{RuleEffect, RuleEffects};
-use sim_runner::report::table::{Column, table};
+use sim_runner::report::{Column, table};
 use sim_scenario::units::plural;
 
 /// Writes the table, omitting rule changes that had no effect.

@@ -10,11 +10,12 @@ use crate::report::ranking::{RankedResult, ResultClass};
 use crate::report::{ReplayCache, ReplayCommand, outage_reason};
 use crate::trial;
 use crate::trial::promise::is_fault;
-use sim_engine::world::StartState;
-use sim_scenario::file::ScenarioFile;
+use sim_engine::StartState;
+use sim_scenario::ScenarioFile;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
-use sim_scenario::units::{human_readable, plural};
+use sim_scenario::units::plural;
 
 /// The most steps in an entry.
 const STEPS_MAX: usize = 6;

@@ -3,7 +3,8 @@
 use crate::campaign::stats::CampaignStats;
 use crate::exhaustive::{Equivalence, KEY_SKEW_PERCENT, ScheduleSpace};
 use crate::report::survival::SearchScope;
-use sim_scenario::units::{human_readable, plural};
+use sim_scenario::durations::human_readable;
+use sim_scenario::units::plural;
 
 /// Returns the lines that state what the search has established, and within which bounds.
 #[must_use]

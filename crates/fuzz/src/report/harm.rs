@@ -5,8 +5,9 @@ use crate::report::ReplayCache;
 use crate::trial::harm::HarmMetric;
 use crate::trial::replay_result::ReplayResult;
 use sim_analysis::trace::format::capitalize;
-use sim_core::time::Span;
-use sim_scenario::units::{human_readable, plural};
+use sim_core::Span;
+use sim_scenario::durations::human_readable;
+use sim_scenario::units::plural;
 
 /// Describes harm as in `loses 3 writes`. `result` is called only for an outage.
 pub(super) fn describe_harm(harm: HarmMetric, result: impl FnOnce() -> ReplayResult) -> String {

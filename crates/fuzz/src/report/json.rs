@@ -23,7 +23,7 @@ use crate::report::totals::CoverageGaps;
 use crate::report::{
     CampaignReport, ReplayCache, ReplayCommand, exhaustive, finding_id, remedy, replay,
 };
-use sim_engine::invariants::Harm;
+use sim_engine::Harm;
 
 pub(super) const VERSION: u32 = 1;
 

@@ -2,7 +2,7 @@
 
 use textwrap::core::display_width;
 
-use sim_runner::report::width::Width;
+use sim_runner::report::Width;
 use sim_scenario::escape::Escaped;
 
 pub(super) const COLUMNS: usize = 80;

@@ -42,8 +42,8 @@ use crate::causes::ViolationCause;
 use crate::remedy::RemedyReport;
 use crate::trial::legacy;
 use crate::trial::replay_result::ReplayResult;
-use sim_core::rng::Seed;
-use sim_engine::invariants;
+use sim_core::Seed;
+use sim_engine::InvariantKind;
 use sim_scenario::units::plural;
 
 #[derive(Debug)]
@@ -69,7 +69,7 @@ pub struct ReportContext {
 impl FuzzReport<'_> {
     /// Returns the most severe invariant kind among the new findings.
     #[must_use]
-    pub fn worst_new_kind(&self) -> Option<invariants::InvariantKind> {
+    pub fn worst_new_kind(&self) -> Option<InvariantKind> {
         let new = self.findings.iter().filter(|finding| finding.cause.is_new());
         new.map(|finding| finding.signature.invariant.kind()).min()
     }
@@ -82,19 +82,6 @@ impl FuzzReport<'_> {
     pub fn write(&self, folder: Option<&Path>, out: &mut dyn io::Write) -> io::Result<()> {
         let context = ReportContext::default();
         details::write(&self.with_context(&context, &ReplayCache::default()), None, folder, out)
-    }
-
-    /// Like [`FuzzReport::write`], but adds the notes and a replay command for each finding.
-    ///
-    /// # Errors
-    /// Fails if writing to `out` fails.
-    pub fn write_full(
-        &self,
-        context: &ReportContext,
-        folder: Option<&Path>,
-        out: &mut dyn io::Write,
-    ) -> io::Result<()> {
-        self.with_context(context, &ReplayCache::default()).write_full(folder, out)
     }
 
     /// Writes the most important result, and as many others as fit in 22 lines of 80 columns.
@@ -147,7 +134,7 @@ pub struct CampaignReport<'a> {
 }
 
 impl CampaignReport<'_> {
-    /// See [`FuzzReport::write_full`].
+    /// Like [`FuzzReport::write`], but adds the notes and a replay command for each finding.
     ///
     /// # Errors
     /// Fails if writing to `out` fails.

@@ -2,13 +2,12 @@
 
 use std::fmt::Write as _;
 
-use crate::campaign::Finding;
 use crate::campaign::stats::CampaignStats;
 use crate::report::ranking::{RankedResult, heading, ranked_results};
 use crate::report::replay::{self, FindingFiles};
 use crate::report::survival::full_paragraphs;
-use crate::report::{CampaignReport, FuzzReport, ReplayCache, ReportContext, details, remedy};
-use sim_runner::report::xml::XmlEscaped;
+use crate::report::{CampaignReport, details, remedy};
+use sim_runner::report::XmlEscaped;
 use sim_scenario::units::plural;
 
 const STYLE: &str = "
@@ -20,22 +19,6 @@ svg { width: 100%; height: auto; }
 polyline { fill: none; stroke: currentColor; stroke-width: 2; }
 text { fill: currentColor; font-size: 12px; }
 ";
-
-/// Renders the page, with the most harmful findings first.
-#[must_use]
-pub fn page(stats: &CampaignStats, findings: &[Finding]) -> String {
-    page_with_context(stats, findings, &ReportContext::default())
-}
-
-/// Like [`page`], but adds the notes and marks the failed promises.
-#[must_use]
-pub fn page_with_context(
-    stats: &CampaignStats,
-    findings: &[Finding],
-    context: &ReportContext,
-) -> String {
-    render(&FuzzReport { stats, findings }.with_context(context, &ReplayCache::default()))
-}
 
 /// Renders the page of a campaign.
 #[must_use]
@@ -90,7 +73,7 @@ fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_
     };
 
     let cases = report.stats.violations.get(&finding.signature).map_or(0, |cases| cases.count);
-    let FindingFiles { scenario, timeline } = replay::finding_files_with_cache(
+    let FindingFiles { scenario, timeline } = replay::render_finding_files(
         finding,
         (cases, report.stats.case_count),
         true,
@@ -144,7 +127,7 @@ mod tests {
     use super::*;
     use crate::campaign::stats::FailingCases;
     use crate::{Signature, SignatureKind};
-    use sim_engine::invariants::Invariant;
+    use sim_engine::Invariant;
 
     #[test]
     fn chart_steps_at_each_first_seed() {

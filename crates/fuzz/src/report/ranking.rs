@@ -8,8 +8,8 @@ use crate::campaign::stats::FailingCases;
 use crate::report::CampaignReport;
 use crate::report::command::finding_id;
 use crate::trial::harm::HarmMetric;
-use sim_core::shared_sort::SharedSort;
-use sim_engine::invariants::Harm;
+use sim_core::SharedSort;
+use sim_engine::Harm;
 
 /// The most findings on the screen.
 const SHOWN_FINDINGS_MAX: usize = 3;

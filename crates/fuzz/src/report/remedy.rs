@@ -8,8 +8,7 @@ use crate::report::harm::format_rounded;
 use crate::report::layout::{wrap, wrap_with_indents};
 use crate::report::{exhaustive, finding_id};
 use crate::trial::experiment::PairedFailures;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
+use sim_core::{Seed, Span};
 use sim_scenario::units::plural;
 
 /// Returns the verdict and its evidence, followed by a blank line.

@@ -10,15 +10,15 @@ use crate::report::layout::escape_control_chars;
 use crate::report::origin::describe_origin;
 use crate::shrink::ShrunkCase;
 
-use sim_core::rng::Seed;
-use sim_scenario::file::ScenarioFile;
+use sim_core::Seed;
+use sim_scenario::ScenarioFile;
 
 /// The contents of the files in a finding's directory.
 #[derive(Debug)]
-pub struct FindingFiles {
+pub(crate) struct FindingFiles {
     /// The shrunk scenario, with a comment header that explains the finding.
-    pub scenario: String,
-    pub timeline: String,
+    pub(crate) scenario: String,
+    pub(crate) timeline: String,
 }
 
 /// Serialises a test case as TOML.
@@ -73,16 +73,10 @@ fn header(target: &Signature, explanation: &ViolationExplanation) -> String {
     header
 }
 
-/// Renders the files for a finding whose signature occurred in `failing_cases` out of `plans` test cases.
+/// Renders the files for a finding whose signature occurred in `failing_cases` out of `cases` test
+/// cases. `has_unshrunk` is false if no `first.toml` accompanies the files.
 #[must_use]
-pub fn finding_files(finding: &Finding, (failing_cases, cases): (u64, u64)) -> FindingFiles {
-    finding_files_with_cache(finding, (failing_cases, cases), true, &ReplayCache::default())
-}
-
-/// Like [`finding_files`], but reuses the runs in `replays`. `has_unshrunk` is false if no
-/// `first.toml` accompanies the files.
-#[must_use]
-pub fn finding_files_with_cache(
+pub(crate) fn render_finding_files(
     finding: &Finding,
     (failing_cases, cases): (u64, u64),
     has_unshrunk: bool,

@@ -11,7 +11,7 @@ use crate::causes::known::KnownIssue;
 use crate::causes::layout::PlacementProblem;
 use crate::trial;
 use crate::trial::replay_result::ReplayResult;
-use sim_core::rng::Seed;
+use sim_core::Seed;
 use sim_scenario::plan::{Plan, PlannedStep};
 
 /// A cache that all reports of one campaign share.

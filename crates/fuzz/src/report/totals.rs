@@ -8,9 +8,8 @@ use crate::report::harm::{describe_permanent_faults, format_rounded};
 use crate::report::{CampaignReport, comma_separated};
 use crate::trial::coverage::CoveragePoint;
 use crate::trial::harm::{HarmCount, HarmKind};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
-use sim_engine::invariants::{Exemption, Invariant};
+use sim_core::{SharedSort, Span};
+use sim_engine::{Exemption, Invariant};
 use sim_scenario::units::plural;
 
 /// Returns a line for each kind of harm that occurred, with the seed of its worst test case.

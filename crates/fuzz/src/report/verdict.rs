@@ -12,7 +12,8 @@ use crate::report::survival::{ScriptReport, SurvivalReport, numbered_step};
 use crate::report::{CampaignReport, comma_separated, entry};
 use crate::trial::signature::Signature;
 use sim_runner::interpreter::ALWAYS_PERIOD;
-use sim_scenario::units::{human_readable, plural};
+use sim_scenario::durations::human_readable;
+use sim_scenario::units::plural;
 
 /// The most kinds of faults that are listed by name.
 const NAMED_KINDS_MAX: usize = 5;
@@ -132,7 +133,7 @@ impl CampaignReport<'_> {
 
     /// Counts the test cases that have a violation.
     #[must_use]
-    pub fn violations(&self) -> String {
+    fn violations(&self) -> String {
         let cases = plural(self.stats.case_count as usize, "test case");
         if self.stats.violations.is_empty() {
             return format!("no violation in {cases}");

@@ -3,8 +3,8 @@
 use crate::generate::{FIRST_PORT, added_node_id, is_extra_node};
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::renumber::{self, index_without};
-use sim_engine::network::NodeNo;
-use sim_scenario::located::Located;
+use sim_engine::NodeNo;
+use sim_scenario::Located;
 use sim_scenario::step::{Entry, Step};
 
 /// Returns candidates that each make one change: remove an added node and its steps, compact the

@@ -7,15 +7,11 @@ use crate::trial;
 use crate::trial::change::seeds_starting_with;
 use crate::trial::promise::is_promise;
 use crate::trial::signature::Signature;
-use sim_core::time::{Span, Wall};
-use sim_scenario::file::{ScenarioFile, ScriptStep};
-use sim_scenario::located::Located;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_core::{Span, Wall};
 use sim_scenario::plan::Plan;
-use sim_scenario::source::Source;
 use sim_scenario::step::{self, Context, Entry, Step};
-use sim_scenario::template;
 use sim_scenario::words::Line;
+use sim_scenario::{Located, NodeDirectory, ScenarioFile, ScriptStep, Source, template};
 
 /// The number of extra seeds to try before giving up on a test case.
 const EXTRA_SEEDS: u64 = 6;

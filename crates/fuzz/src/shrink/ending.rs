@@ -8,8 +8,8 @@ use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::trial;
 use crate::trial::promise::{self, is_fault, is_promise};
 use crate::trial::signature::Signature;
-use sim_core::time::Span;
-use sim_engine::invariants::{Harm, Invariant};
+use sim_core::Span;
+use sim_engine::{Harm, Invariant};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Pattern, Step};
 

@@ -6,10 +6,10 @@ use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::promise::PromiseGuard;
 use crate::trial;
 use crate::trial::signature::Signature;
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::Invariant;
-use sim_runner::options::Options;
-use sim_scenario::file::ScenarioFile;
+use sim_core::{Span, Time};
+use sim_engine::Invariant;
+use sim_runner::Options;
+use sim_scenario::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 

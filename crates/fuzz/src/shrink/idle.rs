@@ -2,7 +2,7 @@
 
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::ending;
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::step::{Entry, Step};
 
 const SECOND: Span = Span::secs(1);

@@ -35,10 +35,9 @@ use crate::shrink::search::ShrinkSearch;
 use crate::trial;
 use crate::trial::server_evidence::ServerEvidence;
 use crate::trial::signature::Signature;
-use sim_engine::invariants::{Harm, Invariant};
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
+use sim_engine::{Harm, Invariant};
 use sim_scenario::step::{Entry, Step};
+use sim_scenario::{Located, ScenarioFile};
 
 /// The result of shrinking a test case.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,10 +5,9 @@ use std::num::NonZeroU32;
 use crate::generate::reshard_setup_requests;
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::renumber::{self, index_without};
-use sim_engine::network::NodeNo;
-use sim_scenario::file::ClusterTable;
-use sim_scenario::located::Located;
+use sim_engine::NodeNo;
 use sim_scenario::step::{CliRunMode, Command, Entry, Step};
+use sim_scenario::{ClusterTable, Located};
 
 /// The minimum number of masters. With fewer than three, losing one master leaves no majority for a
 /// failover, so a smaller cluster could trigger the same violation for a different reason.

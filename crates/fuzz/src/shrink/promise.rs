@@ -6,14 +6,10 @@
 use crate::shrink::ending::ScriptClock;
 use crate::trial::promise::{self, is_fault, is_promise};
 use crate::trial::signature::Signature;
-use sim_engine::invariants::settling_bound;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::Counter;
+use sim_core::Span;
+use sim_engine::{Counter, NodeNo, settling_bound};
 use sim_runner::interpreter::ClusterView;
-
-use sim_core::time::Span;
-use sim_runner::options::Options;
-use sim_runner::simulator::view::WorldView;
+use sim_runner::{Options, WorldView};
 use sim_scenario::condition::Comparison;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{ProcessAction, Step, WorkloadAssertion, WorkloadOperand};

@@ -6,10 +6,9 @@
 use std::cmp::Ordering;
 
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
+use sim_engine::{Fault, NodeNo, Site};
+use sim_scenario::ScenarioFile;
 use sim_scenario::condition::{Condition, PeerStatus};
-use sim_scenario::file::ScenarioFile;
 use sim_scenario::query::{ClientQuery, QueryTarget};
 use sim_scenario::step::{CatFile, Command, Entry, LetValue, Pattern, Renaming, Selector, Step};
 

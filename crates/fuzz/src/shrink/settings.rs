@@ -3,9 +3,8 @@
 use crate::base::script::starts_background_cli;
 use crate::generate::{DEFAULT_VERSION, NODE_TIMEOUT_DIRECTIVE};
 use crate::shrink::candidate::ParsedCase;
-use sim_scenario::file::{Directive, ScenarioFile};
-use sim_scenario::located::Located;
 use sim_scenario::step::Step;
+use sim_scenario::{Directive, Located, ScenarioFile};
 
 /// Returns a candidate with the workloads removed, if the test case has any.
 pub(super) fn without_clients(case: &ParsedCase) -> Vec<ParsedCase> {

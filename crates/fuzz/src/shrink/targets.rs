@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::faults::kind::FaultKind;
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::renumber::renumber_entry;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_scenario::step::{Entry, Pattern, Renaming, Step};
 
 /// The maximum number of groups that a fault's nodes are split into. In a large cluster, each

@@ -1,7 +1,7 @@
 //! The shrinking pass that rounds and shortens durations.
 
 use crate::shrink::candidate::ParsedCase;
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::step::{Entry, Pattern, Step};
 
 /// Returns candidates in which all durations before index `end` are rounded, the coarsest first.

@@ -3,24 +3,22 @@
 use std::fmt;
 
 use crate::trial::names::serde_by_name;
-use sim_core::rng::Seed;
-use sim_core::rules::{Rule, Version};
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
+use sim_core::{Rule, Seed, Version};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
+use sim_scenario::{Located, ScenarioFile};
 
 /// An override that enables or disables one version rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RuleChange {
     pub rule: Rule,
     /// True to enable the rule, false to disable it.
-    pub enabled: bool,
+    pub(crate) enabled: bool,
 }
 
 impl RuleChange {
     /// Returns two changes for every rule: one that enables it and one that disables it.
-    pub fn all() -> impl Iterator<Item = RuleChange> {
+    pub(crate) fn all() -> impl Iterator<Item = RuleChange> {
         let rules = Rule::ALL.iter().filter(|rule| !rule.is_retired());
         rules.flat_map(|&rule| [true, false].map(|enabled| RuleChange { rule, enabled }))
     }
@@ -65,7 +63,7 @@ impl RuleChange {
 
     /// Returns the names of the versions that already include this change.
     #[must_use]
-    pub fn versions(self) -> Vec<&'static str> {
+    pub(crate) fn versions(self) -> Vec<&'static str> {
         let matching =
             Version::ALL.iter().filter(|(_, version)| version.has(self.rule) == self.enabled);
         matching.map(|(name, _)| *name).collect()
@@ -73,7 +71,7 @@ impl RuleChange {
 
     /// Returns the sign and the rule's display name, for use in reports.
     #[must_use]
-    pub fn display_name(self) -> String {
+    pub(crate) fn display_name(self) -> String {
         format!("{}{}", if self.enabled { '+' } else { '-' }, self.rule.display_name())
     }
 }

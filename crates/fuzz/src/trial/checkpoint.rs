@@ -9,10 +9,9 @@ use crate::trial::promise::PromiseLog;
 use crate::trial::{
     LoggedTrial, SIMULATED_EVENTS, TrialObserver, build_logged_trial, check_all_promises,
 };
-use sim_core::time::Time;
-use sim_engine::world::World;
-use sim_runner::options::{Options, Sampler};
-use sim_runner::simulator::paused::{PausedRun, ResumedRunResult};
+use sim_core::Time;
+use sim_engine::World;
+use sim_runner::{Options, PausedRun, ResumedRunResult, Sampler};
 use sim_scenario::plan::Plan;
 
 /// A paused test case. It stands for every plan with the same settings and the same steps so far.

@@ -2,19 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
-use sim_core::time::Time;
-use sim_engine::workload::{WorkloadSummary, WriteLossCause};
+use sim_core::Time;
+use sim_engine::{WorkloadSummary, WriteLossCause};
 use sim_scenario::plan::Plan;
 
 /// The results of all workloads of a run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClientImpact {
-    pub longest_outage_ms: u64,
+pub(crate) struct ClientImpact {
+    pub(crate) longest_outage_ms: u64,
     /// The acknowledged writes that are lost, or that only stopped nodes have.
-    pub lost_writes: u64,
+    pub(crate) lost_writes: u64,
     /// Whether writes are lost because a master without an AOF has restarted.
     #[serde(default)]
-    pub reverts_to_snapshot: bool,
+    pub(crate) reverts_to_snapshot: bool,
 }
 
 impl ClientImpact {

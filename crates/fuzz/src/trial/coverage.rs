@@ -6,11 +6,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use sim_core::id::Ids;
-use sim_engine::invariants::{Invariant, Report};
-use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, PfailReason, PromotionBasis, VoteDenial};
+use sim_core::Ids;
+use sim_engine::{Invariant, Observer, RecordPayload, Report, Subscription, WorldRecord};
+use sim_node::{Coverage, FailEvidence, Notice, PfailReason, PromotionBasis, VoteDenial};
 
 /// Declares [`CoveragePoint`], the list of its variants and their descriptions.
 macro_rules! rule_hits {
@@ -137,7 +135,7 @@ impl CoveragePoint {
 
 /// An observer that counts each `CoveragePoint`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct CoverageCounter(pub BTreeMap<CoveragePoint, u64>);
+pub(crate) struct CoverageCounter(pub BTreeMap<CoveragePoint, u64>);
 
 impl CoverageCounter {
     pub(crate) fn of(decisions: &[Notice]) -> CoverageCounter {
@@ -170,8 +168,8 @@ impl Observer for CoverageCounter {
 /// The decisions and invariants that test cases may have exercised without leaving evidence.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlindSpots {
-    pub paths: BTreeSet<CoveragePoint>,
-    pub invariants: BTreeSet<Invariant>,
+    pub(crate) paths: BTreeSet<CoveragePoint>,
+    pub(crate) invariants: BTreeSet<Invariant>,
 }
 
 impl BlindSpots {

@@ -31,15 +31,15 @@ const REDUCTION_MIN: u32 = 4;
 
 /// The number of fresh seeds with which a test case fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FailureCount {
-    pub failed: u32,
-    pub seeds: u32,
+pub(crate) struct FailureCount {
+    pub(crate) failed: u32,
+    pub(crate) seeds: u32,
 }
 
 impl FailureCount {
     /// Returns true if there are too few failures to show that any change helps.
     #[must_use]
-    pub fn is_too_rare(self) -> bool {
+    pub(crate) fn is_too_rare(self) -> bool {
         self.failed < FAILURES_MIN
     }
 }
@@ -47,9 +47,9 @@ impl FailureCount {
 /// The numbers of failures without and with a change, on the same fresh seeds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PairedFailures {
-    pub seeds: u32,
-    pub unchanged: u32,
-    pub changed: u32,
+    pub(crate) seeds: u32,
+    pub(crate) unchanged: u32,
+    pub(crate) changed: u32,
 }
 
 impl PairedFailures {
@@ -91,7 +91,7 @@ impl<'a> Experiment<'a> {
 
     /// Returns the first of the consecutive fresh seeds, which never include the test case's own.
     #[must_use]
-    pub fn first_seed(&self) -> u64 {
+    pub(crate) fn first_seed(&self) -> u64 {
         let next_block = FIRST_SEED + 1_000;
         if (FIRST_SEED..next_block).contains(&self.plan.header.seed.0) {
             next_block
@@ -102,7 +102,7 @@ impl<'a> Experiment<'a> {
 
     /// Measures how often the unchanged test case fails.
     #[must_use]
-    pub fn measure_recurrence(&self) -> FailureCount {
+    pub(crate) fn measure_recurrence(&self) -> FailureCount {
         let mut seeds = FAILURES_MIN;
         loop {
             let count = FailureCount { failed: self.failures(seeds), seeds };
@@ -184,7 +184,7 @@ fn count(indices: Range<u32>, fails: impl Fn(u32) -> bool + Sync) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed};
 
     #[test]
     fn only_a_large_and_significant_drop_helps() {

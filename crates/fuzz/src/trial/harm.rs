@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::trial;
 use crate::trial::signature::Signature;
-use sim_core::time::Span;
-use sim_engine::invariants::{Harm, Invariant, Report};
-use sim_scenario::file::ScenarioFile;
+use sim_core::Span;
+use sim_engine::{Harm, Invariant, Report};
+use sim_scenario::ScenarioFile;
 
 /// Returns the harm of running `file` on the model to the end of its script, as `sim run` does.
 #[must_use]
-pub fn of_scenario(file: &ScenarioFile) -> Harm {
+pub(crate) fn of_scenario(file: &ScenarioFile) -> Harm {
     let run = trial::load(file).map(|plan| trial::run_case_to_end(&plan));
     run.map(|run| run.report.harm()).unwrap_or_default()
 }

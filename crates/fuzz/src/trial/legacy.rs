@@ -263,7 +263,7 @@ pub(crate) fn messages(id: &str) -> impl Iterator<Item = &'static str> {
 mod tests {
     use super::*;
     use crate::Signature;
-    use sim_engine::invariants::ViolationKind;
+    use sim_engine::ViolationKind;
 
     #[test]
     fn former_messages_parse_as_current_signatures() {

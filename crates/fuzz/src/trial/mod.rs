@@ -3,10 +3,10 @@
 pub(crate) mod change;
 pub(crate) mod checkpoint;
 mod clients;
-pub mod coverage;
-pub mod experiment;
+pub(crate) mod coverage;
+pub(crate) mod experiment;
 pub(crate) mod find_first;
-pub mod harm;
+pub(crate) mod harm;
 pub(crate) mod legacy;
 pub(crate) mod names;
 mod progress;
@@ -16,29 +16,30 @@ pub(crate) mod server_evidence;
 pub(crate) mod signature;
 pub(crate) mod statistics;
 
+pub use crate::trial::coverage::{BlindSpots, CoveragePoint};
+pub use crate::trial::experiment::{Experiment, PairedFailures};
+pub use crate::trial::harm::{CaseHarm, HarmCount, HarmKind};
+pub use crate::trial::progress::PhaseProgress;
+pub use crate::trial::promise::broken_promises;
+pub use crate::trial::server_evidence::ServerEvidence;
+
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use crate::trial::clients::ClientImpact;
+pub(crate) use crate::trial::clients::ClientImpact;
 use crate::trial::coverage::CoverageCounter;
-pub use crate::trial::progress::PhaseProgress;
-pub use crate::trial::promise::broken_promises;
 use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
-use sim_core::id::Ids;
-use sim_core::time::Time;
-use sim_engine::invariants::{Invariant, Report};
-use sim_engine::workload;
-use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_runner::cancellation;
-use sim_runner::execution::Finished;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Summary};
+use sim_core::{Ids, Time};
+use sim_engine::{
+    Invariant, Observer, RecordPayload, Report, Subscription, WorkloadSummary, WorldRecord,
+};
+use sim_runner::{Ending, Finished, Options, Summary, cancellation};
+use sim_scenario::ScenarioFile;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
@@ -57,13 +58,13 @@ pub(crate) fn count_events(summary: &Summary) {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrialResult {
-    pub ending: Ending,
+    pub(crate) ending: Ending,
     pub violations: BTreeSet<Signature>,
     pub report: Report,
     /// The protocol decisions that the run exercised.
-    pub coverage: CoverageCounter,
+    pub(crate) coverage: CoverageCounter,
     /// The `expect` steps that were checked and held.
-    pub passed_expectations: BTreeSet<String>,
+    pub(crate) passed_expectations: BTreeSet<String>,
 }
 
 impl TrialResult {
@@ -78,7 +79,7 @@ pub(crate) struct LoggedTrial {
     pub(crate) summary: Summary,
     pub(crate) log: EventLog,
     /// The results of the workloads, if the run has audited them.
-    pub(crate) workloads: Vec<workload::WorkloadSummary>,
+    pub(crate) workloads: Vec<WorkloadSummary>,
     /// The time at which the last delayed step is due. In a search of failure domains, that is the
     /// time of the fault.
     pub(crate) schedule_start: Option<Time>,
@@ -124,19 +125,6 @@ pub fn expected_invariants(plan: &Plan) -> Vec<Invariant> {
         }
     }
     Invariant::ALL.to_vec()
-}
-
-/// Returns a copy of `file` without injected defects, or `None` if it has none.
-#[must_use]
-pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
-    let mut fixed = file.clone();
-    if let Some(cluster) = &mut fixed.cluster {
-        cluster.value.defects = None;
-    }
-    for node in &mut fixed.node {
-        node.value.defects = None;
-    }
-    (fixed != *file).then_some(fixed)
 }
 
 /// Runs a test case, stopping early once the cluster is quiescent.
@@ -257,7 +245,7 @@ pub(crate) fn run_until(
     options: &Options,
     should_stop: &dyn Fn(&Report) -> bool,
 ) -> Finished {
-    let finished = sim_runner::execution::run_until_violation(plan, options, None, should_stop);
+    let finished = sim_runner::run_until_violation(plan, options, None, should_stop);
     count_events(&finished.summary);
     finished
 }
@@ -304,12 +292,8 @@ pub(crate) fn run_and_audit(plan: &Plan, options: &Options) -> LoggedTrial {
 
 fn run_with(plan: &Plan, options: &Options, mut promises: PromiseLog<'_>) -> LoggedTrial {
     let observer = Rc::new(RefCell::new(TrialObserver::default()));
-    let finished = sim_runner::execution::run_watched(
-        plan,
-        options,
-        &mut promises,
-        Some(Box::new(Rc::clone(&observer))),
-    );
+    let finished =
+        sim_runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&observer))));
     count_events(&finished.summary);
     build_logged_trial(finished, observer.take(), promises)
 }
@@ -346,8 +330,8 @@ mod tests {
     use super::*;
     use crate::campaign::Campaign;
     use crate::profile::Profile;
-    use sim_core::rng::Seed;
-    use sim_runner::record::Silence;
+    use sim_core::Seed;
+    use sim_runner::Silence;
 
     fn compare_with_text(seeds: u64) {
         for (version, seed) in
@@ -356,8 +340,7 @@ mod tests {
             let mut profile = Profile::default();
             profile.version = Some(version);
             let case = crate::generate::case(Seed(seed), &profile, None);
-            let run =
-                |plan: Plan| sim_runner::execution::run(&plan, &early_exit_options(), &mut Silence);
+            let run = |plan: Plan| sim_runner::run(&plan, &early_exit_options(), &mut Silence);
             let direct = run(case.plan().unwrap());
             let written = run(load(&case.into_file()).unwrap());
             assert_eq!(direct.summary.fingerprint, written.summary.fingerprint, "{seed}");

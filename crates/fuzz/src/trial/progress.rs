@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use sim_runner::stopwatch::Stopwatch;
+use sim_runner::Stopwatch;
 
 #[derive(Default)]
 pub struct PhaseProgress {

@@ -5,14 +5,11 @@ use std::ops::ControlFlow;
 
 use crate::trial;
 use crate::trial::signature::Signature;
-use sim_core::time::Time;
-use sim_engine::workload::{self, WorkloadDriver};
-use sim_engine::world::World;
-use sim_runner::cancellation;
-use sim_runner::execution::Finished;
-use sim_runner::options::Options;
-use sim_runner::record::{
-    Ending, Record, RecordEvent, Silence, Sink, SinkHooks, StepProgress, Summary,
+use sim_core::Time;
+use sim_engine::{WorkloadDriver, WorkloadSummary, World};
+use sim_runner::{
+    Ending, Finished, Options, Record, RecordEvent, Silence, Sink, SinkHooks, StepProgress,
+    Summary, cancellation,
 };
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -116,7 +113,7 @@ pub(crate) fn find_failing_run(
 /// Returns the promises that `plan` breaks in the simulator.
 pub(crate) fn broken_promises_in_model(plan: &Plan) -> BTreeSet<Signature> {
     let options = Options { without_logs: true, ..Options::default() };
-    broken_promises(plan, |plan| sim_runner::execution::run(plan, &options, &mut Silence).summary)
+    broken_promises(plan, |plan| sim_runner::run(plan, &options, &mut Silence).summary)
 }
 
 /// Returns a copy of `plan` that does not stop at a violated invariant.
@@ -141,7 +138,7 @@ pub(crate) struct PromiseLog<'a> {
     warnings: Option<Vec<Diagnostic>>,
     /// Whether to fill in `workloads`, which takes an audit of all writes.
     should_audit: bool,
-    pub(super) workloads: Vec<workload::WorkloadSummary>,
+    pub(super) workloads: Vec<WorkloadSummary>,
     pub(super) schedule_start: Option<Time>,
 }
 

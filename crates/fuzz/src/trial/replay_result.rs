@@ -6,11 +6,9 @@ use std::rc::Rc;
 
 use crate::trial;
 use crate::trial::signature::Signature;
-use sim_engine::invariants::Harm;
-use sim_engine::world::{ProcessStatus, View};
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
-use sim_scenario::file::ScenarioFile;
+use sim_engine::{Harm, ProcessStatus, View};
+use sim_runner::{Options, Silence};
+use sim_scenario::ScenarioFile;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ReplayResult {
@@ -33,7 +31,7 @@ impl ReplayResult {
         let Ok(plan) = trial::load(file) else { return ReplayResult::default() };
         let options = Options { judged: true, without_logs: true, ..Options::default() };
         let view = Rc::new(RefCell::new(View::default()));
-        let finished = sim_runner::execution::run_watched(
+        let finished = sim_runner::run_watched(
             &plan,
             &options,
             &mut Silence,

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 pub struct ServerEvidence {
     /// The product and its version.
     #[serde(rename = "server")]
-    pub server_label: String,
+    pub(crate) server_label: String,
     /// The failure that `sim run` reports.
-    pub failure: String,
+    pub(crate) failure: String,
     /// The output of `sim timeline`.
-    pub timeline: String,
+    pub(crate) timeline: String,
 }

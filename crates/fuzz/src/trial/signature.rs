@@ -7,8 +7,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::trial::legacy;
-use sim_engine::invariants::{Invariant, Report, Violation, ViolationKind};
-use sim_engine::workload::Counter;
+use sim_engine::{Counter, Invariant, Report, Violation, ViolationKind};
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
@@ -61,12 +60,12 @@ impl Signature {
     /// Returns the signature of a real server's crash, such as a failed assertion. Every scenario
     /// implicitly promises that no server crashes.
     #[must_use]
-    pub fn of_crash(site: &str) -> Signature {
+    pub(crate) fn of_crash(site: &str) -> Signature {
         Signature::of_promise(&format!("{CRASH_PREFIX}{site}"))
     }
 
     #[must_use]
-    pub fn is_crash(&self) -> bool {
+    pub(crate) fn is_crash(&self) -> bool {
         self.promise().is_some_and(|text| text.starts_with(CRASH_PREFIX))
     }
 
@@ -78,7 +77,7 @@ impl Signature {
 
     /// Returns true if the violation makes `expect invariant` fail for `invariant`.
     #[must_use]
-    pub fn violates(&self, invariant: Invariant) -> bool {
+    pub(crate) fn violates(&self, invariant: Invariant) -> bool {
         self.invariant == invariant || self.property() == Some(invariant)
     }
 

@@ -4,13 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::trigger::IssueTrigger as Trigger;
 use crate::trigger::history::{DetectorContext, UnsyncedReason};
-use sim_core::id::NodeIx;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::observe::{Fault, RecordPayload};
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, FailEvidence, NodeRole, PromotionBasis, VoteDenial};
-use sim_node::wire::packet::Epoch;
+use sim_core::{NodeIx, Span, Time};
+use sim_engine::{Fault, NodeNo, RecordPayload};
+use sim_node::{AdminCommand, Epoch, FailEvidence, NodeRole, Notice, PromotionBasis, VoteDenial};
 
 /// How long a manual failover stays in progress (§8.5).
 const MANUAL_FAILOVER_TIMEOUT: Span = Span::secs(5);

@@ -6,14 +6,9 @@ use crate::trigger::elections::ElectionHistory;
 use crate::trigger::members::MemberHistory;
 use crate::trigger::slots::MigrationHistory;
 use crate::trigger::{IssueTrigger, Triggers};
-use sim_core::id::NodeIx;
-use sim_core::time::{Span, Time};
-use sim_engine::network::graph::{Path, Paths};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::View;
-use sim_engine::world::observe::{Fault, RecordPayload};
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_core::{NodeIx, Span, Time};
+use sim_engine::{Fault, NodeNo, Path, Paths, RecordPayload, Site, View};
+use sim_node::{AdminCommand, NodeRole, Notice};
 
 /// The reason why a replica has not synced with its current master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

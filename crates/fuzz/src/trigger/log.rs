@@ -2,24 +2,20 @@
 
 use crate::trigger::Triggers;
 use crate::trigger::history::ClusterHistory;
-use sim_core::id::Ids;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_engine::world::record_log::RecordLog;
+use sim_core::{Ids, Time};
+use sim_engine::{NodeNo, Observer, RecordLog, RecordPayload, Subscription, View, WorldRecord};
 
 /// The faults, process events and notices of a run, in order.
 ///
 /// Recording only copies them, because most test cases pass and their log is never read.
 #[derive(Debug, Clone, Default)]
-pub struct EventLog {
+pub(crate) struct EventLog {
     records: RecordLog,
 }
 
 impl EventLog {
     /// Appends a record. Records of other categories than [`View::FULL_SUBSCRIPTION`] are ignored.
-    pub fn push(&mut self, at: Time, what: &RecordPayload<'_>) {
+    fn push(&mut self, at: Time, what: &RecordPayload<'_>) {
         self.records.push(at, what);
     }
 
@@ -27,7 +23,7 @@ impl EventLog {
     /// `until`. A trigger that is local to a shard counts only if one of `nodes` has belonged to
     /// that shard, or if `nodes` is empty.
     #[must_use]
-    pub fn triggers(&self, size: usize, until: Option<Time>, nodes: &[NodeNo]) -> Triggers {
+    pub(crate) fn triggers(&self, size: usize, until: Option<Time>, nodes: &[NodeNo]) -> Triggers {
         let mut history = ClusterHistory::new(size);
         self.records.replay(until, &mut |at, what| {
             // A deadline is judged before a fault or repair at the same instant takes effect.

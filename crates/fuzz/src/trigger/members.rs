@@ -8,15 +8,9 @@ use crate::trigger::quorum::{
     flags_as_failing, has_wrong_master_set, is_down_without_failover, keeps_stale_fail,
     master_count, serves_with_wrong_quorum,
 };
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::slot::owners::Owners;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::observe::{Fault, RecordPayload};
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, Coverage, FailEvidence, NodeRole};
-use sim_node::wire::packet::Epoch;
+use sim_core::{NodeIx, Owners, Span, Time, majority};
+use sim_engine::{Fault, NodeNo, RecordPayload};
+use sim_node::{AdminCommand, Coverage, Epoch, FailEvidence, NodeRole, Notice};
 
 /// How long a forgotten node stays blacklisted (§2.9).
 const BLACKLIST_TTL: Span = Span::secs(60);

@@ -16,14 +16,14 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-pub use log::EventLog;
+pub(crate) use log::EventLog;
 
-pub type Triggers = BTreeSet<IssueTrigger>;
+pub(crate) type Triggers = BTreeSet<IssueTrigger>;
 
 /// An event without which a known weakness cannot show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum IssueTrigger {
+pub(crate) enum IssueTrigger {
     /// A node votes in the epoch in which it has requested votes itself.
     #[serde(rename = "candidate-votes")]
     CandidateAlsoVotes,

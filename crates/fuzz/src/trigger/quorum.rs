@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::trigger::history::DetectorContext;
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_engine::network::NodeNo;
+use sim_core::{NodeIx, majority};
+use sim_engine::NodeNo;
 
 /// Returns the number of masters with slots, including the IDs that no process has any more.
 pub(super) fn master_count(cluster: &DetectorContext) -> usize {

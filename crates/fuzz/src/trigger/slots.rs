@@ -4,13 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::trigger::IssueTrigger as Trigger;
 use crate::trigger::history::DetectorContext;
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_core::{NodeIx, Slot, SlotSet, Span, Time, majority};
+use sim_engine::NodeNo;
+use sim_node::{AdminCommand, NodeRole, Notice};
 
 /// How long the source of an atomic migration pauses writes.
 const WRITE_PAUSE: Span = Span::secs(10);

@@ -9,12 +9,12 @@ use crate::effect::LinkEnd;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
-use sim_core::id::{Endpoint, EndpointIx, Ids};
+use sim_core::{Endpoint, EndpointIx, Ids};
 
 /// The announced endpoint and its interned index, cached to avoid a lookup for every header
 /// (§1.2.2).
 #[derive(Debug, Clone, Copy, Default)]
-pub struct AnnouncedEndpoint(Option<(Endpoint, EndpointIx)>);
+pub(crate) struct AnnouncedEndpoint(Option<(Endpoint, EndpointIx)>);
 
 /// Derives the announced address and ports from the configuration (§1.2.1).
 pub(super) fn announced_endpoint(config: &Config) -> Endpoint {

@@ -2,7 +2,7 @@
 
 use crate::bus::Bus;
 use crate::wire::flags::Flags;
-use sim_core::id::Ids;
+use sim_core::Ids;
 
 impl Bus {
     pub(crate) fn audit(&self, ids: &Ids) {

@@ -3,7 +3,7 @@
 use std::fmt::{self, Write as _};
 
 use crate::wire::packet::{MessageType, Packet};
-use sim_core::rules::Since;
+use sim_core::Since;
 
 pub(super) const COUNTS_BYTES: Since = Since::valkey(9, 1);
 

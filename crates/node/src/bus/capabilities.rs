@@ -10,7 +10,7 @@ use crate::effect::LinkId;
 use crate::table::PeerIx;
 use crate::wire::capabilities::Capabilities;
 use crate::wire::packet::Packet;
-use sim_core::rules::Since;
+use sim_core::Since;
 
 /// Redis 7.0 announces support only if it has a hostname to send.
 const ALWAYS_ANNOUNCES_EXTENSIONS: Since = Since::redis(7, 2);

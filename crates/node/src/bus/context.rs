@@ -14,10 +14,8 @@ use crate::bus::Bus;
 use crate::config::Config;
 use crate::effect::Ctx;
 use crate::effect::end::CrashCause;
-use sim_core::id::Endpoint;
-use sim_core::slot::SlotSet;
-use sim_core::text::log::Level;
-use sim_core::time::Millis;
+use sim_core::text::Level;
+use sim_core::{Endpoint, Millis, SlotSet};
 
 /// A change that the bus asks the node to make.
 #[derive(Debug)]

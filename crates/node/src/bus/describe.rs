@@ -7,9 +7,8 @@ use crate::bus::bytes::COUNTS_BYTES;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{COUNTERS, Epoch};
-use sim_core::id::{Ids, NodeId};
-use sim_core::rules::Since;
 use sim_core::text::format_with;
+use sim_core::{Ids, NodeId, Since};
 
 const SHOWS_FAILED_NODES: Since = Since::valkey(9, 0);
 const SHOWS_BUFFER_LIMIT: Since = Since::redis(7, 0);
@@ -41,7 +40,7 @@ impl Bus {
 
     /// Returns one node's `CLUSTER NODES` line, without the newline (§10.2).
     #[must_use]
-    pub fn node_line(&self, ids: &Ids, ix: PeerIx) -> String {
+    pub(crate) fn node_line(&self, ids: &Ids, ix: PeerIx) -> String {
         format_with(|out| self.listing(ids).write_line_of(out, ix))
     }
 
@@ -159,7 +158,7 @@ fn write_counters(
 mod tests {
     use super::*;
     use crate::lab::{Lab, id, slot};
-    use sim_core::time::Millis;
+    use sim_core::Millis;
 
     #[test]
     fn node_line_has_all_fields_10_2() {

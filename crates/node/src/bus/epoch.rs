@@ -13,7 +13,7 @@ impl Bus {
     /// Returns the highest of `currentEpoch` and all known config epochs (`clusterGetMaxEpoch`,
     /// §2.8.1).
     #[must_use]
-    pub fn max_epoch(&self) -> Epoch {
+    pub(crate) fn max_epoch(&self) -> Epoch {
         let table = &self.table;
         let greatest = table.order().iter().map(|&ix| table.peer(ix).config_epoch).max();
         greatest.unwrap_or_default().max(self.current_epoch)
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
     use crate::lab::{Lab, id};
     use crate::wire::packet::MessageType;
-    use sim_core::rules::{Defect, Rule, Version};
+    use sim_core::{Defect, Rule, Version};
 
     #[test]
     fn max_epoch_covers_all_nodes_2_8_1() {

@@ -13,9 +13,7 @@ use crate::table::{PeerIx, PeerNameTable};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use crate::wire::section::AnnouncedNames;
-use sim_core::id::{Ids, NodeId};
-use sim_core::rules::Version;
-use sim_core::time::{Millis, Span};
+use sim_core::{Ids, Millis, NodeId, Span, Version};
 
 /// The initial `nodes.conf` contents shared by all nodes of a pre-formed cluster.
 #[derive(Debug)]
@@ -85,14 +83,7 @@ impl FormedCluster {
         self
     }
 
-    /// Returns the initial `nodes.conf` for member `me`, using `written` as the save time. Returns
-    /// `None` if `me` is not a member (§12.1).
-    #[must_use]
-    pub fn config_text(&self, me: NodeId, written: Millis) -> Option<String> {
-        self.config_text_of(Version::default(), me, written)
-    }
-
-    /// Like [`config_text`](Self::config_text), but with shard IDs if `version` stores them. A real
+    /// Returns the `nodes.conf` of member `me`, with shard IDs if `version` stores them. A real
     /// server would otherwise start with random ones.
     #[must_use]
     pub fn config_text_of(&self, version: Version, me: NodeId, written: Millis) -> Option<String> {

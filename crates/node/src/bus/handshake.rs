@@ -6,8 +6,7 @@ use crate::effect::{Ctx, LinkEnd, LinkId, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
-use sim_core::id::{Endpoint, Ids, NodeId};
-use sim_core::time::Millis;
+use sim_core::{Endpoint, Ids, Millis, NodeId};
 
 /// The minimum handshake timeout, which applies if the node timeout is shorter (§1.1).
 const MIN_HANDSHAKE_TIMEOUT: Millis = Millis(1_000);
@@ -19,7 +18,7 @@ pub(super) fn handshake_timeout(config: &Config) -> Millis {
 impl Bus {
     /// Starts a handshake with the node at `to`. Returns false if one is already in progress for
     /// the same IP, port and bus port (§3.8.1).
-    pub fn start_handshake(&mut self, ctx: &mut Ctx<'_>, to: Endpoint) -> bool {
+    pub(crate) fn start_handshake(&mut self, ctx: &mut Ctx<'_>, to: Endpoint) -> bool {
         if self.is_handshake_in_progress(ctx.ids, to) {
             return false;
         }
@@ -195,7 +194,7 @@ mod tests {
     use crate::lab::{Lab, endpoint, id};
     use crate::wire::flags::Flags;
     use crate::wire::packet::{Epoch, MessageType};
-    use sim_core::id::Endpoint;
+    use sim_core::Endpoint;
 
     fn meet(lab: &mut Lab, from: usize, to: usize) {
         lab.act(from, |node, ctx| node.bus.start_handshake(ctx, endpoint(to)));
@@ -262,7 +261,7 @@ mod tests {
         let mut lab = Lab::alone(1);
         let nowhere = Endpoint { cport: 9, ..endpoint(7) };
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, nowhere));
-        lab.node(0).config.node_timeout = sim_core::time::Millis(300);
+        lab.node(0).config.node_timeout = sim_core::Millis(300);
         lab.run(1_000);
         assert_eq!(lab.node(0).bus.table.len(), 2, "the timeout should be at least one second");
         lab.run(200);
@@ -303,7 +302,7 @@ mod tests {
     /// Returns the first message on each of two successive links to a node that never answers.
     fn first_messages(version: &str) -> Vec<MessageType> {
         let mut lab = Lab::alone(2);
-        lab.set_version(sim_core::rules::Version::named(version).unwrap());
+        lab.set_version(sim_core::Version::named(version).unwrap());
         lab.isolate(0);
         meet(&mut lab, 0, 1);
         let mut kinds = Vec::new();

@@ -13,8 +13,7 @@ use crate::table::PeerIx;
 use crate::wire::capabilities::Capabilities;
 use crate::wire::packet::Packet;
 use crate::wire::section::AnnouncedNames;
-use sim_core::id::{Ids, NodeId, NodeIx};
-use sim_core::rules::Since;
+use sim_core::{Ids, NodeId, NodeIx, Since};
 
 const HAS_HOST_NAMES: Since = Since::redis(7, 0);
 /// In Redis 7.0, a new hostname only reaches `nodes.conf` when another change is saved.
@@ -192,8 +191,7 @@ impl Bus {
 mod tests {
     use super::*;
     use crate::lab::{CLIENT, Lab};
-    use sim_core::resp::{Reply, args};
-    use sim_core::rules::Version;
+    use sim_core::{Reply, Version, args};
 
     /// Returns a cluster of three masters running `version`. Node 1 announces a hostname and a
     /// human-readable name.

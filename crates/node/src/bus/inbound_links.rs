@@ -15,7 +15,7 @@ use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// The longest time between two scans for missing links. It does not exceed the handshake timeout,
 /// so a link that is lost after one scan is noticed in time by the next.
@@ -27,7 +27,7 @@ const NO_LINK: u32 = u32::MAX;
 ///
 /// A link is bound to its peer by the first packet on it.
 #[derive(Debug, Clone, Default)]
-pub struct InboundLinks {
+pub(crate) struct InboundLinks {
     /// The ID of each peer's most recent inbound link if it is still open, and otherwise `NO_LINK`.
     links: Vec<u32>,
     /// The time at which each peer's link was lost or MEET was last sent to it.
@@ -202,7 +202,7 @@ mod tests {
     use crate::effect::{Input, LinkEnd, LinkId};
     use crate::lab::{Lab, id, ip};
     use crate::wire::packet::MessageType;
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     #[test]
     fn new_inbound_link_closes_the_old_one() {

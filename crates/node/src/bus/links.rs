@@ -5,9 +5,8 @@ use crate::effect::{Ctx, Effect, LinkEnd, LinkLoss};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
-use sim_core::id::{Endpoint, NodeId};
-use sim_core::text::log::Level;
-use sim_core::time::Millis;
+use sim_core::text::Level;
+use sim_core::{Endpoint, Millis, NodeId};
 
 impl Bus {
     /// Closes the outbound link to a node, if there is one (§3.6).
@@ -124,7 +123,7 @@ mod tests {
     use super::*;
     use crate::effect::Input;
     use crate::lab::{Lab, endpoint, id};
-    use sim_core::id::{Endpoint, Ids};
+    use sim_core::{Endpoint, Ids};
 
     #[test]
     fn link_exists_while_connecting_3_1_3() {

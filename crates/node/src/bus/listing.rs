@@ -16,9 +16,8 @@ use crate::table::{NodeEntry, PeerIx, TableSnapshot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use crate::wire::section::AnnouncedNames;
-use sim_core::id::{Ids, NodeId};
-use sim_core::slot::Slot;
 use sim_core::text::push_number;
+use sim_core::{Ids, NodeId, Slot};
 
 /// The number of bytes reserved for each `CLUSTER NODES` line. Most lines are shorter.
 const LINE_BYTES: usize = 160;

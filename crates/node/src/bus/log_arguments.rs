@@ -8,11 +8,7 @@ use crate::bus::{Bus, ShardId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, Packet};
-use sim_core::id::{Endpoint, Ids, NodeId};
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::slot::Slot;
-use sim_core::time::Millis;
+use sim_core::{Endpoint, Ids, Millis, NodeId, Release, Since, Slot};
 
 const NAME_DEFAULTS_TO_ADDRESS: Since = Since::valkey(9, 1);
 

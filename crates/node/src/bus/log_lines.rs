@@ -16,13 +16,8 @@ use crate::logging::{DEMOTED_LEVEL, MASTER_TERM};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, Packet};
-use sim_core::id::{Endpoint, NodeId};
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::slot::Slot;
-use sim_core::text::format_with;
-use sim_core::text::log::{Level, Role};
-use sim_core::time::Millis;
+use sim_core::text::{Level, Role, format_with};
+use sim_core::{Endpoint, Millis, NodeId, Release, Since, Slot};
 
 // Release ranges for the `only` and `in` clauses below. The first matching `in` clause wins.
 const VALKEY: Since = Since::VALKEY;
@@ -444,8 +439,8 @@ impl fmt::Display for FakePointer {
 mod tests {
     use super::*;
     use crate::lab::{Lab, id};
-    use sim_core::rules::Version;
-    use sim_core::rules::version::Release::{Redis, Valkey};
+    use sim_core::Release::{Redis, Valkey};
+    use sim_core::Version;
 
     #[test]
     fn wording_depends_on_release() {

@@ -6,11 +6,11 @@ use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
-use sim_core::id::NodeIx;
+use sim_core::NodeIx;
 
 impl Bus {
     /// Removes a node and every reference to it (`clusterDelNode`, §2.5).
-    pub fn remove_node(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
+    pub(crate) fn remove_node(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         // Unassign its slots, and close the migrations that involve it.
         self.slots.migrating.retain(|_, target| *target != ix);
         self.slots.importing.retain(|_, source| *source != ix);
@@ -127,7 +127,7 @@ mod tests {
     use crate::effect::Effect;
     use crate::lab::{Lab, slot};
     use crate::wire::flags::Flags;
-    use sim_core::rules::Defect;
+    use sim_core::Defect;
 
     #[test]
     fn nothing_points_to_a_deleted_node_2_5() {

@@ -5,7 +5,7 @@ use crate::config::Config;
 use crate::effect::Notice;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// A summary of the replica counts of all masters (§7.4.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -20,7 +20,7 @@ struct ReplicaCounts {
 
 /// Cached replica counts, keyed by the table's topology counter and this node's master.
 #[derive(Debug, Clone, Default)]
-pub struct ReplicaCountCache {
+pub(crate) struct ReplicaCountCache {
     key: Option<(u64, Option<PeerIx>)>,
     counts: ReplicaCounts,
 }
@@ -213,7 +213,7 @@ impl Bus {
 mod tests {
     use super::*;
     use crate::lab::{Lab, id};
-    use sim_core::rules::{Rule, Version};
+    use sim_core::{Rule, Version};
 
     /// Returns a converged cluster with three masters. Nodes 3 and 6 replicate node 0, nodes 4 and
     /// 7 replicate node 1, and node 5 replicates node 2.

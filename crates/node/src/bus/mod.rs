@@ -57,7 +57,7 @@ mod claims;
 mod context;
 mod cron;
 mod describe;
-pub mod election;
+mod election;
 mod epoch;
 mod failure;
 mod formed;
@@ -69,10 +69,10 @@ mod links;
 mod listing;
 mod log_arguments;
 mod log_lines;
-pub mod manual_failover;
+pub(crate) mod manual_failover;
 mod membership;
 mod migration;
-pub mod nodes_conf;
+pub(crate) mod nodes_conf;
 mod observe;
 mod open_slots;
 mod persist;
@@ -84,7 +84,7 @@ mod send;
 mod shards;
 mod siblings;
 mod slot_commands;
-mod slots;
+pub(crate) mod slots;
 mod state;
 mod todo;
 mod variation;
@@ -107,36 +107,31 @@ use crate::effect::admission::DownReason;
 use crate::table::{PeerIx, Table};
 use crate::wire::capabilities::PeerCapabilities;
 use crate::wire::packet::{COUNTERS, Epoch};
-use sim_core::id::NodeIx;
-use sim_core::rng::RngStream;
-use sim_core::rules::Rules;
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
+use sim_core::{Millis, NodeIx, RngStream, Rules, SlotSet};
 
-pub use crate::table::GossipScratch;
-pub use address::AnnouncedEndpoint;
+pub(crate) use address::AnnouncedEndpoint;
 pub(crate) use context::{BusCtx, BusStep, Decision, ReplicationStatus};
 pub use formed::FormedCluster;
-pub use inbound_links::InboundLinks;
+pub(crate) use inbound_links::InboundLinks;
 use log_lines::{BusLine, ShardId};
-pub use migration::ReplicaCountCache;
+pub(crate) use migration::ReplicaCountCache;
 pub(crate) use receive::Publication;
-pub use send::BroadcastTarget;
-pub use shards::Shards;
-pub use siblings::Siblings;
+pub(crate) use send::BroadcastTarget;
+pub(crate) use shards::Shards;
+pub(crate) use siblings::Siblings;
 pub(crate) use slot_commands::SlotAction;
-pub use slots::SlotMap;
-pub use state::MasterCountCache;
-pub use todo::Todo;
+pub(crate) use slots::SlotMap;
+pub(crate) use state::MasterCountCache;
+pub(crate) use todo::Todo;
 use variation::proposed::ProposedState;
 use variation::{defect, later, proposed};
-pub use view_notices::PublishedView;
+pub(crate) use view_notices::PublishedView;
 
 /// A node's view of the cluster, equivalent to `clusterState` in Redis (§2.6).
 #[derive(Debug, Clone)]
 pub struct Bus {
     /// The version rules and injected defects that this node was started with.
-    pub rules: Rules,
+    pub(crate) rules: Rules,
 
     //
     // Membership
@@ -149,11 +144,11 @@ pub struct Bus {
     /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
     meet_targets: Vec<PeerIx>,
     /// The random stream for generating IDs (§0.5).
-    pub id_rng: RngStream,
+    id_rng: RngStream,
     /// The cached address for outgoing packet headers.
-    pub announced_endpoint: AnnouncedEndpoint,
+    announced_endpoint: AnnouncedEndpoint,
     /// The value of `cluster-announce-ip` at the last cron run (§7.1).
-    pub last_announce_ip: Option<IpAddr>,
+    last_announce_ip: Option<IpAddr>,
 
     //
     // Slots and epochs
@@ -162,7 +157,7 @@ pub struct Bus {
     /// The highest epoch this node has seen.
     pub current_epoch: Epoch,
     /// The epoch of the most recent vote this node granted.
-    pub last_vote_epoch: Epoch,
+    last_vote_epoch: Epoch,
 
     //
     // Cluster state
@@ -175,53 +170,53 @@ pub struct Bus {
     /// are computed from this value.
     pub size: u32,
     /// Cached master counts, used to compute the cluster state (§6.6).
-    pub masters: MasterCountCache,
+    masters: MasterCountCache,
     /// The time of the first cluster state update (§6.6).
-    pub first_state_check: Millis,
+    first_state_check: Millis,
     /// The last time this node was in a minority partition (§6.6).
-    pub among_minority_time: Millis,
+    among_minority_time: Millis,
 
     //
     // Cron and gossip
     //
     /// The number of times `clusterCron` has run (§7.1).
-    pub cron_iteration: u64,
+    pub(crate) cron_iteration: u64,
     /// The number of PFAIL nodes counted by the last cron run (§4.4).
-    pub pfail_nodes: u32,
+    pfail_nodes: u32,
     /// The random stream for choosing ping targets and gossip entries (§0.6.4).
-    pub gossip_rng: RngStream,
+    gossip_rng: RngStream,
     /// Work deferred until `clusterBeforeSleep` (§0.4).
-    pub todo: Todo,
+    todo: Todo,
 
     //
     // Failover and replica migration
     //
-    pub election: Election,
+    election: Election,
     /// Manual failover state (§8.5).
     pub manual_failover: ManualFailover,
     /// The number of manual failovers that timed out on this replica. Only observers read it.
     pub expired_failovers: u32,
     /// The cached replica counts of all masters, used for replica migration (§7.4.1).
-    pub replica_counts: ReplicaCountCache,
+    replica_counts: ReplicaCountCache,
 
     //
     // Message counters
     //
     /// The number of messages queued on links since startup, by type (§4.3).
-    pub messages_sent: [u64; COUNTERS.len()],
+    pub(crate) messages_sent: [u64; COUNTERS.len()],
     /// The number of messages received since startup, by type (§4.3).
-    pub messages_received: [u64; COUNTERS.len()],
+    pub(crate) messages_received: [u64; COUNTERS.len()],
     /// The number of messages queued since the last event loop iteration (§0.4).
-    pub messages_queued: u32,
+    messages_queued: u32,
 
     //
     // Later releases and proposed fixes
     //
-    pub shards: Shards,
+    shards: Shards,
     /// Tracks which sibling replicas have marked their master as FAIL.
-    pub siblings: Siblings,
+    siblings: Siblings,
     /// Inbound links: each peer's link to this node, used to detect an incomplete handshake.
-    pub inbound_links: InboundLinks,
+    inbound_links: InboundLinks,
     /// Slots that their owner no longer claims (`owner_not_claiming_slot` in Redis).
     unclaimed_slots: Option<Box<SlotSet>>,
     /// Slots that this node has granted to the target of an atomic migration, if there are any.
@@ -238,7 +233,7 @@ pub struct Bus {
     // Observers and tests
     //
     /// The published view, as observers last received it. `None` if there are no observers.
-    pub published_view: Option<Box<PublishedView>>,
+    published_view: Option<Box<PublishedView>>,
     /// Disables the cron's optimisations, so that tests can compare the optimised cron with a full
     /// scan of all peers.
     #[cfg(test)]
@@ -320,7 +315,7 @@ impl Bus {
     /// Returns the node itself if it is a master, or else its master, if known
     /// (`clusterNodeGetMaster`).
     #[must_use]
-    pub fn master_of(&self, ix: PeerIx) -> Option<PeerIx> {
+    pub(crate) fn master_of(&self, ix: PeerIx) -> Option<PeerIx> {
         if self.table.flags(ix).is_master() { Some(ix) } else { self.table.peer(ix).replica_of() }
     }
 

@@ -9,47 +9,45 @@ use std::sync::Arc;
 use crate::effect::end::CrashCause;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
-use sim_core::id::{Endpoint, NodeId};
-use sim_core::slot::{SLOTS, Slot, SlotSet};
-pub use sim_core::text::file::FileText;
+pub(crate) use sim_core::text::FileText;
 use sim_core::text::format_with;
-use sim_core::time::Millis;
+use sim_core::{Endpoint, Millis, NodeId, SLOTS, Slot, SlotSet};
 
 /// A parsed `nodes.conf`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct NodesConf {
+pub(crate) struct NodesConf {
     /// One entry per node line, in file order.
-    pub entries: Vec<NodesConfEntry>,
-    pub current_epoch: Epoch,
-    pub last_vote_epoch: Epoch,
+    pub(crate) entries: Vec<NodesConfEntry>,
+    pub(crate) current_epoch: Epoch,
+    pub(crate) last_vote_epoch: Epoch,
     /// The names of unrecognised `vars` entries.
-    pub unknown_vars: Vec<String>,
+    pub(crate) unknown_vars: Vec<String>,
 }
 
 /// One node's line in `nodes.conf`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodesConfEntry {
     pub id: NodeId,
-    pub endpoint: Endpoint,
+    pub(crate) endpoint: Endpoint,
     pub flags: Flags,
     pub master: Option<NodeId>,
     /// The `shard-id` auxiliary field, which Redis 7.2 added.
-    pub shard_id: Option<NodeId>,
+    pub(crate) shard_id: Option<NodeId>,
     /// True if a ping was pending when the file was saved.
-    pub ping_pending: bool,
+    pub(crate) ping_pending: bool,
     /// True if a PONG had been received from the node when the file was saved.
-    pub has_pong: bool,
-    pub config_epoch: Epoch,
-    pub slots: Arc<SlotSet>,
+    pub(crate) has_pong: bool,
+    pub(crate) config_epoch: Epoch,
+    pub(crate) slots: Arc<SlotSet>,
     /// Migrating slots and their target nodes.
-    pub migrating: Vec<(Slot, NodeId)>,
+    pub(crate) migrating: Vec<(Slot, NodeId)>,
     /// Importing slots and their source nodes.
-    pub importing: Vec<(Slot, NodeId)>,
+    pub(crate) importing: Vec<(Slot, NodeId)>,
 }
 
 /// An error that occurs while loading `nodes.conf` (§12.3).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NodesConfError {
+pub(crate) enum NodesConfError {
     /// The file is malformed.
     #[error("Unrecoverable error: corrupted cluster config file.")]
     Corrupted,
@@ -87,7 +85,7 @@ impl NodesConfEntry {
     /// Formats the entry as a line of `nodes.conf` (§12.1). The node is shown as connected, with
     /// `written` as the time of its last pong. Migrating and importing slots are omitted.
     #[must_use]
-    pub fn line(&self, is_myself: bool, written: Millis) -> String {
+    pub(crate) fn line(&self, is_myself: bool, written: Millis) -> String {
         let flags = if is_myself { self.flags | Flags::MYSELF } else { self.flags };
         format_with(|out| {
             write!(out, "{} ", self.id)?;
@@ -182,7 +180,7 @@ impl NodesConf {
     ///
     /// # Errors
     /// Returns an error for the first line that Redis would reject or crash on.
-    pub fn parse(text: &str) -> Result<NodesConf, NodesConfError> {
+    pub(crate) fn parse(text: &str) -> Result<NodesConf, NodesConfError> {
         let mut conf = NodesConf::default();
         for line in text.lines().filter(|line| !line.is_empty()) {
             match line.split_ascii_whitespace().next() {

@@ -11,7 +11,7 @@ use crate::effect::notice::{
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// Reports that a peer was flagged as PFAIL after being silent for `elapsed`.
 pub(super) fn pfail(bus: &Bus, ctx: &mut BusCtx<'_>, peer: PeerIx, elapsed: Millis) {

@@ -7,9 +7,8 @@ use crate::bus::claims::Claim;
 use crate::bus::{Bus, BusCtx, BusLine, Todo, later};
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
-use sim_core::id::NodeIx;
-use sim_core::slot::{Slot, SlotSet};
-use sim_store::keys::dump::OpenSlots;
+use sim_core::{NodeIx, Slot, SlotSet};
+use sim_store::keys::OpenSlots;
 
 impl Bus {
     /// Returns the open slots to send to a replica during a full resync.

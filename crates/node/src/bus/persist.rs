@@ -9,19 +9,18 @@ use crate::effect::{Ctx, Effect};
 use crate::table::{PeerIx, TableSnapshot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
-use sim_core::id::{Endpoint, Ids, NodeId};
-use sim_core::slot::Slot;
 use sim_core::text::format_with;
-use sim_core::time::Millis;
+use sim_core::{Endpoint, Ids, Millis, NodeId, Slot};
 
 impl Bus {
     /// Returns the current contents of `nodes.conf` (§12.1).
     #[must_use]
-    pub fn config_text(&self, ids: &Ids) -> FileText {
+    #[cfg(test)]
+    pub(crate) fn config_text(&self, ids: &Ids) -> FileText {
         self.config_text_of(self.table.snapshot(), ids)
     }
 
-    /// Like [`config_text`](Self::config_text), but makes the next save cheaper.
+    /// Returns the current contents of `nodes.conf` (§12.1), and makes the next save cheaper.
     pub(super) fn text_to_save(&mut self, ids: &Ids) -> FileText {
         let table = self.table.next_snapshot();
         self.config_text_of(table, ids)
@@ -230,7 +229,7 @@ mod tests {
     use crate::lab::{Lab, id, slot};
     use crate::process::Disk;
     use crate::wire::packet::Epoch;
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     fn restarted(text: &str) -> Lab {
         let disk = |_| Disk { nodes_conf: Some(text.into()), ..Disk::default() };

@@ -229,10 +229,7 @@ mod tests {
     use crate::wire::flags::Flags;
     use crate::wire::packet::{Body, Epoch, MessageType};
     use crate::wire::section::Gossip;
-    use sim_core::id::Endpoint;
-    use sim_core::resp::args;
-    use sim_core::rules::{Defect, Rule, Version};
-    use sim_core::time::Millis;
+    use sim_core::{Defect, Endpoint, Millis, Rule, Version, args};
 
     #[test]
     fn higher_current_epoch_is_adopted_without_save_5_1_5() {

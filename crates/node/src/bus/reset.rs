@@ -4,7 +4,7 @@ use crate::bus::{Bus, BusCtx, BusLine, Decision, ShardId, Todo, later};
 use crate::effect::Notice;
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 impl Bus {
     /// Forgets all other nodes and slot assignments (`clusterReset`, §9.21).

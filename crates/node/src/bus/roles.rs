@@ -37,7 +37,7 @@ impl Bus {
 
     /// Marks a node as a master (`clusterSetNodeAsMaster`, §5.7).
     #[inline]
-    pub fn set_as_master(&mut self, ix: PeerIx) {
+    pub(crate) fn set_as_master(&mut self, ix: PeerIx) {
         if !self.table.flags(ix).is_master() {
             self.change_to_master(ix);
         }
@@ -180,8 +180,8 @@ mod tests {
     use crate::effect::{Exit, Input};
     use crate::lab::{CLIENT, Lab, endpoint, id, slot};
     use crate::wire::packet::MessageType;
-    use sim_core::resp::{Reply, args};
-    use sim_core::text::log::Role;
+    use sim_core::text::Role;
+    use sim_core::{Reply, args};
 
     #[test]
     fn replicas_keep_insertion_order_2_4() {

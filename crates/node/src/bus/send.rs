@@ -14,7 +14,7 @@ use crate::wire::packet::{Body, MessageType, Packet};
 
 /// The recipients of a PONG broadcast (§4.5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BroadcastTarget {
+pub(crate) enum BroadcastTarget {
     All,
     /// The replicas of this node or of its master.
     LocalReplicas,

@@ -9,7 +9,7 @@ use crate::table::PeerIx;
 
 /// The replicas that have marked their master as FAIL.
 #[derive(Debug, Clone, Default)]
-pub struct Siblings {
+pub(crate) struct Siblings {
     /// True if this node has marked its master as FAIL.
     pub(crate) my_master_failed: bool,
     reporters: Vec<PeerIx>,

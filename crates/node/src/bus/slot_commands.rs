@@ -3,7 +3,7 @@
 
 use crate::bus::{BroadcastTarget, Bus, BusCtx, BusLine, Todo, defect, later, proposed};
 use crate::table::PeerIx;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{Slot, SlotSet};
 
 /// The actions of CLUSTER SETSLOT.
 #[derive(Clone, Copy)]

@@ -11,8 +11,7 @@ use smallvec::SmallVec;
 use crate::bus::{Bus, later};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_core::slot::owners::Owners;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{Owners, Slot, SlotSet};
 
 /// The owner of each slot, plus the migrating and importing slots.
 #[derive(Debug, Clone, Default)]
@@ -51,7 +50,7 @@ impl SlotMap {
     }
 
     /// Clears all migrating and importing states.
-    pub fn close_all(&mut self) {
+    pub(crate) fn close_all(&mut self) {
         self.migrating.clear();
         self.importing.clear();
     }
@@ -204,7 +203,7 @@ impl Bus {
     }
 
     /// Unassigns all of a node's slots and returns how many there were (§2.7).
-    pub fn del_node_slots(&mut self, of: PeerIx) -> u16 {
+    pub(crate) fn del_node_slots(&mut self, of: PeerIx) -> u16 {
         let peer = self.table.peer(of);
         let count = peer.slot_count;
         if count > 0 {
@@ -247,7 +246,7 @@ impl Bus {
 mod tests {
     use super::*;
     use crate::lab::{Lab, share, slot};
-    use sim_core::slot::SLOTS;
+    use sim_core::SLOTS;
 
     #[test]
     fn add_slot_fails_if_assigned_2_7() {

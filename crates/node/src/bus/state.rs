@@ -11,13 +11,11 @@ use crate::effect::admission::DownReason;
 use crate::effect::notice::Coverage;
 use crate::table::OwnerCounts;
 use crate::wire::flags::Flags;
-use sim_core::rules::majority;
-use sim_core::slot::SLOTS;
-use sim_core::time::Millis;
+use sim_core::{Millis, SLOTS, majority};
 
 /// The counts of slot owners at the last state update, if there has been one.
 #[derive(Debug, Clone, Default)]
-pub struct MasterCountCache(Option<OwnerCounts>);
+pub(crate) struct MasterCountCache(Option<OwnerCounts>);
 
 impl Bus {
     /// Returns true if this node does not have a complete view of the masters yet.
@@ -152,7 +150,7 @@ mod tests {
     use crate::lab::{Lab, slot};
     use crate::table::PeerIx;
     use crate::wire::packet::MessageType;
-    use sim_core::rules::Defect;
+    use sim_core::Defect;
 
     #[test]
     fn restarted_master_waits_two_seconds_6_6() {
@@ -239,10 +237,10 @@ mod tests {
             lab.node(0).config.node_timeout = Millis(timeout);
             let minority = lab.node(0).bus.among_minority_time;
             let check = |lab: &mut Lab| lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
-            lab.now = sim_core::time::Wall((minority.0 as u64 + delay - 1) * 1_000);
+            lab.now = sim_core::Wall((minority.0 as u64 + delay - 1) * 1_000);
             check(&mut lab);
             assert!(!lab.node(0).bus.state_ok, "{timeout}");
-            lab.now = sim_core::time::Wall((minority.0 as u64 + delay) * 1_000);
+            lab.now = sim_core::Wall((minority.0 as u64 + delay) * 1_000);
             check(&mut lab);
             assert!(lab.node(0).bus.state_ok, "{timeout}");
         }

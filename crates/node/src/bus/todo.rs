@@ -2,7 +2,7 @@
 
 /// A set of deferred tasks, equivalent to `todo_before_sleep` in Redis (§0.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Todo(u8);
+pub(crate) struct Todo(u8);
 
 bitflags::bitflags! {
     impl Todo: u8 {
@@ -22,19 +22,19 @@ bitflags::bitflags! {
 }
 
 impl Todo {
-    pub const NOTHING: Todo = Todo::empty();
+    pub(crate) const NOTHING: Todo = Todo::empty();
 
-    pub fn add(&mut self, tasks: Todo) {
+    pub(crate) fn add(&mut self, tasks: Todo) {
         self.insert(tasks);
     }
 
-    pub fn clear(&mut self, tasks: Todo) {
+    pub(crate) fn clear(&mut self, tasks: Todo) {
         self.remove(tasks);
     }
 
     /// Returns true if any of `tasks` is pending.
     #[must_use]
-    pub fn any(self, tasks: Todo) -> bool {
+    pub(crate) fn any(self, tasks: Todo) -> bool {
         self.intersects(tasks)
     }
 }

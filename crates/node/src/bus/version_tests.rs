@@ -7,8 +7,7 @@ use crate::lab::{Lab, id, slot};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType};
-use sim_core::rules::{Rule, Timing, Version};
-use sim_core::time::Millis;
+use sim_core::{Millis, Rule, Timing, Version};
 
 /// Returns a converged cluster of three masters and three replicas, running the default version
 /// plus `rule`.

@@ -11,8 +11,7 @@ use crate::config::Config;
 use crate::effect::notice::{ClusterSettings, NodeRole};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
-use sim_core::id::{EndpointIx, NodeIx};
-use sim_core::slot::owners::{OwnedRun, Owners};
+use sim_core::{EndpointIx, NodeIx, OwnedRun, Owners};
 
 /// Whether publishing a view ends the current batch of notices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +22,7 @@ pub(crate) enum NoticeBatch {
 
 /// The view as last published to observers.
 #[derive(Debug, Clone, Default)]
-pub struct PublishedView {
+pub(crate) struct PublishedView {
     /// The observer generation when this view was published. The generation changes whenever an
     /// observer is attached.
     observer_generation: u32,

@@ -28,7 +28,7 @@ use crate::effect::notice::VoteDenial;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 impl Bus {
     /// Handles FAILOVER_AUTH_REQUEST by granting the vote or logging the reason for refusing it
@@ -189,8 +189,7 @@ mod tests {
     use crate::bus::election::PromotedBy;
     use crate::lab::{Lab, id};
     use crate::wire::packet::Epoch;
-    use sim_core::rules::{Defect, Rule, Version};
-    use sim_core::time::{Millis, Span};
+    use sim_core::{Defect, Millis, Rule, Span, Version};
 
     /// Returns a cluster in which all other nodes have marked node 0 as FAIL, along with a vote
     /// request from node 3, which replicates node 0.

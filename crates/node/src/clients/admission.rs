@@ -10,7 +10,7 @@ use crate::clients::output::ReplyKind;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
 use crate::wire::replication::ReplMessage;
 use sim_core::resp3::Reply;
-use sim_core::text::log::Level;
+use sim_core::text::Level;
 
 /// The error sent to a client that exceeds `maxclients` in cluster mode.
 const MAXCLIENTS_CLUSTER_ERROR: &str = "ERR max number of clients + cluster connections reached";
@@ -109,8 +109,8 @@ mod tests {
     use super::MAXCLIENTS_CLUSTER_ERROR;
     use crate::effect::{Input, LinkId};
     use crate::lab::{CLIENT, Lab};
-    use sim_core::resp::Reply;
-    use sim_core::text::log::Level;
+    use sim_core::Reply;
+    use sim_core::text::Level;
 
     const OTHER: LinkId = LinkId(1_000_011);
 

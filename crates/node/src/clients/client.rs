@@ -10,13 +10,9 @@ use crate::clients::slot_traffic::TrafficBySlot;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
 use crate::effect::admission::PauseReason;
-use sim_core::connection_map::ConnectionMap;
-use sim_core::resp::Args;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::time::Millis;
+use sim_core::{Args, ByRelease, ConnectionMap, Millis, Release, Since};
 use sim_store::commands::blocking::{BlockedOnType, ListPop, SortedSetPop, StreamReadRequest};
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// The number of clients that a server creates for itself at startup.
 const INTERNAL_CLIENTS: ByRelease<u64> =
@@ -24,7 +20,7 @@ const INTERNAL_CLIENTS: ByRelease<u64> =
 
 /// All clients of a node, plus the state they share.
 #[derive(Debug, Clone, Default)]
-pub struct ClientRegistry {
+pub(crate) struct ClientRegistry {
     by_link: ConnectionMap<LinkId, Client>,
     /// The client whose command was executed most recently.
     pub(crate) current: Option<LinkId>,
@@ -75,7 +71,7 @@ pub struct ClientRegistry {
 
 /// The commands affected by a client pause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Pause {
+pub(crate) enum Pause {
     /// Commands that may modify the dataset.
     Writes,
     All,
@@ -83,12 +79,12 @@ pub enum Pause {
 
 /// The CLIENT LIST fields common to client, replica and master connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Registration {
+pub(crate) struct Registration {
     /// The client ID, assigned in connection order.
-    pub id: u64,
+    pub(crate) id: u64,
     /// The connection time, in Unix seconds.
-    pub connected_at: i64,
-    pub last_command: &'static str,
+    pub(crate) connected_at: i64,
+    pub(crate) last_command: &'static str,
 }
 
 impl Registration {
@@ -106,47 +102,47 @@ impl Default for Registration {
 
 /// The state of a client connection.
 #[derive(Debug, Clone, Default)]
-pub struct Client {
-    pub registration: Registration,
+pub(crate) struct Client {
+    pub(crate) registration: Registration,
     /// The authenticated ACL user, or `None` before authentication.
     pub(crate) user: Option<Vec<u8>>,
-    pub name: Option<Vec<u8>>,
+    pub(crate) name: Option<Vec<u8>>,
     /// The library name set with CLIENT SETINFO.
-    pub library_name: Option<Vec<u8>>,
-    pub library_version: Option<Vec<u8>>,
+    pub(crate) library_name: Option<Vec<u8>>,
+    pub(crate) library_version: Option<Vec<u8>>,
     /// True after `HELLO 3`. Pub/sub messages are then sent as push replies.
-    pub uses_resp3: bool,
+    pub(crate) uses_resp3: bool,
     /// Set by CLIENT NO-EVICT.
-    pub no_evict: bool,
+    pub(crate) no_evict: bool,
     /// Set by CLIENT NO-TOUCH.
-    pub no_touch: bool,
+    pub(crate) no_touch: bool,
     /// Set by CLIENT CAPA REDIRECT. A standalone replica may then redirect the client to its
     /// master.
-    pub follows_redirects: bool,
+    pub(crate) follows_redirects: bool,
     /// The time of the last command, in Unix seconds.
-    pub last_seen: i64,
+    pub(crate) last_seen: i64,
     /// The replication offset after the client's last command.
-    pub write_offset: u64,
+    pub(crate) write_offset: u64,
     /// Set by SELECT.
     pub(crate) database: u32,
     /// Set by ASKING, and valid for the next command only (§11.11).
-    pub asking: bool,
+    pub(crate) asking: bool,
     /// Set by READONLY (§11.7).
-    pub readonly: bool,
+    pub(crate) readonly: bool,
     /// The open transaction, between MULTI and EXEC.
-    pub transaction: Option<Transaction>,
+    pub(crate) transaction: Option<Transaction>,
     pub(crate) tracking: Option<ClientTracking>,
     /// True if the client is in MONITOR mode.
     pub(crate) monitors: bool,
-    pub watched: Vec<Vec<u8>>,
+    pub(crate) watched: Vec<Vec<u8>>,
     /// The watched keys that had already expired when they were watched.
     pub(crate) watched_expired: Vec<Vec<u8>>,
     /// The database of each watched key.
     pub(crate) watched_databases: Vec<u32>,
     /// True if a watched key has been modified, which makes EXEC fail.
-    pub dirty_cas: bool,
+    pub(crate) dirty_cas: bool,
     /// The reason the client is blocked, if it is.
-    pub block: Option<Block>,
+    pub(crate) block: Option<Block>,
     /// True if the current command or transaction has disconnected its own client.
     pub(crate) closes_after_reply: bool,
     /// The last command that blocked. Since Redis 7.2, it is checked again when its key is ready.
@@ -156,13 +152,13 @@ pub struct Client {
     /// The size of the blocked command in bytes, for per-slot statistics.
     pub(crate) blocked_command_bytes: u64,
     /// Commands received while the client was blocked.
-    pub pending: VecDeque<Arc<Args>>,
-    pub channels: BTreeSet<Vec<u8>>,
+    pub(crate) pending: VecDeque<Arc<Args>>,
+    pub(crate) channels: BTreeSet<Vec<u8>>,
     /// Subscribed patterns, in subscription order.
-    pub patterns: Vec<Vec<u8>>,
+    pub(crate) patterns: Vec<Vec<u8>>,
     /// Channels subscribed with SSUBSCRIBE.
-    pub shard_channels: BTreeSet<Vec<u8>>,
-    pub replies: ReplyMode,
+    pub(crate) shard_channels: BTreeSet<Vec<u8>>,
+    pub(crate) replies: ReplyMode,
 }
 
 /// The client flags needed to decide whether a command may run.
@@ -177,7 +173,7 @@ pub(crate) struct ClientFlags {
 
 /// The mode set by CLIENT REPLY.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ReplyMode {
+pub(crate) enum ReplyMode {
     #[default]
     On,
     Off,
@@ -189,15 +185,15 @@ pub enum ReplyMode {
 
 /// The commands queued between MULTI and EXEC.
 #[derive(Debug, Clone, Default)]
-pub struct Transaction {
-    pub queue: Vec<Arc<Args>>,
+pub(crate) struct Transaction {
+    pub(crate) queue: Vec<Arc<Args>>,
     /// True if a command failed to queue, so EXEC will return EXECABORT.
-    pub aborted: bool,
+    pub(crate) aborted: bool,
 }
 
 /// The reason a client is blocked.
 #[derive(Debug, Clone)]
-pub enum Block {
+pub(crate) enum Block {
     /// The command was postponed by a client pause.
     Paused(Arc<Args>),
     /// WAIT is waiting for replica acknowledgements.
@@ -227,13 +223,13 @@ pub enum Block {
 
 /// The replica acknowledgements that a blocked client is waiting for.
 #[derive(Debug, Clone, Copy)]
-pub struct AwaitedAcks {
+pub(crate) struct AwaitedAcks {
     /// The deadline, or `None` to wait forever.
-    pub deadline: Option<Millis>,
+    pub(crate) deadline: Option<Millis>,
     /// The replication offset that replicas must acknowledge.
-    pub offset: u64,
+    pub(crate) offset: u64,
     /// The number of acknowledgements required.
-    pub replicas: i64,
+    pub(crate) replicas: i64,
 }
 
 impl From<BlockedOnType> for Block {
@@ -289,12 +285,7 @@ pub(crate) enum KeyChange {
 
 impl ClientRegistry {
     #[must_use]
-    pub fn new() -> ClientRegistry {
-        ClientRegistry::default()
-    }
-
-    #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.by_link.len()
     }
 
@@ -309,7 +300,7 @@ impl ClientRegistry {
     }
 
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_link.is_empty()
     }
 
@@ -333,16 +324,16 @@ impl ClientRegistry {
     }
 
     #[must_use]
-    pub fn get(&self, link: LinkId) -> Option<&Client> {
+    pub(crate) fn get(&self, link: LinkId) -> Option<&Client> {
         self.by_link.get(&link)
     }
 
-    pub fn get_mut(&mut self, link: LinkId) -> Option<&mut Client> {
+    pub(crate) fn get_mut(&mut self, link: LinkId) -> Option<&mut Client> {
         self.by_link.get_mut(&link)
     }
 
     /// Iterates over the clients in link ID order.
-    pub fn iter(&self) -> impl Iterator<Item = (LinkId, &Client)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (LinkId, &Client)> {
         self.by_link.iter().map(|(link, client)| (*link, client))
     }
 
@@ -615,13 +606,13 @@ impl Client {
 
     /// Returns true if the client has any subscription.
     #[must_use]
-    pub fn is_subscribed(&self) -> bool {
+    pub(crate) fn is_subscribed(&self) -> bool {
         self.subscriptions() > 0 || !self.shard_channels.is_empty()
     }
 
     /// Returns the number of subscribed channels and patterns, excluding shard channels.
     #[must_use]
-    pub fn subscriptions(&self) -> usize {
+    pub(crate) fn subscriptions(&self) -> usize {
         self.channels.len() + self.patterns.len()
     }
 }

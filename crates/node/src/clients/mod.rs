@@ -5,16 +5,16 @@
 //! cluster agrees on slot ownership.
 
 mod admission;
-pub mod client;
+pub(crate) mod client;
 pub mod command;
-pub(crate) mod endpoint;
-pub mod info;
+mod endpoint;
+mod info;
 mod notifications;
 pub(crate) mod output;
-pub mod pubsub;
-pub mod redirect;
+mod pubsub;
+mod redirect;
 mod requests;
-pub mod slot_traffic;
-pub mod stats;
+mod slot_traffic;
+pub(crate) mod stats;
 mod tracking;
-pub mod traffic;
+mod traffic;

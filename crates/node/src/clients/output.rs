@@ -3,8 +3,8 @@
 use crate::Node;
 use crate::clients::client::ClientRegistry;
 use crate::effect::{Ctx, Effect, LinkId};
+use sim_core::Since;
 use sim_core::resp3::{Frame, Reply};
-use sim_core::rules::Since;
 
 /// Since Redis 7.2, a subscriber receives the messages that its own command, transaction or script
 /// has published after the reply.

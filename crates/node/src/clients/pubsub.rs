@@ -9,18 +9,18 @@ use crate::Node;
 use crate::clients::client::Client;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
+use sim_core::Slot;
 use sim_core::resp3::Reply;
-use sim_core::slot::Slot;
 use sim_core::text::glob;
 
 pub(crate) type Subscribers = BTreeMap<Vec<u8>, Vec<LinkId>>;
 
 /// The subscribers of each channel and pattern, in subscription order.
 #[derive(Debug, Clone, Default)]
-pub struct Subscriptions {
-    pub channels: Subscribers,
-    pub patterns: Subscribers,
-    pub shard_channels: Subscribers,
+pub(crate) struct Subscriptions {
+    pub(crate) channels: Subscribers,
+    pub(crate) patterns: Subscribers,
+    pub(crate) shard_channels: Subscribers,
     /// The last known owner of each slot that has a shard channel.
     pub(crate) slot_owners: BTreeMap<Slot, Option<PeerIx>>,
 }

@@ -14,11 +14,9 @@ use crate::clients::command::{
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
-use sim_core::resp::Args;
-use sim_core::rules::{Rule, Since};
-use sim_core::slot::Slot;
+use sim_core::{Args, Rule, Since, Slot};
 use sim_store::commands::error::parse_database;
-use sim_store::keys::keyspace::Key;
+use sim_store::keys::Key;
 
 /// Before Redis 7.0, checking whether a key of an open slot is present counts as a read: it expires
 /// the key, and reports a hit or a miss.
@@ -37,7 +35,7 @@ const UNSUBSCRIBE_IS_LOCAL: Since = Since::redis_only(8, 4);
 
 /// The reason this node cannot serve a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Redirect {
+pub(crate) enum Redirect {
     /// The keys hash to different slots.
     CrossSlot,
     /// The slot is being migrated, and only some of the keys are on this node.
@@ -401,7 +399,7 @@ fn is_write(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::lab::{CLIENT, Lab, slot};
-    use sim_core::resp::Reply;
+    use sim_core::Reply;
 
     const OK: &str = "OK";
 

@@ -7,24 +7,22 @@ use crate::clients::command::{CommandOutcome, Spec};
 use crate::clients::traffic::reply_bytes;
 use crate::effect::{Effect, LinkId};
 use crate::wire::replication::command_bytes;
-use sim_core::resp::{Args, args};
 use sim_core::resp3::Reply;
-use sim_core::slot::Slot;
-use sim_core::time::Span;
+use sim_core::{Args, Slot, Span, args};
 
 /// Traffic counters for a slot, accumulated since this node took ownership of the slot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct SlotTraffic {
+pub(crate) struct SlotTraffic {
     /// Total command duration in microseconds.
-    pub cpu_usec: u64,
+    pub(crate) cpu_usec: u64,
     /// Bytes received in commands.
-    pub bytes_in: u64,
+    pub(crate) bytes_in: u64,
     /// Bytes sent in replies and to replicas.
-    pub bytes_out: u64,
+    pub(crate) bytes_out: u64,
 }
 
 /// Counters for each slot with traffic. Empty unless `cluster-slot-stats-enabled` is set.
-pub type TrafficBySlot = BTreeMap<Slot, SlotTraffic>;
+pub(crate) type TrafficBySlot = BTreeMap<Slot, SlotTraffic>;
 
 /// The resources that a command has used, apart from its replies.
 pub(super) struct CommandCost {

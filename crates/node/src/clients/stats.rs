@@ -4,33 +4,32 @@ use std::collections::BTreeMap;
 
 use crate::clients::command::{self, Spec};
 use crate::clients::traffic::Traffic;
-use sim_core::rules::version::Release;
-use sim_core::time::Millis;
+use sim_core::{Millis, Release};
 
 /// The counters reported by INFO.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ServerCounters {
+pub(crate) struct ServerCounters {
     /// Accepted client and replica connections.
-    pub connections: u64,
+    pub(crate) connections: u64,
     /// Connections rejected because of `maxclients`.
-    pub refused_connections: u64,
-    pub commands: u64,
-    pub hits: u64,
-    pub misses: u64,
+    pub(crate) refused_connections: u64,
+    pub(crate) commands: u64,
+    pub(crate) hits: u64,
+    pub(crate) misses: u64,
     /// Keys deleted because their TTL expired.
-    pub expired: u64,
-    pub forks: u64,
+    pub(crate) expired: u64,
+    pub(crate) forks: u64,
     /// Full resyncs served.
-    pub sync_full: u64,
+    pub(crate) sync_full: u64,
     /// Partial resyncs accepted.
-    pub sync_partial: u64,
+    pub(crate) sync_partial: u64,
     /// Partial resync requests denied.
-    pub sync_refused: u64,
+    pub(crate) sync_refused: u64,
     /// A moving average of the fraction of sampled keys that had expired, in parts per million.
     pub(crate) expired_stale_ratio: u64,
-    pub traffic: Traffic,
+    pub(crate) traffic: Traffic,
     /// Error counts by error code.
-    pub errors: BTreeMap<String, u64>,
+    pub(crate) errors: BTreeMap<String, u64>,
     /// Commands from the master that this replica rejected or failed to execute.
     pub(crate) unexpected_errors: u64,
     /// Per-command statistics, indexed by position in the command table and grown on demand.
@@ -41,18 +40,18 @@ pub struct ServerCounters {
 
 /// One command's counters in INFO commandstats.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct CommandStats {
-    pub calls: u64,
+pub(crate) struct CommandStats {
+    pub(crate) calls: u64,
     /// Calls rejected before execution, including redirects.
-    pub rejected: u64,
+    pub(crate) rejected: u64,
     /// Calls that executed and returned an error.
-    pub failed: u64,
+    pub(crate) failed: u64,
 }
 
 impl ServerCounters {
     /// Creates zeroed counters that start at `now`.
     #[must_use]
-    pub fn starting_at(now: Millis) -> ServerCounters {
+    pub(crate) fn starting_at(now: Millis) -> ServerCounters {
         ServerCounters { traffic: Traffic::starting_at(now), ..ServerCounters::default() }
     }
 

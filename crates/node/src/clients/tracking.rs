@@ -6,9 +6,9 @@ use crate::Node;
 use crate::clients::client::{Client, ClientRegistry, KeyChange};
 use crate::clients::command::may_read_key;
 use crate::effect::{Ctx, LinkId};
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// The releases that omit the keys that a BCAST client's user cannot read.
 const BCAST_CHECKS_ACL: Since = Since::redis_only(8, 10);

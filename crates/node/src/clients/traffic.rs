@@ -3,8 +3,8 @@
 use crate::Node;
 use crate::effect::{Ctx, Effect, Input, LinkId};
 use crate::wire::replication::{ReplMessage, command_bytes, digits, line_bytes};
+use sim_core::Millis;
 use sim_core::resp3::Reply;
-use sim_core::time::Millis;
 
 /// The number of samples that the rates are averaged over.
 const SAMPLES: usize = 16;
@@ -17,9 +17,9 @@ const PERIOD_MS: i64 = 100;
 /// Sampling is lazy. A sample is only recorded when there is traffic, and idle periods are filled
 /// in with zeros afterwards.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Traffic {
-    pub input: u64,
-    pub output: u64,
+pub(crate) struct Traffic {
+    pub(crate) input: u64,
+    pub(crate) output: u64,
     /// The totals at the start of the current sample.
     sample_start_totals: Totals,
     sampled_at: Millis,
@@ -32,7 +32,7 @@ type Totals = [u64; 3];
 
 impl Traffic {
     #[must_use]
-    pub fn starting_at(now: Millis) -> Traffic {
+    pub(crate) fn starting_at(now: Millis) -> Traffic {
         Traffic { sampled_at: now, ..Traffic::default() }
     }
 
@@ -71,7 +71,7 @@ impl Traffic {
 
     /// Returns commands, input bytes and output bytes per second.
     #[must_use]
-    pub fn rates(&self) -> Totals {
+    pub(crate) fn rates(&self) -> Totals {
         std::array::from_fn(|kind| {
             let sum: u64 = self.samples.iter().map(|sample| sample[kind]).sum();
             sum / SAMPLES as u64

@@ -3,7 +3,7 @@
 use crate::config::releases::{self, Mutability, SELECTS_SLOT_STATS};
 use crate::config::setting::{self, Mismatch, SettingKind};
 use crate::config::{Config, ConfigError, find};
-use sim_core::rules::Since;
+use sim_core::Since;
 use sim_core::text::number;
 
 /// Before Redis 7.0, CONFIG SET does not distinguish immutable directives from unknown ones, and
@@ -324,7 +324,7 @@ fn invalid_limits(value: &str) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     fn config_of(version: &str) -> Config {
         Config::for_version(Version::named(version).unwrap())

@@ -1,15 +1,15 @@
 //! The number of databases, which depends on the mode and the release.
 
 use crate::config::{Config, Mode};
-use sim_core::rules::Since;
-use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
+use sim_core::Since;
+use sim_store::keys::CLUSTER_HAS_DATABASES;
 
 const CLUSTER_RESETS_DATABASES: Since = Since::redis(7, 2);
 
 impl Config {
     /// Returns the number of databases.
     #[must_use]
-    pub fn databases(&self) -> u32 {
+    pub(crate) fn databases(&self) -> u32 {
         if self.resets_databases() {
             return 1;
         }

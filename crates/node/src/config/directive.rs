@@ -11,9 +11,9 @@ pub struct ConfigDirective {
     pub alias: Option<&'static str>,
     pub kind: SettingKind,
     /// True if `CONFIG SET` cannot change the directive.
-    pub immutable: bool,
+    pub(crate) immutable: bool,
     /// True if `CONFIG GET` omits the directive.
-    pub hidden: bool,
+    pub(crate) hidden: bool,
     pub support: Support,
     pub(super) storage: ValueStorage,
 }
@@ -33,12 +33,6 @@ pub(super) enum ValueStorage {
 }
 
 impl ConfigDirective {
-    /// Returns true if `name` is the directive's name or alias, ignoring case.
-    #[must_use]
-    pub fn has_name(&self, name: &str) -> bool {
-        self.names().any(|known| known.eq_ignore_ascii_case(name))
-    }
-
     /// Iterates over the name and the alias, if any.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         std::iter::once(self.name).chain(self.alias)

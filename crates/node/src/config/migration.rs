@@ -1,7 +1,7 @@
 //! Accessors for the slot migration and slot statistics directives added after Redis 6.2.
 
 use crate::config::{Config, newer_directive};
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 impl Config {
     /// Returns the numeric value of a post-6.2 directive. A version that lacks the directive gets

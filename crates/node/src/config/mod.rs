@@ -16,24 +16,23 @@ mod newer_directives;
 mod persistence;
 mod releases;
 pub mod rewrite;
-pub mod setting;
+pub(crate) mod setting;
 mod support;
 mod table;
+
+pub use crate::config::directive::ConfigDirective;
+pub use crate::config::newer_directives::{NewerDirective, all_newer_directives, newer_directive};
+pub use crate::config::setting::{AppendFsync, DirectiveValue, Mismatch, SavePoint, SettingKind};
+pub use crate::config::support::Support;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
 pub(crate) use crate::config::change::ChangeError;
-pub use crate::config::directive::ConfigDirective;
-pub use crate::config::newer_directives::{NewerDirective, all_newer_directives, newer_directive};
 pub(crate) use crate::config::persistence::ShutdownFlags;
-use crate::config::setting::{AppendFsync, Mismatch, SavePoint};
-pub use crate::config::support::Support;
-use sim_core::rules::{ByRelease, Defects, Rule, Rules, Since, Timing, Version};
-use sim_core::text::glob;
-use sim_core::text::log::Level;
-use sim_core::time::Millis;
+use sim_core::text::{Level, glob};
+use sim_core::{ByRelease, Defects, Millis, Rule, Rules, Since, Timing, Version};
 use sim_store::commands::EventClass;
 
 const DEFAULT_BACKLOG_SIZE: ByRelease<u64> = ByRelease(1 << 20, &[(Since::valkey(8, 0), 10 << 20)]);
@@ -182,7 +181,7 @@ pub enum Mode {
 impl Mode {
     /// Returns the name used in the log and in `INFO`.
     #[must_use]
-    pub const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Mode::Cluster => "cluster",
             Mode::Standalone => "standalone",
@@ -278,7 +277,7 @@ impl Config {
 
     /// Returns the version rules and injected defects.
     #[must_use]
-    pub const fn rules(&self) -> Rules {
+    pub(crate) const fn rules(&self) -> Rules {
         Rules { version: self.version, defects: self.defects }
     }
 

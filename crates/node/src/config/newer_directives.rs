@@ -10,8 +10,7 @@ use crate::config::support::{
     CONFIG_SAVES, EXPIRY, HEARTBEATS, LOADING, LOG_LIMITS, LUA_API, MIGRATION_LIMITS,
     REDIS_COMPATIBILITY, REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
 };
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 const LOGS_JSON: Since = Since::valkey(9, 1);
 
@@ -19,7 +18,7 @@ const LOGS_JSON: Since = Since::valkey(9, 1);
 #[derive(Debug, PartialEq, Eq)]
 pub struct NewerDirective {
     pub name: &'static str,
-    pub default: &'static str,
+    pub(crate) default: &'static str,
     /// The first Redis and Valkey releases that have this directive.
     pub since: Since,
     pub support: Support,
@@ -368,7 +367,7 @@ mod tests {
     use super::*;
     use crate::config::{Config, ConfigDirective, directives, find, releases};
     use crate::lab::series::names_by_release;
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     #[test]
     fn later_directives_are_new_and_accept_their_defaults() {

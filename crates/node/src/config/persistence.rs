@@ -1,9 +1,7 @@
 //! Accessors for the directives about saving, syncing and shutting down that are stored as text.
 
 use crate::config::Config;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::time::Millis;
+use sim_core::{ByRelease, Millis, Release, Since};
 use sim_store::keys::rdb::{RdbFormat, RdbLoader};
 
 /// The words that `shutdown-on-sigterm` accepts. All except `default` are also options of SHUTDOWN.

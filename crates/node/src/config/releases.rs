@@ -2,8 +2,7 @@
 //! the CONFIG command.
 
 use crate::config::setting::SettingKind;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 const V7: Since = Since::redis(7, 0);
 

@@ -3,9 +3,8 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
 use sim_core::text::number;
+use sim_core::{ByRelease, Release, Since};
 use sim_store::commands::EventClass;
 
 /// The client classes that `client-output-buffer-limit` accepts.
@@ -55,9 +54,9 @@ pub enum DirectiveValue<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SavePoint {
     /// The number of seconds since the last save.
-    pub seconds: i64,
+    pub(crate) seconds: i64,
     /// The number of changes since the last save.
-    pub changes: u64,
+    pub(crate) changes: u64,
 }
 
 /// The `appendfsync` policy for the append-only file.
@@ -94,7 +93,7 @@ impl fmt::Display for Mismatch {
 
 /// Formats a boolean as `yes` or `no`.
 #[must_use]
-pub const fn yes_no(on: bool) -> &'static str {
+pub(crate) const fn yes_no(on: bool) -> &'static str {
     if on { "yes" } else { "no" }
 }
 

@@ -54,7 +54,7 @@ pub(super) const MIGRATION_LIMITS: Support =
 impl Config {
     /// Returns how the simulation treats a directive, or `None` if this version lacks it.
     #[must_use]
-    pub fn support(&self, name: &str) -> Option<Support> {
+    fn support(&self, name: &str) -> Option<Support> {
         match self.find_newer(name) {
             Some(later) => Some(later.support),
             None => self.find_supported(name).map(|directive| directive.support),
@@ -100,7 +100,7 @@ fn is_simulated(name: &str, value: &str, default: &str) -> bool {
 mod tests {
     use super::*;
     use crate::config::ConfigError;
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     /// One line for each directive of the real servers, with the names of the versions that have it
     /// and its default in each. The lists come from `CONFIG GET *`, plus the hidden directives.

@@ -13,7 +13,7 @@ use crate::config::support::{
     LOG_LIMITS, SCRIPT_EFFECTS, TCP_OPTIONS, TRACKING,
 };
 use crate::config::{Config, DisklessLoad, Mode};
-use sim_core::text::log::Level;
+use sim_core::text::Level;
 use sim_store::commands::EventClass;
 
 const MAX: i64 = i64::MAX;

@@ -2,8 +2,7 @@
 
 use std::net::SocketAddr;
 
-use sim_core::id::NodeIx;
-use sim_core::slot::Slot;
+use sim_core::{NodeIx, Slot};
 
 /// The treatment of single-key commands by one node.
 #[derive(Debug, Clone, PartialEq, Eq)]

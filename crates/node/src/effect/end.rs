@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use sim_core::time::Wall;
+use sim_core::Wall;
 
 /// A termination initiated by the process itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub enum Exit {
 
 /// A Redis bug that crashes the process. Source locations refer to Redis 6.2.3.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CrashCause {
+pub(crate) enum CrashCause {
     /// A failed `serverAssert`, with its condition and source location.
     #[error("==> {1} '{0}' is not true")]
     Assertion(&'static str, &'static str),

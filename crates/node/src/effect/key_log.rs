@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use sim_core::slot::Slot;
-use sim_core::time::Millis;
-use sim_store::keys::keyspace::{Key, Keyspace};
+use sim_core::{Millis, Slot};
+use sim_store::keys::{Key, Keyspace};
 
 /// The identity of a key across nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,7 +10,7 @@
 use std::fmt;
 
 use crate::effect::Effect;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// The default budget, which is enough for two strings of the maximum Redis size.
 pub const DEFAULT_MEMORY_BUDGET: u64 = 1536 << 20;

@@ -7,13 +7,13 @@
 //!
 //! This module defines the inputs and effects but contains no protocol logic.
 
-pub mod admission;
-mod differences;
-pub mod end;
-pub mod key_log;
-pub mod memory;
-pub mod notice;
-pub mod prediction;
+pub(crate) mod admission;
+pub(crate) mod differences;
+pub(crate) mod end;
+pub(crate) mod key_log;
+pub(crate) mod memory;
+pub(crate) mod notice;
+pub(crate) mod prediction;
 mod unmodelled;
 
 use std::sync::Arc;
@@ -23,15 +23,13 @@ use crate::table::GossipScratch;
 use crate::table::PeerIx;
 use crate::wire::packet::{Packet, PacketPool};
 use crate::wire::replication::ReplMessage;
-use sim_core::id::{Endpoint, Ids};
-use sim_core::resp::{Args, Reply};
 use sim_core::resp3::Frame;
-use sim_core::text::file::FileText;
-use sim_core::text::log::{Level, Role};
-use sim_core::time::{Span, Wall};
+use sim_core::text::{FileText, Level, Role};
+use sim_core::{Args, Endpoint, Ids, Reply, Span, Wall};
 
 pub use crate::wire::link::{LinkEnd, LinkId, LinkLoss};
-pub use differences::{KnownDifference, ReachedDifferences};
+pub use differences::KnownDifference;
+pub(crate) use differences::ReachedDifferences;
 pub use end::Exit;
 pub use notice::Notice;
 pub use unmodelled::UnmodelledRequests;
@@ -308,12 +306,12 @@ impl Outbox {
 
     /// Returns true if an observer wants log lines at this level.
     #[must_use]
-    pub fn is_log_enabled(&self, level: Level) -> bool {
+    pub(crate) fn is_log_enabled(&self, level: Level) -> bool {
         self.log_level.is_some_and(|lowest| level >= lowest)
     }
 
     /// Emits an event notice if there is an observer.
-    pub fn notice(&mut self, notice: Notice) {
+    pub(crate) fn notice(&mut self, notice: Notice) {
         if self.wants_notices {
             self.push_notice(notice);
         }
@@ -321,7 +319,7 @@ impl Outbox {
 
     /// Builds and emits a view notice if any observer has subscribed to them.
     #[inline]
-    pub fn view_notice(&mut self, view_notice: impl FnOnce() -> Notice) {
+    pub(crate) fn view_notice(&mut self, view_notice: impl FnOnce() -> Notice) {
         if self.wants_views {
             self.push_notice(view_notice());
         }

@@ -11,11 +11,8 @@
 
 use crate::config::Config;
 use crate::wire::packet::Epoch;
-use sim_core::id::{GroupIx, NodeId, NodeIx};
-use sim_core::rules::{Timing, Version};
-use sim_core::slot::Slot;
 use sim_core::text::number;
-use sim_core::time::{Millis, Span};
+use sim_core::{GroupIx, Millis, NodeId, NodeIx, Slot, Span, Timing, Version};
 
 /// A notification that a node has made a decision or changed its view of the cluster. Each variant
 /// is described from the perspective of the node that emits it.
@@ -326,7 +323,7 @@ impl AdminCommand {
 pub struct ClusterSettings {
     pub version: Version,
     pub node_timeout: Millis,
-    pub replica_validity_factor: i64,
+    replica_validity_factor: i64,
     pub replica_no_failover: bool,
     pub migration_barrier: u32,
     pub allow_replica_migration: bool,

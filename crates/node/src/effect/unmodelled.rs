@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use sim_store::commands::error::CommandError;
+use sim_store::commands::CommandError;
 
 /// The maximum number of names kept, since clients can influence the names.
 const FEATURES_MAX: usize = 100;
@@ -24,7 +24,7 @@ impl UnmodelledRequests {
     }
 
     /// Counts `requests` requests for a feature.
-    pub fn add(&mut self, feature: &str, requests: u64) {
+    fn add(&mut self, feature: &str, requests: u64) {
         if self.counts.len() < FEATURES_MAX || self.counts.contains_key(feature) {
             *self.counts.entry(feature.to_owned()).or_default() += requests;
         } else {

@@ -5,8 +5,7 @@
 
 mod table;
 
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 /// A subcommand or an option, as of the release that added or last changed it.
 #[derive(Debug)]

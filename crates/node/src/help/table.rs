@@ -1,7 +1,7 @@
 //! The rows of every help text. A row replaces any earlier row with the same first word.
 
 use super::HelpEntry;
-use sim_core::rules::Since;
+use sim_core::Since;
 
 const V6_2: Since = Since::redis(6, 2);
 const V7_0: Since = Since::redis(7, 0);

@@ -22,13 +22,11 @@ use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, MessageType, Packet};
 use crate::wire::section::Gossip;
-use sim_core::id::{Endpoint, Ids, NodeId};
-use sim_core::resp::{Args, Reply, args};
-use sim_core::rng::Seed;
-use sim_core::rules::{Defect, Version};
-use sim_core::slot::{SLOTS, Slot, SlotSet};
-use sim_core::text::log::{Level, Role};
-use sim_core::time::{Millis, Wall};
+use sim_core::text::{Level, Role};
+use sim_core::{
+    Args, Defect, Endpoint, Ids, Millis, NodeId, Reply, SLOTS, Seed, Slot, SlotSet, Version, Wall,
+    args,
+};
 
 /// A log line that a node wrote.
 #[derive(Debug, Clone, PartialEq, Eq)]

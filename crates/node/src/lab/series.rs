@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use sim_core::rules::version::Release;
-use sim_core::rules::version::Release::{Redis, Valkey};
+use sim_core::Release;
+use sim_core::Release::{Redis, Valkey};
 
 const SERVERS: [(&str, Release); 6] = [
     ("redis-8.0.6", Redis(8, 0, 6)),

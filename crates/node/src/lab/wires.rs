@@ -5,8 +5,7 @@ use crate::lab::{Lab, LabLogLine, LabMessage, ip};
 use crate::table::PeerIx;
 use crate::wire::packet::Packet;
 use crate::wire::replication::ReplMessage;
-use sim_core::id::Endpoint;
-use sim_core::time::Wall;
+use sim_core::{Endpoint, Wall};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LabConnection {

@@ -13,8 +13,7 @@ use crate::effect::end::Termination;
 use crate::persistence::append_only::AofSyncState;
 use crate::persistence::loading::Loading;
 use crate::persistence::storage::{AOF_IS_MULTI_PART, AOF_RECORDS_OFFSET, Storage};
-use sim_store::keys::dump::Dump;
-use sim_store::keys::keyspace::Keyspace;
+use sim_store::keys::{Dump, Keyspace};
 
 /// An append-only file that receives no writes.
 #[derive(Debug, Clone)]

@@ -14,12 +14,12 @@ use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, KnownDifference, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
-use sim_core::rules::{ByRelease, Since};
 use sim_core::text::number::percentage;
-use sim_core::time::{Span, Wall};
-use sim_store::keys::dump::{self, Dump, DumpOffset, MIN_SCHEDULED_DURATION, USED_MEM_AT_CREATION};
-use sim_store::keys::footprint::Footprint;
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::{ByRelease, Since, Span, Wall};
+use sim_store::keys::{
+    Dump, DumpOffset, Footprint, Keyspace, MIN_SCHEDULED_DURATION, USED_MEM_AT_CREATION,
+    transfer_time,
+};
 
 const SERVES_DURING_SWAP: Since = Since::redis(7, 0);
 const FORGETS_STREAM_DATABASE: Since = Since::valkey(9, 1);
@@ -34,7 +34,7 @@ const POLL_INTERVAL: Span = Span::millis(100);
 
 /// A dataset load in progress.
 #[derive(Debug, Clone)]
-pub struct Loading {
+pub(crate) struct Loading {
     dump: Arc<Dump>,
     /// The number of parts loaded so far.
     parts_loaded: usize,
@@ -291,7 +291,7 @@ impl Node {
         let size = loading.dump.part_size(part);
         let mut duration = key_delay(size.keys, self.config.key_load_delay);
         if loading.source == LoadSource::File {
-            duration = duration + dump::transfer_time(size.bytes);
+            duration = duration + transfer_time(size.bytes);
         }
 
         if !loading.dump.is_last(part) {
@@ -489,8 +489,8 @@ mod tests {
     use crate::effect::Exit;
     use crate::lab::Lab;
     use crate::process::{Disk, Termination};
-    use sim_core::resp::Reply;
-    use sim_store::keys::keyspace::Value;
+    use sim_core::Reply;
+    use sim_store::keys::Value;
 
     /// Starts a node that has 10 MB of keys to load.
     fn starting(appendonly: bool) -> Lab {
@@ -550,7 +550,7 @@ mod tests {
         assert_eq!(lab.exits, [(0, Exit::Shutdown)]);
         let mut lab = starting(false);
         lab.replies.clear();
-        let words = sim_core::resp::args(["SHUTDOWN", "SAVE"]);
+        let words = sim_core::args(["SHUTDOWN", "SAVE"]);
         lab.input(0, crate::effect::Input::Command(LinkId(1_001), words.into()));
         assert!(!lab.logged(0, "Saving the final RDB snapshot before exiting."));
         assert_eq!(lab.exits, [(0, Exit::Shutdown)]);

@@ -3,8 +3,8 @@
 //! This module decides when keys are saved, what the append-only file contains, what a restarted
 //! process loads and how long each step takes. It knows nothing about slots, elections or clients.
 
-pub mod append_only;
-pub mod child;
+pub(crate) mod append_only;
+pub(crate) mod child;
 mod files;
-pub mod loading;
-pub mod storage;
+pub(crate) mod loading;
+pub(crate) mod storage;

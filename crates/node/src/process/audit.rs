@@ -3,7 +3,7 @@
 use crate::Node;
 use crate::process::BootStage;
 use crate::replication::upstream::MasterLinkState;
-use sim_core::id::Ids;
+use sim_core::Ids;
 
 impl Node {
     /// Panics if a counter, a cache or an index differs from the state that it is derived from.

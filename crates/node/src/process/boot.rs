@@ -18,10 +18,8 @@ use crate::replication::Replication;
 use crate::table::PeerIx;
 use crate::wire::capabilities::Capabilities;
 use crate::wire::section::AnnouncedNames;
-use sim_core::rng::{RngPurpose, RngStream};
-use sim_core::rules::{ByRelease, Rule, Since};
-use sim_core::text::log::{Level, Role};
-use sim_core::time::Span;
+use sim_core::text::{Level, Role};
+use sim_core::{ByRelease, RngPurpose, RngStream, Rule, Since, Span};
 
 const WARNS_OF_MISSING_AUTH: Since = Since::redis(8, 4);
 const WARNS_OF_OPEN_BUS: Since = Since::redis(8, 10);
@@ -54,7 +52,7 @@ const OPEN_BUS_WARNING: &str = "WARNING: the cluster bus port is not authenticat
 
 /// The duration range of each startup stage, measured on real servers.
 mod stage_durations {
-    use sim_core::time::Span;
+    use sim_core::Span;
 
     pub(super) const READ_CONFIG_TIME: (Span, Span) = (Span::micros(50), Span::micros(700));
     pub(super) const SETUP_TIME: (Span, Span) = (Span::micros(1_000), Span::micros(2_000));
@@ -485,7 +483,7 @@ mod tests {
     use crate::process::{BootStage, Disk};
     use crate::wire::flags::Flags;
     use crate::wire::packet::MessageType;
-    use sim_core::text::log::{Level, Role};
+    use sim_core::text::{Level, Role};
 
     const OVERCOMMIT_WARNING: &str = "WARNING overcommit_memory is set to 0! Background save may fail \
         under low memory condition. To fix this issue add 'vm.overcommit_memory = 1' to \
@@ -659,7 +657,7 @@ mod tests {
         let node = lab.node(0);
         assert!(node.bus.messages_sent[0] > 0 && node.bus.blacklist.len() == 1);
         node.bus.table.peer_mut(replica).repl_offset = 77;
-        node.bus.table.history_mut(peer).voted_time = sim_core::time::Millis(1);
+        node.bus.table.history_mut(peer).voted_time = sim_core::Millis(1);
         let mut ping = lab.message(2, MessageType::Ping);
         ping.gossip.push(lab.gossip(1, Flags::MASTER | Flags::PFAIL));
         lab.deliver(0, 2, &ping);

@@ -8,8 +8,7 @@ use crate::effect::{Ctx, Effect, LinkEnd};
 use crate::effect::{KnownDifference, Notice};
 use crate::replication::upstream::HistoryPolicy;
 use crate::wire::packet::{MessageType, Packet};
-use sim_core::rules::{ByRelease, Rule, Since};
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{ByRelease, Rule, Since, Slot, SlotSet};
 
 const ASSERTS_NO_DELETION_IN_PAUSE: ByRelease<bool> =
     ByRelease(false, &[(Since::redis(7, 2), true), (Since::valkey(8, 1), false)]);

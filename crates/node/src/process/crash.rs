@@ -8,7 +8,7 @@ use crate::Node;
 use crate::effect::end::CrashCause;
 use crate::effect::{Ctx, Effect, Exit};
 use crate::process::BootStage;
-use sim_core::text::log::{Level, Role};
+use sim_core::text::{Level, Role};
 
 impl Node {
     /// Crashes the process and logs the start of the bug report. Any later effects of the same
@@ -79,7 +79,7 @@ mod tests {
     use crate::effect::{Exit, Input};
     use crate::lab::{CLIENT, Lab};
     use crate::process::Disk;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     #[test]
     fn crash_report_names_the_cause_b_3() {

@@ -2,7 +2,7 @@
 
 use crate::Node;
 use crate::process::BootStage;
-use sim_store::keys::position::{ReplicationId, ReplicationPosition};
+use sim_store::keys::{ReplicationId, ReplicationPosition};
 
 /// The origin of a node's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

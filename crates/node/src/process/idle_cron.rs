@@ -11,8 +11,7 @@ use crate::table::PeerCounts;
 use crate::wire::packet::MessageType;
 use crate::wire::replication::{ReplMessage, StreamCommand};
 use crate::{CLUSTER_CRON_PERIOD, REPLICATION_CRON_PERIOD, STALL_THRESHOLD};
-use sim_core::resp::Args;
-use sim_core::time::Millis;
+use sim_core::{Args, Millis};
 
 /// The conditions under which upcoming cron runs can take a fast path.
 #[derive(Debug, Clone, Copy, Default)]

@@ -6,7 +6,7 @@ use crate::Node;
 use crate::effect::Ctx;
 use crate::effect::memory::MemoryExceeded;
 use crate::process::BootStage;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// Temporary buffers below this size are never refused, so that a node can still reply when the
 /// budget is exhausted.

@@ -4,13 +4,13 @@ mod audit;
 mod boot;
 mod bus_driver;
 mod crash;
-pub mod dataset;
+pub(crate) mod dataset;
 mod idle_cron;
 mod listen;
 pub(crate) mod memory;
 mod refused_links;
-pub mod server;
-pub(crate) mod shutdown;
+pub(crate) mod server;
+mod shutdown;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,11 +18,9 @@ use std::sync::Arc;
 use crate::bus::FormedCluster;
 use crate::config::Config;
 use crate::process::idle_cron::IdleCron;
-use sim_core::id::NodeId;
-use sim_core::rng::{RngPurpose, RngStream, Seed};
-use sim_core::text::file::FileText;
-use sim_core::time::{Millis, Span};
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::text::FileText;
+use sim_core::{Millis, NodeId, RngPurpose, RngStream, Seed, Span};
+use sim_store::keys::Keyspace;
 
 pub use crate::effect::end::Termination;
 
@@ -90,7 +88,7 @@ impl Default for HostProperties {
 /// The stages of process startup (§13.3). Each stage writes its log lines first and then takes some
 /// virtual time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BootStage {
+pub(crate) enum BootStage {
     ReadingConfig,
     SettingUp,
     ReadingNodesConf,
@@ -104,42 +102,42 @@ pub enum BootStage {
 
 /// The state of a running process, including its startup stage and cached clock.
 #[derive(Debug, Clone)]
-pub struct ProcessInfo {
-    pub pid: u32,
-    pub host: HostProperties,
+pub(crate) struct ProcessInfo {
+    pub(crate) pid: u32,
+    pub(crate) host: HostProperties,
     /// The IP address of the process's host.
-    pub ip: IpAddr,
-    pub started: Millis,
-    pub stage: BootStage,
+    pub(crate) ip: IpAddr,
+    pub(crate) started: Millis,
+    pub(crate) stage: BootStage,
     /// True if the node has been restarted.
     is_restarted: bool,
     /// The files on disk that have not been read yet.
-    pub disk: Disk,
+    pub(crate) disk: Disk,
     /// True if the disk honours fsync.
-    pub honours_fsync: bool,
+    pub(crate) honours_fsync: bool,
     /// The duration of an fsync if the disk is slow, or else zero.
     pub(crate) slow_fsync: Span,
     /// The node ID from the boot parameters.
-    pub preassigned_id: Option<NodeId>,
+    preassigned_id: Option<NodeId>,
     /// The time of the last cron run or command, equivalent to `server.mstime` (§0.3.2).
-    pub cached_time: Millis,
+    pub(crate) cached_time: Millis,
     /// The number of times `serverCron` has run (§0.1.4).
-    pub cron_loops: u64,
+    pub(crate) cron_loops: u64,
     /// State for skipping idle cron runs.
     idle_cron: IdleCron,
     /// The number of children forked so far, which determines their PIDs.
-    pub forks: u32,
+    pub(crate) forks: u32,
     /// True after SIGTERM. The next cron run starts the shutdown (Appendix B.1).
-    pub terminating: bool,
+    terminating: bool,
     /// True if the ports were opened early, while the dataset was loading at startup.
-    pub is_listening_early: bool,
+    pub(crate) is_listening_early: bool,
     /// The random stream that determines how long operations take.
-    pub loop_rng: RngStream,
+    pub(crate) loop_rng: RngStream,
 }
 
 impl ProcessInfo {
     #[must_use]
-    pub fn new(boot: &mut Boot, now: Millis) -> ProcessInfo {
+    pub(crate) fn new(boot: &mut Boot, now: Millis) -> ProcessInfo {
         ProcessInfo {
             pid: boot.pid,
             host: boot.host.clone(),

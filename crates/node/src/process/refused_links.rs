@@ -4,7 +4,7 @@ use crate::Node;
 use crate::effect::Ctx;
 use crate::process::BootStage;
 use crate::table::PeerIx;
-use sim_core::text::log::Level;
+use sim_core::text::Level;
 
 impl Node {
     /// Handles a refused connection to `peer` if that only removes the link. If this returns false,

@@ -6,30 +6,29 @@ use crate::config::Config;
 use crate::persistence::storage::Storage;
 use crate::process::Boot;
 use crate::process::shutdown::PendingShutdown;
-use sim_core::id::NodeId;
-use sim_core::rng::{RngPurpose, RngStream};
+use sim_core::{NodeId, RngPurpose, RngStream};
 
 /// The server state that is independent of the cluster and of replication.
 #[derive(Debug, Clone)]
-pub struct ServerState {
-    pub stats: ServerCounters,
-    pub slowlog: Slowlog,
-    pub storage: Storage,
+pub(crate) struct ServerState {
+    pub(crate) stats: ServerCounters,
+    pub(crate) slowlog: Slowlog,
+    pub(crate) storage: Storage,
     /// The config file as read at startup or last written by `CONFIG REWRITE`.
-    pub config_file: Config,
+    pub(crate) config_file: Config,
     /// The `run_id` shown by `INFO`.
-    pub run_id: String,
+    pub(crate) run_id: String,
     /// If false, expired keys are deleted only when accessed (`DEBUG SET-ACTIVE-EXPIRE`).
-    pub active_expire: bool,
+    pub(crate) active_expire: bool,
     /// The shutdown that is waiting for replicas, if any.
     pub(crate) shutdown: Option<PendingShutdown>,
     /// The RNG for commands such as `RANDOMKEY`.
-    pub rng: RngStream,
+    pub(crate) rng: RngStream,
 }
 
 impl ServerState {
     #[must_use]
-    pub fn new(boot: &Boot) -> ServerState {
+    pub(crate) fn new(boot: &Boot) -> ServerState {
         let mut rng = boot.rng_for(RngPurpose::Command);
         // A run ID has the same format as a node ID.
         let run_id = NodeId::random(&mut rng).to_string();

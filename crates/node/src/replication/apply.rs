@@ -9,9 +9,8 @@ use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
 use crate::replication::upstream::link_error_text;
 use crate::wire::replication::ReplicationPosition;
 use sim_core::resp3::Reply;
-use sim_core::rules::{Rule, Since};
-use sim_core::text::log::Level;
-use sim_core::time::Millis;
+use sim_core::text::Level;
+use sim_core::{Millis, Rule, Since};
 
 const REDIRECTS_BLOCKED_CLIENTS: Since = Since::valkey(9, 0);
 

@@ -6,11 +6,11 @@
 use std::collections::VecDeque;
 
 use crate::wire::replication::StreamCommand;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// The most recent part of the replication stream.
 #[derive(Debug, Clone)]
-pub struct Backlog {
+pub(crate) struct Backlog {
     size: u64,
     /// The number of bytes stored, which is at most `size`.
     histlen: u64,
@@ -24,14 +24,8 @@ pub struct Backlog {
 impl Backlog {
     /// Creates an empty backlog with a capacity of `size` bytes.
     #[must_use]
-    pub fn new(size: u64) -> Backlog {
+    pub(crate) fn new(size: u64) -> Backlog {
         Backlog { size, histlen: 0, commands: VecDeque::new(), memory: MemoryUsage::default() }
-    }
-
-    /// Returns the capacity in bytes.
-    #[must_use]
-    pub fn size(&self) -> u64 {
-        self.size
     }
 
     /// Changes the capacity. Commands that no longer fit are freed by the next push.
@@ -42,12 +36,12 @@ impl Backlog {
 
     /// Returns the number of bytes stored (`repl_backlog_histlen`).
     #[must_use]
-    pub fn histlen(&self) -> u64 {
+    pub(crate) fn histlen(&self) -> u64 {
         self.histlen
     }
 
     /// Appends a command that is `bytes` long and ends at offset `end`.
-    pub fn push(&mut self, end: u64, bytes: u64, command: StreamCommand) {
+    pub(crate) fn push(&mut self, end: u64, bytes: u64, command: StreamCommand) {
         debug_assert!(
             self.commands.back().is_none_or(|(last, _)| *last < end),
             "backlog offsets must increase"
@@ -64,7 +58,7 @@ impl Backlog {
     }
 
     /// Iterates over the commands that follow the offset `known`.
-    pub fn commands_after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
+    pub(crate) fn commands_after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
         let first = self.commands.partition_point(|(end, _)| *end <= known);
         self.commands.range(first..).map(|(_, command)| command)
     }

@@ -6,7 +6,7 @@ use crate::persistence::child::ChildTask;
 use crate::replication::downstream::ReplicaStage;
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::{ReplMessage, StreamCommand};
-use sim_core::rules::Since;
+use sim_core::Since;
 
 const PINGS_ONLY_WHEN_IDLE: Since = Since::redis(8, 0);
 

@@ -9,8 +9,8 @@ use crate::Node;
 use crate::effect::Ctx;
 use crate::persistence::loading::DeferredLinkEvent;
 use crate::wire::replication::ReplicationPosition;
-use sim_core::rules::Since;
-use sim_store::keys::dump::Dump;
+use sim_core::Since;
+use sim_store::keys::Dump;
 
 const DOWNLOADS_IN_THREAD: Since = Since::valkey(9, 0);
 

@@ -17,12 +17,8 @@ use crate::replication::Replication;
 use crate::replication::history::FullResyncReason;
 use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::{ReplMessage, ReplicationPosition, StreamCommand, Write};
-use sim_core::id::NodeIx;
-use sim_core::resp::Args;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::slot::Slot;
-use sim_store::keys::dump::Dump;
+use sim_core::{Args, NodeIx, Release, Since, Slot};
+use sim_store::keys::Dump;
 
 const COUNTS_WRITES_WITHOUT_BACKLOG: Since = Since::redis(7, 2);
 
@@ -39,26 +35,26 @@ pub(super) const WRONG_MASTER_ERROR: &str = "ERR I am another node";
 pub struct Replica {
     /// The local end of the connection.
     pub link: LinkId,
-    pub ip: IpAddr,
+    pub(crate) ip: IpAddr,
     /// The address that the replica announced with `replica-announce-ip`, if any.
-    pub announced_address: Option<Arc<str>>,
+    pub(crate) announced_address: Option<Arc<str>>,
     /// The replica's listening port, or 0 if it did not send one.
-    pub port: u16,
+    pub(crate) port: u16,
     /// The release that the replica announced, if any.
-    pub release: Option<Release>,
+    pub(crate) release: Option<Release>,
     /// The connection's `CLIENT LIST` entry.
-    pub registration: Registration,
+    pub(crate) registration: Registration,
     /// True for a client that sent `SYNC`, which receives only the RDB.
-    pub is_client: bool,
-    pub stage: ReplicaStage,
+    pub(crate) is_client: bool,
+    pub(crate) stage: ReplicaStage,
     /// The highest offset that the replica has acknowledged.
-    pub ack_offset: u64,
+    pub(crate) ack_offset: u64,
     /// The offset that the replica has fsynced to its append-only file.
     pub(crate) fsynced_offset: u64,
     /// The Unix time of the last acknowledgement, in seconds.
-    pub ack_time: i64,
+    pub(crate) ack_time: i64,
     /// Stream commands buffered until the replica has received the RDB.
-    pub buffered: Vec<StreamCommand>,
+    pub(crate) buffered: Vec<StreamCommand>,
     /// The RDB transfer in progress, if any.
     pub(super) transfer: Option<DataSetTransfer>,
     /// The Unix time of the sync request, in seconds.
@@ -75,7 +71,7 @@ pub(super) struct DataSetTransfer {
 
 /// A replica's sync state on its master (`replstate` in Redis).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReplicaStage {
+pub(crate) enum ReplicaStage {
     /// Waiting for a background save to start.
     WaitSave,
     /// Waiting for a background save to finish. The value is the replication position of the
@@ -92,7 +88,7 @@ pub enum ReplicaStage {
 impl ReplicaStage {
     /// Returns the state's name in `INFO` (A.2).
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             ReplicaStage::WaitSave | ReplicaStage::Saving(_) => "wait_bgsave",
             ReplicaStage::SendBulk(_) => "send_bulk",
@@ -497,7 +493,7 @@ impl Node {
     fn propagate_multi(&mut self, ctx: &mut Ctx<'_>) {
         if self.replication.multi_state == MultiState::Begun {
             self.replication.multi_state = MultiState::Propagated;
-            self.propagate(ctx, sim_core::resp::args(["MULTI"]));
+            self.propagate(ctx, sim_core::args(["MULTI"]));
         }
     }
 

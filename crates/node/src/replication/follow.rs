@@ -14,8 +14,8 @@ use crate::clients::command::{self, CommandFlags, Spec};
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::{ReplMessage, StreamCommand, Write};
-use sim_core::rules::Since;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_core::Since;
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// A replica with an append-only file reports its fsynced offset, for WAITAOF.
 const REPORTS_FSYNCS: Since = Since::redis(7, 2);

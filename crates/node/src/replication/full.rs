@@ -8,9 +8,9 @@ use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
 use crate::wire::replication::{ReplMessage, ReplicationPosition, StreamCommand};
-use sim_core::rules::{ByRelease, Since};
-use sim_store::keys::dump::{self, Dump, MIN_SCHEDULED_DURATION};
+use sim_core::{ByRelease, Since};
 use sim_store::keys::rdb::RdbFormat;
+use sim_store::keys::{Dump, MIN_SCHEDULED_DURATION, transfer_time};
 
 /// A replica with offset 0 counts as empty, so the master does not wait for its periodic PING.
 const PINGS_AT_OFFSET_ZERO: Since = Since::valkey(9, 1);
@@ -262,7 +262,7 @@ impl Node {
     fn send_part(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let replica = &mut self.replication.replicas[index];
         let Some(DataSetTransfer { dump, part }) = &replica.transfer else { return };
-        let duration = dump::transfer_time(dump.part_size(*part).bytes);
+        let duration = transfer_time(dump.part_size(*part).bytes);
         if duration < MIN_SCHEDULED_DURATION {
             return self.part_sent(ctx, index);
         }

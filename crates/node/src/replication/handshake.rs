@@ -10,9 +10,8 @@ use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
 use crate::replication::downstream::WRONG_MASTER_ERROR;
 use crate::replication::upstream::{HandshakeStep, MasterLinkState, link_error_text};
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
-use sim_core::rules::version::Release;
-use sim_core::rules::{Rule, Since};
-use sim_store::keys::position::ReplicationId;
+use sim_core::{Release, Rule, Since};
+use sim_store::keys::ReplicationId;
 
 const DETECTS_MISSING_REPLIES: Since = Since::redis(7, 0);
 const ANNOUNCES_VERSION: Since = Since::valkey(8, 0);

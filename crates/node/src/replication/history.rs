@@ -6,8 +6,8 @@
 
 use crate::replication::backlog::Backlog;
 use crate::wire::replication::{ReplicationPosition, StreamCommand};
-use sim_core::rng::RngStream;
-use sim_store::keys::position::ReplicationId;
+use sim_core::RngStream;
+use sim_store::keys::ReplicationId;
 
 /// A server's replication IDs, offset and backlog.
 #[derive(Debug, Clone)]
@@ -20,16 +20,16 @@ pub struct ReplicationHistory {
     /// The length of the stream in bytes (`master_repl_offset`).
     pub offset: u64,
     /// The backlog, which is created only once replication starts (15.27).
-    pub backlog: Option<Backlog>,
+    pub(crate) backlog: Option<Backlog>,
     /// True if the next write must be preceded by `SELECT`.
-    pub select_pending: bool,
+    pub(crate) select_pending: bool,
     /// The database of the last `SELECT` in the stream.
     pub(crate) selected: u32,
 }
 
 /// The reason why a replica needs a full resync (A.8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FullResyncReason {
+pub(crate) enum FullResyncReason {
     /// The replica requested a full resync.
     Requested,
     /// The replica's replication ID matches neither the current nor the secondary ID.
@@ -61,20 +61,20 @@ impl ReplicationHistory {
     }
 
     /// Switches to a new replication ID and clears the secondary one.
-    pub fn reset_replid(&mut self, rng: &mut RngStream) {
+    pub(crate) fn reset_replid(&mut self, rng: &mut RngStream) {
         self.id = ReplicationId::random(rng);
         self.replid2 = None;
     }
 
     /// Switches to a new replication ID and keeps the old one as the secondary ID
     /// (`shiftReplicationId`, A.6).
-    pub fn shift_replid(&mut self, new: ReplicationId) {
+    pub(crate) fn shift_replid(&mut self, new: ReplicationId) {
         self.replid2 = Some((self.id, self.offset + 1));
         self.id = new;
     }
 
     /// Adopts another node's replication ID and offset, and clears the secondary ID (A.9).
-    pub fn adopt(&mut self, position: ReplicationPosition) {
+    pub(crate) fn adopt(&mut self, position: ReplicationPosition) {
         self.id = position.id;
         self.offset = position.offset;
         self.replid2 = None;
@@ -88,7 +88,7 @@ impl ReplicationHistory {
 
     /// Appends a command to the stream. Without a backlog, the offset does not advance (A.3,
     /// 15.27).
-    pub fn feed(&mut self, command: &StreamCommand) {
+    pub(crate) fn feed(&mut self, command: &StreamCommand) {
         if let Some(backlog) = &mut self.backlog {
             let bytes = command.wire_bytes();
             self.offset += bytes;
@@ -97,12 +97,12 @@ impl ReplicationHistory {
     }
 
     /// Creates the backlog if there is none.
-    pub fn ensure_backlog(&mut self, size: u64) {
+    pub(crate) fn ensure_backlog(&mut self, size: u64) {
         self.backlog.get_or_insert_with(|| Backlog::new(size));
     }
 
     /// Resizes the backlog, discarding its contents.
-    pub fn resize_backlog(&mut self, size: u64) {
+    pub(crate) fn resize_backlog(&mut self, size: u64) {
         if let Some(backlog) = &mut self.backlog {
             *backlog = Backlog::new(size);
         }
@@ -117,12 +117,12 @@ impl ReplicationHistory {
 
     /// Returns the offset of the first byte in the backlog.
     #[must_use]
-    pub fn first_byte(&self) -> u64 {
+    pub(crate) fn first_byte(&self) -> u64 {
         self.offset + 1 - self.backlog.as_ref().map_or(0, Backlog::histlen)
     }
 
     /// Iterates over the backlog commands that follow the offset `known`.
-    pub fn commands_after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
+    pub(crate) fn commands_after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
         self.backlog.iter().flat_map(move |backlog| backlog.commands_after(known))
     }
 
@@ -131,7 +131,7 @@ impl ReplicationHistory {
     ///
     /// # Errors
     /// Returns the reason why a full resync is needed.
-    pub fn can_continue(
+    pub(crate) fn can_continue(
         &self,
         known: Option<ReplicationPosition>,
     ) -> Result<u64, FullResyncReason> {
@@ -158,7 +158,7 @@ impl ReplicationHistory {
 
     /// Formats the secondary ID, which is all zeros if there is none.
     #[must_use]
-    pub fn replid2_text(&self) -> String {
+    pub(crate) fn replid2_text(&self) -> String {
         self.replid2.map_or_else(|| ReplicationId::NONE.to_owned(), |(id, _)| id.to_string())
     }
 }
@@ -166,7 +166,7 @@ impl ReplicationHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed};
 
     fn rng() -> RngStream {
         Seed(1).stream(RngPurpose::Replication, 0, 0)

@@ -5,8 +5,8 @@ use std::fmt::{Display, Write as _};
 use crate::Node;
 use crate::replication::upstream::MasterLinkState;
 use sim_core::resp3::Reply;
-use sim_core::rules::{ByRelease, Since};
 use sim_core::text::number::percentage;
+use sim_core::{ByRelease, Since};
 
 const REPLICA_LINE_SUFFIX: ByRelease<&str> =
     ByRelease("", &[(Since::redis(8, 6), ",io-thread=0"), (Since::valkey(8, 0), ",type=replica")]);

@@ -16,23 +16,23 @@
 //! [`history`].
 
 mod apply;
-pub mod backlog;
+mod backlog;
 mod client_list;
-pub mod cron;
+mod cron;
 mod download;
-pub mod downstream;
+pub(crate) mod downstream;
 mod follow;
 mod full;
 mod handshake;
-pub mod history;
-pub mod info;
-pub mod pending_replicas;
+pub(crate) mod history;
+mod info;
+mod pending_replicas;
 mod rejection;
 mod snapshot;
 mod steady_state;
 mod stream;
 mod transfer;
-pub mod upstream;
+pub(crate) mod upstream;
 
 #[cfg(test)]
 mod tests;
@@ -51,9 +51,8 @@ use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::stream::DisklessSync;
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::ReplicationPosition;
-use sim_core::id::Endpoint;
-use sim_core::rng::RngStream;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_core::{Endpoint, RngStream};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// A node's replication state.
 #[derive(Debug, Clone)]
@@ -65,17 +64,17 @@ pub struct Replication {
     pub upstream: MasterLinkState,
     /// The master's `CLIENT LIST` entry. Like the cached master, the entry is kept after the link
     /// is lost.
-    pub master_client: Registration,
+    master_client: Registration,
     /// True if the dataset was synced from this node's shard at some point.
     has_synced: bool,
     /// True if the replication offset came from a previous master (`zero-offset-until-synced`).
     has_stale_offset: bool,
     /// The replication position when the master link was lost. It is kept for a partial resync.
-    pub cached_master: Option<ReplicationPosition>,
+    cached_master: Option<ReplicationPosition>,
     /// The replication IDs, offset and backlog.
     pub history: ReplicationHistory,
     /// The pending replicas: connections that have not sent PSYNC yet.
-    pub pending_replicas: BTreeMap<LinkId, PendingReplica>,
+    pub(crate) pending_replicas: BTreeMap<LinkId, PendingReplica>,
     /// The connected replicas, in the order in which they requested a sync.
     pub replicas: Vec<Replica>,
     /// A counter for numbering [`Effect::Transfer`](crate::effect::Effect::Transfer)s.
@@ -88,11 +87,11 @@ pub struct Replication {
     streaming: Option<DisklessSync>,
     /// The Unix time, in seconds, at which the link to the master was lost. It is 0 if the link was
     /// never up, which makes the data look decades old (§8.2.2, 15.14).
-    pub down_since: i64,
+    pub(crate) down_since: i64,
     /// The Unix time, in seconds, at which the last replica disconnected.
-    pub no_replicas_since: i64,
+    no_replicas_since: i64,
     /// The number of times `replicationCron` has run.
-    pub cron_loops: i64,
+    pub(crate) cron_loops: i64,
     /// The number of replicas that count towards `min-replicas-to-write`.
     pub good_replicas: u32,
     /// Whether the writes being propagated are part of a transaction.
@@ -103,9 +102,9 @@ pub struct Replication {
     /// audit reads this.
     pub has_dropped_writes: bool,
     /// True if `REPLCONF GETACK` should be sent in `beforeSleep`.
-    pub acks_wanted: bool,
+    pub(crate) acks_wanted: bool,
     /// The random stream for replication IDs.
-    pub rng: RngStream,
+    pub(crate) rng: RngStream,
 }
 
 impl Replication {
@@ -140,7 +139,7 @@ impl Replication {
 
     /// Returns the offset up to which this replica has applied its master's stream (A.3).
     #[must_use]
-    pub fn processed_offset(&self) -> u64 {
+    pub(crate) fn processed_offset(&self) -> u64 {
         match (&self.upstream, self.cached_master) {
             _ if self.master.is_none() => 0,
             (MasterLinkState::Connected { position, .. }, _) => position.offset,
@@ -179,7 +178,7 @@ impl Replication {
 
     /// Returns the number of seconds since the last contact with the master (§8.2.2).
     #[must_use]
-    pub fn seconds_since_contact(&self, unix_now: i64) -> i64 {
+    fn seconds_since_contact(&self, unix_now: i64) -> i64 {
         unix_now - self.last_contact()
     }
 
@@ -193,7 +192,7 @@ impl Replication {
     /// Returns the replication position to store in an RDB file. Returns `None` for a master
     /// without a backlog, and for a replica that has never been connected.
     #[must_use]
-    pub fn position_to_save(&self) -> Option<ReplicationPosition> {
+    pub(crate) fn position_to_save(&self) -> Option<ReplicationPosition> {
         let known = match self.master {
             None => self.history.backlog.is_some(),
             Some(_) => self.upstream.is_connected() || self.cached_master.is_some(),
@@ -209,7 +208,7 @@ impl Replication {
 
     /// Returns the replica connected on `link`.
     #[must_use]
-    pub fn replica(&self, link: LinkId) -> Option<&Replica> {
+    pub(crate) fn replica(&self, link: LinkId) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.link == link)
     }
 

@@ -12,26 +12,26 @@ use crate::clients::command::DEFAULT_USER;
 use crate::effect::{Ctx, LinkEnd, LinkId};
 use crate::replication::Replication;
 use crate::wire::replication::ReplMessage;
-use sim_core::rules::version::Release;
+use sim_core::Release;
 
 /// A connection from a replica that has not sent PSYNC yet.
 #[derive(Debug, Clone)]
-pub struct PendingReplica {
-    pub ip: IpAddr,
+pub(crate) struct PendingReplica {
+    pub(crate) ip: IpAddr,
     /// The address from `REPLCONF ip-address`, if any.
-    pub announced_address: Option<Arc<str>>,
+    pub(crate) announced_address: Option<Arc<str>>,
     /// The port from `REPLCONF listening-port`, or 0 until it arrives.
-    pub port: u16,
+    pub(crate) port: u16,
     /// The release from `REPLCONF version`, which only Valkey sends.
-    pub release: Option<Release>,
+    pub(crate) release: Option<Release>,
     /// True after a successful `AUTH`.
-    pub is_authenticated: bool,
+    pub(crate) is_authenticated: bool,
     /// The user of that `AUTH`, or else the default user.
     pub(crate) user: Vec<u8>,
     /// The connection's `CLIENT LIST` entry.
-    pub registration: Registration,
+    pub(crate) registration: Registration,
     /// Messages queued behind a client pause.
-    pub postponed: VecDeque<ReplMessage>,
+    pub(crate) postponed: VecDeque<ReplMessage>,
 }
 
 impl PendingReplica {

@@ -8,7 +8,7 @@ use crate::clients::command::transaction::EXEC_ABORTED;
 use crate::clients::command::{self, CommandError, Spec};
 use crate::effect::{Ctx, LinkId};
 use crate::wire::replication::Write;
-use sim_core::rules::Since;
+use sim_core::Since;
 
 /// A real server also logs the end of its backlog, which the model omits. Valkey hides it by default.
 const MENTIONS_HIDDEN_BACKLOG: Since = Since::valkey(8, 0);

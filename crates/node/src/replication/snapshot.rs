@@ -9,8 +9,8 @@ use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::downstream::{NO_MASTER_LINK, Replica};
 use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::ReplMessage;
-use sim_core::resp::Reply;
-use sim_store::commands::error::CommandError;
+use sim_core::Reply;
+use sim_store::commands::CommandError;
 
 impl Node {
     /// Handles `SYNC` from a client (A.9). A repeated `SYNC` is ignored.

@@ -11,10 +11,9 @@ use crate::replication::downstream::{Replica, ReplicaStage};
 use crate::replication::pending_replicas::PendingReplica;
 use crate::table::PeerIx;
 use crate::wire::replication::StreamCommand;
-use sim_core::rules::{Rule, Since};
-use sim_store::keys::dump::Dump;
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::{Rule, Since};
 use sim_store::keys::rdb::RdbFormat;
+use sim_store::keys::{Dump, Keyspace};
 
 /// Since Redis 7.0, a replica with offset 0 counts as empty: CLUSTER SLOTS omits it, for example.
 const OFFSET_ZERO_MEANS_EMPTY: Since = Since::redis(7, 0);

@@ -12,9 +12,8 @@ use crate::persistence::child::ChildTask;
 use crate::persistence::loading::key_delay;
 use crate::replication::downstream::ReplicaStage;
 use crate::wire::replication::ReplMessage;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::time::Span;
-use sim_store::keys::dump::{self, Dump, DumpOffset};
+use sim_core::{ByRelease, Since, Span};
+use sim_store::keys::{Dump, DumpOffset, transfer_time};
 
 const ACK_REPLICA_TERM: ByRelease<&str> = ByRelease("slave", &[(Since::redis(7, 2), "replica")]);
 
@@ -55,7 +54,7 @@ impl Node {
     }
 
     fn write_duration(&self, size: DumpOffset) -> Span {
-        key_delay(size.keys, self.config.rdb_key_save_delay) + dump::transfer_time(size.bytes)
+        key_delay(size.keys, self.config.rdb_key_save_delay) + transfer_time(size.bytes)
     }
 
     fn schedule_stream_write(&mut self, ctx: &mut Ctx<'_>, part: Option<usize>, duration: Span) {

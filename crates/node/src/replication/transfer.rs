@@ -10,8 +10,8 @@ use crate::effect::{Ctx, LinkId, Notice};
 use crate::persistence::storage::CLEANING_LOG_LINE;
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
-use sim_core::rules::{ByRelease, Since};
-use sim_store::keys::dump::Dump;
+use sim_core::{ByRelease, Since};
+use sim_store::keys::Dump;
 use sim_store::keys::rdb::LoadError;
 
 const ALWAYS_ACKNOWLEDGES_LOAD: Since = Since::valkey(8, 0);

@@ -5,8 +5,8 @@ use crate::Node;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
 use crate::persistence::loading::DeferredLinkEvent;
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
-use sim_core::id::Endpoint;
-use sim_store::keys::position::ReplicationId;
+use sim_core::Endpoint;
+use sim_store::keys::ReplicationId;
 
 /// What a node does with its replication history when it leaves a master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl MasterLinkState {
 
     /// Returns the Unix time of the last activity on the link, in seconds.
     #[must_use]
-    pub fn last_io(&self) -> Option<i64> {
+    pub(crate) fn last_io(&self) -> Option<i64> {
         match *self {
             MasterLinkState::Idle | MasterLinkState::Waiting => None,
             MasterLinkState::Connecting { last_io, .. }
@@ -117,7 +117,7 @@ impl MasterLinkState {
     /// Returns true if the RDB being transferred ends with an EOF mark instead of having a known
     /// size.
     #[must_use]
-    pub fn has_eof_mark(&self) -> bool {
+    pub(crate) fn has_eof_mark(&self) -> bool {
         matches!(self, MasterLinkState::Transfer { size: Some(0), .. })
     }
 

@@ -7,9 +7,7 @@ use crate::effect::{Ctx, LinkId};
 use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, format_ranges};
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
-use sim_core::id::NodeIx;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Millis;
+use sim_core::{Millis, NodeIx, Slot, SlotSet};
 
 impl Node {
     /// Handles a message from the destination.

@@ -5,8 +5,7 @@ use crate::effect::{Ctx, LinkId};
 use crate::slot_migration::MigrationEvent;
 use crate::slot_migration::job::JobSide;
 use crate::slot_migration::task::{TaskSide, TaskState, format_ranges};
-use sim_core::id::NodeIx;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{NodeIx, Slot, SlotSet};
 
 /// The number of finished tasks to keep for `CLUSTER MIGRATION STATUS`.
 const MAX_FINISHED_TASKS: usize = 32;

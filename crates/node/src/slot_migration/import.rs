@@ -10,8 +10,7 @@ use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, format_ranges};
 use crate::slot_migration::{MigrationEvent, report_milestone};
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
-use sim_core::rules::Rule;
-use sim_core::slot::SlotSet;
+use sim_core::{Rule, SlotSet};
 
 /// The number of cron runs between retries.
 const RETRY_INTERVAL_TICKS: u64 = 10;

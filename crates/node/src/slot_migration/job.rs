@@ -7,10 +7,8 @@ use crate::slot_migration::task::{format_ranges, named_states};
 use crate::slot_migration::{MigrationEvent, report_milestone};
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
-use sim_core::id::NodeIx;
 use sim_core::resp3::Reply;
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
+use sim_core::{Millis, NodeIx, SlotSet};
 
 /// A node's role in a migration job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use crate::effect::Ctx;
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::{MIGRATES_WITH_JOBS, SlotMigrations};
 use crate::wire::migration::MigrationId;
-use sim_core::slot::Slot;
-use sim_store::keys::dump::SlotImport;
+use sim_core::Slot;
+use sim_store::keys::SlotImport;
 
 impl SlotMigrations {
     /// Returns the slots of all unfinished import jobs.

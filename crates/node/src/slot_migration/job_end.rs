@@ -7,10 +7,8 @@ use crate::persistence::child::ChildTask;
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::{MigrationEvent, OwnershipVersion};
 use crate::wire::migration::SlotSignal;
-use sim_core::id::NodeIx;
-use sim_core::resp::args;
-use sim_core::slot::Slot;
-use sim_core::text::log::Level;
+use sim_core::text::Level;
+use sim_core::{NodeIx, Slot, args};
 
 /// The number of cron runs between keepalive ACKs.
 const KEEPALIVE_INTERVAL_TICKS: u64 = 10;

@@ -10,8 +10,7 @@ use crate::slot_migration::report_milestone;
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::{ReplMessage, Write};
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Millis;
+use sim_core::{Millis, Slot, SlotSet};
 
 /// The minimum time for which writes stay paused after the slots have been granted to the target.
 const TAKEOVER_TIME: Millis = Millis(2_000);

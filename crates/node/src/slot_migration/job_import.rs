@@ -11,10 +11,7 @@ use crate::slot_migration::trim::{parse_ranges, range_bounds};
 use crate::slot_migration::{MIGRATES_WITH_JOBS, MigrationEvent, report_milestone};
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
-use sim_core::id::NodeIx;
-use sim_core::resp::args;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::slot::SlotSet;
+use sim_core::{ByRelease, NodeIx, Since, SlotSet, args};
 
 /// The error for `ESTABLISH` in the releases without migration jobs.
 const ESTABLISH_UNSUPPORTED: ByRelease<&str> = ByRelease(

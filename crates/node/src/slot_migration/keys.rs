@@ -12,12 +12,8 @@ use crate::slot_migration::MIGRATES_WITH_JOBS;
 use crate::slot_migration::job::JobState;
 use crate::wire::migration::{KeyBatch, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
-use sim_core::resp::{Args, args};
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Span;
-use sim_store::keys::dump::{self, Dump};
-use sim_store::keys::keyspace::{StoredValue, Value};
-use sim_store::keys::rdb;
+use sim_core::{Args, Slot, SlotSet, Span, args};
+use sim_store::keys::{Dump, StoredValue, Value, rdb, transfer_time};
 
 /// The maximum size of one batch of keys, in bytes. A batch is also limited to `BATCH_TIME`.
 const BATCH_BYTES: u64 = 1 << 20;
@@ -75,7 +71,7 @@ impl Node {
         starts_in: Span,
     ) {
         let batch = next_batch(dump, first, key_delay(1, delay));
-        let duration = starts_in + key_delay(batch.count, delay) + dump::transfer_time(batch.bytes);
+        let duration = starts_in + key_delay(batch.count, delay) + transfer_time(batch.bytes);
 
         // Redis flushes each key before it sleeps. A batch of several keys is too coarse for that.
         let is_flushed = batch.count == 1
@@ -187,7 +183,7 @@ fn restore_commands(key: &[u8], entry: &StoredValue) -> Vec<Args> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::keys::keyspace::Keyspace;
+    use sim_store::keys::Keyspace;
 
     fn dump_of(count: u8, value_bytes: usize) -> Arc<Dump> {
         let mut keys = Keyspace::default();

@@ -34,9 +34,8 @@ use crate::slot_migration::task::{SlotTask, TaskSide, TaskState};
 use crate::slot_migration::trim::MasterTask;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::ReplMessage;
-use sim_core::rules::Since;
-use sim_core::slot::{Slot, SlotSet};
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_core::{Since, Slot, SlotSet};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// The releases that use Valkey-style migration jobs instead of Redis-style tasks.
 const MIGRATES_WITH_JOBS: Since = Since::valkey(9, 0);
@@ -144,7 +143,7 @@ impl SlotMigrations {
     }
 
     /// Returns true if the keys of this slot are waiting to be deleted.
-    pub(crate) fn is_trimming(&self, slot: sim_core::slot::Slot) -> bool {
+    pub(crate) fn is_trimming(&self, slot: sim_core::Slot) -> bool {
         self.pending_trims.iter().any(|slots| slots.contains(slot))
     }
 

@@ -4,7 +4,7 @@ use crate::Node;
 use crate::bus::{Bus, Todo};
 use crate::effect::{Ctx, Effect, Notice};
 use crate::slot_migration::task::{TaskSide, TaskState, format_ranges};
-use sim_core::slot::SlotSet;
+use sim_core::SlotSet;
 
 impl Node {
     /// Takes ownership of the imported slots after `STREAM-EOF`, with a new config epoch, and

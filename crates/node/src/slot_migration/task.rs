@@ -5,10 +5,8 @@ use crate::slot_migration::report_milestone;
 use crate::slot_migration::{MigrationEvent, SlotMigrations};
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
-use sim_core::id::NodeIx;
 use sim_core::resp3::Reply;
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
+use sim_core::{Millis, NodeIx, SlotSet};
 
 /// A node's role in a migration task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

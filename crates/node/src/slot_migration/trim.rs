@@ -4,9 +4,8 @@
 use crate::Node;
 use crate::effect::Ctx;
 use crate::slot_migration::task::{TaskSide, TaskState, format_ranges};
-use sim_core::resp::{Args, args};
-use sim_core::slot::{Slot, SlotSet};
 use sim_core::text::number;
+use sim_core::{Args, Slot, SlotSet, args};
 
 /// A replica's copy of its master's task state.
 #[derive(Debug, Clone)]

@@ -2,7 +2,7 @@
 
 use crate::table::marks::{HAS_SLOTS, NEEDS_LINK};
 use crate::table::{OwnerCounts, PeerCounts, PeerIx, Table};
-use sim_core::id::Ids;
+use sim_core::Ids;
 
 impl Table {
     /// Returns true if an index refers to a node that has not been removed.

@@ -8,18 +8,17 @@ use crate::table::reports::FailReport;
 use crate::table::{PeerIx, Table, whole_seconds};
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
+use sim_core::{Millis, SlotSet};
 
 /// Node counts that let the cron check for pending work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct PeerCounts {
+pub(crate) struct PeerCounts {
     /// The number of nodes that need an outbound link (§3.1).
-    pub unlinked: u32,
+    pub(crate) unlinked: u32,
     /// The number of nodes in handshake.
-    pub handshakes: u32,
+    pub(crate) handshakes: u32,
     /// The number of PFAIL nodes with a known address (§7.2).
-    pub pfail: u32,
+    pub(crate) pfail: u32,
 }
 
 /// Counts of the nodes that own slots (§6.6).
@@ -76,7 +75,7 @@ impl Table {
     /// Returns the node counts that the cron uses to check for pending work.
     #[must_use]
     #[inline]
-    pub fn counts(&self) -> PeerCounts {
+    pub(crate) fn counts(&self) -> PeerCounts {
         self.counts
     }
 
@@ -84,11 +83,11 @@ impl Table {
         self.owners
     }
 
-    pub fn set_flags(&mut self, ix: PeerIx, flags: Flags) {
+    pub(crate) fn set_flags(&mut self, ix: PeerIx, flags: Flags) {
         self.change_flags(ix, self.flags(ix) | flags);
     }
 
-    pub fn clear_flags(&mut self, ix: PeerIx, flags: Flags) {
+    pub(crate) fn clear_flags(&mut self, ix: PeerIx, flags: Flags) {
         self.change_flags(ix, self.flags(ix).without(flags));
     }
 
@@ -118,17 +117,6 @@ impl Table {
         self.set_link(ix, link);
         self.set_pong_received(ix, pong_time);
         self.peer_mut(ix).data_received = pong_time;
-    }
-
-    /// Returns the position of the next node that needs an outbound link, starting the search at
-    /// `from` (§3.1).
-    #[must_use]
-    #[inline(always)]
-    pub fn next_unlinked(&self, from: usize) -> Option<usize> {
-        self.order()[from..]
-            .iter()
-            .position(|ix| self.marks[ix.index()].has(NEEDS_LINK))
-            .map(|at| from + at)
     }
 
     pub(super) fn store_flags(&mut self, ix: PeerIx, flags: Flags) {
@@ -183,7 +171,7 @@ impl Table {
 
     /// Sets the time of the pending ping, or clears it with `Millis::NEVER`.
     #[inline(always)]
-    pub fn set_ping_sent(&mut self, ix: PeerIx, time: Millis) {
+    pub(crate) fn set_ping_sent(&mut self, ix: PeerIx, time: Millis) {
         self.note_ping_or_pong(ix);
         self.peers[ix.index()].ping_sent = time;
         self.ping_secs[ix.index()] = whole_seconds(time);
@@ -195,7 +183,7 @@ impl Table {
 
     /// Records a pong received directly from a node.
     #[inline(always)]
-    pub fn set_pong_received(&mut self, ix: PeerIx, time: Millis) {
+    pub(crate) fn set_pong_received(&mut self, ix: PeerIx, time: Millis) {
         self.note_ping_or_pong(ix);
         self.peer_mut(ix).direct_pong_time = time;
         self.hot_state.set_pong(ix, whole_seconds(time));
@@ -203,7 +191,7 @@ impl Table {
 
     /// Updates a node's pong time with a value from gossip, if that value is more recent (§5.9.2).
     #[inline]
-    pub fn advance_pong(&mut self, ix: PeerIx, seconds: u32) {
+    pub(crate) fn advance_pong(&mut self, ix: PeerIx, seconds: u32) {
         self.note_ping_or_pong(ix);
         self.hot_state.advance_pong(ix, seconds);
     }
@@ -212,7 +200,7 @@ impl Table {
     /// purged yet (§6.4).
     #[must_use]
     #[inline]
-    pub fn is_reported(&self, ix: PeerIx) -> bool {
+    pub(crate) fn is_reported(&self, ix: PeerIx) -> bool {
         self.marks[ix.index()].has(REPORTED)
     }
 
@@ -284,7 +272,7 @@ impl Table {
     }
 
     /// Sets a node's slots and their count.
-    pub fn set_slots(&mut self, ix: PeerIx, slots: Arc<SlotSet>, count: u16) {
+    pub(crate) fn set_slots(&mut self, ix: PeerIx, slots: Arc<SlotSet>, count: u16) {
         self.peer_mut(ix).slots = slots;
         self.set_slot_count(ix, count);
     }

@@ -2,7 +2,7 @@
 
 use crate::table::marks::NEEDS_LINK;
 use crate::table::{PeerIx, Table, whole_seconds};
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// Up to this many nodes, an ordered scan is cheaper than sorting the results.
 pub(super) const SMALL_TABLE: usize = 64;
@@ -55,7 +55,7 @@ impl Table {
     /// Collects all slow-path peers and every peer that may not have replied since `cutoff`. The
     /// result is in iteration order. Slow-path peers are those that cannot be checked in bulk.
     #[inline]
-    pub fn collect_silent_peers(&mut self, cutoff: Millis, silent: &mut Vec<PeerIx>) {
+    pub(crate) fn collect_silent_peers(&mut self, cutoff: Millis, silent: &mut Vec<PeerIx>) {
         let cutoff_secs = whole_seconds(cutoff);
         let has_many_slow = self.hot_state.slow_peers().len() > (self.len() / 16).max(16);
         if self.hot_state.all_replied_after(cutoff_secs) && !has_many_slow {

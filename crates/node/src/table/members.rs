@@ -8,9 +8,7 @@ use crate::table::marks::PeerMarks;
 use crate::table::peer::{Peer, PeerHistories};
 use crate::table::{PeerIx, PeerNameTable, Table};
 use crate::wire::flags::Flags;
-use sim_core::id::{Endpoint, EndpointIx, Ids, NodeId, NodeIx};
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
+use sim_core::{Endpoint, EndpointIx, Ids, Millis, NodeId, NodeIx, SlotSet};
 
 /// A node's index, ID and address.
 #[derive(Debug, Clone, Copy)]
@@ -35,7 +33,7 @@ impl Table {
     ///
     /// # Panics
     /// Panics if a node with this ID is already in the table.
-    pub fn insert(
+    pub(crate) fn insert(
         &mut self,
         ids: &Ids,
         node: NodeIx,
@@ -53,7 +51,7 @@ impl Table {
     ///
     /// # Panics
     /// Panics if the table is not empty.
-    pub fn fill(&mut self, ids: &Ids, names: &Arc<PeerNameTable>, now: Millis) {
+    pub(crate) fn fill(&mut self, ids: &Ids, names: &Arc<PeerNameTable>, now: Millis) {
         assert!(
             self.is_empty() && self.free_indices.is_empty(),
             "only an empty table can be filled"
@@ -70,7 +68,7 @@ impl Table {
 
     /// Returns the shared empty slot set.
     #[must_use]
-    pub fn empty_slot_set(&self) -> Arc<SlotSet> {
+    pub(crate) fn empty_slot_set(&self) -> Arc<SlotSet> {
         Arc::clone(&self.empty_slot_set)
     }
 
@@ -121,7 +119,7 @@ impl Table {
     }
 
     /// Removes a node from the table. The caller must clear any references to it (§2.5).
-    pub fn remove(&mut self, ix: PeerIx) {
+    pub(crate) fn remove(&mut self, ix: PeerIx) {
         debug_assert!(self.contains(ix), "the node was already removed");
         let counts = PeerCounts::for_peer(self.flags(ix), self.link(ix).is_some());
         self.counts.replace(counts, PeerCounts::default());
@@ -140,7 +138,7 @@ impl Table {
     ///
     /// # Panics
     /// Panics if a node with the new ID is already in the table.
-    pub fn rename(&mut self, ids: &Ids, ix: PeerIx, node: NodeIx) {
+    pub(crate) fn rename(&mut self, ids: &Ids, ix: PeerIx, node: NodeIx) {
         let endpoint = self.endpoint(ix);
         let names = self.names_mut();
         names.forget(ix);

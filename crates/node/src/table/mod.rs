@@ -34,15 +34,15 @@ mod hot_state;
 mod marks;
 mod members;
 mod order;
-mod peer;
+pub(crate) mod peer;
 mod peer_bits;
 mod peer_map;
 mod peer_set;
 mod prefetch;
 mod probabilities;
-mod reports;
+pub(crate) mod reports;
 mod sampler;
-mod scratch;
+pub(crate) mod scratch;
 mod small_sample;
 mod snapshot;
 mod suspects;
@@ -56,23 +56,21 @@ use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
 use crate::wire::packet::Epoch;
 use crate::wire::section::{Gossip, GossipSection};
-use sim_core::id::{EndpointIx, Ids, NodeId, NodeIx};
-use sim_core::rng::RngStream;
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
+use sim_core::{EndpointIx, Ids, Millis, NodeId, NodeIx, RngStream, SlotSet};
 
-pub use crate::wire::names::{PeerIx, PeerNameTable};
+pub use crate::wire::names::PeerIx;
+pub(crate) use crate::wire::names::PeerNameTable;
 pub(crate) use counts::OwnerCounts;
-pub use counts::PeerCounts;
+pub(crate) use counts::PeerCounts;
 use hot_state::HotState;
 pub(crate) use members::NodeEntry;
 use order::BucketOrder;
 use peer::PeerHistories;
-pub use peer::{Peer, PeerHistory};
-pub use peer_set::PeerSet;
-pub use reports::FailReport;
-pub use sampler::{PeerSampler, SampleBudget};
-pub use scratch::GossipScratch;
+pub(crate) use peer::{Peer, PeerHistory};
+pub(crate) use peer_set::PeerSet;
+pub(crate) use reports::FailReport;
+pub(crate) use sampler::{PeerSampler, SampleBudget};
+pub(crate) use scratch::GossipScratch;
 pub(crate) use small_sample::SmallSample;
 pub(crate) use snapshot::TableSnapshot;
 
@@ -167,7 +165,7 @@ impl Table {
 
     /// Returns one more than the highest index ever used.
     #[must_use]
-    pub fn capacity(&self) -> usize {
+    pub(crate) fn capacity(&self) -> usize {
         self.peers.len()
     }
 
@@ -178,7 +176,7 @@ impl Table {
     }
 
     #[inline]
-    pub fn peer_mut(&mut self, ix: PeerIx) -> &mut Peer {
+    pub(crate) fn peer_mut(&mut self, ix: PeerIx) -> &mut Peer {
         self.marks[ix.index()].set(IN_BASELINE, false);
         &mut self.peers[ix.index()]
     }
@@ -203,12 +201,12 @@ impl Table {
 
     /// Returns a node's rarely used fields.
     #[must_use]
-    pub fn history(&self, ix: PeerIx) -> &PeerHistory {
+    pub(crate) fn history(&self, ix: PeerIx) -> &PeerHistory {
         self.histories.get(ix)
     }
 
     /// Returns a mutable reference to a node's rarely used fields, allocating them if necessary.
-    pub fn history_mut(&mut self, ix: PeerIx) -> &mut PeerHistory {
+    pub(crate) fn history_mut(&mut self, ix: PeerIx) -> &mut PeerHistory {
         self.histories.get_mut(ix)
     }
 
@@ -234,7 +232,7 @@ impl Table {
         Arc::make_mut(&mut self.names)
     }
 
-    pub fn set_endpoint(&mut self, ix: PeerIx, endpoint: EndpointIx) {
+    pub(crate) fn set_endpoint(&mut self, ix: PeerIx, endpoint: EndpointIx) {
         if self.endpoint(ix) != endpoint {
             self.names_mut().set_endpoint(ix, endpoint);
             self.edit_count += 1;
@@ -282,21 +280,21 @@ impl Table {
     /// one second (§5.9.2).
     #[must_use]
     #[inline]
-    pub fn pong_received(&self, ix: PeerIx) -> Millis {
+    pub(crate) fn pong_received(&self, ix: PeerIx) -> Millis {
         pong_time(self.peer(ix).direct_pong_time, self.pong_secs(ix))
     }
 
     /// Returns the time of a node's last pong in whole seconds (§0.3.3).
     #[must_use]
     #[inline]
-    pub fn pong_secs(&self, ix: PeerIx) -> u32 {
+    fn pong_secs(&self, ix: PeerIx) -> u32 {
         self.hot_state.pong_secs(ix)
     }
 
     /// Returns true if a node has no pending ping, no failure reports and no PFAIL or FAIL flag.
     #[must_use]
     #[inline]
-    pub fn is_healthy(&self, ix: PeerIx) -> bool {
+    pub(crate) fn is_healthy(&self, ix: PeerIx) -> bool {
         self.hot_state.is_healthy(ix)
     }
 
@@ -309,7 +307,7 @@ impl Table {
     /// Returns a change counter for use as a cache key. It is incremented on any change to
     /// membership, node flags, replica lists or the set of slot owners.
     #[must_use]
-    pub fn topology_revision(&self) -> u64 {
+    pub(crate) fn topology_revision(&self) -> u64 {
         self.topology_revision
     }
 
@@ -319,7 +317,7 @@ impl Table {
     }
 
     /// Appends a replica to a master's list. Returns false if it was already there (§2.4).
-    pub fn add_replica(&mut self, master: PeerIx, replica: PeerIx) -> bool {
+    pub(crate) fn add_replica(&mut self, master: PeerIx, replica: PeerIx) -> bool {
         let replicas = &mut self.history_mut(master).replicas;
         if replicas.contains(&replica) {
             return false;
@@ -331,7 +329,7 @@ impl Table {
     }
 
     /// Removes a replica from a master's list. Returns false if it was not there (§2.4).
-    pub fn remove_replica(&mut self, master: PeerIx, replica: PeerIx) -> bool {
+    pub(crate) fn remove_replica(&mut self, master: PeerIx, replica: PeerIx) -> bool {
         let replicas = self.replicas(master).iter();
         let Some(at) = replicas.copied().position(|other| other == replica) else { return false };
         self.history_mut(master).replicas.remove(at);
@@ -341,7 +339,7 @@ impl Table {
     }
 
     /// Removes and returns a node's list of replicas.
-    pub fn take_replicas(&mut self, master: PeerIx) -> Vec<PeerIx> {
+    pub(crate) fn take_replicas(&mut self, master: PeerIx) -> Vec<PeerIx> {
         let replicas = match self.replicas(master) {
             [] => Vec::new(),
             _ => std::mem::take(&mut self.history_mut(master).replicas),
@@ -353,7 +351,7 @@ impl Table {
 
     /// Returns true if any non-replica node has replicas (§2.3).
     #[must_use]
-    pub fn masters_have_replicas(&self) -> bool {
+    pub(crate) fn masters_have_replicas(&self) -> bool {
         let mut nodes = self.order().iter();
         self.replicas > 0
             && nodes.any(|&ix| !self.flags(ix).is_replica() && !self.replicas(ix).is_empty())
@@ -389,13 +387,13 @@ impl Table {
     /// Returns a node's position in iteration order.
     #[must_use]
     #[inline]
-    pub fn rank(&self, ix: PeerIx) -> usize {
+    fn rank(&self, ix: PeerIx) -> usize {
         self.order.rank(ix)
     }
 
     /// Returns a random sampler for the table. This consumes one value from `stream`.
     #[inline]
-    pub fn sampler(&self, stream: &mut RngStream) -> PeerSampler<'_> {
+    pub(crate) fn sampler(&self, stream: &mut RngStream) -> PeerSampler<'_> {
         PeerSampler::new(&self.hot_state, stream.derive_fast_rng())
     }
 
@@ -453,7 +451,7 @@ impl Table {
 
     /// Builds the gossip entry for a node (§4.2.1).
     #[inline(always)]
-    pub fn gossip_entry(&self, ix: PeerIx) -> Gossip {
+    pub(crate) fn gossip_entry(&self, ix: PeerIx) -> Gossip {
         Gossip {
             node: self.node(ix),
             endpoint: self.endpoint(ix),
@@ -467,7 +465,7 @@ impl Table {
     /// at the first entry that needs the slow path, such as an entry for an unknown or failing
     /// node. Pong times after `limit` are ignored (§5.9.2).
     #[inline]
-    pub fn merge(&mut self, gossip: &[Gossip], limit: u32) -> usize {
+    pub(crate) fn merge(&mut self, gossip: &[Gossip], limit: u32) -> usize {
         if gossip.first().is_some_and(|entry| entry.flags.is_failing()) {
             return 0;
         }
@@ -499,7 +497,7 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed};
     use std::collections::BTreeSet;
 
     pub(super) fn filled(count: u64, seed: u64) -> (Table, Ids, Vec<PeerIx>) {
@@ -585,8 +583,7 @@ mod tests {
             copy.fill(&ids, &names, Millis(1));
         }
         assert!(Arc::ptr_eq(&copies[0].names, &copies[1].names));
-        let elsewhere =
-            ids.intern_endpoint(sim_core::id::Endpoint { port: 7, ..Default::default() });
+        let elsewhere = ids.intern_endpoint(sim_core::Endpoint { port: 7, ..Default::default() });
         copies[0].set_endpoint(peers[1], elsewhere);
         assert_eq!(copies[0].endpoint(peers[1]), elsewhere);
         assert_eq!(copies[1].endpoint(peers[1]), Ids::EMPTY_ENDPOINT);

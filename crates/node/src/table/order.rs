@@ -11,7 +11,7 @@
 use std::cell::OnceCell;
 
 use crate::table::PeerIx;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 const END_OF_CHAIN: u16 = u16::MAX;
 
@@ -175,7 +175,7 @@ impl BucketOrder {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed};
 
     fn ids(count: u64) -> Vec<NodeId> {
         let mut stream = Seed(count).stream(RngPurpose::Identity, 0, 0);

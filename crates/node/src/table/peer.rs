@@ -6,8 +6,7 @@ use crate::table::PeerIx;
 use crate::table::peer_map::PeerMap;
 use crate::wire::link::LinkId;
 use crate::wire::packet::Epoch;
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
+use sim_core::{Millis, SlotSet};
 
 /// The fields of a node that are used on every packet. They fit in one cache line.
 #[derive(Debug, Clone)]
@@ -18,12 +17,12 @@ pub struct Peer {
     /// The time of the last pong received directly from the node.
     pub(super) direct_pong_time: Millis,
     /// The time of the last packet from the node, on any link (§5.1.4).
-    pub data_received: Millis,
+    pub(crate) data_received: Millis,
     /// The creation time of the outbound link.
-    pub link_ctime: Millis,
+    pub(crate) link_ctime: Millis,
     pub config_epoch: Epoch,
     /// The replication offset in the node's latest packet.
-    pub repl_offset: u64,
+    pub(crate) repl_offset: u64,
     /// The slots that the node owns in the local view.
     pub slots: Arc<SlotSet>,
     /// The ID of the outbound link, or `NO_LINK`.
@@ -37,15 +36,15 @@ pub struct Peer {
 
 /// The rarely used fields of a node.
 #[derive(Debug, Clone)]
-pub struct PeerHistory {
+pub(crate) struct PeerHistory {
     /// The creation time of the record.
-    pub ctime: Millis,
+    pub(crate) ctime: Millis,
     /// The time at which the node was marked as FAIL.
-    pub fail_time: Millis,
+    pub(crate) fail_time: Millis,
     /// The time of the last vote for a replica of this master.
-    pub voted_time: Millis,
+    pub(crate) voted_time: Millis,
     /// The time at which this master lost its last working replica (§8.7).
-    pub orphaned_time: Millis,
+    pub(crate) orphaned_time: Millis,
     /// The node's replicas, in insertion order (§2.4).
     pub(super) replicas: Vec<PeerIx>,
 }
@@ -95,7 +94,7 @@ impl Peer {
         (self.replica_of != NO_MASTER).then_some(PeerIx(self.replica_of))
     }
 
-    pub fn set_replica_of(&mut self, master: Option<PeerIx>) {
+    pub(crate) fn set_replica_of(&mut self, master: Option<PeerIx>) {
         self.replica_of = master.map_or(NO_MASTER, |ix| ix.0);
     }
 }

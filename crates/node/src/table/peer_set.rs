@@ -4,7 +4,7 @@ use crate::table::PeerIx;
 
 /// A set of peers, implemented with generation counters.
 #[derive(Debug, Clone, Default)]
-pub struct PeerSet {
+pub(crate) struct PeerSet {
     /// The generation in which each peer was last inserted.
     generations: Vec<u16>,
     generation: u16,
@@ -13,7 +13,7 @@ pub struct PeerSet {
 impl PeerSet {
     /// Clears the set and makes room for `peers` entries.
     #[inline]
-    pub fn reset(&mut self, peers: usize) {
+    pub(crate) fn reset(&mut self, peers: usize) {
         self.generation = self.generation.wrapping_add(1);
         if self.generation == 0 || self.generations.len() < peers {
             self.reset_generations(peers);
@@ -29,7 +29,7 @@ impl PeerSet {
 
     /// Inserts a peer. Returns true if it was not already in the set.
     #[inline]
-    pub fn insert(&mut self, ix: PeerIx) -> bool {
+    pub(crate) fn insert(&mut self, ix: PeerIx) -> bool {
         std::mem::replace(&mut self.generations[ix.index()], self.generation) != self.generation
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use crate::table::PeerIx;
 use crate::table::peer_map::PeerMap;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// Rows grow by this many cells, because doubling would waste gigabytes in a large cluster.
 const ROW_STEP: usize = 32;
@@ -23,7 +23,7 @@ const MAX_BATCHES: usize = 254;
 pub struct FailReport {
     pub reporter: PeerIx,
     /// The time at which the report was last refreshed.
-    pub time: Millis,
+    pub(crate) time: Millis,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -293,7 +293,7 @@ fn sort_by_arrival(mut reports: Vec<(PeerIx, ReportStamp)>) -> Vec<FailReport> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed};
 
     #[test]
     fn the_matrix_behaves_like_a_list_for_each_suspect() {

@@ -11,7 +11,7 @@ use crate::table::hot_state::HotState;
 use crate::table::peer_bits::{BUCKET_MAX, PeerBits};
 use crate::table::probabilities::Probability;
 use crate::wire::section::{ABSENT, CompactGossip, NEVER_SEEN};
-use sim_core::rng::{SimdRng, SmallRngStream};
+use sim_core::{SimdRng, SmallRngStream};
 
 /// The maximum number of samples generated per batch.
 const MAX_BATCH_SIZE: usize = 64;
@@ -33,7 +33,7 @@ const ACCEPTANCE_THRESHOLDS: [u64; 1 + BUCKET_MAX as usize] = {
 
 /// A random sampler over a table's nodes (§0.6.4).
 #[derive(Debug)]
-pub struct PeerSampler<'a> {
+pub(crate) struct PeerSampler<'a> {
     hot_state: &'a HotState,
     peer_bits: &'a [PeerBits],
     pong_offsets: &'a [u8],
@@ -46,11 +46,11 @@ pub struct PeerSampler<'a> {
 
 /// The remaining budget for sampling a gossip section (§4.4).
 #[derive(Debug, Clone, Copy)]
-pub struct SampleBudget {
+pub(crate) struct SampleBudget {
     /// The number of attempts left.
-    pub attempts_left: usize,
+    pub(crate) attempts_left: usize,
     /// The number of distinct nodes still needed.
-    pub nodes_needed: usize,
+    pub(crate) nodes_needed: usize,
 }
 
 /// Makes one rejection sampling attempt, and returns the picked index and whether it was accepted.
@@ -151,7 +151,7 @@ impl<'a> PeerSampler<'a> {
     /// # Panics
     /// Panics if the table has never contained a peer.
     #[inline]
-    pub fn draw(&mut self) -> PeerIx {
+    pub(crate) fn draw(&mut self) -> PeerIx {
         self.draw_batched(SMALL_BATCH_SIZE)
     }
 
@@ -281,7 +281,7 @@ mod tests {
     use super::*;
     use crate::wire::flags::Flags;
     use crate::wire::names::PeerNameTable;
-    use sim_core::id::{EndpointIx, NodeIx};
+    use sim_core::{EndpointIx, NodeIx};
     use std::sync::Arc;
 
     /// Builds a set of test peers. Every third peer has a bucket length of 2, and every seventh
@@ -307,7 +307,7 @@ mod tests {
     }
 
     fn burst(seed: u64) -> SmallRngStream {
-        sim_core::rng::Seed(seed).small_stream(sim_core::rng::RngPurpose::Gossip, 0, 0)
+        sim_core::Seed(seed).small_stream(sim_core::RngPurpose::Gossip, 0, 0)
     }
 
     /// The sampling method under test.

@@ -8,7 +8,7 @@ use crate::table::hot_state::HotState;
 use crate::table::peer_bits::ELIGIBLE;
 use crate::table::sampler::{SampleBudget, pick};
 use crate::wire::flags::Flags;
-use sim_core::rng::SmallRngStream;
+use sim_core::SmallRngStream;
 
 /// The largest table capacity that this sampler supports.
 pub(super) const MAX_CAPACITY: usize = u64::BITS as usize;
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
     use crate::table::PeerSampler;
     use proptest::prelude::*;
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed};
 
     /// A peer's bucket length, eligibility and flags.
     type Kind = (usize, bool, Flags);

@@ -11,7 +11,7 @@ use crate::table::marks::{IN_BASELINE, MARKS_PER_VECTOR, PeerMarks};
 use crate::table::{Peer, PeerIx, Table, pong_time};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// With fewer modified records, a new baseline saves too little.
 const MIN_REBASE_RECORDS: usize = 8;

@@ -94,8 +94,7 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::id::Ids;
-    use sim_core::time::Millis;
+    use sim_core::{Ids, Millis};
 
     #[test]
     fn sections_keep_the_suspects_of_their_time_4_4() {

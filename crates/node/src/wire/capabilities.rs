@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sim_core::id::NodeIx;
+use sim_core::NodeIx;
 
 bitflags::bitflags! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -31,7 +31,7 @@ impl Flags {
     /// The node has marked its master as FAIL (Valkey 9.1).
     pub const MASTER_FAILED: Flags = Flags(1 << 13);
     /// Gossip sampling skips nodes with any of these flags (§4.4).
-    pub const GOSSIP_EXCLUDED: Flags = Flags(Flags::MYSELF.0 | Flags::PFAIL.0);
+    pub(crate) const GOSSIP_EXCLUDED: Flags = Flags(Flags::MYSELF.0 | Flags::PFAIL.0);
 
     /// The printable flags and their names, in output order (§2.2).
     pub const NAMES: [(Flags, &'static str); 8] = [
@@ -85,7 +85,7 @@ impl Flags {
 
     /// Returns the flags that are set in both values.
     #[must_use]
-    pub const fn intersection(self, flags: Flags) -> Flags {
+    pub(crate) const fn intersection(self, flags: Flags) -> Flags {
         Flags(self.0 & flags.0)
     }
 

@@ -8,10 +8,8 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::wire::replication::{Write, command_bytes, digits, line_bytes};
-use sim_core::id::{NodeId, NodeIx, ParseNodeIdError};
-use sim_core::rng::RngStream;
-use sim_core::slot::SlotSet;
-use sim_store::keys::dump::Dump;
+use sim_core::{NodeId, NodeIx, ParseNodeIdError, RngStream, SlotSet};
+use sim_store::keys::Dump;
 
 /// The ID of a migration, which is 40 hex digits and the same on both sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +18,7 @@ pub struct MigrationId(pub(crate) NodeId);
 impl MigrationId {
     /// Generates the ID for a new migration.
     #[must_use]
-    pub fn random(stream: &mut RngStream) -> MigrationId {
+    pub(crate) fn random(stream: &mut RngStream) -> MigrationId {
         MigrationId(NodeId::random(stream))
     }
 }
@@ -81,13 +79,13 @@ pub enum SlotMessage {
 #[derive(Debug, Clone)]
 pub struct KeyBatch {
     /// The whole snapshot.
-    pub dump: Arc<Dump>,
+    pub(crate) dump: Arc<Dump>,
     /// The index of the first key in the batch.
-    pub first: usize,
+    pub(crate) first: usize,
     /// The number of keys in the batch.
-    pub count: usize,
+    pub(crate) count: usize,
     /// The length of the batch on the wire, in bytes.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 /// A `CLUSTER SYNCSLOTS` subcommand that takes no arguments.
@@ -112,7 +110,7 @@ pub enum SlotSignal {
 impl SlotSignal {
     /// Returns the subcommand's name on the wire.
     #[must_use]
-    pub const fn wire_name(self) -> &'static str {
+    const fn wire_name(self) -> &'static str {
         match self {
             SlotSignal::SnapshotEof => "SNAPSHOT-EOF",
             SlotSignal::StreamEof => "STREAM-EOF",
@@ -141,7 +139,7 @@ impl SlotMessage {
     /// Returns the length on the wire in bytes. The length of a key batch is its share of the
     /// snapshot's RDB size.
     #[must_use]
-    pub fn wire_bytes(&self) -> u64 {
+    pub(crate) fn wire_bytes(&self) -> u64 {
         let no_slots = SlotSet::default();
         match self {
             SlotMessage::Auth => command_bytes(["AUTH".len(), "internal connection".len(), ID_LEN]),
@@ -177,8 +175,7 @@ impl SlotMessage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rng::{RngPurpose, Seed};
-    use sim_core::slot::Slot;
+    use sim_core::{RngPurpose, Seed, Slot};
 
     #[test]
     fn messages_have_the_length_of_their_commands() {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::wire::flags::Flags;
-use sim_core::id::{EndpointIx, NodeIx};
+use sim_core::{EndpointIx, NodeIx};
 
 /// A node's index in one process's table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,7 +34,7 @@ impl PeerIx {
 
 /// Node IDs, addresses and initial flags by index, with a reverse lookup by ID.
 #[derive(Debug, Clone, Default)]
-pub struct PeerNameTable {
+pub(crate) struct PeerNameTable {
     nodes: Vec<NodeIx>,
     endpoints: Vec<EndpointIx>,
     /// The initial flags of the members of a pre-formed cluster.
@@ -51,7 +51,7 @@ impl PeerNameTable {
     /// # Panics
     /// Panics if a node appears twice.
     #[must_use]
-    pub fn for_members(
+    pub(crate) fn for_members(
         members: impl IntoIterator<Item = (NodeIx, EndpointIx, Flags)>,
     ) -> Arc<PeerNameTable> {
         let mut names = PeerNameTable::default();
@@ -63,13 +63,8 @@ impl PeerNameTable {
     }
 
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.nodes.len()
-    }
-
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.nodes.is_empty()
     }
 
     #[inline]

@@ -7,9 +7,8 @@ use std::sync::Arc;
 
 use crate::wire::flags::Flags;
 use crate::wire::section::GossipSection;
-use sim_core::id::{EndpointIx, Ids, NodeIx};
-use sim_core::slot::SlotSet;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_core::{EndpointIx, Ids, NodeIx, SlotSet};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 /// A config epoch or `currentEpoch` value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]

@@ -7,15 +7,10 @@
 use std::sync::Arc;
 
 use crate::wire::migration::SlotMessage;
-use sim_core::id::NodeIx;
-use sim_core::resp::Args;
-use sim_core::rules::version::Release;
-use sim_core::slot::Slot;
-use sim_store::keys::dump::Dump;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
-use sim_store::keys::position::ReplicationId;
+use sim_core::{Args, NodeIx, Release, Slot};
+use sim_store::keys::{Dump, Footprint, MemoryUsage, ReplicationId};
 
-pub use sim_store::keys::position::ReplicationPosition;
+pub(crate) use sim_store::keys::ReplicationPosition;
 
 /// The length of a node ID, a replication ID or an EOF mark.
 const ID_LEN: usize = 40;
@@ -102,12 +97,12 @@ impl Write {
 
     /// Makes the write apply to a database other than 0.
     #[must_use]
-    pub fn in_database(self, database: u32) -> Write {
+    pub(crate) fn in_database(self, database: u32) -> Write {
         Write { database, ..self }
     }
 
     #[must_use]
-    pub fn database(&self) -> u32 {
+    pub(crate) fn database(&self) -> u32 {
         self.database
     }
 
@@ -124,13 +119,13 @@ impl Write {
 
     /// Returns the encoded length in the replication stream and the append-only file.
     #[must_use]
-    pub fn wire_bytes(&self) -> u64 {
+    pub(crate) fn wire_bytes(&self) -> u64 {
         self.wire_bytes
     }
 
     /// Returns the slot of the command's keys, if known.
     #[must_use]
-    pub fn slot(&self) -> Option<Slot> {
+    pub(crate) fn slot(&self) -> Option<Slot> {
         self.slot
     }
 }
@@ -138,7 +133,7 @@ impl Write {
 impl ReplMessage {
     /// Returns the command name if this is a command from a replica.
     #[must_use]
-    pub fn command(&self) -> Option<&'static str> {
+    pub(crate) fn command(&self) -> Option<&'static str> {
         match self {
             ReplMessage::Ping => Some("ping"),
             ReplMessage::Auth(..) => Some("auth"),
@@ -233,12 +228,6 @@ impl StreamCommand {
         self
     }
 
-    /// Returns true if this is the command `word` without arguments.
-    #[must_use]
-    pub fn is_bare_command(&self, word: &str) -> bool {
-        matches!(self, StreamCommand::Write(write) if *write.args.as_slice() == [word.as_bytes()])
-    }
-
     /// Returns the number of bytes by which the command advances the replication offset (A.3).
     #[must_use]
     pub fn wire_bytes(&self) -> u64 {
@@ -306,8 +295,7 @@ impl Footprint for ReplMessage {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use sim_core::resp::args;
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed, args};
 
     /// Encodes a command as RESP, as a reference for the computed lengths.
     fn encoded(words: &[Vec<u8>]) -> Vec<u8> {

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use crate::wire::capabilities::{Capabilities, PeerCapabilities};
 use crate::wire::flags::Flags;
 use crate::wire::names::{PeerIx, PeerNameTable};
-use sim_core::id::{EndpointIx, NodeId, NodeIx};
+use sim_core::{EndpointIx, NodeId, NodeIx};
 
 /// One entry of a gossip section (§4.2.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -224,7 +224,7 @@ impl GossipSection {
 
     /// Removes all entries, extensions and capabilities.
     #[inline]
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.unshared.clear();
         if self.shared.is_some() {
             self.remove_shared();

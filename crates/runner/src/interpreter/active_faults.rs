@@ -11,13 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
-use sim_core::time::{Span, Time};
-use sim_engine::network::graph::Delay;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::simulation::NEVER;
-use sim_engine::world::Fault;
-use sim_engine::world::interception::{Interception, MessageFilter, MessageMatch};
-use sim_node::wire::packet::MessageType;
+use sim_core::{Span, Time};
+use sim_engine::{Delay, Fault, Interception, MessageFilter, MessageMatch, NEVER, NodeNo, Site};
+use sim_node::MessageType;
 
 /// Identifies one execution of a fault step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,12 +4,12 @@ use crate::halt::{Halt, RunResult};
 use crate::interpreter::queries::PERIOD;
 use crate::interpreter::{Backend, WatchedCondition};
 use crate::record::{Ending, RecordEvent};
-use sim_core::time::{Span, Time};
-use sim_engine::simulation::NEVER;
+use sim_core::{Span, Time};
+use sim_engine::NEVER;
+use sim_scenario::ByteSpan;
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::source::ByteSpan;
-use sim_scenario::units::human_readable;
+use sim_scenario::durations::human_readable;
 
 /// The longest time between two checks of an `expect always` step.
 pub const ALWAYS_PERIOD: Span = PERIOD;

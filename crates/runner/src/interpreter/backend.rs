@@ -5,14 +5,12 @@ use crate::interpreter::{
     CliProgress, ClusterView, QueryVerdict, ReplyTimeout, ScriptState, StateAtFailure, WaitGoal,
 };
 use crate::record::{RecordEvent, Sink};
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{Counter, Transport, WorkloadSummary};
-use sim_engine::world::interception::MessageFilter;
-use sim_engine::world::schedule::{FaultPattern, NetworkBaseline};
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_scenario::files::NodeFile;
+use sim_core::{Span, Time};
+use sim_engine::{
+    Counter, Fault, FaultError, FaultPattern, Invariant, MessageFilter, NetworkBaseline, NodeNo,
+    ProcessStatus, Transport, WorkloadSummary,
+};
+use sim_scenario::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::query::ClientQuery;
 use sim_scenario::step::{RedisCli, Step};

@@ -1,16 +1,13 @@
 //! A minimal cluster client that caches slot owners and follows redirections.
 //!
 //! Steps that wait for a reply use this client. For clients that run concurrently with the script
-//! and record their writes, see [workloads](sim_engine::workload).
+//! and record their writes, see [workloads](sim_engine).
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use sim_core::resp::{Args, Reply, args};
-use sim_core::slot::Slot;
-use sim_core::time::{EventId, Span, Time};
-use sim_engine::workload::Transport;
-use sim_engine::world::{ClientEvent, ClientNo};
+use sim_core::{Args, EventId, Reply, Slot, Span, Time, args};
+use sim_engine::{ClientEvent, ClientNo, Transport};
 
 /// The delay before a retry.
 const RETRY_DELAY: Span = Span::millis(100);

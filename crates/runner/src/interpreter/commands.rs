@@ -5,13 +5,10 @@ use crate::interpreter::conditions::was_removed;
 use crate::interpreter::output_check::{OutputSource, StoredOutput};
 use crate::interpreter::{Backend, ScriptEvent};
 use crate::record::{Channel, CliStart, Job, RecordEvent};
-use sim_engine::network::NodeNo;
 use sim_engine::redis_cli::ExitCode;
-use sim_engine::world::ProcessStatus;
-use sim_scenario::argv;
-use sim_scenario::files::NodeFile;
-use sim_scenario::filters::{Filter, FilterOutput};
+use sim_engine::{NodeNo, ProcessStatus};
 use sim_scenario::step::{CatFile, CliRunMode, Command, RedisCli};
+use sim_scenario::{Filter, FilterOutput, NodeFile, argv};
 
 impl dyn Backend<'_> + '_ {
     /// Echoes a command at the prompt and runs it. `text` is the step as written.

@@ -3,9 +3,8 @@
 use crate::halt::RunResult;
 use crate::interpreter::Backend;
 use crate::record::{PodChange, PodEvent, RecordEvent, StepDuration};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, ProcessStatus};
+use sim_core::Span;
+use sim_engine::{Fault, NodeNo, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{ProcessAction, RedisCli, Step, TimedStep, UnwritableStep};
 

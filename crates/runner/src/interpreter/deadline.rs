@@ -10,12 +10,12 @@
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::{Backend, ScriptState};
 use crate::record::Ending;
-use sim_core::time::{Span, Time};
-use sim_engine::simulation::NEVER;
+use sim_core::{Span, Time};
+use sim_engine::NEVER;
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{PlannedStep, continuation};
 use sim_scenario::step::Step;
-use sim_scenario::units::human_readable;
 
 /// The time for which a step may make no progress. It is also the default `within` of `wait until`.
 pub const STEP_TIMEOUT: Span = Span::secs(300);
@@ -67,7 +67,7 @@ pub enum CliProgress {
 }
 
 impl Deadline {
-    /// Returns the time at which [`check_deadline`](Backend::check_deadline) has to run.
+    /// Returns the time at which `check_deadline` has to run.
     pub(super) fn due(&self) -> Time {
         match self {
             Deadline::Sliding(watch) => watch.last_check + CHECK_PERIOD,

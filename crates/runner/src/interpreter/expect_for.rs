@@ -4,11 +4,11 @@ use crate::halt::{Halt, RunResult};
 use crate::interpreter::queries::{PERIOD, ReplyTimeout};
 use crate::interpreter::{Backend, StateAtFailure, WaitGoal, WatchedCondition};
 use crate::record::{Ending, RecordEvent};
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::query::ClientQuery;
-use sim_scenario::units::human_readable;
 
 impl dyn Backend<'_> + '_ {
     /// Advances time by `period`, and fails at the first instant at which the condition does not hold.

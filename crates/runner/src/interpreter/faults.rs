@@ -9,10 +9,8 @@ use crate::halt::{Halt, RunResult};
 use crate::interpreter::active_faults::{FaultId, FaultSetting, FaultedProperty};
 use crate::interpreter::{Backend, ScriptEvent, StepRemark};
 use crate::record::{Ending, StepDuration};
-use sim_core::time::Time;
-use sim_engine::simulation::NEVER;
-use sim_engine::world::schedule::NetworkBaseline;
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_core::Time;
+use sim_engine::{Fault, FaultError, NEVER, NetworkBaseline, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
 
 pub(super) const NO_EFFECT: &str = "this step has no effect";

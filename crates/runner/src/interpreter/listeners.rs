@@ -5,10 +5,8 @@ use crate::halt::RunResult;
 use crate::interpreter::error_match::ErrorMatch;
 use crate::interpreter::{Backend, StepRemark, replies};
 use crate::record::RecordEvent;
-use sim_core::resp::{Reply, args};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{ClientEvent, ClientNo};
+use sim_core::{Reply, Span, args};
+use sim_engine::{ClientEvent, ClientNo, NodeNo};
 use sim_scenario::query::ClientQuery;
 
 #[derive(Debug, Clone)]

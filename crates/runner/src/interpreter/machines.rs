@@ -4,10 +4,8 @@ use std::net::SocketAddr;
 
 use crate::halt::RunResult;
 use crate::interpreter::ScriptState;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::machines::{MachineActions, Machines};
-use sim_engine::world::{Fault, FaultError};
+use sim_core::Span;
+use sim_engine::{Fault, FaultError, MachineActions, Machines, NodeNo};
 use sim_scenario::plan::Plan;
 
 /// The parts of a backend that `reboot` and `restart … at` operate on.

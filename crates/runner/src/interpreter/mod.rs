@@ -44,32 +44,33 @@ mod tests;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-pub use always::ALWAYS_PERIOD;
-pub use backend::{Backend, ScriptEvent};
-pub use client::NoReply;
-pub use commands::run_pipeline;
+pub use crate::interpreter::always::ALWAYS_PERIOD;
+pub use crate::interpreter::backend::{Backend, ScriptEvent};
+pub use crate::interpreter::client::NoReply;
+pub use crate::interpreter::commands::run_pipeline;
+pub use crate::interpreter::deadline::{CliProgress, STEP_TIMEOUT};
+pub use crate::interpreter::machines::MachineSteps;
+pub use crate::interpreter::queries::{RedirectPolicy, ReplyTimeout};
+pub use crate::interpreter::reasons::StateAtFailure;
+pub use crate::interpreter::terminals::{TerminalHost, Terminals, unread_input_hint};
+pub use crate::interpreter::variables::resolve;
+pub use crate::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_field};
+pub use crate::interpreter::waits::WaitGoal;
+pub use crate::interpreter::warnings::PendingWarning;
 pub(crate) use conditions::{
     RedirectScope, ServingTopology, UnservedReason, WatchedCondition, is_unserved, long_pause,
     status_name,
 };
-pub use deadline::{CliProgress, STEP_TIMEOUT};
-pub use machines::MachineSteps;
 pub(crate) use outcomes::{
     FORGET_BLACKLIST_TTL, LAST_SLOT_HINT, SETSLOT_ON_REPLICA, short_name, unknown_node_in,
 };
 pub(crate) use output_check::CheckedOutput;
-pub use queries::{QueryResult, QueryVerdict, RedirectPolicy, ReplyTimeout};
-pub use reasons::StateAtFailure;
+pub(crate) use queries::QueryVerdict;
 pub(crate) use settling::{ListingSample, SettleDetector};
 pub(crate) use terminals::AwaitedCli;
-pub use terminals::{TerminalHost, Terminals, unread_input_hint};
 pub(crate) use truth::Truth;
-pub use variables::resolve;
 pub(crate) use variables::{find_in_shard, resolve_in};
 pub(crate) use view::peers;
-pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
-pub use waits::WaitGoal;
-pub use warnings::PendingWarning;
 pub(crate) use warnings::{RunNote, UNDETECTED_FAULT_WARNING};
 
 use crate::halt::{Halt, RunResult};
@@ -82,18 +83,16 @@ use listeners::Subscriber;
 use outcomes::Outcomes;
 use output_check::OutputSource;
 use replay::FailedAssertions;
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::NEVER;
-use sim_engine::world::FaultError;
+use sim_core::{RngPurpose, Seed, SmallRngStream, Span, Time, Wall};
+use sim_engine::{FaultError, NEVER, NodeNo};
+use sim_scenario::ByteSpan;
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::recording::is_recorded_session;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{Command, ProcessAction, Step};
 use sim_scenario::template::BoundValue;
-use sim_scenario::units::{human_readable, is_supported_date};
+use sim_scenario::units::is_supported_date;
 use timers::TimerQueue;
 use warnings::Warnings;
 
@@ -121,7 +120,7 @@ pub struct ScriptState {
     /// The byte range of the current step in the scenario file.
     pub span: ByteSpan,
     /// The output of the last command, followed by that of any later `log` steps.
-    pub output: String,
+    pub(crate) output: String,
     output_source: OutputSource,
     /// The latest time at which the run can end.
     pub time_limit: Time,
@@ -229,7 +228,11 @@ impl ScriptState {
     }
 
     /// Ends the run because the current step cannot be executed.
-    pub fn fail_as_invalid<T>(&self, message: &str, label: impl Into<String>) -> RunResult<T> {
+    pub(crate) fn fail_as_invalid<T>(
+        &self,
+        message: &str,
+        label: impl Into<String>,
+    ) -> RunResult<T> {
         Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, self.span.clone(), label)))
     }
 

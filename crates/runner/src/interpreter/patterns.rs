@@ -7,12 +7,8 @@ use crate::halt::RunResult;
 use crate::interpreter::Backend;
 use crate::interpreter::active_faults::{FaultId, FaultSetting, FaultedProperty};
 use crate::interpreter::faults::{ALREADY_CUT, NO_EFFECT};
-use sim_core::rng::RngPurpose;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::NEVER;
-use sim_engine::world::Fault;
-use sim_engine::world::schedule::{FaultPattern, Flap, swizzle};
+use sim_core::{RngPurpose, Time};
+use sim_engine::{Fault, FaultPattern, Flap, NEVER, NodeNo, swizzle};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Pattern;
 

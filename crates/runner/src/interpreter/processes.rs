@@ -9,14 +9,12 @@ use crate::halt::Halt;
 use crate::halt::RunResult;
 use crate::interpreter::{Backend, status_name};
 use crate::record::Ending;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::NEVER;
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_core::{Span, Time};
+use sim_engine::{Fault, FaultError, NEVER, NodeNo, ProcessStatus};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{ProcessAction, Step};
-use sim_scenario::units::human_readable;
 
 /// The hint for a server that cannot listen on its addresses.
 const BIND_HINT: &str = "remove `bind` unless it has this node's address, and give the nodes of one host different ports";

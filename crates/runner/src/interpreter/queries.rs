@@ -8,13 +8,10 @@ use crate::interpreter::replies::{self, RoundResult};
 use crate::interpreter::warnings::PendingWarning;
 use crate::interpreter::{Backend, StateAtFailure, StepRemark, status_name};
 use crate::record::RecordEvent;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::NEVER;
-use sim_engine::world::ProcessStatus;
+use sim_core::{Args, Reply, Span, Time, args};
+use sim_engine::{NEVER, NodeNo, ProcessStatus};
+use sim_scenario::durations::human_readable;
 use sim_scenario::query::{ClientQuery, QueryTarget};
-use sim_scenario::units::human_readable;
 
 /// The interval at which `wait until` and `expect … for` repeat a query.
 pub(super) const PERIOD: Span = Span::millis(100);
@@ -51,10 +48,10 @@ pub enum ReplyTimeout {
 }
 
 /// Either a pass, possibly with a warning, or a description of the unexpected reply.
-pub type QueryVerdict = Result<Option<PendingWarning>, String>;
+pub(crate) type QueryVerdict = Result<Option<PendingWarning>, String>;
 
 /// The result of checking a query's replies. The error describes the unexpected reply.
-pub type QueryResult = Result<(), String>;
+pub(crate) type QueryResult = Result<(), String>;
 
 /// How a client handles MOVED, ASK and TRYAGAIN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,7 +169,7 @@ impl dyn Backend<'_> + '_ {
 
     /// Describes a missing reply. If one of the target nodes is not running, the description names
     /// that node.
-    pub fn describe_no_reply(&self, target: &QueryTarget) -> String {
+    fn describe_no_reply(&self, target: &QueryTarget) -> String {
         let nodes = self.target_nodes(target);
         let silent = nodes.iter().find(|&&node| self.status(node) != ProcessStatus::Running);
         match silent {
@@ -199,18 +196,8 @@ impl dyn Backend<'_> + '_ {
 
     /// Runs a query the requested number of times. The inner error describes the first unexpected
     /// reply. The outer error halts the run, and is `Halt::TimeLimit` if the deadline is reached.
-    pub fn execute_query(&mut self, query: &ClientQuery, deadline: Time) -> RunResult<QueryResult> {
+    fn execute_query(&mut self, query: &ClientQuery, deadline: Time) -> RunResult<QueryResult> {
         Ok(self.run_query(query, ReplyTimeout::Client, &|_| deadline)?.verdict.map(drop))
-    }
-
-    /// Like `inquire`, but each command has its own timeout.
-    pub fn execute_query_with_timeout(
-        &mut self,
-        query: &ClientQuery,
-        timeout: Span,
-    ) -> RunResult<QueryResult> {
-        let outcome = self.run_query(query, ReplyTimeout::Client, &|sent_at| sent_at + timeout)?;
-        Ok(outcome.verdict.map(drop))
     }
 
     fn run_query(

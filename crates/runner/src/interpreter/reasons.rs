@@ -3,16 +3,13 @@
 
 use crate::interpreter::victims::{Detection, UnreachableNode};
 use crate::interpreter::view::{ClusterView, PeerEntry, peers};
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
-use sim_core::slot::SLOTS;
-use sim_engine::network::graph::Paths;
-use sim_engine::network::{NodeNo, Site};
-use sim_node::wire::flags::Flags;
+use sim_core::{NodeId, SLOTS, majority};
+use sim_engine::{NodeNo, Paths, Site};
+use sim_node::Flags;
 use sim_scenario::diagnostic::FOUND_PREFIX;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::Plan;
 use sim_scenario::units;
-use sim_scenario::units::human_readable;
 
 /// The maximum number of nodes to list by name.
 const NAMED_NODES_MAX: usize = 8;

@@ -10,12 +10,12 @@ use crate::halt::{Halt, RunResult};
 use crate::interpreter::deadline::Deadline;
 use crate::interpreter::{Backend, ScriptState};
 use crate::record::{Ending, RecordEvent, StepDuration};
-use sim_core::time::{Span, Time};
-use sim_engine::simulation::NEVER;
+use sim_core::{Span, Time};
+use sim_engine::NEVER;
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::recording::{Interruption, SESSION_END};
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::units::human_readable;
 
 /// How long a step that ended within the session's limit may continue past it in a replay.
 const LIMIT_GRACE_PERIOD: Span = Span::secs(300);

@@ -7,7 +7,7 @@ use crate::interpreter::error_match::{ErrorMatch, has_other_code, name_of_error}
 use crate::interpreter::queries::QueryVerdict;
 use crate::interpreter::truth::Truth;
 use crate::interpreter::warnings::PendingWarning;
-use sim_core::resp::Reply;
+use sim_core::Reply;
 use sim_core::text::glob;
 use sim_engine::redis_cli::format;
 use sim_scenario::query::{ClientQuery, ReplyCheck};

@@ -4,9 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use sim_engine::workload::{Transport, WorkloadSummary};
-use sim_engine::world::{Fault, ProcessStatus};
-use sim_scenario::files::NodeFile;
+use sim_engine::{Fault, ProcessStatus, Transport, WorkloadSummary};
+use sim_scenario::NodeFile;
 use sim_scenario::step::RedisCli;
 
 /// How long a process takes to exit after SIGTERM.

@@ -15,14 +15,12 @@ use crate::interpreter::pods::PodReplacement;
 use crate::interpreter::processes::ProcessJob;
 use crate::interpreter::{ActionProgress, Backend, ScriptEvent, ScriptState};
 use crate::record::{Channel, Job, RecordEvent, StepDuration, StepProgress};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::NEVER;
-use sim_engine::world::{Fault, ProcessStatus};
+use sim_core::{Span, Time};
+use sim_engine::{Fault, NEVER, NodeNo, ProcessStatus};
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::plan::recording::SESSION_END;
 use sim_scenario::step::{Command, ProcessAction, RedisCli, Step};
-use sim_scenario::units::human_readable;
 
 #[derive(Clone)]
 struct Timer {
@@ -266,7 +264,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Starts the `for` timers that were waiting for a node to exit.
-    pub fn start_restart_timers(&mut self) {
+    pub(crate) fn start_restart_timers(&mut self) {
         let mut index = 0;
         while let Some(timer) = self.script().timers.restarts_after_exit.get(index) {
             let nodes = &timer.nodes;

@@ -6,12 +6,9 @@ use crate::halt::RunResult;
 use crate::interpreter::conditions::numeric_info_field;
 use crate::interpreter::{Backend, ClusterView, PeerEntry};
 use crate::record::{RecordEvent, StepDuration};
-use sim_core::id::NodeId;
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
-use sim_node::wire::flags::Flags;
+use sim_core::{NodeId, RngPurpose, Seed, Slot};
+use sim_engine::{NodeNo, ProcessStatus};
+use sim_node::Flags;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{

@@ -2,8 +2,8 @@
 
 use crate::interpreter::conditions::is_cut_from_majority;
 use crate::interpreter::{ClusterView, status_name};
-use sim_engine::network::NodeNo;
-use sim_node::wire::flags::Flags;
+use sim_engine::NodeNo;
+use sim_node::Flags;
 use sim_scenario::plan::Plan;
 
 /// A node that is down or cut off, as the nodes on the other side of the fault see it.

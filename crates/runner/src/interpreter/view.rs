@@ -2,14 +2,9 @@
 
 use std::net::SocketAddr;
 
-use sim_core::id::{NodeId, NodeIx};
-use sim_core::slot::Slot;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
-use sim_engine::world::ProcessStatus;
-use sim_node::effect::admission::{Admission, PauseReason};
-use sim_node::wire::flags::Flags;
+use sim_core::{NodeId, NodeIx, Slot, Span};
+use sim_engine::{NodeNo, Paths, ProcessStatus};
+use sim_node::{Admission, Flags, PauseReason};
 
 /// An entry in a node's table, corresponding to one line of CLUSTER NODES.
 #[derive(Debug, Clone, Copy)]

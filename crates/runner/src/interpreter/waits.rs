@@ -3,12 +3,12 @@
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::{Backend, ClusterView, StateAtFailure, StepRemark, WatchedCondition};
 use crate::record::{Ending, RecordEvent};
-use sim_core::time::{Span, Time};
-use sim_engine::simulation::NEVER;
+use sim_core::{Span, Time};
+use sim_engine::NEVER;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::human_readable;
 
 /// How many node timeouts a cluster gets to detect nodes that are down at startup and fail over.
 const STARTUP_NODE_TIMEOUTS: u64 = 4;

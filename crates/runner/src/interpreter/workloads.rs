@@ -4,11 +4,12 @@ use crate::halt::RunResult;
 use crate::interpreter::Backend;
 use crate::interpreter::warnings::PendingWarning;
 use crate::record::{self, RecordEvent};
-use sim_core::time::Span;
-use sim_engine::workload::{Counter, WorkloadSummary};
+use sim_core::Span;
+use sim_engine::{Counter, WorkloadSummary};
 use sim_scenario::condition::Comparison;
+use sim_scenario::durations::human_readable;
 use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
-use sim_scenario::units::{human_readable, plural};
+use sim_scenario::units::plural;
 
 impl dyn Backend<'_> + '_ {
     /// Executes `stop workload NAME`.

@@ -12,9 +12,9 @@ use crate::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
 use crate::report::stats::fingerprint;
 use crate::report::workload_json::{self, LostWriteJson, WorkloadRecord};
 use crate::report::{store_error, write_json_line};
-use sim_core::time::Wall;
-use sim_engine::world::Stats;
-use sim_node::wire::packet::MessageType;
+use sim_core::Wall;
+use sim_engine::Stats;
+use sim_node::MessageType;
 use sim_scenario::plan::Plan;
 
 /// The version of the JSON format.

@@ -1,21 +1,28 @@
-//! Output formats for a run: terminal transcript, JSON, statistics, timelines and sweep reports.
+//! Output formats for a run: the terminal transcript, snapshots, JSON and statistics, and the
+//! formatting that all reports share.
 //!
 //! *Architecture invariant:* reports only read records and plans.
 
 pub mod csv;
 pub mod json;
 pub mod masking;
-pub mod number;
+mod number;
 pub mod shell;
 pub mod snapshot;
 mod stable;
 pub mod stats;
-pub mod table;
-pub mod transcript;
-pub mod width;
+pub(crate) mod table;
+mod transcript;
+mod width;
 mod workload;
 mod workload_json;
-pub mod xml;
+mod xml;
+
+pub use crate::report::number::count;
+pub use crate::report::table::{Column, padded_row, table};
+pub use crate::report::transcript::Transcript;
+pub use crate::report::width::Width;
+pub use crate::report::xml::XmlEscaped;
 
 use std::io::{self, Write};
 use std::ops::ControlFlow;

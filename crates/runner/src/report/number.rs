@@ -13,3 +13,13 @@ pub fn count(number: impl ToString) -> String {
     }
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn count_has_thousands_separators() {
+        assert_eq!([0, 999, 3_125, 1_234_567].map(count), ["0", "999", "3,125", "1,234,567"]);
+    }
+}

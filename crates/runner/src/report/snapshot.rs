@@ -10,11 +10,11 @@ use crate::options::Options;
 use crate::record::{Channel, CliStart, Job, Record, RecordEvent, Sink, SinkHooks, Summary};
 use crate::report::stable::{self, EpochMode, StableNames, StableRecords};
 use crate::report::transcript::Transcript;
-use sim_core::id::NodeId;
-use sim_engine::network::NodeNo;
+use sim_core::NodeId;
+use sim_engine::NodeNo;
+use sim_scenario::Located;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::escape::Escaped;
-use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
 
 /// The result of running a scenario for a snapshot test.

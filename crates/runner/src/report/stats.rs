@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::record::Summary;
 use crate::report::number::count;
 use crate::report::table::{Column, table};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::durations;
 
 /// A human-readable table of a run's counters and speed.

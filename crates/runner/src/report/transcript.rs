@@ -13,10 +13,10 @@ use anstyle::Style;
 use crate::record::{Job, LogLine, Record, RecordEvent, Sink, StepDuration};
 use crate::report::width::Width;
 use crate::report::{store_error, workload};
-use sim_core::text::log::LogDate;
-use sim_core::time::{Span, Wall};
+use sim_core::text::LogDate;
+use sim_core::{Span, Wall};
+use sim_scenario::durations::human_readable;
 use sim_scenario::escape::Escaped;
-use sim_scenario::units::human_readable;
 
 const COMMAND: Style = Style::new().bold();
 const COMMENT: Style = Style::new().dimmed();

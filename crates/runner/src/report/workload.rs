@@ -1,11 +1,10 @@
 //! The human-readable summary of a workload's results.
 
 use crate::record::WorkloadOutcome;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{Counter, WorkloadSummary, WriteLossCause, WriteLossEvent};
-use sim_scenario::units::{human_readable, plural};
+use sim_core::{SharedSort, Span};
+use sim_engine::{Counter, NodeNo, WorkloadSummary, WriteLossCause, WriteLossEvent};
+use sim_scenario::durations::human_readable;
+use sim_scenario::units::plural;
 
 /// The maximum number of loss events or outages to list individually.
 const LISTED_MAX: usize = 12;

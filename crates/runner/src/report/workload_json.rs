@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use sim_engine::workload::{Counter, WorkloadSummary, WriteLoss, WriteLossCause, WriteLossEvent};
+use sim_engine::{Counter, WorkloadSummary, WriteLoss, WriteLossCause, WriteLossEvent};
 use sim_scenario::plan::Plan;
 
 /// An acknowledged write that was lost.

@@ -6,9 +6,8 @@
 
 use std::sync::Arc;
 
-use sim_core::resp::Args;
-use sim_core::time::Time;
-use sim_engine::simulation::external::{ClientAction, ExternalAction};
+use sim_core::{Args, Time};
+use sim_engine::{ClientAction, ExternalAction};
 use sim_scenario::plan::recording;
 
 /// The maximum size of a recording as text. A larger recording is discarded.
@@ -171,7 +170,7 @@ fn read_bytes<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     fn send(client: u32, words: &[&str]) -> ExternalAction {
         ExternalAction::Client(client, ClientAction::Send(Arc::new(args(words))))

@@ -1,12 +1,10 @@
 //! Exports a session as a scenario that replays it.
 
 use crate::session::{LiveSession, MAX_DURATION, StepError, lenient_copy, text};
-use sim_core::time::{Span, Time};
-use sim_scenario::durations;
-use sim_scenario::file::{ScenarioFile, ScriptStep};
-use sim_scenario::located::Located;
+use sim_core::{Span, Time};
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::recording::{Interruption, SESSION_END, with_revision};
+use sim_scenario::{Located, ScenarioFile, ScriptStep, durations};
 
 /// The time limit of a scenario that does not set one.
 const DEFAULT_LIMIT: Span = Span::secs(3_600);

@@ -8,7 +8,7 @@ mod export;
 mod log_files;
 mod network;
 mod references;
-mod step;
+pub(crate) mod step;
 mod wait;
 
 use std::cell::RefCell;
@@ -16,34 +16,30 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-pub use step::{FinishedStep, ResolvedStep, RunningStep};
+pub use step::ResolvedStep;
 pub use wait::{PendingWait, SessionWait, WaitProgress};
 
 use crate::failed_step::FailedStep;
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::WatchedCondition;
+use crate::log_files::LogFiles;
 use crate::options::Options;
 use crate::record::{Silence, Sink};
 use crate::session::action_log::ActionLog;
 use crate::session::export::{ExecutedStep, seconds};
-pub(super) use crate::session::log_files::LogFiles;
 use crate::simulator::view::WorldView;
 use crate::simulator::{Runner, SuspendedRun};
-use sim_core::id::NodeId;
-use sim_core::resp::Args;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::Simulation;
-use sim_engine::simulation::external::{ClientAction, ExternalAction, RecordedAction};
-use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
-use sim_engine::world::{ClientEvent, Observer, ProcessStatus, World};
+use sim_core::{Args, NodeId, Span, Time};
+use sim_engine::{
+    ClientAction, ClientEvent, ExternalAction, NodeNo, Observer, ProcessStatus, RecordedAction,
+    RemoteAction, RemoteEvent, RemoteLink, Simulation, World,
+};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::file::ScenarioFile;
-use sim_scenario::located::Located;
 use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
 use sim_scenario::step::{CliRunMode, Command, Operation, Sequence, Step, StepKind};
 use sim_scenario::template::BoundValue;
 use sim_scenario::words::Line;
+use sim_scenario::{Located, ScenarioFile};
 
 /// The maximum length of a session, which equals the maximum time limit of a scenario.
 const MAX_DURATION: Span = Span::secs(8_760 * 3_600);
@@ -273,7 +269,7 @@ impl<'a> LiveSession<'a> {
     #[must_use]
     pub fn next_event(&self) -> Option<Time> {
         let timer = self.run.as_ref().map(|run| run.script.next_timer());
-        let timer = timer.filter(|&due| due != sim_engine::simulation::NEVER);
+        let timer = timer.filter(|&due| due != sim_engine::NEVER);
         self.simulation().next_event().into_iter().chain(timer).min()
     }
 
@@ -318,11 +314,6 @@ impl<'a> LiveSession<'a> {
         let _ = self.with_runner(&mut Silence, |runner| runner.advance_to(until));
     }
 
-    /// Advances time until an external client receives an event or `until` is reached.
-    pub fn advance_until_client_event(&mut self, until: Time) {
-        self.advance_until_client_events(1, until);
-    }
-
     /// Advances time until `times` events are queued for external clients or `until` is reached.
     pub fn advance_until_client_events(&mut self, times: usize, until: Time) {
         if let Some(simulation) = self.idle_simulation() {
@@ -340,7 +331,8 @@ impl<'a> LiveSession<'a> {
         self.simulation_mut().external.take()
     }
 
-    /// Starts queueing events for external clients until they are [taken](LiveSession::heard).
+    /// Starts queueing events for external clients until they are
+    /// [taken](LiveSession::take_client_event).
     pub fn queue_client_events(&mut self) {
         if let Some(run) = &mut self.run {
             run.simulation.external.collect_events();
@@ -432,7 +424,7 @@ impl<'a> LiveSession<'a> {
     ///
     /// # Errors
     /// Returns an error if the text is not a valid condition.
-    pub fn condition(&self, text: &str) -> Result<SessionCondition, StepError> {
+    fn condition(&self, text: &str) -> Result<SessionCondition, StepError> {
         let mut plan = self.plan_of(&self.with_node_names(&format!("expect {text}"))?)?;
         if let Some(step) = plan.steps.pop() {
             if step.duration.is_some() {
@@ -447,14 +439,14 @@ impl<'a> LiveSession<'a> {
     }
 
     #[must_use]
-    pub fn evaluate(&self, SessionCondition(plan): &SessionCondition) -> bool {
+    fn evaluate(&self, SessionCondition(plan): &SessionCondition) -> bool {
         let world = &self.simulation().world;
         match plan.steps.last().map(|step| &step.step) {
             Some(Step::Expect(condition)) => {
                 WatchedCondition::new(plan, condition).holds(&WorldView(world))
             }
             Some(Step::ExpectReply(query)) => {
-                crate::execution::query_would_pass(plan, query, world)
+                crate::simulator::query::query_would_pass(plan, query, world)
             }
             _ => false,
         }
@@ -505,7 +497,7 @@ impl<'a> LiveSession<'a> {
 
     /// Returns the unmodelled features that clients have requested in this session.
     #[must_use]
-    pub fn unmodelled_features(&self) -> &sim_node::effect::UnmodelledRequests {
+    pub fn unmodelled_features(&self) -> &sim_node::UnmodelledRequests {
         self.simulation().world.unmodelled()
     }
 }

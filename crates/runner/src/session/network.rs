@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::session::LiveSession;
-use sim_engine::network::{NodeNo, Site, TcpReachability};
+use sim_engine::{NodeNo, Site, TcpReachability};
 
 impl LiveSession<'_> {
     /// Returns a node's current address, which steps may have changed.

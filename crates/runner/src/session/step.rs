@@ -16,14 +16,13 @@ use crate::session::export::{ExecutedStep, StepEnd};
 use crate::session::{Actor, LiveSession, StepError, StepErrorKind, StepResult, affects_parsing};
 use crate::simulator::SuspendedRun;
 use crate::simulator::query::RunCopy;
-use sim_core::time::{Span, Time};
-use sim_engine::simulation::Simulation;
-use sim_engine::world::Setup;
+use sim_core::{Span, Time};
+use sim_engine::{Setup, Simulation};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::query::ClientQuery;
 use sim_scenario::step::{AmbiguousWrite, CliRunMode, Command, ProcessAction, Step};
-use sim_scenario::units::human_readable;
 
 /// A valid step whose nodes and variables are resolved. It can still be dropped without any effect.
 pub struct ResolvedStep {
@@ -73,7 +72,7 @@ impl ResolvedStep {
 
     /// Returns true for `expect … for DURATION`.
     #[must_use]
-    pub fn is_timed_expectation(&self) -> bool {
+    fn is_timed_expectation(&self) -> bool {
         self.step.step.is_assertion() && self.step.duration.is_some()
     }
 

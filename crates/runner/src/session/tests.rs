@@ -8,11 +8,9 @@ use proptest::sample::select;
 
 use super::*;
 use crate::record::Ending;
-use sim_core::id::{Endpoint, Ids};
-use sim_core::resp::args;
+use sim_core::{Endpoint, Ids, args};
 use sim_engine::codec::bus;
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::{MessageType, PacketPool};
+use sim_node::{Flags, MessageType, PacketPool};
 
 const CLUSTER: &str = r#"
         [config]
@@ -69,7 +67,7 @@ fn a_client_writes_and_a_step_kills_its_master() {
     send(&mut session, client, "SET b 1");
     session.advance_to(session.now() + Span::millis(100));
     let received = replies(&mut session);
-    assert!(received.contains(&ClientEvent::Reply(sim_core::resp::Reply::ok())), "{received:?}");
+    assert!(received.contains(&ClientEvent::Reply(sim_core::Reply::ok())), "{received:?}");
     assert!(session.step("kill 7000").is_ok());
     session.advance_to(session.now() + Span::millis(10));
     assert_eq!(replies(&mut session), [ClientEvent::Closed]);

@@ -3,7 +3,7 @@
 use crate::interpreter::SettleDetector;
 use crate::record::Silence;
 use crate::session::{LiveSession, SessionCondition, StepError};
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 use sim_scenario::condition::Condition;
 use sim_scenario::step::Step;
 

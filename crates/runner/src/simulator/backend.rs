@@ -10,15 +10,13 @@ use crate::simulator::Runner;
 use crate::simulator::changes::ChangeDetector;
 use crate::simulator::faults::AffectedPaths;
 use crate::simulator::view::WorldView;
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::{CliId, CliProcesses, CliTransport};
-use sim_engine::workload::{Transport, WorkloadSummary};
-use sim_engine::world::interception::{Interception, MessageFilter};
-use sim_engine::world::schedule::FaultPattern;
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_scenario::files::NodeFile;
+use sim_core::{Span, Time};
+use sim_engine::redis_cli::{CliProcesses, CliTransport};
+use sim_engine::{
+    CliId, Fault, FaultError, FaultPattern, Interception, Invariant, MessageFilter, NodeNo,
+    ProcessStatus, Transport, WorkloadSummary,
+};
+use sim_scenario::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::query::ClientQuery;
 use sim_scenario::step::{RedisCli, Step};

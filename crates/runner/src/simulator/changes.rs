@@ -8,13 +8,10 @@ use std::collections::BTreeSet;
 use crate::interpreter::{ClusterView, Truth, WatchedCondition};
 use crate::simulator::service_cache::ServiceCache;
 use crate::simulator::view::WorldView;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::NEVER;
-use sim_engine::world::activity::{ActivityCounter, ChangeScope};
-use sim_engine::world::{ProcessStatus, World};
+use sim_core::{Span, Time};
+use sim_engine::{ActivityCounter, ChangeScope, NEVER, NodeNo, ProcessStatus, World};
+use sim_node::Admission;
 use sim_node::clients::command::AdmissionCache;
-use sim_node::effect::admission::Admission;
 use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::plan::Plan;
 
@@ -229,7 +226,7 @@ impl<'a> ChangeDetector<'a> {
         has_new_admission
     }
 
-    /// Updates a node's membership of `stalling`, and returns true if it is a member.
+    /// Updates a node's membership of `stalled_nodes`, and returns true if it is a member.
     fn track_stalling(&mut self, world: &World, node: NodeNo) -> bool {
         let watched = &mut self.nodes[node.index()];
         let is_stalling = world.status(node) == ProcessStatus::Blocked

@@ -2,9 +2,8 @@
 
 use crate::options::Options;
 use crate::simulator::Runner;
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::InvariantChecker;
-use sim_engine::workload::WorkloadDriver;
+use sim_core::{Span, Time};
+use sim_engine::{InvariantChecker, WorkloadDriver};
 use sim_node::clients::command::pauses_writes;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;

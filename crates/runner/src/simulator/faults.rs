@@ -7,13 +7,10 @@ use crate::halt::{Halt, RunResult};
 use crate::record::Ending;
 use crate::simulator::Runner;
 use crate::simulator::pending_faults::PendingFault;
-use sim_core::time::Time;
-use sim_engine::network::Site;
-use sim_engine::network::graph::Delay;
-use sim_engine::world::schedule::NetworkBaseline;
-use sim_engine::world::{Fault, World};
+use sim_core::Time;
+use sim_engine::{Delay, Fault, NetworkBaseline, Site, World};
+use sim_scenario::ByteSpan;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::source::ByteSpan;
 
 /// A list of directed network paths.
 type DirectedPaths = Vec<(Site, Site)>;

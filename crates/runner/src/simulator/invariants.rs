@@ -9,13 +9,12 @@ use crate::interpreter::Backend;
 use crate::options::Options;
 use crate::record::{Ending, RecordEvent};
 use crate::simulator::Runner;
-use sim_core::time::Span;
-use sim_engine::invariants::{Invariant, InvariantChecker, Report, Violation};
-use sim_engine::world::World;
+use sim_core::Span;
+use sim_engine::{Invariant, InvariantChecker, Report, Violation, World};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
-use sim_scenario::units::human_readable;
 
 /// Creates an invariant checker if the options or an `expect invariants` step require one.
 pub(crate) fn create_checker(

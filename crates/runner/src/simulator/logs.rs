@@ -6,13 +6,12 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use crate::log_files::LogFiles;
 use crate::record::LogLine;
-use crate::session::LogFiles;
-use sim_core::id::Ids;
-use sim_core::text::log::Level;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_scenario::files::NodeFile;
+use sim_core::Ids;
+use sim_core::text::Level;
+use sim_engine::{NodeNo, Observer, RecordPayload, Subscription, WorldRecord};
+use sim_scenario::NodeFile;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{Command, Step};
 
@@ -191,8 +190,8 @@ impl RetainedLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::text::log::Role;
-    use sim_core::time::{EventId, Time, Wall};
+    use sim_core::text::Role;
+    use sim_core::{EventId, Time, Wall};
 
     #[test]
     fn subscribes_only_while_a_log_may_be_read() {

@@ -3,11 +3,11 @@
 use crate::halt::{Halt, RunResult};
 use crate::record::Ending;
 use crate::simulator::{Runner, host_memory};
-use sim_core::time::{Span, Time};
-use sim_node::effect::memory::MemoryExceeded;
+use sim_core::{Span, Time};
+use sim_node::MemoryExceeded;
+use sim_scenario::ByteSpan;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::ByteSpan;
 
 /// The memory that a formed cluster needs for each pair of nodes: a node table entry and a bus link.
 const BYTES_PER_PAIR: u64 = 180;

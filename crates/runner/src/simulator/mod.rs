@@ -1,32 +1,32 @@
 //! The simulator as a [`Backend`] of the interpreter.
 
 mod backend;
-pub mod changes;
+pub(crate) mod changes;
 mod copy;
 mod early_exit;
-pub mod failure;
+pub(crate) mod failure;
 mod faults;
 mod host_memory;
-pub mod invariants;
+pub(crate) mod invariants;
 mod logs;
 mod memory;
 mod notes;
 mod output;
-pub mod paused;
+pub(crate) mod paused;
 mod pending_faults;
 mod progress;
 pub(super) mod query;
 mod replay;
 mod service_cache;
 mod time;
-pub mod timing;
-pub mod view;
+pub(crate) mod timing;
+pub(crate) mod view;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::cancellation::RunCancellation;
-use crate::execution::Finished;
+use crate::finished::Finished;
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
 use crate::options::{LiveLogs, Options, Pacer, Sampler};
@@ -36,14 +36,10 @@ use early_exit::EarlyExitState;
 use faults::TrackedFaults;
 use logs::{LogStore, SharedLogStore};
 use notes::RecentChanges;
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::{InvariantChecker, Report};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::Simulation;
-use sim_engine::simulation::external::ExternalClients;
-use sim_engine::workload::ClientGroups;
+use sim_core::{Span, Time};
+use sim_engine::{ClientGroups, ExternalClients, InvariantChecker, NodeNo, Report, Simulation};
+use sim_scenario::NodeFile;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::files::NodeFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Command, Step};
 use timing::listings::ListingReview;

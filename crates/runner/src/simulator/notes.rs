@@ -10,14 +10,13 @@ use crate::interpreter::{Backend, ClusterView, WatchedCondition, reasons};
 use crate::record::RecordEvent;
 use crate::simulator::Runner;
 use crate::simulator::view::WorldView;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::{Span, Time};
+use sim_engine::{Fault, NodeNo};
+use sim_scenario::DEFAULT_IP;
 use sim_scenario::condition::Condition;
-use sim_scenario::node_directory::DEFAULT_IP;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{PlannedStep, auto_wait};
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
-use sim_scenario::units::human_readable;
 
 /// Recent steps whose effects take time to propagate.
 #[derive(Debug, Default)]

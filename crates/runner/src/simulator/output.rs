@@ -4,7 +4,7 @@ use crate::halt::RunResult;
 use crate::options::LiveLogs;
 use crate::record::{LogLine, Record, RecordEvent};
 use crate::simulator::Runner;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 impl Runner<'_> {
     pub(super) fn show_new_lines(&mut self, nodes: &[NodeNo]) -> RunResult {

@@ -8,16 +8,14 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 
-use crate::execution::Finished;
+use crate::finished::Finished;
 use crate::interpreter::{ScriptState, Terminals};
 use crate::options::{Options, Sampler};
 use crate::record::{Silence, Sink};
 use crate::simulator::faults::TrackedFaults;
 use crate::simulator::{Runner, early_exit, shows_a_log_file};
-use sim_core::time::Time;
-use sim_engine::invariants::InvariantChecker;
-use sim_engine::simulation::Simulation;
-use sim_engine::world::Observer;
+use sim_core::Time;
+use sim_engine::{InvariantChecker, Observer, Simulation};
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::recording::is_recorded_session;
 

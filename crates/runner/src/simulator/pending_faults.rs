@@ -2,13 +2,10 @@
 
 use crate::halt::RunResult;
 use crate::simulator::Runner;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::disk::DurationModel;
-use sim_engine::world::interception::{Interception, MessageFilter};
-use sim_engine::world::{Fault, World};
-use sim_scenario::source::ByteSpan;
-use sim_scenario::units::human_readable;
+use sim_core::{Span, Time};
+use sim_engine::{DurationModel, Fault, Interception, MessageFilter, NodeNo, World};
+use sim_scenario::ByteSpan;
+use sim_scenario::durations::human_readable;
 
 /// A fault that may not have been triggered yet.
 #[derive(Clone)]

@@ -2,10 +2,9 @@
 
 use crate::interpreter::{AwaitedCli, CliProgress};
 use crate::simulator::Runner;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::{BlockedOn, CliStatus};
-use sim_engine::world::ProcessStatus;
+use sim_core::Time;
+use sim_engine::redis_cli::{BlockedOn, CliStatus};
+use sim_engine::{NodeNo, ProcessStatus};
 use sim_node::clients::command::{migrates_atomically, next_client_timeout};
 
 /// The number of surplus commands after which redis-cli counts as spinning, as it does with `-r -1`

@@ -5,9 +5,8 @@ use crate::interpreter::{QueryVerdict, ReplyTimeout, ScriptState};
 use crate::options::{Options, Pacer};
 use crate::record::Silence;
 use crate::simulator::Runner;
-use sim_core::time::Time;
-use sim_engine::simulation::Simulation;
-use sim_engine::world::World;
+use sim_core::Time;
+use sim_engine::{Simulation, World};
 use sim_scenario::plan::Plan;
 use sim_scenario::query::ClientQuery;
 
@@ -105,4 +104,12 @@ impl RunCopy {
             None => verdict,
         }
     }
+}
+
+/// Returns true if a query would get the expected reply within one second. The command is executed
+/// on a clone of the `World`, so the run is not affected.
+#[must_use]
+pub fn query_would_pass(plan: &Plan, query: &ClientQuery, world: &World) -> bool {
+    let verdict = RunCopy::from_world(plan, world).probe(plan, query, ReplyTimeout::Probe, None);
+    matches!(verdict, Ok(Ok(_)))
 }

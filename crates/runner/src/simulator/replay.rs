@@ -3,7 +3,7 @@
 use crate::options::Options;
 use crate::record::Silence;
 use crate::simulator::Runner;
-use sim_core::time::Time;
+use sim_core::Time;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
 

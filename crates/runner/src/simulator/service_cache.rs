@@ -11,11 +11,9 @@ use crate::interpreter::{
     is_unserved, long_pause,
 };
 use crate::simulator::view::WorldView;
-use sim_core::id::NodeId;
-use sim_core::slot::Slot;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_node::effect::admission::{Admission, PauseReason};
+use sim_core::{NodeId, Slot, Span};
+use sim_engine::NodeNo;
+use sim_node::{Admission, PauseReason};
 use sim_scenario::condition::{ClusterInfoState, Condition};
 use sim_scenario::plan::Plan;
 

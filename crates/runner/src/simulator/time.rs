@@ -5,11 +5,9 @@ use crate::halt::{Halt, RunResult};
 use crate::options::LiveLogs;
 use crate::simulator::Runner;
 use crate::simulator::changes::ChangeDetector;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::CliProcesses;
-use sim_engine::simulation::{NEVER, Simulation};
-use sim_engine::world::ProcessStatus;
+use sim_core::{Span, Time};
+use sim_engine::redis_cli::CliProcesses;
+use sim_engine::{NEVER, NodeNo, ProcessStatus, Simulation};
 
 /// How often progress is reported, in virtual time.
 const PROGRESS_INTERVAL: Span = Span::millis(500);

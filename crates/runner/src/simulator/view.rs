@@ -3,21 +3,13 @@
 use std::net::SocketAddr;
 
 use crate::interpreter::{ClusterView, KeyValue, PeerEntry};
-use sim_core::id::{NodeId, NodeIx};
-use sim_core::slot::Slot;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
-use sim_engine::world::{ProcessStatus, World};
-use sim_node::Node;
-use sim_node::bus::Bus;
+use sim_core::{NodeId, NodeIx, Slot, Span};
+use sim_engine::{NodeNo, Paths, ProcessStatus, World};
 use sim_node::clients::command::{
     AdmissionCache, has_postponed_command, migrates_atomically, pauses_writes,
 };
-use sim_node::effect::admission::{Admission, PauseReason};
-use sim_node::replication::upstream::MasterLinkState;
-use sim_node::table::PeerIx;
-use sim_store::keys::value::Value;
+use sim_node::{Admission, Bus, MasterLinkState, Node, PauseReason, PeerIx};
+use sim_store::keys::Value;
 
 /// The [`ClusterView`] of a simulated world.
 pub struct WorldView<'w>(pub &'w World);

@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::options::Options;
 use crate::record::{Ending, Silence, Summary};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::schedule::{NetworkBaseline, flap};
-use sim_scenario::load;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_core::{Span, Time};
+use sim_engine::{NetworkBaseline, NodeNo, flap};
 use sim_scenario::step::schedule_lines;
+use sim_scenario::{NodeDirectory, load};
 
 fn run(name: &str, text: &[u8], until: Option<Time>) -> Summary {
     let plan = load(name, text, &[]).unwrap_or_else(|rejected| panic!("{}", rejected.render()));

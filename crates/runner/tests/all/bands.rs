@@ -3,8 +3,8 @@
 use std::num::NonZeroUsize;
 
 use sim_analysis::sweep::{Distribution, Measure, Results, Sweep};
-use sim_core::time::Span;
-use sim_runner::record::Ending;
+use sim_core::Span;
+use sim_runner::Ending;
 
 /// How far a real minimum or maximum may lie outside the simulated range, to allow for scheduling
 /// jitter.

@@ -5,19 +5,15 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
-use sim_core::id::{Ids, NodeIx};
-use sim_core::rng::Seed;
-use sim_core::text::log::Level;
-use sim_core::time::{EventId, Millis, Span};
-use sim_engine::redis_cli::processes::Invocation;
-use sim_engine::simulation::Simulation;
-use sim_engine::workload::{ClientGroups, Pace, WorkloadDriver, WorkloadSettings};
-use sim_engine::world::{
-    InitialTopology, NodeNo, NodeSetup, Observer, RecordPayload, Setup, Site, Subscription,
-    WorldRecord,
+use sim_core::text::Level;
+use sim_core::{EventId, Ids, Millis, NodeIx, Seed, Span};
+use sim_engine::redis_cli::Invocation;
+use sim_engine::{
+    ClientGroups, InitialTopology, NodeNo, NodeSetup, Observer, Pace, RecordPayload, Setup,
+    Simulation, Site, Subscription, WorkloadDriver, WorkloadSettings, WorldRecord,
 };
 use sim_node::config::Config;
-use sim_node::effect::notice::{Coverage, FailEvidence, Notice, PfailReason, PromotionBasis};
+use sim_node::{Coverage, FailEvidence, Notice, PfailReason, PromotionBasis};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 

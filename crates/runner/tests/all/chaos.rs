@@ -6,18 +6,14 @@ use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
-use sim_core::id::Ids;
-use sim_core::resp::args;
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::text::log::Level;
-use sim_core::time::{Millis, Span};
-use sim_engine::world::crash_points::{Armed, DeathKind, Point};
-use sim_engine::world::interception::Interception;
-use sim_engine::world::{
-    ClientNo, Fault, NodeNo, Observer, ProcessStatus, Setup, Site, Subscription, World, WorldRecord,
+use sim_core::text::Level;
+use sim_core::{Ids, Millis, RngPurpose, Seed, SmallRngStream, Span, args};
+use sim_engine::{
+    Armed, ClientNo, DeathKind, Fault, Interception, NodeNo, Observer, Point, ProcessStatus, Setup,
+    Site, Subscription, World, WorldRecord,
 };
+use sim_node::MessageType;
 use sim_node::config::Config;
-use sim_node::wire::packet::MessageType;
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NODES: u32 = 6;

@@ -4,9 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use crate::virtual_cluster::{Cluster, Plan};
-use sim_core::resp::Reply;
-use sim_core::time::Span;
-use sim_engine::world::{ClientEvent, NodeNo};
+use sim_core::{Reply, Span};
+use sim_engine::{ClientEvent, NodeNo};
 use sim_node::config::Config;
 
 /// Returns a converged cluster of three masters with one replica each. Node 0 owns the key `{b}`,

@@ -1,9 +1,8 @@
 //! Failover tests on whole simulated clusters (§8, Appendix A, §15).
 
 use crate::virtual_cluster::{Cluster, Plan};
-use sim_core::resp::Reply;
-use sim_core::time::{Span, Time};
-use sim_engine::world::{ClientEvent, NodeNo, ProcessStatus};
+use sim_core::{Reply, Span, Time};
+use sim_engine::{ClientEvent, NodeNo, ProcessStatus};
 
 /// Returns a cluster of three masters (0, 1, 2) with synced replicas (3, 4, 5) and a node timeout
 /// of 2 s.

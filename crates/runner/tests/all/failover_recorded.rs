@@ -8,10 +8,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::virtual_cluster::{Cluster, Plan};
-use sim_core::id::NodeId;
-use sim_core::resp::Reply;
-use sim_core::time::Span;
-use sim_engine::world::NodeNo;
+use sim_core::{NodeId, Reply, Span};
+use sim_engine::NodeNo;
 use sim_node::config::Config;
 
 /// The log of one node, as pairs of role letter and message.

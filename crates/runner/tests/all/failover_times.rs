@@ -3,7 +3,7 @@
 
 use crate::bands::{Real, describe, mismatches, on_one_host, sweep};
 use sim_analysis::sweep::Distribution;
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The number of seeds for each of the six combinations of killed master and observer. This gives
 /// about 1,000 runs in total.

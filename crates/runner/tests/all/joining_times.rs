@@ -3,7 +3,7 @@
 
 use crate::bands::{on_one_host, sweep};
 use sim_analysis::sweep::Distribution;
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// Builds a scenario that starts the nodes one by one and then has each of them meet the first
 /// node, as in the real runs.

@@ -1,11 +1,10 @@
 //! Tests that an idle cluster sends PINGs at the same rate as a real one (§4.8). The expected rates
 //! were measured on loopback.
 
-use sim_core::rng::Seed;
-use sim_core::time::{Millis, Span};
-use sim_engine::world::{Setup, World};
+use sim_core::{Millis, Seed, Span};
+use sim_engine::{Setup, World};
+use sim_node::MessageType;
 use sim_node::config::Config;
-use sim_node::wire::packet::MessageType;
 
 const WARM_UP: Span = Span::secs(60);
 const MEASURED: Span = Span::secs(120);
@@ -17,7 +16,7 @@ fn ping_rate(masters: u16, replicas_each: u16, node_timeout: Millis) -> f64 {
     world.run_until(world.now() + WARM_UP).unwrap();
     let before = world.stats();
     world.run_until(world.now() + MEASURED).unwrap();
-    let pings = |stats: sim_engine::world::Stats| stats.sent[MessageType::Ping as usize];
+    let pings = |stats: sim_engine::Stats| stats.sent[MessageType::Ping as usize];
     let sent = (pings(world.stats()) - pings(before)) as f64;
     sent / f64::from(masters * (replicas_each + 1)) / (MEASURED.as_millis() as f64 / 1_000.0)
 }

@@ -5,13 +5,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::panic::catch_unwind;
 
 use crate::virtual_cluster::next_event;
-use sim_core::resp::{Reply, args};
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::time::{Millis, Span};
-use sim_engine::world::{ClientEvent, NodeNo, Setup, World};
-use sim_node::bus::nodes_conf::FileText;
+use sim_core::text::FileText;
+use sim_core::{Millis, Reply, RngPurpose, Seed, SmallRngStream, Span, args};
+use sim_engine::{ClientEvent, NodeNo, Setup, World};
+use sim_node::Disk;
 use sim_node::config::{Config, Mode};
-use sim_node::process::Disk;
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// Five cluster nodes and one standalone server.

@@ -2,10 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use sim_engine::network::NodeNo;
-use sim_runner::options::Options;
-use sim_runner::record::{Record, RecordEvent, Sink};
-use sim_runner::session::LiveSession;
+use sim_engine::NodeNo;
+use sim_runner::{LiveSession, Options, Record, RecordEvent, Sink};
 
 const CLUSTER: &str = r#"
     cluster = { masters = 3, replicas-per-master = 1, formed = true }
@@ -35,7 +33,7 @@ fn a_kept_log_equals_the_log_of_a_replay() {
     for node in [0, 3] {
         let plan = session.replay_plan(Some(&format!("cat 700{node}/redis.log"))).unwrap();
         let mut printed = PrintedLog::default();
-        sim_runner::execution::run(&plan, &Options::default(), &mut printed);
+        sim_runner::run(&plan, &Options::default(), &mut printed);
         assert_eq!(session.log_file(NodeNo(node)), Some(printed.0));
     }
 }

@@ -4,17 +4,14 @@ use std::cell::RefCell;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
-use sim_core::id::{Ids, NodeId};
-use sim_core::resp::{Reply, args};
-use sim_core::rng::Seed;
-use sim_core::text::log::Level;
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::world::{
+use sim_core::text::Level;
+use sim_core::{Ids, Millis, NodeId, Reply, Seed, Span, Time, args};
+use sim_engine::{
     BudgetSpent, ClientEvent, ClientNo, InitialTopology, NodeNo, Observer, RecordPayload, Setup,
     Site, Subscription, World, WorldRecord,
 };
+use sim_node::Notice;
 use sim_node::config::Config;
-use sim_node::effect::Notice;
 
 #[derive(Debug, Clone)]
 pub struct Line {

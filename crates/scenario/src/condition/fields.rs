@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use sim_core::slot::SLOTS;
-use sim_node::wire::packet::COUNTERS;
+use sim_core::SLOTS;
+use sim_node::COUNTERS;
 
 /// The INFO fields of all modelled versions. A test checks this list against the nodes' output.
 static INFO_FIELDS: LazyLock<BTreeSet<&str>> =

@@ -12,8 +12,8 @@ use crate::source::ByteSpan;
 use crate::suggest;
 use crate::units::{self, InvalidValue};
 use crate::words::{Cursor, Word, unknown_name};
-use sim_core::slot::{SLOTS, Slot};
-use sim_engine::network::NodeNo;
+use sim_core::{SLOTS, Slot};
+use sim_engine::NodeNo;
 
 /// A predicate on the state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]

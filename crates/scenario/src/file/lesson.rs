@@ -10,67 +10,67 @@ use crate::located::Located;
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct LessonTable {
     /// The introduction, shown before the script runs.
-    pub begin: Located<String>,
+    pub(crate) begin: Located<String>,
     /// The task that the learner is given after answering the question.
     #[serde(rename = "do")]
-    pub task: Option<Located<String>>,
+    pub(crate) task: Option<Located<String>>,
     /// A hint about what to watch while the scenario runs.
-    pub see: Option<Located<String>>,
+    pub(crate) see: Option<Located<String>>,
     /// The explanation of what happens and why.
-    pub answer: Located<String>,
+    pub(crate) answer: Located<String>,
     /// Suggestions for further experiments.
     #[serde(rename = "try")]
-    pub more: Option<Located<String>>,
+    pub(crate) more: Option<Located<String>>,
     /// The question to ask at the `ask` step, while the simulation is paused.
-    pub predict: QuestionTable,
+    pub(crate) predict: QuestionTable,
     /// A final question or goal that checks the learner's understanding.
-    pub check: Option<CheckTable>,
+    pub(crate) check: Option<CheckTable>,
     /// Statistics that are measured over many seeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub figure: Vec<FigureTable>,
+    pub(crate) figure: Vec<FigureTable>,
 }
 
 /// A question with one correct answer.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct QuestionTable {
+pub(crate) struct QuestionTable {
     /// The text of the question.
-    pub question: Located<String>,
+    pub(crate) question: Located<String>,
     /// The answers to choose from. If omitted, the learner types the answer.
-    pub choices: Option<Vec<Located<String>>>,
+    pub(crate) choices: Option<Vec<Located<String>>>,
     /// The correct answer.
-    pub answer: Located<String>,
+    pub(crate) answer: Located<String>,
 }
 
 /// A final question or goal.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct CheckTable {
+pub(crate) struct CheckTable {
     /// The text of the question, or a description of the goal.
-    pub question: Located<String>,
+    pub(crate) question: Located<String>,
     /// The answers to choose from. If omitted, the learner types the answer.
-    pub choices: Option<Vec<Located<String>>>,
+    pub(crate) choices: Option<Vec<Located<String>>>,
     /// The correct answer. Omit it for a goal.
-    pub answer: Option<Located<String>>,
+    pub(crate) answer: Option<Located<String>>,
     /// Steps that verify the goal, usually `expect …`. They run after the learner's script.
-    pub steps: Option<Vec<Located<String>>>,
+    pub(crate) steps: Option<Vec<Located<String>>>,
     /// Steps that the learner may not use, identified by their first words, for example `kill`.
-    pub without: Option<Vec<Located<String>>>,
+    pub(crate) without: Option<Vec<Located<String>>>,
 }
 
 /// A statistic that is measured over many seeds.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct FigureTable {
+pub(crate) struct FigureTable {
     /// The sentence that reports the result, with `{time}`, `{number}` or `{often}` as a
     /// placeholder.
     #[serde(rename = "says")]
-    pub sentence: Located<String>,
+    pub(crate) sentence: Located<String>,
     /// The measure, in the syntax of `sim sweep --measure`. If omitted, the statistic is the number
     /// of runs that pass.
-    pub measure: Option<Located<String>>,
+    pub(crate) measure: Option<Located<String>>,
     /// Overrides for the scenario, in the syntax of `--set`.
-    pub set: Option<Vec<Located<String>>>,
+    pub(crate) set: Option<Vec<Located<String>>>,
     /// Steps to run instead of the script.
-    pub steps: Option<Vec<Located<String>>>,
+    pub(crate) steps: Option<Vec<Located<String>>>,
 }

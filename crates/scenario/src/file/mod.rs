@@ -5,9 +5,9 @@
 //! dates and steps are parsed later, in [`plan`](crate::plan).
 
 mod directives;
-mod lesson;
+pub(crate) mod lesson;
 mod script;
-mod test;
+pub(crate) mod test;
 
 use std::collections::BTreeMap;
 
@@ -16,9 +16,9 @@ use serde::{Deserialize, Serialize, Serializer};
 use toml::value::Datetime;
 
 pub use directives::{Directive, Directives};
-pub use lesson::{CheckTable, FigureTable, LessonTable, QuestionTable};
-pub use script::{RepeatTable, STEPS, ScriptStep, ScriptTable};
-pub use test::TestTable;
+pub(crate) use lesson::{CheckTable, FigureTable, LessonTable, QuestionTable};
+pub use script::{RepeatTable, ScriptStep, ScriptTable};
+pub(crate) use test::TestTable;
 
 use crate::located::Located;
 
@@ -165,19 +165,19 @@ pub struct DiskTable {
 pub struct HostTable {
     /// The limit on open files. Set this to simulate a low limit, which the server raises at
     /// startup.
-    pub open_files: Option<Located<u32>>,
+    pub(crate) open_files: Option<Located<u32>>,
     /// The kernel's limit on the backlog of a listening socket. Default: 4096.
-    pub somaxconn: Option<Located<u32>>,
+    pub(crate) somaxconn: Option<Located<u32>>,
     /// The lowest process ID assigned to a server. Default: 2000.
     pub first_pid: Option<Located<u32>>,
     /// Whether the server logs the `overcommit_memory` warning. Default: true.
-    pub overcommit_warning: Option<Located<bool>>,
+    pub(crate) overcommit_warning: Option<Located<bool>>,
     /// The time that a crashing server spends writing its crash report. Default: `166ms`.
-    pub crash_report: Option<Located<String>>,
+    pub(crate) crash_report: Option<Located<String>>,
     /// The time that a server takes to process each queued message, for example after SIGCONT.
     /// Default: `40us`.
     #[serde(rename = "input-takes")]
-    pub input_cost: Option<Located<String>>,
+    pub(crate) input_cost: Option<Located<String>>,
 }
 
 /// Timing of the simulated terminal session.
@@ -244,7 +244,7 @@ pub enum NodeNames {
 }
 
 /// Maps each zone name to its hosts.
-pub type ZoneHosts = BTreeMap<String, Located<Vec<Located<String>>>>;
+pub(crate) type ZoneHosts = BTreeMap<String, Located<Vec<Located<String>>>>;
 
 fn is_zero(number: &Located<u32>) -> bool {
     number.value == 0

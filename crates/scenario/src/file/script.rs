@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::located::Located;
 
 /// Example steps for the JSON Schema.
-pub const STEPS: [&str; 32] = [
+pub(crate) const STEPS: [&str; 32] = [
     "start 7000 7001 7002",
     "redis-cli --cluster create 127.0.0.1:7000 127.0.0.1:7001 127.0.0.1:7002",
     "> yes",

@@ -4,8 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::located::Located;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ResolvedVersion, Version};
+use sim_core::{Release, ResolvedVersion, Version};
 
 /// Settings for `sim test`. Other commands ignore them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -14,34 +13,34 @@ pub struct TestTable {
     /// Limits the snapshot to the commands and steps that contain one of these phrases, together
     /// with their output. For example: `["cluster info", "cluster nodes"]`. By default, the
     /// snapshot contains the whole transcript.
-    pub only: Option<Located<Vec<Located<String>>>>,
+    pub(crate) only: Option<Located<Vec<Located<String>>>>,
     /// Stores the snapshot in a form that can be shared by many seeds and by real servers. Nodes
     /// are sorted and named, and times and message counters are omitted. The default is false.
-    pub stable: Option<Located<bool>>,
+    pub(crate) stable: Option<Located<bool>>,
     /// Omits the epochs from a stable snapshot. They depend on the seed once two masters have had
     /// the same config epoch. The default is false.
-    pub omit_epochs: Option<Located<bool>>,
+    pub(crate) omit_epochs: Option<Located<bool>>,
     /// Fails the test if the scenario has a warning, like `--deny-warnings`. The default is false.
-    pub deny_warnings: Option<Located<bool>>,
+    pub(crate) deny_warnings: Option<Located<bool>>,
     /// States that the script is meant to end before the cluster detects a fault, so that this
     /// causes no warning. The default is false.
-    pub ends_before_detection: Option<Located<bool>>,
+    pub(crate) ends_before_detection: Option<Located<bool>>,
     /// The directives that the model ignores, and its known differences from real servers, that
     /// cause no warning. For example: `["tcp-keepalive"]`.
-    pub unmodelled: Option<Located<Vec<Located<String>>>>,
+    pub(crate) unmodelled: Option<Located<Vec<Located<String>>>>,
     /// The expected exit code of the run: 0 (the default), 1 for a failed assertion, or 3 for a
     /// timeout.
-    pub exit_code: Option<Located<u32>>,
+    pub(crate) exit_code: Option<Located<u32>>,
     /// Skips the scenario unless `--include-ignored` is given. The value is the reason, for example
     /// `takes several minutes`.
-    pub ignore: Option<Located<String>>,
+    pub(crate) ignore: Option<Located<String>>,
     /// The versions that the scenario applies to, such as `["redis-8.10", "valkey-9.1"]`. It is
     /// skipped if `--as` or `--server` selects another version. `6.2` includes all patch releases
     /// of Redis 6.2. By default, the scenario applies to all versions.
-    pub versions: Option<Located<Vec<Located<String>>>>,
+    pub(crate) versions: Option<Located<Vec<Located<String>>>>,
     /// Skips the scenario with `--server`, unless `--include-ignored` is given. The value is the
     /// reason, for example `needs the timing of this seed`.
-    pub model_only: Option<Located<String>>,
+    pub(crate) model_only: Option<Located<String>>,
 }
 
 impl TestTable {

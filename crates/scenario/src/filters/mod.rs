@@ -23,7 +23,7 @@ use translate::Translate;
 use sim_engine::redis_cli::ExitCode;
 
 /// The supported programs.
-pub const PROGRAMS: [&str; 12] =
+pub(crate) const PROGRAMS: [&str; 12] =
     ["grep", "egrep", "fgrep", "head", "tail", "wc", "sort", "uniq", "cut", "tr", "awk", "cat"];
 
 /// The problem of a program that is given a file name.
@@ -59,12 +59,12 @@ pub struct FilterOutput {
 
 /// The error for a command line that is invalid or not supported.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FilterParseError {
+pub(crate) struct FilterParseError {
     /// The index of the offending word, where 0 is the program name.
-    pub word: usize,
-    pub problem: String,
+    pub(crate) word: usize,
+    pub(crate) problem: String,
     /// The label to show under the word.
-    pub label: String,
+    pub(crate) label: String,
 }
 
 impl FilterParseError {
@@ -97,7 +97,7 @@ impl Filter {
     ///
     /// # Errors
     /// Fails if the program or one of its arguments is not supported.
-    pub fn parse(words: Vec<String>) -> Result<Filter, FilterParseError> {
+    pub(crate) fn parse(words: Vec<String>) -> Result<Filter, FilterParseError> {
         let program = match words.first().map_or("", String::as_str) {
             "grep" | "egrep" | "fgrep" => FilterProgram::Grep(Box::new(Grep::parse(&words)?)),
             "head" => FilterProgram::Head(HeadFilter::parse(&words)?),
@@ -126,7 +126,7 @@ impl Filter {
 
     /// Returns the command line, starting with the program name.
     #[must_use]
-    pub fn words(&self) -> &[String] {
+    pub(crate) fn words(&self) -> &[String] {
         &self.words
     }
 

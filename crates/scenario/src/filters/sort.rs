@@ -5,7 +5,7 @@ use std::io::Write as _;
 
 use super::options::{self, KnownOption, NUMBER, ParsedArg, flag, value};
 use super::{FilterParseError, joined, lines};
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 const SORT_OPTIONS: [KnownOption; 6] = [
     flag(' ', NUMBER),

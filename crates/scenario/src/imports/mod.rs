@@ -13,7 +13,7 @@ use crate::listing;
 use crate::located::Located;
 use crate::source::{ByteSpan, Source};
 use crate::text;
-use sim_core::rules::Version;
+use sim_core::Version;
 
 /// The maximum number of files and directories that a scenario may read. Without a limit, a few
 /// nested `include` lines could expand exponentially.

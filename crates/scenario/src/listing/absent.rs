@@ -9,9 +9,7 @@ use crate::listing::host::ListedHost;
 use crate::listing::merge::NodeReports;
 use crate::listing::views::{ListingKind, NodeListing};
 use crate::listing::{ListingUse, TextRange, ids};
-use sim_core::id::NodeId;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::{NodeId, SLOTS, SharedSort, SlotSet};
 
 /// Adds masters that are only referenced by their replicas. `redis-cli --cluster check` omits the
 /// nodes that it cannot reach.

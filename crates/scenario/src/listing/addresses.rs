@@ -9,7 +9,7 @@ use crate::listing::ListedCluster;
 use crate::listing::host::{ListedHost, is_synthetic};
 use crate::listing::merge::NodeReports;
 use crate::listing::views::NodeListing;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 /// Gives each running node its current address, and takes that address from any other node.
 pub(super) fn apply_current_addresses(

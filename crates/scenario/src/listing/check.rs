@@ -10,7 +10,7 @@ use crate::listing::ListingErrorKind;
 use crate::listing::entry::{self, EntryError, ListedEntry, ListedOpenSlot};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::{TextLine, TextWord};
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{Slot, SlotSet};
 
 /// Parses an entry whose ID and address are the first two `words`. Also returns the number of lines
 /// that were consumed from `after`.

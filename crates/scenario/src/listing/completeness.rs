@@ -7,8 +7,7 @@ use crate::listing::{
     EvidenceKind, ListedCluster, ListingError, ListingErrorKind, MergedListings, NodeListing,
     TextRange,
 };
-use sim_core::id::NodeId;
-use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::{NodeId, SLOTS, SlotSet};
 
 /// Rejects a listing that lacks slots, nodes or replicas if its command may have dropped them.
 pub(super) fn reject_filtered(

@@ -4,8 +4,7 @@ use crate::listing::host::{self, ListedHost};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextWord;
 use crate::listing::{ListingErrorKind, TextRange};
-use sim_core::id::NodeId;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{NodeId, Slot, SlotSet};
 
 /// A node as it appears in one listing.
 #[derive(Debug, Clone)]
@@ -13,13 +12,13 @@ pub struct ListedEntry {
     pub id: NodeId,
     pub host: Option<ListedHost>,
     pub port: u16,
-    pub host_name: Option<String>,
+    pub(crate) host_name: Option<String>,
     pub flags: ListedFlags,
     pub master: Option<NodeId>,
     pub config_epoch: u64,
     pub slots: SlotSet,
     pub open_slots: Vec<ListedOpenSlot>,
-    pub span: TextRange,
+    pub(crate) span: TextRange,
     pub details: EntryDetails,
 }
 
@@ -29,7 +28,7 @@ pub struct EntryDetails {
     /// The state of the bus link from the queried node.
     pub is_connected: Option<bool>,
     /// Whether CLUSTER SHARDS shows `health: loading`.
-    pub is_loading: bool,
+    pub(crate) is_loading: bool,
     /// The replication offset in CLUSTER SHARDS.
     pub offset: Option<u64>,
     /// The number of replicas that `--cluster check` states for a master.
@@ -37,9 +36,9 @@ pub struct EntryDetails {
     pub(crate) zone: Option<String>,
     pub(crate) pod: Option<String>,
     pub(crate) worker: Option<String>,
-    pub bus_port: Option<u16>,
+    pub(crate) bus_port: Option<u16>,
     /// Whether the node only has a TLS port.
-    pub is_tls: bool,
+    pub(crate) is_tls: bool,
     /// The Unix time of the last pong from the node in milliseconds, or 0.
     pub pong_received: u64,
     /// Whether the ID was generated or padded, because the input lacks the full one.
@@ -52,10 +51,10 @@ pub struct ListedFlags {
     pub myself: bool,
     pub health: ListedHealth,
     /// Whether the node has the `slave` flag, which it keeps if its master is forgotten.
-    pub is_replica: bool,
+    pub(crate) is_replica: bool,
     pub handshake: bool,
     pub noaddr: bool,
-    pub nofailover: bool,
+    pub(crate) nofailover: bool,
 }
 
 /// A node's failure state in a listing.

@@ -1,8 +1,7 @@
 //! Errors in a listing.
 
 use crate::listing::TextRange;
-use sim_core::id::NodeId;
-use sim_core::slot::SlotSet;
+use sim_core::{NodeId, SlotSet};
 
 /// An error in a listing, with its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,7 +9,7 @@ pub struct ListingError {
     pub problem: ListingErrorKind,
     pub span: TextRange,
     /// A related location and its label.
-    pub related: Option<(TextRange, &'static str)>,
+    pub(crate) related: Option<(TextRange, &'static str)>,
 }
 
 /// The kind of error in a listing.
@@ -97,7 +96,7 @@ fn describe_unserved_slots(slots: &SlotSet) -> String {
 impl ListingErrorKind {
     /// Returns the label for the underlined text.
     #[must_use]
-    pub fn expected(&self) -> String {
+    pub(crate) fn expected(&self) -> String {
         let text = match self {
             ListingErrorKind::Truncated(missing) => return format!("expected {missing}"),
             ListingErrorKind::Empty
@@ -132,7 +131,7 @@ impl ListingErrorKind {
 
     /// Returns a suggestion for how to fix the error.
     #[must_use]
-    pub fn hint(&self) -> Option<&'static str> {
+    pub(crate) fn hint(&self) -> Option<&'static str> {
         match self {
             ListingErrorKind::Empty
             | ListingErrorKind::NoNodes

@@ -3,7 +3,7 @@
 use crate::listing::lines::TextLine;
 use crate::listing::noise::{self, NoiseLine};
 use crate::listing::{ListedFlags, ListedHost, entry};
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 /// A part of the input that is neither a node entry nor routine.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::listing::host::ListedHost;
 use crate::listing::{ListingErrorKind, TextRange};
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 const DIGITS: usize = 40;
 /// The minimum length of an abbreviated ID, so that words such as `a` or `12` do not match.

@@ -7,9 +7,8 @@ use crate::listing::entry;
 use crate::listing::host::ListedHost;
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::TextLine;
-use sim_core::id::NodeId;
-use sim_core::slot::SlotSet;
-use sim_node::wire::flags::Flags;
+use sim_core::{NodeId, SlotSet};
+use sim_node::Flags;
 
 /// A line of CLUSTER NODES.
 #[derive(Debug, Clone, PartialEq, Eq)]

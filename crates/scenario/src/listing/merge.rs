@@ -15,10 +15,7 @@ use crate::listing::{
     Deployment, ListedCluster, ListedNode, ListedRole, ListingError, ListingErrorKind, ListingUse,
     NodeFacts, TextRange, absent, new_ids, suspicion,
 };
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
-use sim_core::slot::owners::Owners;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{NodeId, Owners, Slot, SlotSet, majority};
 
 /// The merged entries for one node.
 pub(super) struct NodeReports {

@@ -59,8 +59,7 @@ pub use crate::listing::session::PastedSession;
 pub use crate::listing::views::NodeListing;
 
 use crate::listing::sources::Sources;
-use sim_core::id::NodeId;
-use sim_core::slot::SlotSet;
+use sim_core::{NodeId, SlotSet};
 
 /// What a listing will be used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +72,7 @@ pub(crate) enum ListingUse {
 }
 
 /// A byte range in the input text.
-pub type TextRange = Range<usize>;
+pub(crate) type TextRange = Range<usize>;
 
 /// A cluster parsed from a listing, in which every slot has an owner and every replica has a
 /// master.
@@ -250,7 +249,7 @@ pub fn read_merged(
     read_merged_with_evidence(texts).map(|(survey, listings, _)| (survey, listings))
 }
 
-/// Like [`listings`], but also returns the signals: error messages, warnings and other unexpected
+/// Like [`read_merged`], but also returns the evidence: error messages, warnings and other unexpected
 /// text around the listings.
 pub fn read_merged_with_evidence(
     texts: &[(usize, &str)],
@@ -279,7 +278,7 @@ pub fn read_merged_with_evidence(
     Ok((listings, sources.views, sources.signals))
 }
 
-/// Returns the valid entries and the signals in texts that [`survey`] may reject.
+/// Returns the valid entries and the evidence in texts that [`read_merged`] may reject.
 #[must_use]
 pub fn fragments(texts: &[(usize, &str)]) -> (Vec<NodeListing>, Vec<Evidence>) {
     let mut sources = Sources::read(texts);

@@ -6,7 +6,7 @@ use indexmap::IndexMap;
 
 use crate::listing::host::ListedHost;
 use crate::listing::merge::NodeReports;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 /// Resolves the addresses of nodes that only appear in their own listing, and returns those that
 /// were given a placeholder because they do not know their address.

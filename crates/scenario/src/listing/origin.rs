@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use sim_core::rules::Version;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Version};
 use sim_node::config;
 
 /// The server that produced a text, and its version if known.

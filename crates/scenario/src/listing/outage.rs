@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::listing::{Evidence, EvidenceKind, ListedCluster, ListedHealth, NodeListing};
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
-use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::{NodeId, SLOTS, SlotSet, majority};
 
 impl NodeListing {
     /// Returns the ID of the queried node, if the listing has a `myself` entry.

@@ -7,7 +7,7 @@ use crate::listing::{
     Deployment, Evidence, EvidenceKind, ListedCluster, ListingError, ListingErrorKind, NodeListing,
     TextRange, addresses, deployment, epoch, lines, pods, views,
 };
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 /// The parsed contents of all input files.
 #[derive(Debug, Default)]

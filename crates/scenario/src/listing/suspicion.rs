@@ -3,8 +3,7 @@
 use crate::listing::ListedNode;
 use crate::listing::entry::{ListedEntry, ListedHealth};
 use crate::listing::views::NodeListing;
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
+use sim_core::{NodeId, majority};
 
 /// Marks nodes that are only flagged PFAIL as running, and returns their IDs.
 ///

@@ -13,8 +13,7 @@ use crate::listing::noise::{self, NoiseLine};
 use crate::listing::reply::{self, ReplyForm};
 use crate::listing::session::PastedSession;
 use crate::listing::{ListingError, ListingErrorKind, NodeInfo, TextRange, check};
-use sim_core::id::NodeId;
-use sim_core::shared_sort::SharedSort;
+use sim_core::{NodeId, SharedSort};
 
 /// The command that produced a listing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

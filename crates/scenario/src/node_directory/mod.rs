@@ -9,7 +9,7 @@ use crate::files::FileNames;
 use crate::pod_options::PodOptions;
 use crate::suggest;
 pub(crate) use new_pods::NewPods;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_node::config::{Config, Mode};
 
 /// The default IP address of a node.
@@ -66,7 +66,7 @@ impl GroupKind {
 
     /// Returns the keyword used in steps.
     #[must_use]
-    pub const fn keyword(self) -> &'static str {
+    pub(crate) const fn keyword(self) -> &'static str {
         match self {
             GroupKind::Zone => "zone",
             GroupKind::Host => "host",
@@ -102,7 +102,7 @@ impl NodeDirectory {
 
     /// Adds an alias such as `cache-1:6379`. If `replaces_address` is true, output shows the alias
     /// instead of the address.
-    pub fn add_alias(&mut self, node: NodeNo, name: &str, replaces_address: bool) {
+    pub(crate) fn add_alias(&mut self, node: NodeNo, name: &str, replaces_address: bool) {
         self.by_name.insert(name.to_owned(), node);
         if replaces_address {
             self.display_names.insert(node, name.to_owned());
@@ -165,7 +165,7 @@ impl NodeDirectory {
     }
 
     /// Records a node's Kubernetes pod, whose name becomes an alias of the node.
-    pub fn set_pod(&mut self, node: NodeNo, pod: &str) {
+    pub(crate) fn set_pod(&mut self, node: NodeNo, pod: &str) {
         self.add_alias(node, pod, false);
         self.pods.insert(node, pod.to_owned());
     }
@@ -177,7 +177,7 @@ impl NodeDirectory {
     }
 
     /// Records a node's Kubernetes worker, which steps can then use as a host.
-    pub fn set_machine(&mut self, node: NodeNo, worker: &str) {
+    pub(crate) fn set_machine(&mut self, node: NodeNo, worker: &str) {
         if !self.group(GroupKind::Host, worker).contains(&node) {
             self.add_to_group(GroupKind::Host, worker, node);
         }
@@ -216,19 +216,19 @@ impl NodeDirectory {
     }
 
     #[must_use]
-    pub fn files(&self) -> &FileNames {
+    pub(crate) fn files(&self) -> &FileNames {
         &self.files
     }
 
     /// Records a node's file names and cluster mode from its configuration.
-    pub fn configure(&mut self, node: NodeNo, config: &Config) {
+    pub(crate) fn configure(&mut self, node: NodeNo, config: &Config) {
         self.files.add(node, config);
         if config.mode == Mode::Standalone {
             self.set_standalone(node);
         }
     }
 
-    pub fn set_standalone(&mut self, node: NodeNo) {
+    fn set_standalone(&mut self, node: NodeNo) {
         self.standalone.insert(node);
     }
 
@@ -300,7 +300,7 @@ impl NodeDirectory {
         }
     }
 
-    pub fn add_to_group(&mut self, kind: GroupKind, name: &str, node: NodeNo) {
+    pub(crate) fn add_to_group(&mut self, kind: GroupKind, name: &str, node: NodeNo) {
         self.groups.entry((kind, name.to_owned())).or_default().push(node);
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use crate::node_directory::NodeDirectory;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 /// The replacement pods that get a new address.
 #[derive(Debug, Clone, Default)]

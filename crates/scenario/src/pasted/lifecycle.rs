@@ -6,7 +6,7 @@ use crate::pasted::pipeline::Pipes;
 use crate::pasted::programs::ContainerTool;
 use crate::pasted::tool::ToolCommand;
 use crate::words::{Line, Word, raw_words};
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The time from SIGTERM to SIGKILL in `docker stop` and `docker restart`.
 pub(crate) const DEFAULT_GRACE: Span = Span::secs(10);

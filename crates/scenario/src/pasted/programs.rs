@@ -1,6 +1,6 @@
 //! The names of the programs that a pasted line can run.
 
-use sim_core::resp::args;
+use sim_core::args;
 use sim_node::clients::command;
 
 /// A program that manages containers.

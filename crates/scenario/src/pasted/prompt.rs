@@ -45,9 +45,9 @@ pub struct RedisPrompt {
     /// The server's address, or `None` if the prompt does not show it.
     pub address: Option<(String, u16)>,
     /// The range of the prompt within the line.
-    pub prompt: ByteSpan,
+    prompt: ByteSpan,
     /// The start offset of the input within the line.
-    pub input_start: usize,
+    pub(crate) input_start: usize,
 }
 
 /// Returns the step in a pasted line, and the shell's prompt before it.

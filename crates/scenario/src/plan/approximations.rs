@@ -5,8 +5,7 @@
 use crate::file::ScenarioFile;
 use crate::plan::{Plan, PlannedStep};
 use crate::step::{Operation, Step};
-use sim_core::rules::version::Release;
-use sim_core::rules::{Since, Version};
+use sim_core::{Release, Since, Version};
 use sim_node::config::{Config, Mode};
 
 /// The entry of `test.unmodelled` that accepts an approximated release.

@@ -5,7 +5,7 @@ use crate::file::{ScriptStep, ScriptTable};
 use crate::located::Located;
 use crate::plan::{Plan, PlannedStep, ValueReader, header, newer_commands, script, validate};
 use crate::step::Step;
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// The latest time that any run can reach.
 pub const TIME_MAX: Time = Time(header::LIMIT_MAX.0);

@@ -5,7 +5,7 @@ use crate::located::Located;
 use crate::plan::ValueReader;
 use crate::source::Source;
 use crate::suggest;
-use sim_core::rules::{Defect, Defects};
+use sim_core::{Defect, Defects};
 
 pub(super) fn read(
     given: Option<&Located<Vec<Located<String>>>>,

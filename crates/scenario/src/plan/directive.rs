@@ -4,7 +4,7 @@ use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
 use crate::text::replacement_hint;
 use crate::{schema_check, suggest, units};
-use sim_core::rules::Version;
+use sim_core::Version;
 use sim_node::config::{self, ConfigError};
 
 /// Directives whose value is a duration, grouped by unit. Each entry holds the unit's name, the

@@ -6,13 +6,10 @@ use crate::diagnostic::Diagnostic;
 use crate::file::{DiskTable, ScenarioFile};
 use crate::plan::{Header, ValueReader, value_or};
 use crate::units::{self, InvalidValue, SpanRange};
-use sim_core::rng::Seed;
 use sim_core::text::number::parse_bytes;
-use sim_core::time::{Span, Wall};
-use sim_engine::network::NetworkConfig;
-use sim_engine::world::disk::DiskConfig;
-use sim_node::effect::memory::DEFAULT_MEMORY_BUDGET;
-use sim_node::process::HostProperties;
+use sim_core::{Seed, Span, Wall};
+use sim_engine::{DiskConfig, NetworkConfig};
+use sim_node::{DEFAULT_MEMORY_BUDGET, HostProperties};
 
 /// The default start date, 2021-05-27T00:00:00Z.
 const START: Wall = Wall(1_622_073_600_000_000);

@@ -18,9 +18,8 @@ use crate::query::QueryTarget;
 use crate::source::Source;
 use crate::step::{CliRunMode, Command, PodStep, ProcessAction, RedisCli, Step};
 use crate::units::plural;
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::initial_addresses;
-use sim_engine::redis_cli::processes::resolve;
+use sim_engine::NodeNo;
+use sim_engine::redis_cli::{initial_addresses, resolve};
 
 /// Writes the implied steps and `formed` into the file, so that later edits to the script cannot
 /// change them.

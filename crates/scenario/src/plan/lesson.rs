@@ -69,7 +69,7 @@ pub struct LessonStatistic {
 
 impl LessonStatistic {
     /// The placeholders for a result: a duration, a number or a frequency.
-    pub const PLACEHOLDERS: [&str; 3] = ["{time}", "{number}", "{often}"];
+    const PLACEHOLDERS: [&str; 3] = ["{time}", "{number}", "{often}"];
 }
 
 impl QuizQuestion {

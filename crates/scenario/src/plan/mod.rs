@@ -8,10 +8,10 @@ pub mod auto_wait;
 mod builder;
 pub mod continuation;
 pub mod defects;
-pub mod directive;
+pub(crate) mod directive;
 mod header;
 pub(crate) mod implied;
-pub mod lesson;
+mod lesson;
 mod model_warnings;
 mod newer_commands;
 mod nodes;
@@ -28,15 +28,17 @@ pub mod versions;
 mod warnings;
 mod workloads;
 
-pub use builder::{ExtraStep, ScriptBuilder};
-pub use header::LIMIT;
-pub use nodes::is_group_name;
+pub use crate::plan::builder::{ExtraStep, ScriptBuilder};
+pub use crate::plan::directive::bad_directive;
+pub use crate::plan::header::LIMIT;
+pub use crate::plan::lesson::{Check, Goal, Lesson, LessonStatistic, QuizQuestion};
+pub use crate::plan::nodes::is_group_name;
+pub use crate::plan::script::defined_name;
+pub use crate::plan::snapshot_test::TestSettings;
+pub use crate::plan::warnings::checks_output;
 pub(crate) use nodes::listing_diagnostics;
 pub(crate) use nodes::roster;
-pub use script::defined_name;
 pub(crate) use script::split_sequences;
-pub use snapshot_test::TestSettings;
-pub use warnings::checks_output;
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -50,18 +52,12 @@ use crate::source::{ByteSpan, Source};
 use crate::step::{self, Command, ContainerRules, Step};
 use crate::units::InvalidValue;
 use crate::words::bad_value;
-use sim_core::id::NodeId;
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::{NetworkConfig, NodeNo};
-use sim_engine::simulation::external::RecordedAction;
-use sim_engine::workload::WorkloadSettings;
-use sim_engine::world::disk::DiskConfig;
-use sim_engine::world::{InitialMaster, StartState};
+use sim_core::{NodeId, Seed, Span, Time, Version, Wall};
+use sim_engine::{
+    DiskConfig, InitialMaster, NetworkConfig, NodeNo, RecordedAction, StartState, WorkloadSettings,
+};
 use sim_node::config::Config;
-use sim_node::process::HostProperties;
-use sim_node::wire::packet::Epoch;
+use sim_node::{Epoch, HostProperties};
 
 /// A validated scenario that is ready to run. Created by [`load`](crate::load).
 #[derive(Debug, Clone)]
@@ -204,7 +200,7 @@ pub struct WorkloadPlan {
     /// stable. No key sets this, because it changes the counts of commands.
     pub may_stop_early: bool,
     /// The location of the workload's definition.
-    pub span: ByteSpan,
+    span: ByteSpan,
 }
 
 /// A cluster that is already formed when the run starts.
@@ -374,7 +370,7 @@ impl PlannedStep {
 ///
 /// # Errors
 /// If there are any errors, returns them together with the source.
-pub fn build(
+pub(crate) fn build(
     mut file: ScenarioFile,
     source: Source,
     errors: Vec<Diagnostic>,

@@ -8,7 +8,7 @@ use crate::plan::newer_commands::sent_commands;
 use crate::plan::warnings::in_source_order;
 use crate::source::ByteSpan;
 use crate::step::{Command, Step};
-use sim_core::rules::Rule;
+use sim_core::Rule;
 use sim_node::config::Config;
 
 /// A directive that the file or a CONFIG SET step sets.

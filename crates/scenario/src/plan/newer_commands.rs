@@ -8,9 +8,8 @@ use crate::plan::{NodePlan, Plan, PlannedStep};
 use crate::query::QueryTarget;
 use crate::query::not_modelled_error;
 use crate::step::{CliRunMode, Command, ProcessAction, Step};
-use sim_core::rules::{Since, Version};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::{Since, Version};
+use sim_engine::{Fault, NodeNo};
 use sim_node::clients::command::{find_newer, is_unmodelled_newer};
 
 /// The diagnostics about a script's newer commands.

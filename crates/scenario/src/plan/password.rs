@@ -5,7 +5,7 @@ use crate::plan::newer_commands::sent_commands;
 use crate::plan::warnings::checks_output;
 use crate::plan::{Plan, PlannedStep};
 use crate::step::{Command, Step};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 impl Plan {
     /// Returns the password that is exported at the end of the script.

@@ -4,8 +4,7 @@ use crate::diagnostic::Diagnostic;
 use crate::file::ScenarioFile;
 use crate::plan::{Plan, span_of};
 use crate::source::ByteSpan;
-use sim_engine::network::NodeNo;
-use sim_engine::world::StartState;
+use sim_engine::{NodeNo, StartState};
 
 const COLD_START_HINT: &str = "set `start = \"cold\"` in `[cluster]` if this is intended";
 

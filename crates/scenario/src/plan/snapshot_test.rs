@@ -16,7 +16,7 @@ pub struct TestSettings {
     /// Whether a stable snapshot also omits the epochs.
     pub omits_epochs: bool,
     /// Whether a warning fails the test.
-    pub denies_warnings: bool,
+    pub(crate) denies_warnings: bool,
     /// Whether the script may end before a fault is detected.
     pub ends_before_detection: bool,
     /// The ignored directives and the known differences that cause no warning.

@@ -5,8 +5,8 @@ use crate::file::ClusterTable;
 use crate::located::Located;
 use crate::plan::{Header, ValueReader};
 use crate::units::{self, human_readable};
-use sim_core::time::Span;
-use sim_engine::world::StartState;
+use sim_core::Span;
+use sim_engine::StartState;
 
 /// The default `spread`, which keeps the nodes' cron timers from firing in lockstep.
 const SPREAD: Span = Span::secs(1);

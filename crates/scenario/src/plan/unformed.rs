@@ -10,7 +10,7 @@ use crate::located::Located;
 use crate::plan::{Plan, PlannedStep, assemble};
 use crate::source::Source;
 use crate::step::{Command, ProcessAction, Step};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 const ASSUMED_FORMED_NOTE: &str = "assuming `formed = true`, because the script uses the nodes of `[cluster]` without starting them";
 

@@ -7,7 +7,7 @@ use crate::source::Source;
 use crate::step::Step;
 use crate::suggest;
 use crate::words::unknown_version;
-use sim_core::rules::{ResolvedVersion, Rule, Version};
+use sim_core::{ResolvedVersion, Rule, Version};
 
 impl Plan {
     /// Returns the version that selects a node's program, as the scenario spells it.

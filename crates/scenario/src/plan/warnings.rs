@@ -8,7 +8,7 @@ use crate::diagnostic::Diagnostic;
 use crate::plan::{Plan, PlannedStep, newer_commands};
 use crate::step::Step;
 use crate::step::phrases;
-use sim_core::shared_sort::SharedSort;
+use sim_core::SharedSort;
 
 #[warn(missing_docs)]
 impl Plan {

@@ -10,9 +10,8 @@ use crate::plan::{ValueReader, WorkloadPlan, span_of, value_or};
 use crate::source::ByteSpan;
 use crate::units;
 use crate::words::{Word, node};
-use sim_core::time::Span;
-use sim_engine::network::Site;
-use sim_engine::workload::{ClientLibrary, Pace, WaitArgs, WorkloadSettings, WriteCommand};
+use sim_core::Span;
+use sim_engine::{ClientLibrary, Pace, Site, WaitArgs, WorkloadSettings, WriteCommand};
 
 /// The maximum rate per client. Virtual time has microsecond resolution, so a higher rate is not
 /// possible.

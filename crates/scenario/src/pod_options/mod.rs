@@ -4,7 +4,7 @@ mod budget;
 
 pub use budget::{Budget, PodCount};
 
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The condition that a pod's readiness probe checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,7 +21,7 @@ pub enum Readiness {
 
 impl Readiness {
     /// All probes with their keywords.
-    pub const ALL: [(&'static str, Readiness); 4] = [
+    pub(crate) const ALL: [(&'static str, Readiness); 4] = [
         ("none", Readiness::None),
         ("ping", Readiness::Ping),
         ("cluster-ok", Readiness::ClusterOk),

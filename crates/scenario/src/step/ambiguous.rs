@@ -8,7 +8,7 @@ use crate::diagnostic::Diagnostic;
 use crate::pasted::programs::is_redis_command;
 use crate::step::{self, Context, Entry, Step, is_comment, words_from_verb};
 use crate::words::{Line, Word};
-use sim_core::resp::args;
+use sim_core::args;
 use sim_node::clients::command;
 
 /// The commands whose arguments include the whole value that they store.

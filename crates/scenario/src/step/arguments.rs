@@ -5,9 +5,8 @@ use std::ops::Range;
 
 use crate::node_directory::DEFAULT_PORT;
 use crate::step::RedisCli;
-use sim_engine::redis_cli::initial_addresses;
 use sim_engine::redis_cli::layout::{Argument, arguments};
-use sim_engine::redis_cli::processes::resolve;
+use sim_engine::redis_cli::{initial_addresses, resolve};
 
 /// Returns the indices of the values of the last `option`, or `None` if it is absent.
 pub(super) fn find_option(words: &[impl AsRef<str>], option: &str) -> Option<Range<usize>> {
@@ -58,7 +57,7 @@ pub(super) fn find_called_command(words: &[impl AsRef<str>]) -> Range<usize> {
 impl RedisCli {
     /// Returns true if redis-cli has this option, as opposed to a command with such an argument.
     #[must_use]
-    pub fn has_option(&self, option: &str) -> bool {
+    pub(crate) fn has_option(&self, option: &str) -> bool {
         find_option(&self.words, option).is_some()
     }
 
@@ -83,7 +82,7 @@ impl RedisCli {
     /// Returns true if this session could be connected to `port`, either directly or after a
     /// redirection.
     #[must_use]
-    pub fn may_connect_to(&self, port: u16) -> bool {
+    pub(crate) fn may_connect_to(&self, port: u16) -> bool {
         let own_port = self.server_address().map_or(self.port(), |address| address.port());
         self.is_session() && (self.follows_redirections() || own_port == port)
     }

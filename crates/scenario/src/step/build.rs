@@ -2,14 +2,12 @@
 
 use std::net::SocketAddr;
 
-use crate::condition::Condition;
 use crate::query::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::step::{CliRunMode, Command, RedisCli, Step};
 use crate::units::SpanRange;
 use crate::words::ArgTemplate;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::Span;
+use sim_engine::{Fault, NodeNo};
 
 /// Builds the arguments of a command from any `Display` values: `argv!["cluster", "forget", id]`.
 #[macro_export]
@@ -64,7 +62,8 @@ impl Step {
 
     /// Builds `wait until CONDITION within 1m`.
     #[must_use]
-    pub const fn wait_until(condition: Condition, within: Span) -> Step {
+    #[cfg(test)]
+    pub(crate) const fn wait_until(condition: crate::condition::Condition, within: Span) -> Step {
         Step::WaitUntil(condition, Some(within))
     }
 

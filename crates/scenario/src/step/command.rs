@@ -14,10 +14,10 @@ use crate::source::ByteSpan;
 use crate::step::{NamedHosts, Step};
 use crate::suggest;
 use crate::words::{Cursor, Word, node};
-use sim_core::id::NodeIx;
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::split_args;
-use sim_node::effect::notice::AdminCommand;
+use sim_core::NodeIx;
+use sim_core::text::split_args;
+use sim_engine::NodeNo;
+use sim_node::AdminCommand;
 
 /// A command that runs in the simulated terminal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,9 +54,9 @@ pub struct RedisCli {
     pub filters: Vec<Filter>,
     pub hosts: NamedHosts,
     /// False in a container without a pseudo-terminal, as after `docker exec` without `-t`.
-    pub has_tty: bool,
+    pub(crate) has_tty: bool,
     /// False if the container has no standard input, as after `docker exec` without `-i`.
-    pub has_stdin: bool,
+    pub(crate) has_stdin: bool,
 }
 
 /// The execution mode of a redis-cli step.

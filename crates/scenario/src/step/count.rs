@@ -7,7 +7,7 @@ use crate::node_directory::NodeDirectory;
 use crate::step::{Selector, words_from_verb};
 use crate::units::{is_digits, plural};
 use crate::words::{Line, offset_in};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 /// The verbs that act on running nodes.
 const VERBS: [&str; 8] =

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use crate::node_directory::{GroupKind, NodeDirectory};
 use crate::step::{self, Context, Entry};
 use crate::words::Line;
-use sim_core::time::{Span, Wall};
+use sim_core::{Span, Wall};
 
 /// Parses a line, and assumes that every node it names exists. The node numbers in the result are
 /// meaningless.

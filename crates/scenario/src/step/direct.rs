@@ -12,7 +12,7 @@ use crate::query::QueryTarget;
 use crate::step::{CliRunMode, Command, NamedHosts, RedisCli, Step, check_name};
 use crate::suggest;
 use crate::words::{Cursor, Word, expand};
-use sim_core::resp::args;
+use sim_core::args;
 use sim_node::clients::command;
 
 /// Commands without fixed key positions that can still be sent to any node.

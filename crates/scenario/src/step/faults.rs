@@ -12,14 +12,9 @@ use crate::step::{Pattern, Step};
 use crate::suggest;
 use crate::units::{self, InvalidValue};
 use crate::words::{Cursor, Word, unknown_version};
-use sim_core::rules::Version;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_engine::world::crash_points::{Armed, DeathKind, Point};
-use sim_engine::world::interception::{Interception, MessageMatch};
-use sim_node::Milestone;
-use sim_node::wire::packet::MessageType;
+use sim_core::{Span, Version};
+use sim_engine::{Armed, DeathKind, Fault, Interception, MessageMatch, NodeNo, Point};
+use sim_node::{MessageType, Milestone};
 
 /// The maximum count in `drop COUNT TYPE`. A larger one is probably a typo.
 const MESSAGES_MAX: u64 = 1_000_000;

@@ -13,9 +13,9 @@ use crate::source::ByteSpan;
 use crate::step::RedisCli;
 use crate::step::arguments::cluster_command;
 use crate::words::Remarks;
-use sim_engine::network::NodeNo;
+use sim_core::text::split_args;
+use sim_engine::NodeNo;
 use sim_engine::redis_cli::layout::{Argument, arguments};
-use sim_engine::redis_cli::split_args;
 use sim_node::clients::command::name_and_key;
 
 /// The nodes that a redis-cli step identifies by name rather than by address.

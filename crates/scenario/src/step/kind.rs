@@ -4,7 +4,7 @@
 //! into a session, with `--cluster call`, or by `send`, `expect` or `wait until`.
 
 use crate::step::{Command, ProcessAction, RedisCli, Step};
-use sim_core::resp::args;
+use sim_core::args;
 use sim_node::clients::command::{is_query, may_write, spec_of};
 
 /// The kinds of steps, in ascending order of their effect on the cluster.

@@ -15,7 +15,7 @@ use crate::step::{
 };
 use crate::units;
 use crate::words::{Line, Word};
-use sim_core::resp::args;
+use sim_core::args;
 use sim_node::clients::command;
 
 const QUOTE_DATA_HINT: &str = "quote the argument if it is data";

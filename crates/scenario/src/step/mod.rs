@@ -10,7 +10,7 @@
 //!    Alternative phrasings go in `phrases/steps.rs`. Give the step its kind in `step/kind.rs`.
 //! 2. **Writer.** In `step/text/mod.rs`, write the step as a line that parses back to the same step.
 //!    Tools use the writer to save generated scenarios.
-//! 3. **Validation.** In `ScriptCheck::check_immediate` (`plan/validate.rs`), reject uses of the step
+//! 3. **Validation.** In `ScriptCheck::check_immediate` (`plan/validate`), reject uses of the step
 //!    that are certain to fail.
 //! 4. **Interpreter.** Execute the step in `crates/runner/src/interpreter`.
 //! 5. **Tools.** If the step names nodes, renumber them in `crates/fuzz/src/shrink/renumber.rs`.
@@ -57,36 +57,35 @@ mod wait;
 mod wording;
 mod workload;
 
-pub(crate) use ambiguous::AmbiguousComparison;
-pub use ambiguous::{AmbiguousWrite, reparse};
-pub use build::TimedStep;
-pub use command::{CatFile, CliRunMode, Command, InputLine, RedisCli};
-pub use count::NodeCount;
-pub(crate) use direct::is_routed;
-pub use hosts::NamedHosts;
-pub(crate) use hosts::{has_key, node_in_prompt};
-pub use kind::{Operation, StepKind};
-pub(crate) use likely_mistakes::WrittenStep;
-pub use name::{LetValue, Selector, ShardRole, slot_or_key};
-pub use pattern::Pattern;
-pub use pods::{
-    Budget, PodAction, PodCount, PodOptions, PodStep, Readiness, is_kubectl_flag, split_pod_name,
-};
-pub use process::{ContainerRules, ProcessAction};
-pub(crate) use redis_cli::check_name;
-pub use sequence::Sequence;
-pub(crate) use statement::Statement;
-pub use text::Renaming;
-pub use text::{UnwritableStep, quote_word, schedule_lines};
-pub(crate) use text::{format_input, time_prefixes};
-pub(crate) use wording::{clean_line, clean_prompted_line, with_canonical_phrases};
-pub use wording::{normalise_line, normalise_with_names};
-pub use workload::{WorkloadAssertion, WorkloadOperand};
-
 pub use crate::pasted::programs::is_container_tool;
 pub use crate::pasted::prompt::redis_prompt;
 pub use crate::pasted::trib_option_hint;
+pub use crate::step::ambiguous::{AmbiguousWrite, reparse};
+pub use crate::step::build::TimedStep;
+pub use crate::step::command::{CatFile, CliRunMode, Command, InputLine, RedisCli};
+pub use crate::step::count::NodeCount;
+pub use crate::step::hosts::NamedHosts;
+pub use crate::step::kind::{Operation, StepKind};
+pub use crate::step::name::{LetValue, Selector, ShardRole, slot_or_key};
+pub use crate::step::pattern::Pattern;
+pub use crate::step::pods::{
+    Budget, PodAction, PodCount, PodOptions, PodStep, Readiness, is_kubectl_flag, split_pod_name,
+};
+pub use crate::step::process::{ContainerRules, ProcessAction};
+pub use crate::step::sequence::Sequence;
+pub use crate::step::text::{Renaming, UnwritableStep, quote_word, schedule_lines};
+pub use crate::step::wording::normalise_with_names;
+pub use crate::step::workload::{WorkloadAssertion, WorkloadOperand};
 pub use crate::words::words_from_verb;
+pub(crate) use ambiguous::AmbiguousComparison;
+pub(crate) use direct::is_routed;
+pub(crate) use hosts::{has_key, node_in_prompt};
+pub(crate) use likely_mistakes::WrittenStep;
+pub(crate) use redis_cli::check_name;
+pub(crate) use statement::Statement;
+pub(crate) use text::{format_input, time_prefixes};
+pub(crate) use wording::normalise_line;
+pub(crate) use wording::{clean_line, clean_prompted_line, with_canonical_phrases};
 
 use std::net::SocketAddr;
 
@@ -102,12 +101,8 @@ use crate::query::ClientQuery;
 use crate::suggest;
 use crate::units::SpanRange;
 use crate::words::{Cursor, Line, Remarks, Word};
-use sim_core::rules::Version;
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_engine::world::crash_points::DeathKind;
+use sim_core::{Span, Time, Version, Wall};
+use sim_engine::{DeathKind, Fault, Invariant, NodeNo};
 
 /// A step of a script.
 #[derive(Debug, Clone, PartialEq, Eq)]

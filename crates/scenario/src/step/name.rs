@@ -6,9 +6,8 @@ use crate::diagnostic::Diagnostic;
 use crate::step::Step;
 use crate::units;
 use crate::words::{Cursor, Word};
-use sim_core::id::NodeId;
-use sim_core::slot::{SLOTS, Slot};
-use sim_engine::network::NodeNo;
+use sim_core::{NodeId, SLOTS, Slot};
+use sim_engine::NodeNo;
 
 /// The value that a `let` step binds.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Network fault steps, such as `partition 7000 7001 | 7002`, `cut 7000 -> 7001` and `heal`.
 
-use sim_engine::network::graph::Delay;
+use sim_engine::{Delay, Fault, NodeNo, Site};
 use std::collections::BTreeSet;
 
 use crate::diagnostic::{Diagnostic, Topic};
@@ -10,8 +10,6 @@ use crate::step::{Step, faults};
 use crate::suggest;
 use crate::units::{self, InvalidValue};
 use crate::words::{Cursor, Word};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
 
 /// The word for all clients: real ones, workloads and redis-cli.
 const CLIENTS: &str = "clients";
@@ -470,7 +468,7 @@ mod tests {
     use super::*;
     use crate::step::{self, Context, Entry};
     use crate::words::Line;
-    use sim_core::time::{Span, Wall};
+    use sim_core::{Span, Wall};
 
     /// Parses a step for `node_count` nodes from port 7000 on. Also returns its `for` duration.
     fn parse(text: &str, node_count: u16) -> Result<(Step, Option<Span>), Diagnostic> {

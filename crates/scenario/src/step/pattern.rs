@@ -5,9 +5,8 @@ use crate::diagnostic::Diagnostic;
 use crate::step::Step;
 use crate::units;
 use crate::words::{Cursor, Word};
-use sim_core::time::{Span, Time};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::schedule::RandomPartitions;
+use sim_core::{Span, Time};
+use sim_engine::{NodeNo, RandomPartitions, Site};
 
 /// A sequence of partitions that a single step generates.
 #[derive(Debug, Clone, PartialEq, Eq)]

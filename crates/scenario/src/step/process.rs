@@ -4,10 +4,8 @@ use crate::diagnostic::Diagnostic;
 use crate::pasted::DEFAULT_GRACE;
 use crate::step::{Step, faults, workload};
 use crate::words::{Cursor, Word, unknown_word_error};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_engine::world::crash_points::DeathKind;
+use sim_core::Span;
+use sim_engine::{DeathKind, Fault, NodeNo};
 
 /// An action on a server process or its machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +69,7 @@ const REBOOT_DOWNTIME: Span = Span::secs(180);
 
 impl ProcessAction {
     /// All actions with their verbs.
-    pub const ALL: [(&'static str, ProcessAction); 9] = [
+    pub(crate) const ALL: [(&'static str, ProcessAction); 9] = [
         ("start", ProcessAction::Start),
         ("stop", ProcessAction::Stop),
         ("kill", ProcessAction::Kill),
@@ -86,7 +84,7 @@ impl ProcessAction {
     /// Returns the duration to use if the step has no `for`. `None` means that the action is
     /// permanent.
     #[must_use]
-    pub fn default_duration(self) -> Option<Span> {
+    pub(crate) fn default_duration(self) -> Option<Span> {
         (self == ProcessAction::Reboot).then_some(REBOOT_DOWNTIME)
     }
 

@@ -14,7 +14,7 @@ use crate::step::command::cannot_pipe_error;
 use crate::step::{CliRunMode, RedisCli, hosts};
 use crate::suggest;
 use crate::words::{Remarks, Word, expand, node};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_engine::redis_cli::{is_simulated, unsimulated_mode};
 use sim_node::clients::command;
 

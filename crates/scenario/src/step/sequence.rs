@@ -64,18 +64,16 @@ pub struct Sequence {
 }
 
 impl Sequence {
-    /// Splits a line into steps. A line with a single step is returned unchanged.
-    ///
-    /// # Errors
-    /// Fails if `repeat` is malformed, or if `after` delays a step that others follow.
-    pub fn split(line: Line) -> Result<Sequence, Diagnostic> {
+    #[cfg(test)]
+    fn split(line: Line) -> Result<Sequence, Diagnostic> {
         Sequence::split_with_names(line, &NodeDirectory::default())
     }
 
-    /// Like [`Sequence::split`], for a line that may use the names in `directory`.
+    /// Splits a line, which may use the names in `directory`, into steps. A line with a single step is
+    /// returned unchanged.
     ///
     /// # Errors
-    /// Fails like [`Sequence::split`].
+    /// Fails if `repeat` is malformed, or if `after` delays a step that others follow.
     pub fn split_with_names(line: Line, directory: &NodeDirectory) -> Result<Sequence, Diagnostic> {
         let (rounds, mut rest) = strip_repeat(line)?;
         let may_be_sequence =

@@ -12,7 +12,7 @@ use crate::step::{
     parse_native, phrases, process, redis_cli, timing, unsimulated_note, words_from_verb,
 };
 use crate::words::{Cursor, Line, Remarks, Word, offset_in};
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// A line that holds one step.
 #[derive(Debug, Clone)]

@@ -6,8 +6,8 @@ use crate::diagnostic::Diagnostic;
 use crate::step::{CliRunMode, Command, ProcessAction, Step};
 use crate::units;
 use crate::words::{Cursor, Word};
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::world::schedule::NetworkBaseline;
+use sim_core::{Span, Time, Wall};
+use sim_engine::NetworkBaseline;
 
 /// The verbs that accept the generic `for DURATION` suffix. `flap` and `random` are excluded
 /// because they parse `for` themselves.

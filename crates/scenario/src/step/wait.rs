@@ -6,8 +6,8 @@ use crate::query;
 use crate::step::{Step, client, conjunction, workload};
 use crate::units;
 use crate::words::{Cursor, Word};
-use sim_core::time::Span;
-use sim_engine::invariants::Invariant;
+use sim_core::Span;
+use sim_engine::Invariant;
 
 /// Parses `wait 5s`, `wait 1s..2s`, `wait until CONDITION [within 30s]` or
 /// `wait for redis-cli [within 30s]`, or `wait for pods`.

@@ -20,7 +20,7 @@ const VERBS_WITHOUT_TEXT: [&str; 8] =
 ///
 /// # Errors
 /// Fails if a typographic quote is not closed.
-pub fn normalise_line(line: Line) -> Result<Line, Diagnostic> {
+pub(crate) fn normalise_line(line: Line) -> Result<Line, Diagnostic> {
     normalise_with_names(line, &NodeDirectory::default())
 }
 

@@ -5,7 +5,7 @@ use crate::diagnostic::Diagnostic;
 use crate::step::Step;
 use crate::units;
 use crate::words::{Cursor, Word, unknown_word_error};
-use sim_engine::workload::Counter;
+use sim_engine::Counter;
 
 const NAME: &str = "a workload name";
 

@@ -15,13 +15,13 @@ pub struct ArgTemplate {
 impl ArgTemplate {
     /// Creates an argument without placeholders.
     #[must_use]
-    pub fn plain(text: String) -> ArgTemplate {
+    pub(crate) fn plain(text: String) -> ArgTemplate {
         ArgTemplate { parts: vec![text] }
     }
 
     /// Creates an argument in which each unescaped `{n}` is a placeholder.
     #[must_use]
-    pub fn new(word: &Word) -> ArgTemplate {
+    pub(crate) fn new(word: &Word) -> ArgTemplate {
         let mut parts = Vec::new();
         let mut begin = 0;
         for (at, _) in word.text.match_indices(COUNTER_PLACEHOLDER) {
@@ -36,7 +36,7 @@ impl ArgTemplate {
 
     /// Returns the argument's text and the offsets of its unescaped `{n}` placeholders.
     #[must_use]
-    pub fn text_and_offsets(&self) -> (String, Vec<usize>) {
+    pub(crate) fn text_and_offsets(&self) -> (String, Vec<usize>) {
         let mut text = String::new();
         let mut offsets = Vec::new();
         for (index, part) in self.parts.iter().enumerate() {

@@ -7,7 +7,7 @@ use crate::node_directory::{GroupKind, NodeDirectory};
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::words::{Cursor, Word, node};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 impl Cursor<'_> {
     /// Consumes `all` if it is the next word, and returns every node.
@@ -20,7 +20,7 @@ impl Cursor<'_> {
     ///
     /// # Errors
     /// Fails if the list is empty, or has an unknown or duplicate node.
-    pub fn nodes(&mut self, stops: &[&str]) -> Result<Vec<NodeNo>, Diagnostic> {
+    pub(crate) fn nodes(&mut self, stops: &[&str]) -> Result<Vec<NodeNo>, Diagnostic> {
         if let Some(all) = self.take_all_nodes() {
             return Ok(all);
         }
@@ -40,7 +40,7 @@ impl Cursor<'_> {
     ///
     /// # Errors
     /// Fails if a node, zone or host is unknown.
-    pub fn node_or_group(&mut self) -> Result<Vec<(NodeNo, ByteSpan)>, Diagnostic> {
+    pub(crate) fn node_or_group(&mut self) -> Result<Vec<(NodeNo, ByteSpan)>, Diagnostic> {
         let kind = GroupKind::ALL.iter().find(|(word, _)| self.peek_is(word));
         let Some(&(_, kind)) = kind else {
             return self.comma_separated();
@@ -82,7 +82,7 @@ impl Cursor<'_> {
     ///
     /// # Errors
     /// Fails if the first word is not a node, or a comma-separated list has an unknown node.
-    pub fn node_list(&mut self) -> Result<Vec<NodeNo>, Diagnostic> {
+    pub(crate) fn node_list(&mut self) -> Result<Vec<NodeNo>, Diagnostic> {
         let mut nodes = self.node_or_group()?;
         loop {
             let mut next = self.clone();
@@ -99,7 +99,7 @@ impl Cursor<'_> {
 
     /// Returns true if `word` is a node or a range, or a comma-separated list that starts with one.
     #[must_use]
-    pub fn begins_with_node(&self, word: &Word) -> bool {
+    pub(crate) fn begins_with_node(&self, word: &Word) -> bool {
         let first = word.text.split(',').find(|name| !name.is_empty());
         let Some(name) = first else { return false };
         match port_range(name) {
@@ -115,7 +115,7 @@ impl Cursor<'_> {
     ///
     /// # Errors
     /// Fails at the first duplicate.
-    pub fn reject_duplicates(
+    pub(crate) fn reject_duplicates(
         &self,
         before: &[(NodeNo, ByteSpan)],
         now: &[(NodeNo, ByteSpan)],

@@ -15,7 +15,7 @@ pub struct Line {
     /// The text, with TOML escapes resolved.
     pub text: String,
     /// The span of the TOML string, including its quotes, or of a line within a string.
-    pub span: ByteSpan,
+    pub(crate) span: ByteSpan,
     /// The source offset of each byte of `text`, plus one entry for its end.
     offsets: Vec<usize>,
     /// The offsets in `text` of literal opening braces.
@@ -143,13 +143,13 @@ impl Line {
     /// Like [`Line::expanded`], but for text in which the placeholders were replaced with sample
     /// values. In such a line, two placeholders may resolve to the same node.
     #[must_use]
-    pub fn example(expanded: ExpandedText, span: ByteSpan, source: &Source) -> Line {
+    pub(crate) fn example(expanded: ExpandedText, span: ByteSpan, source: &Source) -> Line {
         Line { is_example: true, ..Line::expanded(expanded, span, source) }
     }
 
     /// Maps a range of the text to its source span.
     #[must_use]
-    pub fn source_span(&self, range: ByteSpan) -> ByteSpan {
+    pub(crate) fn source_span(&self, range: ByteSpan) -> ByteSpan {
         let start = self.offsets[range.start];
         let end = self.offsets[range.end];
         if start >= end && !range.is_empty() { self.span.clone() } else { start..end }
@@ -157,13 +157,13 @@ impl Line {
 
     /// Returns the source span of the whole text.
     #[must_use]
-    pub fn full_span(&self) -> ByteSpan {
+    pub(crate) fn full_span(&self) -> ByteSpan {
         self.source_span(0..self.text.len())
     }
 
     /// Replaces a range of the text. The new text maps to the source position of the start of the
     /// range.
-    pub fn replace(&mut self, range: ByteSpan, with: &str) {
+    pub(crate) fn replace(&mut self, range: ByteSpan, with: &str) {
         let offset = self.offsets[range.start];
         self.offsets.splice(range.clone(), std::iter::repeat_n(offset, with.len()));
         for brace in &mut self.literal_braces {
@@ -176,7 +176,7 @@ impl Line {
 
     /// Returns a range of the line as a new line.
     #[must_use]
-    pub fn part(&self, range: ByteSpan) -> Line {
+    pub(crate) fn part(&self, range: ByteSpan) -> Line {
         let meant =
             self.literal_braces.iter().filter(|at| range.contains(at)).map(|at| at - range.start);
         Line {
@@ -236,7 +236,7 @@ impl Line {
     ///
     /// # Errors
     /// Fails if a quote is not closed.
-    pub fn shell_words(&self) -> Result<Vec<Word>, Diagnostic> {
+    pub(crate) fn shell_words(&self) -> Result<Vec<Word>, Diagnostic> {
         self.split(Escapes::Shell)
     }
 

@@ -5,9 +5,9 @@ mod groups;
 mod line;
 mod ranges;
 
-pub use arg_template::ArgTemplate;
-pub use line::{Line, Word};
-pub use ranges::expand;
+pub use crate::words::arg_template::ArgTemplate;
+pub use crate::words::line::{Line, Word};
+pub(crate) use ranges::expand;
 pub(crate) use ranges::{RangeBudget, numbers_in};
 
 pub(crate) use groups::port_range;
@@ -18,9 +18,8 @@ use crate::node_directory::{NodeDirectory, NodeLookupError};
 use crate::source::ByteSpan;
 use crate::suggest;
 use crate::units::InvalidValue;
-use sim_core::rules::UnknownVersion;
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
+use sim_core::UnknownVersion;
+use sim_engine::{Invariant, NodeNo};
 
 /// A cursor over the words of a line. All of its errors have a source span.
 #[derive(Debug, Clone)]
@@ -76,31 +75,31 @@ impl<'a> Cursor<'a> {
     }
 
     #[must_use]
-    pub fn roster(&self) -> &'a NodeDirectory {
+    pub(crate) fn roster(&self) -> &'a NodeDirectory {
         self.roster
     }
 
     /// Returns true if placeholders in the line were replaced with sample values.
     #[must_use]
-    pub fn is_example(&self) -> bool {
+    pub(crate) fn is_example(&self) -> bool {
         self.line.is_example
     }
 
     /// Returns the next word without consuming it.
     #[must_use]
-    pub fn peek(&self) -> Option<&'a Word> {
+    pub(crate) fn peek(&self) -> Option<&'a Word> {
         self.words.get(self.next)
     }
 
     /// Returns the remaining words without consuming them.
     #[must_use]
-    pub fn remaining(&self) -> &'a [Word] {
+    pub(crate) fn remaining(&self) -> &'a [Word] {
         &self.words[self.next..]
     }
 
     /// Returns true if the next word is `text` and is not quoted.
     #[must_use]
-    pub fn peek_is(&self, text: &str) -> bool {
+    pub(crate) fn peek_is(&self, text: &str) -> bool {
         self.peek().is_some_and(|word| word.is_keyword(text))
     }
 
@@ -115,7 +114,7 @@ impl<'a> Cursor<'a> {
     ///
     /// # Errors
     /// Fails if there are no words left. `expected` describes the missing word.
-    pub fn take(&mut self, expected: &str) -> Result<&'a Word, Diagnostic> {
+    pub(crate) fn take(&mut self, expected: &str) -> Result<&'a Word, Diagnostic> {
         match self.peek() {
             Some(word) => {
                 self.next += 1;
@@ -127,7 +126,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns the error for an unexpected end of line. `expected` describes what is missing.
     #[must_use]
-    pub fn missing_word_error(&self, expected: &str) -> Diagnostic {
+    pub(crate) fn missing_word_error(&self, expected: &str) -> Diagnostic {
         incomplete_step_error(self.line.full_span().end, expected)
     }
 
@@ -148,7 +147,11 @@ impl<'a> Cursor<'a> {
     ///
     /// # Errors
     /// Fails if the next word is not a choice or is missing.
-    pub fn one_of<T: Copy>(&mut self, what: &str, choices: &[(&str, T)]) -> Result<T, Diagnostic> {
+    pub(crate) fn one_of<T: Copy>(
+        &mut self,
+        what: &str,
+        choices: &[(&str, T)],
+    ) -> Result<T, Diagnostic> {
         let word = self.take(what)?;
         let found = choices.iter().find(|(name, _)| *name == word.text);
         found.map(|(_, value)| *value).ok_or_else(|| unknown_word_error(word, what, choices))
@@ -179,7 +182,7 @@ impl<'a> Cursor<'a> {
     ///
     /// # Errors
     /// Fails if the value is invalid or missing.
-    pub fn value<T>(
+    pub(crate) fn value<T>(
         &mut self,
         what: &str,
         read: impl FnOnce(&str) -> Result<T, InvalidValue>,
@@ -202,7 +205,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns the raw text from `word` to the end of the line.
     #[must_use]
-    pub fn text_from(&self, word: &Word) -> &'a str {
+    pub(crate) fn text_from(&self, word: &Word) -> &'a str {
         self.line.text[word.at..].trim_end()
     }
 
@@ -228,7 +231,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns the span of the most recently consumed word.
     #[must_use]
-    pub fn last_span(&self) -> ByteSpan {
+    pub(crate) fn last_span(&self) -> ByteSpan {
         let word = self.next.checked_sub(1).and_then(|last| self.words.get(last));
         word.map_or_else(|| self.line.full_span(), |word| word.span.clone())
     }
@@ -271,7 +274,7 @@ pub(crate) fn offset_in(text: &str, part: &str) -> usize {
 }
 
 /// Returns the error for a word that is not one of `choices`.
-pub fn unknown_word_error<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic {
+pub(crate) fn unknown_word_error<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic {
     unknown_name(word, what, choices.iter().map(|(name, _)| *name).collect())
 }
 
@@ -289,7 +292,7 @@ pub(crate) fn unknown_name(word: &Word, expected: &str, names: Vec<&str>) -> Dia
 }
 
 /// Converts a value error to a diagnostic. `what` describes the expected value.
-pub fn bad_value(what: &str, text: &str, span: ByteSpan, error: InvalidValue) -> Diagnostic {
+pub(crate) fn bad_value(what: &str, text: &str, span: ByteSpan, error: InvalidValue) -> Diagnostic {
     Diagnostic::new(format!("expected {what}, found `{text}`"), span, error.problem)
         .maybe_hint(error.hint)
 }

@@ -4,7 +4,7 @@ use crate::diagnostic::Diagnostic;
 use crate::source::ByteSpan;
 use crate::units::is_digits;
 use crate::words::{Line, Word};
-use sim_core::slot::SLOTS;
+use sim_core::SLOTS;
 
 const EXAMPLES: &str =
     "write a range such as `{0..99}` or `{0..16383..5}`, or quote it to use it literally";
@@ -18,7 +18,7 @@ const MAX_NUMBERS: u64 = 4_096_000;
 ///
 /// # Errors
 /// Fails if a range is empty, out of bounds, or only part of a word, or if there are too many numbers.
-pub fn expand(words: &[Word]) -> Result<Vec<Word>, Diagnostic> {
+pub(crate) fn expand(words: &[Word]) -> Result<Vec<Word>, Diagnostic> {
     // The bounds may be variables, whose values were unknown when the script was read.
     if let (Some(first), Some(last)) = (words.first(), words.last()) {
         RangeBudget::default().spend(count_numbers(words), first.span.start..last.span.end)?;

@@ -7,19 +7,20 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers use wall-clock time.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
-pub mod observations;
-mod rows;
+pub(crate) mod observations;
+pub(crate) mod rows;
 mod sample;
 mod selection;
-pub mod significance;
+pub(crate) mod significance;
 mod symptoms;
 
-pub use crate::comparison::rows::{CompletionRow, LineDifference, RunComparison, TextRow, TimeRow};
+pub use crate::comparison::rows::{CompletionRow, RunComparison};
+pub(crate) use crate::comparison::rows::{LineDifference, TextRow, TimeRow};
 pub use crate::comparison::sample::{BackendKind, RunBackend, Sample, run_directory};
 pub use crate::comparison::selection::{
-    FallbackReason, RealServer, UnsupportedReason, all_disallowed_input, is_unchecked,
-    skip_model_only_parts,
+    RealServer, UnsupportedReason, all_disallowed_input, is_unchecked, skip_model_only_parts,
 };
+pub use crate::comparison::significance::RUNS_MIN;
 pub use crate::comparison::symptoms::RealReproduction;
 pub use crate::wall_clock::preflight::{check_external_addresses, not_allowed_error};
 pub use crate::wall_clock::unsupported::unsupported_parts;
@@ -31,8 +32,8 @@ use crate::process::RealServerError;
 use crate::virtual_time::{RunError, unobservable_reason};
 use sim_analysis::sweep::event::MeasuredAction;
 use sim_analysis::sweep::{Event, Measure, NoThreads, Quantity};
-use sim_core::rng::Seed;
-use sim_engine::invariants::Invariant;
+use sim_core::Seed;
+use sim_engine::Invariant;
 use sim_scenario::plan::Plan;
 
 /// An error that prevents a comparison.

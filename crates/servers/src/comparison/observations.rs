@@ -5,21 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::ControlFlow;
 
-use sim_core::id::NodeId;
-use sim_core::slot::SlotSet;
-use sim_core::time::{Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WorkloadSummary;
-use sim_node::wire::flags::Flags;
+use sim_core::{NodeId, SlotSet, Time, Wall};
+use sim_engine::{NodeNo, WorkloadSummary};
+use sim_node::Flags;
 use sim_runner::interpreter::{ClusterView, PeerEntry};
-use sim_runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_runner::report::masking::{ID_DIGITS, is_reply_time, replace_ids, split_token};
+use sim_runner::{Ending, Job, Record, RecordEvent, Sink};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 
 /// A source of output to compare between runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ComparedOutput {
+pub(crate) enum ComparedOutput {
     /// The output of a command, identified by its index in the script and its command line.
     Command(usize, String),
     /// The named node's view of the cluster at the end of the run.
@@ -30,16 +27,16 @@ pub enum ComparedOutput {
 
 /// The observations from one real or simulated run.
 #[derive(Debug, Clone)]
-pub struct RunObservations {
-    pub outcome: Ending,
+pub(crate) struct RunObservations {
+    pub(crate) outcome: Ending,
     /// The error message, if the run failed.
-    pub failure: Option<String>,
+    pub(crate) failure: Option<String>,
     /// The masked, deduplicated lines for each topic.
-    pub lines: BTreeMap<ComparedOutput, BTreeSet<String>>,
+    pub(crate) lines: BTreeMap<ComparedOutput, BTreeSet<String>>,
     /// The value of each measure in microseconds, or `None` if its event did not occur.
-    pub times: Vec<Option<u64>>,
+    pub(crate) times: Vec<Option<u64>>,
     /// The longest outage of each workload, in microseconds.
-    pub outages: Vec<(String, u64)>,
+    pub(crate) outages: Vec<(String, u64)>,
 }
 
 impl RunObservations {

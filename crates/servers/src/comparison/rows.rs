@@ -7,71 +7,70 @@ use crate::comparison::observations::{ComparedOutput, RunObservations};
 use crate::comparison::significance::{self, Significance};
 use crate::comparison::{BackendKind, ComparisonSetup, Sample};
 use sim_analysis::sweep::{Distribution, Measure};
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_runner::record::Ending;
+use sim_core::{Seed, Span};
+use sim_runner::Ending;
 
 /// The result of comparing real and simulated runs of a scenario.
 #[derive(Debug, Clone)]
 pub struct RunComparison {
     /// The backend of the real runs.
-    pub backend: BackendKind,
+    pub(crate) backend: BackendKind,
     /// The backend of the simulated runs.
-    pub reference: BackendKind,
+    pub(crate) reference: BackendKind,
     /// The number of real runs.
-    pub runs: usize,
+    pub(crate) runs: usize,
     /// The duration of the longest real run.
-    pub longest_run: Duration,
+    pub(crate) longest_run: Duration,
     /// The number of simulated runs.
-    pub seeds: usize,
+    pub(crate) seeds: usize,
     pub completion: CompletionRow,
-    pub time_rows: Vec<TimeRow>,
-    pub text_rows: Vec<TextRow>,
+    pub(crate) time_rows: Vec<TimeRow>,
+    pub(crate) text_rows: Vec<TextRow>,
 }
 
 /// Compares how many real and simulated runs completed the script.
 #[derive(Debug, Clone)]
 pub struct CompletionRow {
     /// The number of real runs that completed every step.
-    pub real: usize,
+    pub(crate) real: usize,
     /// The number of simulated runs that completed every step.
-    pub simulated: usize,
+    pub(crate) simulated: usize,
     /// The error message of the first real run that failed.
-    pub real_failure: Option<String>,
+    pub(crate) real_failure: Option<String>,
     /// The seed that replays that run, unless it ran on the wall clock.
     pub real_failure_seed: Option<Seed>,
     /// The error message of the first simulated run that failed.
-    pub simulated_failure: Option<String>,
-    pub significance: Significance,
+    pub(crate) simulated_failure: Option<String>,
+    pub(crate) significance: Significance,
 }
 
 /// The real and simulated distributions of one timing.
 #[derive(Debug, Clone)]
-pub struct TimeRow {
+pub(crate) struct TimeRow {
     /// The name of the measure.
-    pub name: String,
-    pub real: Distribution,
-    pub simulated: Distribution,
-    pub significance: Significance,
+    pub(crate) name: String,
+    pub(crate) real: Distribution,
+    pub(crate) simulated: Distribution,
+    pub(crate) significance: Significance,
 }
 
 /// The differences in one command's output, one node's final state or one log.
 #[derive(Debug, Clone)]
-pub struct TextRow {
-    pub source: ComparedOutput,
+pub(crate) struct TextRow {
+    pub(crate) source: ComparedOutput,
     /// Empty if there is no significant difference.
-    pub differences: Vec<LineDifference>,
+    pub(crate) differences: Vec<LineDifference>,
 }
 
 /// A line that occurs significantly more often in real runs than in simulated runs, or vice versa.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LineDifference {
+pub(crate) struct LineDifference {
     /// The line, with IDs and counters masked.
-    pub line: String,
+    pub(crate) line: String,
     /// The number of real runs that contain the line.
-    pub real: usize,
+    pub(crate) real: usize,
     /// The number of simulated runs that contain the line.
-    pub simulated: usize,
+    pub(crate) simulated: usize,
 }
 
 impl RunComparison {

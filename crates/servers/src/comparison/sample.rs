@@ -15,15 +15,9 @@ use crate::virtual_time::{self, ServerTraceEvent, Servers};
 use crate::wall_clock::backend::RealRun;
 use crate::wall_clock::cluster::{self, RealCluster};
 use sim_analysis::sweep::{Measure, RunMeasurements, WorkloadSummaries, run_in_parallel};
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_engine::world::disk::DurationModel;
-use sim_engine::world::stats::Stats;
-use sim_runner::options::{LiveLogs, Options};
-use sim_runner::record::{Ending, Summary};
-use sim_runner::simulator::view::WorldView;
+use sim_core::{RngPurpose, Seed, Span, Time};
+use sim_engine::{DurationModel, Invariant, NodeNo, Stats};
+use sim_runner::{Ending, LiveLogs, Options, Summary, WorldView};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 
@@ -162,8 +156,7 @@ impl RunSpec<'_> {
         let options = Options { judged: self.invariant.is_some(), ..with_logs(seed) };
         let mut collector = OutputCollector::default();
         let observer = Box::new(Rc::clone(&measurements));
-        let finished =
-            sim_runner::execution::run_watched(&plan, &options, &mut collector, Some(observer));
+        let finished = sim_runner::run_watched(&plan, &options, &mut collector, Some(observer));
 
         let mut violations = finished.report.iter().flat_map(|report| report.violations());
         let is_violation = violations.any(|violation| Some(violation.invariant) == self.invariant);

@@ -78,7 +78,7 @@ impl fmt::Display for UnsupportedReason<'_> {
 }
 
 /// The reason why the wall clock is used instead of virtual time, if it is.
-pub type FallbackReason<'a> = Option<UnsupportedReason<'a>>;
+pub(crate) type FallbackReason<'a> = Option<UnsupportedReason<'a>>;
 
 impl RealServer {
     /// Identifies a server. `client` defaults to the redis-cli in the server's directory.

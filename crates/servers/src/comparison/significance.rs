@@ -1,11 +1,11 @@
 //! Statistical tests for comparing a few real runs with many simulated runs.
 
 use sim_analysis::sweep::Distribution;
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The result of a significance test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Significance {
+pub(crate) enum Significance {
     /// No significant difference was found.
     Same,
     /// The difference is statistically significant.
@@ -15,7 +15,7 @@ pub enum Significance {
 }
 
 /// The minimum number of simulated runs for a significance test with only one real run.
-pub const SEEDS_MIN: usize = 50;
+pub(crate) const SEEDS_MIN: usize = 50;
 /// The minimum sample size for comparing distributions.
 pub const RUNS_MIN: usize = 8;
 /// The significance level for comparing how often a line occurs. It is strict because each
@@ -33,7 +33,12 @@ const TIMING_TOLERANCE: Span = Span::millis(40);
 /// `all`), using a beta-binomial test. Unlike a binomial test, it allows for the sampling error of
 /// the simulated frequency, which matters once there are many real runs.
 #[must_use]
-pub fn compare_proportions(real: usize, runs: usize, simulated: usize, all: usize) -> Significance {
+pub(crate) fn compare_proportions(
+    real: usize,
+    runs: usize,
+    simulated: usize,
+    all: usize,
+) -> Significance {
     // The halves are the Jeffreys prior.
     let hits = simulated as f64 + 0.5;
     let misses = (all - simulated) as f64 + 0.5;
@@ -68,7 +73,7 @@ fn beta_binomial_cdf(successes: usize, trials: usize, hits: f64, misses: f64) ->
 /// Compares real and simulated timings with a two-sample Kolmogorov-Smirnov test. Outliers count as
 /// a difference even in a small sample.
 #[must_use]
-pub fn compare_times(real: &Distribution, simulated: &Distribution) -> Significance {
+pub(crate) fn compare_times(real: &Distribution, simulated: &Distribution) -> Significance {
     let Some((min, max)) = simulated.min().zip(simulated.max()) else {
         return if real.count() == 0 { Significance::Same } else { Significance::Differs };
     };
@@ -118,7 +123,7 @@ fn fraction_up_to(sample: &Distribution, micros: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed};
 
     fn uniform_sample(seed: u64, count: u64, low: u64, high: u64) -> Distribution {
         let draw = |number| {

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::comparison::observations::{ComparedOutput, RunObservations};
-use sim_core::rules::majority;
+use sim_core::majority;
 
 /// An estimate of how often real servers violate an invariant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,7 +126,7 @@ fn line_frequencies(runs: &[RunObservations]) -> BTreeMap<(&ComparedOutput, &str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_runner::record::Ending;
+    use sim_runner::Ending;
 
     /// Builds a run with the given final state and log for node 7000.
     fn run(state: &[&str], logged: &[&str]) -> RunObservations {

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use sim_core::resp::{Args, Reply, args};
-use sim_engine::workload::WriteCommand;
+use sim_core::{Args, Reply, args};
+use sim_engine::WriteCommand;
 
 /// The number of requests after which a chain of redirects counts as a loop.
 const MAX_REQUESTS: usize = 8;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::process::group::ProcessGroup;
 use crate::process::program::ServerProgram;
 use crate::process::{POLL_INTERVAL, RealServerError, command_in_directory};
-use sim_core::rules::Since;
+use sim_core::Since;
 
 pub(crate) const DIRECTIVE: &str = "cluster-bus-port-protected-mode";
 /// The arguments with which a protected server starts without TLS.

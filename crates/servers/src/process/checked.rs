@@ -18,7 +18,7 @@ use crate::process::group::ProcessGroup;
 use crate::process::server::Server;
 use crate::process::terminal::TerminalProgram;
 use crate::process::{RealServerError, command_in_directory};
-use sim_core::resp::{Args, Reply};
+use sim_core::{Args, Reply};
 use sim_engine::codec::{ReplyDecoder, write_command};
 
 /// The connection timeout. It can be short, because a loopback connection is only delayed if the
@@ -27,11 +27,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The files that a server starts with.
 #[derive(Debug, Clone, Copy)]
-pub struct ServerFiles<'a> {
+pub(crate) struct ServerFiles<'a> {
     /// The name of the server's subdirectory in the run directory.
-    pub name: &'a str,
-    pub config: &'a str,
-    pub nodes_conf: Option<&'a str>,
+    pub(crate) name: &'a str,
+    pub(crate) config: &'a str,
+    pub(crate) nodes_conf: Option<&'a str>,
 }
 
 /// Writes a server's files and returns the server without starting it. `settings` must not come
@@ -39,7 +39,7 @@ pub struct ServerFiles<'a> {
 ///
 /// # Errors
 /// Fails if a file contains a line that is not allowed, or if the files cannot be written.
-pub fn prepare_server(
+pub(crate) fn prepare_server(
     allowlist: &Allowlist,
     group: &ProcessGroup,
     program: &Path,
@@ -90,7 +90,7 @@ fn directory_name(name: &str) -> String {
 
 /// An error from a [`CheckedClient`].
 #[derive(Debug, thiserror::Error)]
-pub enum CheckedClientError {
+pub(crate) enum CheckedClientError {
     #[error(transparent)]
     NotAllowed(#[from] NotAllowed),
     /// The connection failed or timed out.
@@ -100,7 +100,7 @@ pub enum CheckedClientError {
 
 /// A blocking connection that checks every command against the allow-list.
 #[derive(Debug)]
-pub struct CheckedClient {
+pub(crate) struct CheckedClient {
     client: RespClient,
     allowlist: Allowlist,
 }
@@ -108,7 +108,7 @@ pub struct CheckedClient {
 impl CheckedClient {
     /// Connects to a node. Fails if the address is not on the allowlist, or if the connection
     /// cannot be established.
-    pub fn connect(
+    pub(crate) fn connect(
         allowlist: &Allowlist,
         address: SocketAddr,
         timeout: Duration,
@@ -122,7 +122,7 @@ impl CheckedClient {
     ///
     /// # Errors
     /// Fails if the command is not allowed, the connection is lost, or the reply times out.
-    pub fn call(&mut self, command: &Args) -> Result<Reply, CheckedClientError> {
+    pub(crate) fn call(&mut self, command: &Args) -> Result<Reply, CheckedClientError> {
         self.allowlist.check_command(command)?;
         Ok(self.client.call(command)?)
     }
@@ -208,7 +208,7 @@ impl CheckedConnection {
 
 /// A running `redis-cli` attached to its own pseudo-terminal.
 #[derive(Debug)]
-pub struct CheckedCli {
+pub(crate) struct CheckedCli {
     terminal: TerminalProgram,
     allowlist: Allowlist,
     input: CliInput,
@@ -220,7 +220,7 @@ impl CheckedCli {
     ///
     /// # Errors
     /// Fails if the arguments are not allowed, or if the program cannot be run.
-    pub fn start(
+    pub(crate) fn start(
         allowlist: &Allowlist,
         group: &ProcessGroup,
         program: &Path,
@@ -251,35 +251,31 @@ impl CheckedCli {
     ///
     /// # Errors
     /// Fails if the allow-list rejects the line.
-    pub fn send_line(&mut self, line: &str) -> Result<(), NotAllowed> {
+    pub(crate) fn send_line(&mut self, line: &str) -> Result<(), NotAllowed> {
         self.allowlist.check_cli_input(self.input, line)?;
         let _ = self.terminal.send_line(line);
         Ok(())
     }
 
     /// Signals the end of input by sending Ctrl-D.
-    pub fn end_input(&mut self) {
+    pub(crate) fn end_input(&mut self) {
         let _ = self.terminal.end_input();
     }
 
     /// Returns the text on the terminal so far, including typed lines.
     #[must_use]
-    pub fn screen_text(&self) -> String {
+    pub(crate) fn screen_text(&self) -> String {
         self.terminal.screen_text()
     }
 
     /// Returns the exit code, once the program has exited.
-    pub fn exit_code(&mut self) -> Option<i32> {
+    pub(crate) fn exit_code(&mut self) -> Option<i32> {
         self.terminal.exit_code()
-    }
-
-    pub fn kill(&mut self) {
-        self.terminal.kill();
     }
 
     /// Waits for the program to exit, and returns its terminal output and its piped output.
     #[must_use]
-    pub fn into_output(self) -> (String, String) {
+    pub(crate) fn into_output(self) -> (String, String) {
         self.terminal.into_output()
     }
 }
@@ -289,7 +285,7 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     const TIMEOUT: Duration = Duration::from_secs(120);
 

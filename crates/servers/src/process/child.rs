@@ -19,7 +19,7 @@ use crate::process::group::GuardedGroup;
 use crate::process::{POLL_INTERVAL, RealServerError};
 
 /// The grace period between forwarding a signal and sending SIGKILL.
-pub const GRACE_PERIOD: Duration = Duration::from_secs(10);
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// The grace period between SIGTERM and SIGKILL for processes that outlive the command.
 const ORPHAN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// Shells report death by a signal as 128 plus the signal number.
@@ -135,7 +135,7 @@ impl SupervisedCommand {
     }
 
     /// Kills the command and all its descendants.
-    pub fn kill(&mut self) {
+    fn kill(&mut self) {
         self.reclaim_terminal();
         // Dropping the group kills its members.
         self.group = None;

@@ -4,7 +4,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use sim_core::resp::{Args, Reply};
+use sim_core::{Args, Reply};
 use sim_engine::codec::{ReplyDecoder, write_command};
 
 /// The default read timeout.
@@ -24,7 +24,10 @@ impl RespClient {
     }
 
     /// Connects with a timeout, which also applies to every later read.
-    pub fn connect_with_timeout(address: SocketAddr, timeout: Duration) -> io::Result<RespClient> {
+    pub(crate) fn connect_with_timeout(
+        address: SocketAddr,
+        timeout: Duration,
+    ) -> io::Result<RespClient> {
         RespClient::from_stream(TcpStream::connect_timeout(&address, timeout)?, timeout)
     }
 
@@ -52,7 +55,7 @@ impl RespClient {
     ///
     /// # Errors
     /// Fails if the connection is lost or the read times out.
-    pub fn read_reply(&mut self) -> io::Result<Reply> {
+    fn read_reply(&mut self) -> io::Result<Reply> {
         loop {
             let reply = self.decoder.take();
             if let Some(reply) = reply.map_err(|bad| invalid_data(&bad.to_string()))? {

@@ -169,7 +169,7 @@ impl ProcessGroup {
     ///
     /// # Errors
     /// Fails if the program cannot be run.
-    pub fn spawn(&self, command: &mut Command) -> io::Result<Child> {
+    pub(crate) fn spawn(&self, command: &mut Command) -> io::Result<Child> {
         self.group.spawn(command)
     }
 }

@@ -5,20 +5,39 @@
 //! it exits. This module does not depend on scenarios.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers run on the wall clock.
 
-pub mod allowlist;
+pub(crate) mod allowlist;
 pub(crate) mod audit;
 pub(crate) mod bus_protection;
-pub mod checked;
-pub mod child;
-pub mod client;
-pub mod group;
+pub(crate) mod checked;
+mod child;
+mod client;
+pub(crate) mod group;
 #[cfg(target_os = "linux")]
-pub mod lockstep;
-pub mod network;
+pub(crate) mod lockstep;
+pub(crate) mod network;
 pub mod ports;
-pub mod program;
-pub mod server;
-pub mod terminal;
+pub(crate) mod program;
+pub(crate) mod server;
+mod terminal;
+
+pub use crate::process::allowlist::{Allowlist, NotAllowed};
+pub use crate::process::child::{SupervisedCommand, is_ignored};
+pub use crate::process::client::RespClient;
+pub use crate::process::group::ProcessGroup;
+#[cfg(target_os = "linux")]
+pub use crate::process::lockstep::clients::ClientId;
+#[cfg(target_os = "linux")]
+pub use crate::process::lockstep::history::{DivergentTurn, TurnHistory};
+#[cfg(target_os = "linux")]
+pub use crate::process::lockstep::node::ServerExit;
+#[cfg(target_os = "linux")]
+pub use crate::process::lockstep::{
+    ClientState, HangReason, HostProblem, LockstepCluster, LockstepError, LockstepNodeSetup,
+    LockstepSetup, MachineStatus, ProbedProgram,
+};
+pub use crate::process::program::ServerProgram;
+pub use crate::process::server::{LOG_FILE, Server};
+pub use crate::process::terminal::TerminalProgram;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,7 +45,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// The interval at which conditions are polled.
-pub const POLL_INTERVAL: Duration = Duration::from_millis(5);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// An error while starting or controlling real servers.
 #[derive(Debug, thiserror::Error)]
@@ -76,7 +95,9 @@ pub enum RealServerError {
 
 impl RealServerError {
     /// Returns a closure for `map_err` that adds the failed operation to an I/O error.
-    pub fn system_call(what: impl Into<String>) -> impl FnOnce(io::Error) -> RealServerError {
+    pub(crate) fn system_call(
+        what: impl Into<String>,
+    ) -> impl FnOnce(io::Error) -> RealServerError {
         let operation = what.into();
         move |cause| RealServerError::SystemCall { operation, cause }
     }
@@ -104,7 +125,7 @@ fn quoted(output: &str) -> String {
 
 /// Returns the last non-blank lines of a file, or an empty list if the file cannot be read.
 #[must_use]
-pub fn last_lines(path: &Path, count: usize) -> Vec<String> {
+fn last_lines(path: &Path, count: usize) -> Vec<String> {
     let text = std::fs::read(path).unwrap_or_default();
     let text = String::from_utf8_lossy(&text).into_owned();
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();

@@ -18,8 +18,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::process::RealServerError;
 use crate::process::ports::BUS_OFFSET;
-use sim_engine::network::graph::Paths;
-use sim_engine::network::{NodeNo, Site};
+use sim_engine::{NodeNo, Paths, Site};
 
 /// The initial TCP retransmission timeouts for data and for SYN packets.
 const DATA_RETRY_TIMEOUT: Duration = Duration::from_millis(200);
@@ -39,7 +38,7 @@ const CLIENT: u32 = u32::MAX;
 
 /// The proxies for all servers of a run.
 #[derive(Debug)]
-pub struct ProxyNetwork {
+pub(crate) struct ProxyNetwork {
     shared: Arc<SharedPaths>,
     proxies: Vec<NodeProxy>,
 }
@@ -90,7 +89,7 @@ impl ProxyNetwork {
     /// Creates a proxy for each `(announced, real)` pair of ports. Call [`open`](Self::open) to
     /// start listening.
     #[must_use]
-    pub fn new(ports: &[(u16, u16)]) -> ProxyNetwork {
+    pub(crate) fn new(ports: &[(u16, u16)]) -> ProxyNetwork {
         let node_count = u32::try_from(ports.len()).unwrap_or(u32::MAX);
         let shared = SharedPaths {
             paths: Mutex::new(Paths::new(node_count)),
@@ -111,7 +110,7 @@ impl ProxyNetwork {
     ///
     /// # Errors
     /// Fails if one of the ports is in use by another process.
-    pub fn open(&mut self, node: NodeNo) -> Result<(), RealServerError> {
+    pub(crate) fn open(&mut self, node: NodeNo) -> Result<(), RealServerError> {
         let proxy = &mut self.proxies[node.index()];
         if proxy.listeners.is_some() {
             return Ok(());
@@ -135,7 +134,7 @@ impl ProxyNetwork {
     }
 
     /// Stops listening for a node, so that new connections are refused.
-    pub fn close(&mut self, node: NodeNo) {
+    pub(crate) fn close(&mut self, node: NodeNo) {
         let proxy = &mut self.proxies[node.index()];
         let Some(ProxyListeners { is_open, threads }) = proxy.listeners.take() else { return };
         is_open.store(false, Ordering::Relaxed);
@@ -149,12 +148,12 @@ impl ProxyNetwork {
     }
 
     /// Returns a copy of the current path states.
-    pub fn paths(&self) -> Paths {
+    pub(crate) fn paths(&self) -> Paths {
         self.shared.lock().clone()
     }
 
     /// Modifies the paths and wakes any blocked connections.
-    pub fn update_paths(&self, change: impl FnOnce(&mut Paths)) {
+    pub(crate) fn update_paths(&self, change: impl FnOnce(&mut Paths)) {
         change(&mut self.shared.lock());
         self.shared.changed.notify_all();
     }

@@ -13,7 +13,7 @@ use crate::process::RealServerError;
 /// above it and below the usual ephemeral port range.
 const PORTS: Range<u16> = 11_000..21_000;
 /// The offset of the cluster bus port from the client port.
-pub const BUS_OFFSET: u16 = 10_000;
+pub(crate) const BUS_OFFSET: u16 = 10_000;
 
 /// The number of ports tried so far. The search starts at an offset derived from the PID, so that
 /// concurrent processes rarely collide.

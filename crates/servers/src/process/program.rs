@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::process::{POLL_INTERVAL, RealServerError};
-use sim_core::rules::version::Release;
+use sim_core::Release;
 
 /// How long to wait for `--version` before concluding that the program is not a server.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -14,14 +14,14 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// A `redis-server` or `valkey-server` executable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerProgram {
-    pub path: PathBuf,
-    pub product: ServerProduct,
+    pub(crate) path: PathBuf,
+    pub(crate) product: ServerProduct,
     /// The version number, such as `8.2.3`.
-    pub version: String,
+    pub(crate) version: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ServerProduct {
+pub(crate) enum ServerProduct {
     Redis,
     Valkey,
 }
@@ -41,7 +41,7 @@ impl ServerProgram {
     ///
     /// # Errors
     /// Fails if the program cannot be run, or is neither Redis nor Valkey.
-    pub fn detect(path: &Path) -> Result<ServerProgram, RealServerError> {
+    pub(crate) fn detect(path: &Path) -> Result<ServerProgram, RealServerError> {
         ServerProgram::from_version_text(path, &version_text(path)?)
     }
 
@@ -90,7 +90,7 @@ impl ServerProgram {
 
     /// Returns the `redis-cli` or `valkey-cli` in the same directory as the server, if any.
     #[must_use]
-    pub fn client(&self) -> Option<PathBuf> {
+    pub(crate) fn client(&self) -> Option<PathBuf> {
         let names = ["redis-cli", "valkey-cli"];
         names.iter().map(|name| self.path.with_file_name(name)).find(|path| path.is_file())
     }

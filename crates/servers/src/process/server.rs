@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::process::client::RespClient;
 use crate::process::group::ProcessGroup;
 use crate::process::{POLL_INTERVAL, RealServerError, last_lines};
-use sim_core::resp::args;
+use sim_core::args;
 
 /// The timeout for a server to start or to shut down cleanly.
 pub(crate) const SERVER_TIMEOUT: Duration = Duration::from_secs(40);
@@ -75,7 +75,7 @@ impl Server {
     }
 
     #[must_use]
-    pub fn address(&self) -> SocketAddr {
+    pub(crate) fn address(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.port))
     }
 
@@ -145,14 +145,14 @@ impl Server {
 
     /// Returns the last lines of the server's stdout and stderr, or of its log if both are empty.
     #[must_use]
-    pub fn last_output(&self) -> Vec<String> {
+    pub(crate) fn last_output(&self) -> Vec<String> {
         let printed = last_lines(&self.file(OUTPUT_FILE), LOG_TAIL_LINES);
         let logged = last_lines(&self.file(LOG_FILE), LOG_TAIL_LINES);
         if printed.is_empty() { logged } else { printed }
     }
 
     /// Returns true if the process has been spawned and has not exited.
-    pub fn is_running(&mut self) -> bool {
+    pub(crate) fn is_running(&mut self) -> bool {
         let Some(process) = &mut self.process else { return false };
         let is_running = matches!(process.try_wait(), Ok(None));
         if !is_running {
@@ -163,18 +163,18 @@ impl Server {
 
     /// Returns true if the server has never been launched.
     #[must_use]
-    pub fn was_never_started(&self) -> bool {
+    pub(crate) fn was_never_started(&self) -> bool {
         !self.file(OUTPUT_FILE).exists()
     }
 
     #[must_use]
-    pub fn is_paused(&self) -> bool {
+    pub(crate) fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::Relaxed)
     }
 
     /// Returns the process ID, or `None` if the server is not running.
     #[must_use]
-    pub fn pid(&self) -> Option<u32> {
+    pub(crate) fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Child::id)
     }
 
@@ -196,25 +196,6 @@ impl Server {
             let _ = process.kill();
             let _ = process.wait();
         }
-    }
-
-    /// Waits for the process to exit, killing it if it hangs in its crash handler.
-    ///
-    /// # Errors
-    /// Fails if the wait times out.
-    pub fn wait_for_exit(&mut self) -> Result<(), RealServerError> {
-        let begin = Instant::now();
-        while self.is_running() {
-            if self.has_crashed.load(Ordering::Relaxed) && begin.elapsed() > CRASH_REPORT_TIMEOUT {
-                self.kill();
-            }
-            if begin.elapsed() > SERVER_TIMEOUT {
-                let condition = format!("the server on port {} to exit", self.port);
-                return Err(RealServerError::TimedOut { condition, waited: SERVER_TIMEOUT });
-            }
-            thread::sleep(POLL_INTERVAL);
-        }
-        Ok(())
     }
 }
 

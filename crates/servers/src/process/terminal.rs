@@ -85,7 +85,7 @@ impl TerminalProgram {
     ///
     /// # Errors
     /// Fails if the program has exited.
-    pub fn end_input(&mut self) -> io::Result<()> {
+    pub(crate) fn end_input(&mut self) -> io::Result<()> {
         self.input.write_all(END_OF_INPUT)
     }
 
@@ -96,7 +96,7 @@ impl TerminalProgram {
         ended.map(|status| status.code().unwrap_or(-1))
     }
 
-    pub fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,14 +1,9 @@
 //! Derives a server's treatment of clients from its replies and its node table.
 
 use crate::virtual_time::{NodeSnapshot, ObservedService};
-use sim_core::id::Ids;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
-use sim_node::effect::admission::{
-    Access, AskTarget, DownReason, PauseReason, SlotRoute, UnavailableCause,
-};
-use sim_scenario::hash_tag::hash_tag;
+use sim_core::{Args, Ids, Reply, SharedSort, Slot, args};
+use sim_node::{Access, AskTarget, DownReason, PauseReason, SlotRoute, UnavailableCause};
+use sim_scenario::hash_tag;
 
 impl NodeSnapshot {
     /// Returns the slots that are not routed by ownership alone, in ascending order.

@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 
 use crate::process::allowlist::{Allowlist, CliInput, NotAllowed, is_host_specific_directive};
-use sim_core::shared_sort::SharedSort;
-use sim_engine::network::NodeNo;
+use sim_core::SharedSort;
+use sim_engine::NodeNo;
 use sim_node::config::rewrite;
 use sim_runner::interpreter::resolve;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::file::Directive;
 use sim_scenario::plan::{Plan, PlannedStep, defined_name};
 use sim_scenario::query::ClientQuery;
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, Command, RedisCli, Step};
 use sim_scenario::template::BoundValue;
+use sim_scenario::{ByteSpan, Directive};
 
 /// The largest cluster to run on real servers. Starting more would overload a typical machine.
 const NODES_MAX: usize = 100;

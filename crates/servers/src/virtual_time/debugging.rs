@@ -1,7 +1,7 @@
 //! The inputs and results of the debugging aids: attaching a debugger, and repeating a run.
 
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_core::Time;
+use sim_engine::NodeNo;
 
 /// A request to wait for a debugger before a node first runs at or after a scenario time.
 #[derive(Debug, Clone, Copy)]

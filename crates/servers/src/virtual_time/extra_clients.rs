@@ -2,14 +2,11 @@
 
 use std::net::SocketAddr;
 
-use sim_core::time::Time;
-use sim_engine::network::Site;
-use sim_engine::network::graph::Paths;
-use sim_engine::workload::Transport;
-use sim_engine::world::{ClientNo, World};
+use sim_core::Time;
+use sim_engine::{ClientNo, Paths, Site, Transport, World};
 
 /// A callback that acts for the clients, and returns the later time at which to call it again.
-pub type ExtraClients<'a> = &'a mut dyn FnMut(&mut dyn ClientNetwork) -> Time;
+pub(crate) type ExtraClients<'a> = &'a mut dyn FnMut(&mut dyn ClientNetwork) -> Time;
 
 /// A transport whose clients can be anywhere in the network.
 pub trait ClientNetwork: Transport {

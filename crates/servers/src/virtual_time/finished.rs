@@ -5,15 +5,12 @@ use std::{fmt, io};
 
 use crate::virtual_time::view::{NodeSource, RealView};
 use crate::virtual_time::{ServerTrace, TurnRecording};
-use sim_core::resp::{Args, Reply};
-use sim_core::time::Time;
-use sim_engine::invariants::Report;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
+use sim_core::{Args, Reply, Time};
+use sim_engine::{NodeNo, Report};
+use sim_node::Notice;
 use sim_runner::interpreter::ClusterView;
-use sim_runner::record::{Ending, Summary};
+use sim_runner::{Ending, Summary};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::files::NodeFile;
 
 /// The reason why a scenario could not be run. A server's crash is a result, not an error.
 #[derive(Debug, thiserror::Error)]
@@ -82,14 +79,8 @@ impl ServerRun {
     ///
     /// # Errors
     /// Fails if a file cannot be read or written.
-    pub fn copy_files(&self, node: NodeNo, to: &Path) -> io::Result<()> {
+    pub(crate) fn copy_files(&self, node: NodeNo, to: &Path) -> io::Result<()> {
         self.nodes.copy_files(node, to)
-    }
-
-    /// Returns the text of a node's file, if it exists.
-    #[must_use]
-    pub fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
-        self.nodes.file(node, file)
     }
 }
 

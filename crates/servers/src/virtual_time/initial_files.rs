@@ -1,9 +1,8 @@
 //! The redis.conf and nodes.conf with which real servers start.
 
 use crate::process::allowlist::is_host_specific_directive;
-use sim_core::id::NodeId;
-use sim_core::rules::Version;
-use sim_engine::world::{Setup, World};
+use sim_core::{NodeId, Version};
+use sim_engine::{Setup, World};
 use sim_scenario::plan::{NodePlan, Plan};
 
 /// The initial files of one node.

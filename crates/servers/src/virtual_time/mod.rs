@@ -10,7 +10,6 @@
 //! early also inspects the replicas, once its cluster has settled.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
-#[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
 pub(crate) mod admission;
 #[cfg(all(feature = "servers", unix))]
 pub(crate) mod allowlist_check;
@@ -32,26 +31,26 @@ mod sweep;
 mod trace;
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
 mod unavailable;
-#[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
 pub(crate) mod view;
 
-pub use debugging::{DebuggerStop, DeterminismCheck};
-pub use extra_clients::{ClientNetwork, ExtraClients};
-pub use finished::{RunError, ServerRun};
+pub use crate::virtual_time::debugging::{DebuggerStop, DeterminismCheck};
+pub use crate::virtual_time::extra_clients::ClientNetwork;
+pub use crate::virtual_time::finished::{RunError, ServerRun};
+pub use crate::virtual_time::snapshot::NodeSnapshot;
+pub use crate::virtual_time::sweep::{SweepError, sweep_counting_failures, unobservable_reason};
+pub use crate::virtual_time::trace::{ObservedService, ServerTrace, ServerTraceEvent};
+pub(crate) use extra_clients::ExtraClients;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub use preflight::preflight;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub use run::{recording::TurnRecording, run, run_variant, run_with_debugger_stop};
 #[cfg(all(feature = "servers", target_os = "linux"))]
 pub use run::{run_unchecked, run_with_clients, run_with_coarse_polling};
-pub use snapshot::NodeSnapshot;
-pub use sweep::{SweepError, sweep, sweep_counting_failures, unobservable_reason};
-pub use trace::{ObservedService, ServerTrace, ServerTraceEvent};
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub use servers::Servers;
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
 pub use unavailable::{
     Servers, TurnRecording, preflight, run, run_variant, run_with_debugger_stop,
 };
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
 pub use unavailable::{run_unchecked, run_with_coarse_polling};
-#[cfg(all(feature = "servers", target_os = "linux"))]
-pub use {
-    preflight::preflight,
-    run::{TurnRecording, run, run_variant, run_with_debugger_stop},
-    servers::Servers,
-};

@@ -9,10 +9,10 @@ use crate::virtual_time::Servers;
 use crate::virtual_time::allowlist_check::{
     Untranslated, disallowed_input, in_file_order, too_many_nodes, unsupported_error,
 };
-use sim_engine::world::Fault;
+use sim_engine::Fault;
+use sim_scenario::ByteSpan;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ServerChoice};
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::Step;
 
 /// Checks that a plan can run on these servers.

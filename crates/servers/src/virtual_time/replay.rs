@@ -6,20 +6,16 @@ use std::ops::DerefMut;
 
 use crate::virtual_time::events::{self, BUG_REPORT_START, EventSink};
 use crate::virtual_time::{ServerTrace, ServerTraceEvent};
-use sim_analysis::trace::EventKind;
-use sim_analysis::trace::observed::ObservedTrace;
-use sim_core::id::Ids;
-use sim_core::time::{EventId, Span, Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::network::message::LinkKind;
-use sim_engine::world::observe::{
-    Fault, Observer, RecordPayload, ServiceUpdate, Subscription, WorldRecord,
+use sim_analysis::trace::{EventKind, ObservedTrace};
+use sim_core::{EventId, Ids, Span, Time, Wall};
+use sim_engine::{
+    Fault, LinkKind, NodeNo, Observer, RecordPayload, ServiceUpdate, Subscription, WorldRecord,
 };
-use sim_node::effect::{LinkId, Notice};
+use sim_node::{LinkId, Notice};
 use sim_scenario::plan::Plan;
 
 impl ServerTrace {
-    /// Sends `observer` the [records](sim_engine::world::observe) of faults, commands and notices.
+    /// Sends `observer` the [records](sim_engine) of faults, commands and notices.
     pub fn replay(&self, plan: &Plan, observer: &mut dyn Observer) {
         events::derive_events(plan, self, ObserverSink::new(plan, observer));
     }

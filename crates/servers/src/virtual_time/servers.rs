@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::process::bus_protection;
 use crate::process::lockstep::{ProbedProgram, has_random_addresses};
 use crate::virtual_time::RunError;
-use sim_core::rules::Version;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Version};
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ServerChoice};
 
 /// The programs of a run: a default, and any number with labels. They are checked once and can be

@@ -1,9 +1,7 @@
 //! The cluster state of a real node, parsed from CLUSTER INFO and CLUSTER NODES.
 
-use sim_core::id::NodeId;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::slot::Slot;
-use sim_node::wire::flags::Flags;
+use sim_core::{Args, NodeId, Reply, Slot, args};
+use sim_node::Flags;
 use sim_runner::interpreter::info_field;
 use sim_scenario::listing::NodeLine;
 
@@ -21,7 +19,7 @@ pub struct NodeSnapshot {
 impl NodeSnapshot {
     /// Returns the commands whose replies [`NodeSnapshot::from_replies`] expects.
     #[must_use]
-    pub fn commands() -> [Args; 2] {
+    pub(crate) fn commands() -> [Args; 2] {
         [args(["CLUSTER", "INFO"]), args(["CLUSTER", "NODES"])]
     }
 
@@ -41,33 +39,33 @@ impl NodeSnapshot {
     }
 
     #[must_use]
-    pub fn state_ok(&self) -> bool {
+    pub(crate) fn state_ok(&self) -> bool {
         info_field(&self.info, "cluster_state") == Some("ok")
     }
 
     #[must_use]
-    pub fn current_epoch(&self) -> Option<u64> {
+    pub(crate) fn current_epoch(&self) -> Option<u64> {
         info_field(&self.info, "cluster_current_epoch")?.parse().ok()
     }
 
     /// Returns the slots that the node has in the IMPORTING state.
-    pub fn importing(&self) -> impl Iterator<Item = Slot> {
+    pub(crate) fn importing(&self) -> impl Iterator<Item = Slot> {
         self.imports().map(|(slot, _)| slot)
     }
 
     /// Returns the slots that the node has in the IMPORTING state, each with its source.
-    pub fn imports(&self) -> impl Iterator<Item = (Slot, NodeId)> {
+    pub(crate) fn imports(&self) -> impl Iterator<Item = (Slot, NodeId)> {
         self.open_slots("-<-")
     }
 
     /// Returns the node to which a slot is MIGRATING.
     #[must_use]
-    pub fn migration_target(&self, slot: Slot) -> Option<NodeId> {
+    pub(crate) fn migration_target(&self, slot: Slot) -> Option<NodeId> {
         self.migrating().find(|&(open, _)| open == slot).map(|(_, target)| target)
     }
 
     /// Returns the slots that the node has in the MIGRATING state, each with its target.
-    pub fn migrating(&self) -> impl Iterator<Item = (Slot, NodeId)> {
+    pub(crate) fn migrating(&self) -> impl Iterator<Item = (Slot, NodeId)> {
         self.open_slots("->-")
     }
 
@@ -80,7 +78,7 @@ impl NodeSnapshot {
 
     /// Returns the node's line for itself.
     #[must_use]
-    pub fn myself(&self) -> Option<&NodeLine> {
+    pub(crate) fn myself(&self) -> Option<&NodeLine> {
         self.lines.iter().find(|line| line.flags.any(Flags::MYSELF))
     }
 }

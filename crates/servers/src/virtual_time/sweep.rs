@@ -8,12 +8,10 @@ use sim_analysis::sweep::{
     Count, Event, Measure, NoThreads, Quantity, Results, Run, RunMeasurements, Sweep, Total,
     WorkloadSummaries, run_in_parallel,
 };
-use sim_core::rng::Seed;
-use sim_core::text::log::Level;
+use sim_core::Seed;
+use sim_core::text::Level;
 use sim_runner::cancellation::CancellationToken;
-use sim_runner::failed_step::FailedStepStats;
-use sim_runner::options::Options;
-use sim_runner::record::Ending;
+use sim_runner::{Ending, FailedStepStats, Options};
 use sim_scenario::plan::Plan;
 
 /// An error that ends a sweep. A failed expectation or a crashed server only ends its own run.
@@ -50,24 +48,11 @@ pub fn unobservable_reason(measure: &Measure, plan: &Plan) -> Option<&'static st
     }
 }
 
-/// Like [`Sweep::run_while`], but on real servers. Check the measures with [`unobservable_reason`] first.
+/// Like [`Sweep::run_while`], but on real servers, and adds the failed steps of each run to `stats`.
+/// Check the measures with [`unobservable_reason`] first.
 ///
 /// # Errors
 /// Returns the error of the lowest seed that cannot be run.
-pub fn sweep(
-    sweep: &Sweep<'_>,
-    servers: &Servers,
-    threads: NonZeroUsize,
-    token: &CancellationToken,
-    done: &(dyn Fn() + Sync),
-) -> Result<Results, SweepError> {
-    sweep_counting_failures(sweep, servers, threads, token, done, &FailedStepStats::default())
-}
-
-/// Like [`sweep`], and adds the failed steps of each run to `stats`.
-///
-/// # Errors
-/// Fails like [`sweep`].
 pub fn sweep_counting_failures(
     sweep: &Sweep<'_>,
     servers: &Servers,

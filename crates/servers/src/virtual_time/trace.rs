@@ -4,13 +4,10 @@ use std::process::ExitStatus;
 use std::sync::Arc;
 
 use crate::virtual_time::NodeSnapshot;
-use sim_core::resp::Args;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::service::Access;
-use sim_engine::world::Fault;
-use sim_engine::world::data::DataRecord;
-use sim_runner::record::WorkloadOutcome;
+use sim_core::{Args, Span, Time};
+use sim_engine::{DataRecord, Fault, NodeNo};
+use sim_node::Access;
+use sim_runner::WorkloadOutcome;
 
 /// Everything that was observed during a run, in time order. It includes the cluster's startup,
 /// which precedes the script.
@@ -87,7 +84,7 @@ pub enum ObservedService {
 impl ServerTraceEvent {
     /// Returns the node that an observation is about. Faults and steps have none.
     #[must_use]
-    pub fn node(&self) -> Option<NodeNo> {
+    pub(crate) fn node(&self) -> Option<NodeNo> {
         match *self {
             ServerTraceEvent::Snapshot(node, _)
             | ServerTraceEvent::SnapshotText { node, .. }

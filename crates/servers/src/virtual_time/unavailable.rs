@@ -3,9 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::virtual_time::{DebuggerStop, Repetition, RunError, ServerRun};
-use sim_runner::options::Options;
-use sim_runner::record::Sink;
+use crate::virtual_time::{DebuggerStop, DeterminismCheck, RunError, ServerRun};
+use sim_runner::{Options, Sink};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 
@@ -104,7 +103,7 @@ impl TurnRecording {
         match *self {}
     }
 
-    pub fn repeat(&self, _: &Plan, _: &Servers, _: &Options) -> Result<Repetition, RunError> {
+    pub fn repeat(&self, _: &Plan, _: &Servers, _: &Options) -> Result<DeterminismCheck, RunError> {
         match *self {}
     }
 }

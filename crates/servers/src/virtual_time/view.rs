@@ -7,17 +7,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::virtual_time::{NodeSnapshot, ObservedService};
-use sim_core::id::{Ids, NodeId, NodeIx};
-use sim_core::resp::{Args, Reply, args};
-use sim_core::slot::Slot;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
-use sim_engine::world::ProcessStatus;
+use sim_core::{Args, Ids, NodeId, NodeIx, Reply, Slot, Span, args};
+use sim_engine::{NodeNo, Paths, ProcessStatus};
 use sim_node::config::{Config, Mode};
-use sim_node::effect::admission::{Access, Admission, DownReason, PauseReason, UnavailableCause};
+use sim_node::{Access, Admission, DownReason, PauseReason, UnavailableCause};
 use sim_runner::interpreter::{ClusterView, KeyValue, PeerEntry, info_field};
-use sim_scenario::files::NodeFile;
+use sim_scenario::NodeFile;
 use sim_scenario::listing::NodeLine;
 
 /// Access to real servers, on the wall clock or on virtual time.

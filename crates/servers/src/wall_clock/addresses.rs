@@ -3,11 +3,11 @@
 use std::net::{IpAddr, SocketAddr};
 
 use crate::process::ports::BUS_OFFSET;
-use sim_core::resp::Reply;
-use sim_engine::network::NodeNo;
+use sim_core::Reply;
+use sim_engine::NodeNo;
 use sim_runner::report::masking::split_token;
-use sim_scenario::node_directory::{DEFAULT_IP, NodeDirectory};
 use sim_scenario::step::{RedisCli, Renaming};
+use sim_scenario::{DEFAULT_IP, NodeDirectory};
 
 /// The port that redis-cli uses without `-p`.
 const DEFAULT_PORT: u16 = 6379;

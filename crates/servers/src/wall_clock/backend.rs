@@ -11,20 +11,16 @@ use crate::wall_clock::sockets::{AddressMode, Sockets};
 use crate::wall_clock::terminal::{FinishedCli, RealTerminal};
 use crate::wall_clock::view::RealView;
 use crate::wall_clock::workload::{RealWorkload, is_counter_supported};
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{Counter, Transport, WorkloadSummary};
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_runner::halt::{Halt, RunResult};
+use sim_core::{Seed, Span, Time};
+use sim_engine::{
+    Counter, Fault, FaultError, Invariant, NodeNo, ProcessStatus, Transport, WorkloadSummary,
+};
 use sim_runner::interpreter::{Backend, ClusterView, ScriptEvent, ScriptState, WaitGoal};
-use sim_runner::record::{Channel, Ending, Job, Record, RecordEvent, Sink, StepDuration};
+use sim_runner::{Channel, Ending, Halt, Job, Record, RecordEvent, RunResult, Sink, StepDuration};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::files::NodeFile;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::RedisCli;
+use sim_scenario::{ByteSpan, NodeFile};
 
 /// The interval at which `wait until` queries the nodes.
 const WAIT_POLL_INTERVAL: Span = Span::millis(10);

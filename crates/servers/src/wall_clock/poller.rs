@@ -9,9 +9,8 @@ use std::time::{Duration, Instant};
 use crate::process::allowlist::Allowlist;
 use crate::process::checked::CheckedClient;
 use crate::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_core::{SharedSort, Time};
+use sim_engine::NodeNo;
 
 /// The polling interval for a cluster of up to 12 nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

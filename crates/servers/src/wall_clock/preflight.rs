@@ -7,7 +7,7 @@ use crate::process::allowlist::Allowlist;
 pub use crate::virtual_time::allowlist_check::not_allowed_error;
 use crate::virtual_time::allowlist_check::{self, AddressTranslation};
 use crate::wall_clock::addresses::AddressMap;
-use sim_core::id::Endpoint;
+use sim_core::Endpoint;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{NodePlan, Plan};
 use sim_scenario::step::RedisCli;

@@ -9,11 +9,10 @@ use crate::process::POLL_INTERVAL;
 use crate::process::allowlist::{Allowlist, NotAllowed};
 use crate::process::checked::{CheckedClientError, CheckedConnection};
 use crate::wall_clock::addresses::AddressMap;
-use sim_core::resp::{Args, args};
-use sim_core::time::{EventId, Time};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::workload::Transport;
-use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, WorkloadClient};
+use sim_core::{Args, EventId, Time, args};
+use sim_engine::{
+    ClientEvent, ClientNo, ClientNotification, NodeNo, Site, Transport, WorkloadClient,
+};
 
 /// The addresses that the user of the sockets works with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

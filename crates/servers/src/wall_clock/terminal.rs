@@ -7,15 +7,13 @@ use crate::process::allowlist::NotAllowed;
 use crate::process::checked::CheckedCli;
 use crate::wall_clock::addresses::AddressMap;
 use crate::wall_clock::cluster::RealCluster;
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 use sim_engine::redis_cli::ExitCode;
-use sim_runner::halt::Halt;
 use sim_runner::interpreter::{run_pipeline, unread_input_hint};
-use sim_runner::record::Ending;
+use sim_runner::{Ending, Halt};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::filters::FilterOutput;
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, InputLine, RedisCli};
+use sim_scenario::{ByteSpan, FilterOutput};
 
 /// A running redis-cli. It must be polled, because each line of input is only sent after a prompt.
 pub(crate) struct RealTerminal {

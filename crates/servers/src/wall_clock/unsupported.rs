@@ -3,9 +3,8 @@
 
 use crate::virtual_time::allowlist_check::{in_file_order, too_many_nodes, unsupported_error};
 use crate::wall_clock::preflight::disallowed_input;
-use sim_core::rules::Defects;
-use sim_core::time::Span;
-use sim_engine::world::Fault;
+use sim_core::{Defects, Span};
+use sim_engine::Fault;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep, ServerChoice};
 use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};

@@ -11,14 +11,10 @@ use crate::virtual_time::admission::{parse_probe_replies, probe_commands, probe_
 pub(crate) use crate::virtual_time::view::RealView;
 use crate::virtual_time::view::{NodeSource, cluster_node_timeout, own_id};
 use crate::wall_clock::cluster::RealCluster;
-use sim_core::id::NodeId;
-use sim_core::resp::{Args, Reply};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
-use sim_engine::service::{Access, UnavailableCause};
-use sim_engine::world::ProcessStatus;
-use sim_scenario::files::NodeFile;
+use sim_core::{Args, NodeId, Reply, Span};
+use sim_engine::{NodeNo, Paths, ProcessStatus};
+use sim_node::{Access, UnavailableCause};
+use sim_scenario::NodeFile;
 use sim_scenario::listing::NodeLine;
 
 impl NodeSnapshot {

@@ -16,12 +16,10 @@ use crate::process::checked::CheckedClient;
 use crate::wall_clock::cluster::RealCluster;
 use crate::wall_clock::poller::lock;
 use crate::wall_clock::sockets::Sockets;
-use sim_core::resp::{Args, Reply};
-use sim_core::rng::Seed;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::NEVER;
-use sim_engine::workload::{Counter, Transport, WorkloadDriver, WorkloadSummary, WriteCommand};
+use sim_core::{Args, Reply, Seed, Time};
+use sim_engine::{
+    Counter, NEVER, NodeNo, Transport, WorkloadDriver, WorkloadSummary, WriteCommand,
+};
 
 /// The timeout for reading a key during the audit.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(2);

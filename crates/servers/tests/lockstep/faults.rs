@@ -3,11 +3,9 @@
 use crate::support::{
     CLUSTER, START_SECS, address, call, for_each_server, standalone, start, text, wait_for,
 };
-use sim_core::resp::{Reply, args};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, FaultError};
-use sim_servers::process::lockstep::{ClientState, LockstepError, MachineStatus};
+use sim_core::{Reply, Span, args};
+use sim_engine::{Fault, FaultError, NodeNo};
+use sim_servers::process::{ClientState, LockstepError, MachineStatus};
 
 const NODE: NodeNo = NodeNo(0);
 

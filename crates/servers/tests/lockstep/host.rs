@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::{env, fs};
 
 use crate::mock::{Mock, run};
-use sim_engine::network::NodeNo;
-use sim_servers::process::lockstep::{HostProblem, LockstepError};
+use sim_engine::NodeNo;
+use sim_servers::process::{HostProblem, LockstepError};
 use sim_servers::virtual_time::RunError;
 
 fn after(prelude: &str, mock: &Mock) -> PathBuf {

@@ -12,11 +12,9 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use crate::support::{address, setup};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_servers::process::RealServerError;
-use sim_servers::process::lockstep::{HangReason, LockstepCluster, LockstepError};
+use sim_core::Span;
+use sim_engine::{Fault, NodeNo};
+use sim_servers::process::{HangReason, LockstepCluster, LockstepError, RealServerError};
 
 /// The compiled `mock.c`, which each test only has to link.
 static OBJECT: LazyLock<Vec<u8>> = LazyLock::new(|| {

@@ -1,11 +1,9 @@
 //! Out-of-band commands on real servers.
 
 use crate::support::{address, call, for_each_server, standalone, start, text};
-use sim_core::resp::{Reply, args};
-use sim_core::time::Span;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
-use sim_servers::process::lockstep::LockstepCluster;
+use sim_core::{Reply, Span, args};
+use sim_engine::{Fault, NodeNo, Site};
+use sim_servers::process::LockstepCluster;
 
 const NODE: NodeNo = NodeNo(0);
 

@@ -7,10 +7,9 @@ use crate::support::{
     CLUSTER, START_SECS, address, call, for_each_server, form, setup, standalone, start, text,
     wait_for,
 };
-use sim_core::resp::{Reply, args};
-use sim_core::time::Span;
-use sim_engine::network::{NodeNo, Site};
-use sim_servers::process::lockstep::{ClientState, LockstepCluster, LockstepError};
+use sim_core::{Reply, Span, args};
+use sim_engine::{NodeNo, Site};
+use sim_servers::process::{ClientState, LockstepCluster, LockstepError};
 
 /// Returns the fingerprint and the logs of a run with a partition, a failover and a restart.
 fn fail_over(server: &Path, seed: u64) -> (u64, Vec<String>) {

@@ -3,11 +3,9 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use sim_core::resp::{Reply, args};
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Wall};
-use sim_engine::network::{NetworkConfig, NodeNo};
-use sim_servers::process::lockstep::{
+use sim_core::{Reply, Seed, Span, Wall, args};
+use sim_engine::{NetworkConfig, NodeNo};
+use sim_servers::process::{
     LockstepCluster, LockstepError, LockstepNodeSetup, LockstepSetup, ProbedProgram,
 };
 

@@ -6,8 +6,7 @@ use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint;
 use crate::keys::keyspace::{Key, Value};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 /// Since Redis 7.0, a write that does not change any bits is neither counted as a change nor
 /// propagated.

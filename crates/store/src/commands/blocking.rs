@@ -8,11 +8,8 @@ use crate::commands::sorted_set::ScoreEnd;
 use crate::commands::{CommandError, Db, error};
 use crate::keys::stream::StreamId;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::text::long_double::LongDouble;
-use sim_core::text::{float, number};
-use sim_core::time::Millis;
+use sim_core::text::{LongDouble, float, number};
+use sim_core::{Millis, Release, Since};
 
 /// Before Redis 7.0, a timeout of less than a millisecond becomes 0, which blocks forever.
 const ROUNDS_TIMEOUT_UP: Since = Since::redis(7, 0);
@@ -43,11 +40,11 @@ pub struct StreamReadRequest {
     pub deadline: Option<Millis>,
     pub keys: Vec<Vec<u8>>,
     /// For each stream, the ID after which to read.
-    pub after_ids: Vec<StreamId>,
+    pub(crate) after_ids: Vec<StreamId>,
     /// The positions of the streams whose ID is `+`.
     pub(super) last_entry_streams: Box<[usize]>,
     /// The maximum number of entries per stream.
-    pub count: usize,
+    pub(crate) count: usize,
     /// MAXCOUNT: the maximum number of entries in total.
     pub(super) max_count: usize,
     /// MAXSIZE: the size of the reply in bytes from which no more entries are added.
@@ -59,12 +56,12 @@ pub struct StreamReadRequest {
 /// A consumer in a consumer group.
 #[derive(Debug, Clone)]
 pub struct GroupConsumer {
-    pub group: Vec<u8>,
-    pub consumer: Vec<u8>,
+    pub(crate) group: Vec<u8>,
+    pub(crate) consumer: Vec<u8>,
     /// NOACK: entries count as acknowledged on delivery.
-    pub no_ack: bool,
+    pub(crate) no_ack: bool,
     /// CLAIM: the idle time after which the reader takes over pending entries.
-    pub claim_min_idle: Option<i64>,
+    pub(crate) claim_min_idle: Option<i64>,
 }
 
 /// A request to pop from the first non-empty list in `keys`.
@@ -77,7 +74,7 @@ pub struct ListPop {
     /// The destination of BLMOVE and BRPOPLPUSH.
     pub(super) target: Option<(Vec<u8>, ListEnd)>,
     /// The COUNT of LMPOP and BLMPOP.
-    pub count: Option<usize>,
+    pub(crate) count: Option<usize>,
     /// The options of BLMOVEM.
     pub(super) batch: Option<MoveBatch>,
 }
@@ -90,7 +87,7 @@ pub struct SortedSetPop {
     pub keys: Vec<Vec<u8>>,
     pub(super) end: ScoreEnd,
     /// The COUNT of ZMPOP and BZMPOP.
-    pub count: Option<usize>,
+    pub(crate) count: Option<usize>,
 }
 
 /// Parses a timeout in milliseconds and returns the deadline, or `None` for a timeout of 0.

@@ -9,8 +9,8 @@ use crate::commands::error::{CommandResult, text};
 use crate::commands::scan::{self, ScanOptions, ScanTarget};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::KeyCursor;
+use sim_core::Slot;
 use sim_core::resp3::Reply;
-use sim_core::slot::Slot;
 
 /// Identifies the hash function that a position refers to. A cursor with another fingerprint
 /// restarts its slot. All simulated nodes use the same function.

@@ -5,13 +5,8 @@ use crate::commands::error::{self, CommandError, CommandResult};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::keyspace::{Key, Keyspace, StoredValue, Value};
 use crate::keys::stream::StreamSettings;
-use sim_core::resp::{Args, args};
 use sim_core::resp3::Reply;
-use sim_core::rng::RngStream;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Millis;
+use sim_core::{Args, Millis, Release, RngStream, Since, Slot, SlotSet, args};
 
 pub(super) const QUOTES_COMMAND_NAME: Since = Since::redis(7, 0);
 /// Before Redis 7.0, the sources of a command that stores its result count no hits or misses.

@@ -47,25 +47,25 @@ impl CommandError {
     /// Unknown or conflicting options.
     pub const SYNTAX: CommandError = CommandError::from_static("ERR syntax error");
     /// An argument is not a 64-bit integer.
-    pub const NOT_AN_INTEGER: CommandError =
+    pub(crate) const NOT_AN_INTEGER: CommandError =
         CommandError::from_static("ERR value is not an integer or out of range");
     /// An argument is not a 32-bit integer.
-    pub const NOT_AN_INT32: CommandError = CommandError::from_static(
+    const NOT_AN_INT32: CommandError = CommandError::from_static(
         "ERR value is out of range, value must between -2147483648 and 2147483647",
     );
     /// An argument that may be negated is the smallest 64-bit integer.
-    pub const NOT_NEGATABLE: CommandError = CommandError::from_static(
+    pub(crate) const NOT_NEGATABLE: CommandError = CommandError::from_static(
         "ERR value is out of range, value must between -9223372036854775807 and \
          9223372036854775807",
     );
     /// An argument is not a floating-point number.
-    pub const NOT_A_FLOAT: CommandError =
+    pub(crate) const NOT_A_FLOAT: CommandError =
         CommandError::from_static("ERR value is not a valid float");
     /// The error for a negative count.
     pub const NOT_POSITIVE: CommandError =
         CommandError::from_static("ERR value is out of range, must be positive");
     /// The key holds another data type.
-    pub const WRONG_TYPE: CommandError = CommandError::from_static(
+    pub(crate) const WRONG_TYPE: CommandError = CommandError::from_static(
         "WRONGTYPE Operation against a key holding the wrong kind of value",
     );
     pub const NO_SUCH_KEY: CommandError = CommandError::from_static("ERR no such key");
@@ -203,7 +203,7 @@ pub(super) fn cardinality_limit(argument: &[u8]) -> Result<usize, CommandError> 
 }
 
 /// Parses a count. As in Redis, text that is not a number is also reported as out of range.
-pub fn count(argument: &[u8]) -> Result<usize, CommandError> {
+pub(crate) fn count(argument: &[u8]) -> Result<usize, CommandError> {
     let number = number::parse(argument).and_then(|number| usize::try_from(number).ok());
     number.ok_or(CommandError::NOT_POSITIVE)
 }

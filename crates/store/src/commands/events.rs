@@ -3,8 +3,7 @@
 
 use crate::commands::Db;
 use crate::keys::keyspace::Key;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 /// A set of `notify-keyspace-events` flags. Most flags enable a class of events, and the others
 /// select the channels that the events are published on.
@@ -44,13 +43,13 @@ const FLAG_LETTERS: [(char, Since); 21] = [
 
 impl EventClass {
     pub const GENERIC: EventClass = EventClass::of('g');
-    pub const STRING: EventClass = EventClass::of('$');
-    pub const LIST: EventClass = EventClass::of('l');
-    pub const SET: EventClass = EventClass::of('s');
-    pub const HASH: EventClass = EventClass::of('h');
-    pub const SORTED_SET: EventClass = EventClass::of('z');
+    pub(crate) const STRING: EventClass = EventClass::of('$');
+    pub(crate) const LIST: EventClass = EventClass::of('l');
+    pub(crate) const SET: EventClass = EventClass::of('s');
+    pub(crate) const HASH: EventClass = EventClass::of('h');
+    pub(crate) const SORTED_SET: EventClass = EventClass::of('z');
     pub const EXPIRED: EventClass = EventClass::of('x');
-    pub const STREAM: EventClass = EventClass::of('t');
+    pub(crate) const STREAM: EventClass = EventClass::of('t');
     pub const KEY_MISS: EventClass = EventClass::of('m');
     const NEW: EventClass = EventClass::of('n');
     const OVERWRITTEN: EventClass = EventClass::of('o');
@@ -140,7 +139,7 @@ impl EventClass {
 impl Db<'_> {
     /// Publishes a keyspace notification if its class is enabled.
     #[inline]
-    pub fn notify(&mut self, class: EventClass, event: &str, key: &[u8]) {
+    pub(crate) fn notify(&mut self, class: EventClass, event: &str, key: &[u8]) {
         if self.events.intersects(class) {
             self.server.notify(class, event, key, &[]);
         }
@@ -162,7 +161,7 @@ impl Db<'_> {
 
     /// Reports that a key was added to the keyspace.
     #[inline]
-    pub fn notify_created(&mut self, key: &[u8]) {
+    pub(crate) fn notify_created(&mut self, key: &[u8]) {
         self.notify(EventClass::NEW, "new", key);
     }
 

@@ -3,9 +3,8 @@
 use crate::commands::{CommandError, CommandResult, Db, EventClass, hash, hash_expiry};
 use crate::keys::keyspace::Value;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::text::long_double::{LongDouble, ParsedLongDouble};
-use sim_core::time::Millis;
+use sim_core::text::{LongDouble, ParsedLongDouble};
+use sim_core::{Millis, Since};
 
 /// These releases replicate HINCRBYFLOAT as HSETEX with KEEPTTL, even if the field has no TTL. A
 /// replica without HSETEX skips the write.

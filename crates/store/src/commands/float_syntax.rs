@@ -1,9 +1,8 @@
 //! The spellings of a double that each release accepts. They differ because releases have replaced
 //! `strtod` with different faster parsers.
 
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
 use sim_core::text::float;
+use sim_core::{ByRelease, Release, Since};
 
 /// The spellings that are valid in addition to decimal numbers and infinity.
 #[derive(Debug, Clone, Copy)]
@@ -81,7 +80,7 @@ impl FloatSyntax {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rules::version::Version;
+    use sim_core::Version;
 
     #[test]
     fn sort_weights_end_at_a_nul_byte_except_in_redis_8_10() {

@@ -5,9 +5,8 @@ use crate::commands::{CommandError, CommandResult, Db, EventClass, hash_expiry};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::value::Hash;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 use sim_core::text::number;
-use sim_core::time::Millis;
+use sim_core::{Millis, Since};
 
 /// These releases replicate the increment of a field that has a TTL as HSETEX with PXAT.
 pub(super) const INCREMENT_PROPAGATES_DEADLINE: Since = Since::valkey(9, 0);

@@ -4,12 +4,9 @@ use crate::commands::error::{self, CommandResult, text};
 use crate::commands::{CommandError, Db, EventClass, TimeUnit};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{CLUSTER_HAS_DATABASES, StoredValue, Value};
-use sim_core::resp::args;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::slot::Slot;
 use sim_core::text::glob;
-use sim_core::time::Millis;
+use sim_core::{Millis, Since, Slot, args};
 
 /// Since Redis 7.0, replicas receive a Unix time instead of a relative TTL.
 pub const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);

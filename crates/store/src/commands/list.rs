@@ -6,7 +6,7 @@ use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{Key, Value};
 pub(super) use crate::keys::list::List;
 use sim_core::resp3::Reply;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Since};
 
 /// A pop with a count returns an array for a list and a null array for a missing
 /// key, even if the count is 0.

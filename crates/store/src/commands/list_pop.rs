@@ -4,10 +4,8 @@ use crate::commands::blocking::{BlockedOnType, BlockingOutcome, BlockingResult, 
 use crate::commands::list::{self, List, ListEnd};
 use crate::commands::{CommandError, CommandResult, Db, EventClass, list_move};
 use crate::keys::keyspace::Value;
-use sim_core::resp::{Args, args};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::time::Millis;
+use sim_core::{Args, Millis, Since, args};
 
 /// Earlier releases do not signal the key to WATCH and tracking when they serve a blocked client.
 const SERVED_POP_TOUCHES_KEY: Since = Since::redis(7, 0);

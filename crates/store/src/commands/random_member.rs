@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::commands::{CommandError, Db};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::value::Value;
+use sim_core::RngStream;
 use sim_core::resp3::Reply;
-use sim_core::rng::RngStream;
 use sim_core::text::number;
 
 /// The `count` and WITHSCORES/WITHVALUES arguments.

@@ -13,10 +13,8 @@ use crate::keys::scan_table::ScanPage;
 use crate::keys::sorted_set::format_score;
 use crate::keys::value::Set;
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::slot::Slot;
 use sim_core::text::{float, glob, number};
+use sim_core::{ByRelease, Release, Since, Slot};
 
 const HAS_NOVALUES: Since = Since::redis(7, 4).and_valkey(8, 0);
 const HAS_NOSCORES: Since = Since::valkey(8, 0);

@@ -6,8 +6,8 @@ use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::value::Set;
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 
 /// Redis 6.2.3 crashes on an SRANDMEMBER count that cannot be negated.
 const CHECKS_SAMPLE_COUNT: Since = Since::redis(7, 0).and_redis_6_2(11);

@@ -9,8 +9,7 @@ use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{Key, Value};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::slot::Slot;
+use sim_core::{Since, Slot};
 
 const PATTERNS_NEED_FULL_KEY_ACCESS: Since = Since::redis(7, 0);
 const ALLOWS_SAME_SLOT_PATTERNS: Since = Since::redis(7, 4).and_valkey(8, 0);

@@ -1,6 +1,6 @@
 //! The EX, PX, EXAT and PXAT forms of an expiry time.
 
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// The unit and the origin of an expiry argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

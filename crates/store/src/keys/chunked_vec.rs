@@ -11,7 +11,7 @@ const CHUNK_LEN: usize = 512;
 
 /// A sorted sequence. The caller is responsible for keeping it in order.
 #[derive(Clone)]
-pub struct ChunkedVec<T> {
+pub(crate) struct ChunkedVec<T> {
     /// No chunk is empty.
     chunks: Vec<VecChunk<T>>,
 }
@@ -42,12 +42,12 @@ impl<T> Default for ChunkedVec<T> {
 
 impl<T: Clone> ChunkedVec<T> {
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.start_of(self.chunks.len())
     }
 
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.chunks.is_empty()
     }
 
@@ -66,7 +66,7 @@ impl<T: Clone> ChunkedVec<T> {
 
     /// Returns the number of leading elements that satisfy the predicate, like
     /// `slice::partition_point`.
-    pub fn partition_point(&self, pred: impl Fn(&T) -> bool) -> usize {
+    pub(crate) fn partition_point(&self, pred: impl Fn(&T) -> bool) -> usize {
         // If the last element of a chunk satisfies the predicate, the whole chunk does.
         let chunk_index =
             self.chunks.partition_point(|chunk| chunk.items.last().is_some_and(&pred));
@@ -78,21 +78,21 @@ impl<T: Clone> ChunkedVec<T> {
     }
 
     #[must_use]
-    pub fn get(&self, index: usize) -> Option<&T> {
+    pub(crate) fn get(&self, index: usize) -> Option<&T> {
         let (chunk_index, offset) = self.find(index);
         self.chunks.get(chunk_index)?.items.get(offset)
     }
 
     /// Returns a mutable reference to an element. The caller must not modify the element in a way
     /// that changes its sort order.
-    pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
+    pub(crate) fn get_mut(&mut self, index: usize) -> Option<&mut T> {
         let (chunk_index, offset) = self.find(index);
         let chunk = self.chunks.get_mut(chunk_index)?;
         Arc::make_mut(&mut chunk.items).get_mut(offset)
     }
 
     /// Inserts an element at `index`.
-    pub fn insert(&mut self, index: usize, item: T) {
+    pub(crate) fn insert(&mut self, index: usize, item: T) {
         let (chunk_index, offset) = self.find(index);
         let Some(chunk) = self.chunks.get_mut(chunk_index) else {
             // The vector is empty.
@@ -118,7 +118,7 @@ impl<T: Clone> ChunkedVec<T> {
     }
 
     /// Removes and returns the element at `index`.
-    pub fn remove(&mut self, index: usize) -> Option<T> {
+    pub(crate) fn remove(&mut self, index: usize) -> Option<T> {
         let (chunk_index, offset) = self.find(index);
         let chunk = self.chunks.get_mut(chunk_index)?;
         if offset >= chunk.items.len() {
@@ -148,7 +148,7 @@ impl<T: Clone> ChunkedVec<T> {
     }
 
     /// Iterates over a range of indices, which must be in bounds.
-    pub fn range(&self, indices: Range<usize>) -> impl DoubleEndedIterator<Item = &T> {
+    pub(crate) fn range(&self, indices: Range<usize>) -> impl DoubleEndedIterator<Item = &T> {
         let (first_chunk, start_offset) = self.find(indices.start);
         let (last_chunk, end_offset) = self.find(indices.end);
         let chunks = self.chunks.get(first_chunk..=last_chunk).unwrap_or_default();
@@ -160,7 +160,7 @@ impl<T: Clone> ChunkedVec<T> {
         })
     }
 
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
         self.chunks.iter().flat_map(|chunk| chunk.items.iter())
     }
 

@@ -5,9 +5,7 @@
 
 use crate::keys::keyspace::{Keyspace, StoredValue};
 use crate::keys::rdb;
-use sim_core::id::{NodeId, NodeIx};
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Span;
+use sim_core::{NodeId, NodeIx, Slot, SlotSet, Span};
 
 /// A snapshot of the keyspace, with the size and layout of its RDB file.
 #[derive(Debug, Clone)]
@@ -234,7 +232,7 @@ mod tests {
         keys.saved_at = Some(1_622_073_600);
         assert_eq!(Dump::new(keys.clone()).to_rdb().len(), 176);
         keys.insert(b"mortal", Value::String(b"12".to_vec()));
-        keys.set_expiry(b"mortal", Some(sim_core::time::Millis(1_622_073_700_000)));
+        keys.set_expiry(b"mortal", Some(sim_core::Millis(1_622_073_700_000)));
         keys.insert(b"long", Value::String(vec![b'x'; 70_000]));
         keys.insert(b"list", Value::List(vec![b"one".to_vec(), b"2".to_vec()].into()));
         let library =

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use crate::keys::keyspace::StoredValue;
 use crate::keys::stream::Stream;
 use crate::keys::value::{Set, Value};
-use sim_core::resp::Reply;
-use sim_core::resp3;
+use sim_core::{Reply, resp3};
 
 /// The overhead of a string, or of an element of a collection.
 pub const ELEMENT_BYTES: u64 = 64;
@@ -186,14 +185,14 @@ const SMALL_STRING: usize = 1 << 12;
 
 /// Reserves capacity for `length` bytes. Large strings grow by 12.5% instead of doubling, which
 /// keeps the allocation close to the logical size.
-pub fn reserve_capacity(string: &mut Vec<u8>, length: usize) {
+pub(crate) fn reserve_capacity(string: &mut Vec<u8>, length: usize) {
     if length > string.capacity().max(SMALL_STRING) {
         string.reserve_exact(length.max(string.len() + string.len() / 8) - string.len());
     }
 }
 
 /// Pads a string with zeros to `length`.
-pub fn zero_extend(string: &mut Vec<u8>, length: usize) {
+pub(crate) fn zero_extend(string: &mut Vec<u8>, length: usize) {
     const ZEROS: [u8; SMALL_STRING] = [0; SMALL_STRING];
     reserve_capacity(string, length);
     // Unlike `resize`, this is also fast in debug builds.

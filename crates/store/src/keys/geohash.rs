@@ -14,14 +14,14 @@ const MERCATOR_MAX: f64 = 20_037_726.37;
 
 /// A position in degrees.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct GeoPoint {
-    pub longitude: f64,
-    pub latitude: f64,
+pub(crate) struct GeoPoint {
+    pub(crate) longitude: f64,
+    pub(crate) latitude: f64,
 }
 
 /// A search area centred on a point.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum GeoShape {
+pub(crate) enum GeoShape {
     /// A circle with the given radius in metres.
     Circle(f64),
     /// A box with the given width and height in metres.
@@ -31,25 +31,25 @@ pub enum GeoShape {
 impl GeoPoint {
     /// Returns true if the coordinates are within the supported range.
     #[must_use]
-    pub fn is_valid(self) -> bool {
+    pub(crate) fn is_valid(self) -> bool {
         self.longitude.abs() <= LONGITUDE_MAX && self.latitude.abs() <= LATITUDE_MAX
     }
 
     /// Encodes the point as a 52-bit geohash score.
     #[must_use]
-    pub fn score(self) -> u64 {
+    pub(crate) fn score(self) -> u64 {
         GeoCell::containing(self, LATITUDE_MAX, BITS_PER_COORDINATE).bits()
     }
 
     /// Decodes a score to the centre of its geohash cell.
     #[must_use]
-    pub fn from_score(score: f64) -> GeoPoint {
+    pub(crate) fn from_score(score: f64) -> GeoPoint {
         GeoCell::from_bits(score as u64).centre()
     }
 
     /// Returns the standard 11-character geohash string.
     #[must_use]
-    pub fn to_geohash_string(self) -> String {
+    pub(crate) fn to_geohash_string(self) -> String {
         const BASE32_ALPHABET: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = GeoCell::containing(self, 90.0, BITS_PER_COORDINATE).bits();
         let letters = (1..=10).map(|number| bits >> (2 * BITS_PER_COORDINATE - 5 * number) & 0x1f);
@@ -59,7 +59,7 @@ impl GeoPoint {
 
     /// Returns the haversine distance to `other` in metres.
     #[must_use]
-    pub fn distance(self, other: GeoPoint) -> f64 {
+    pub(crate) fn distance(self, other: GeoPoint) -> f64 {
         let latitude = self.latitude.to_radians();
         let other_latitude = other.latitude.to_radians();
         let u = ((other_latitude - latitude) / 2.0).sin();
@@ -71,7 +71,7 @@ impl GeoPoint {
     /// Returns the distance to `other`, or `None` if it is outside `shape`. The shape is centred on
     /// this point.
     #[must_use]
-    pub fn distance_within(self, shape: GeoShape, other: GeoPoint) -> Option<f64> {
+    pub(crate) fn distance_within(self, shape: GeoShape, other: GeoPoint) -> Option<f64> {
         let distance = self.distance(other);
         let is_within = match shape {
             GeoShape::Circle(radius) => distance <= radius,
@@ -88,7 +88,7 @@ impl GeoPoint {
     /// Returns the score ranges that cover `shape` around this point, in the order Redis searches
     /// them.
     #[must_use]
-    pub fn score_ranges_for_shape(self, shape: GeoShape) -> Vec<Range<f64>> {
+    pub(crate) fn score_ranges_for_shape(self, shape: GeoShape) -> Vec<Range<f64>> {
         let (half_width, half_height, radius) = match shape {
             GeoShape::Circle(radius) => (radius, radius, radius),
             GeoShape::Box(width, height) => {

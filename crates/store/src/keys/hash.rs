@@ -6,14 +6,14 @@ use crate::keys::footprint;
 use crate::keys::hashed_name::HashedName;
 use crate::keys::scan_table::{ScanPage, ScanTable};
 use crate::keys::value::{ZIPLIST_ENTRIES_MAX, ZIPLIST_VALUE_MAX};
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// A hash. Once it has outgrown the ziplist encoding, it is never converted back.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Hash {
     pub fields: Fields,
     /// True if the hash has outgrown the ziplist encoding.
-    pub is_hash_table: bool,
+    pub(crate) is_hash_table: bool,
     /// The expiry times of fields, or `None` if no field has ever had a TTL.
     deadlines: Option<Box<FieldDeadlines>>,
 }
@@ -55,18 +55,18 @@ impl Fields {
     }
 
     #[must_use]
-    pub fn get(&self, field: &[u8]) -> Option<&Vec<u8>> {
+    pub(crate) fn get(&self, field: &[u8]) -> Option<&Vec<u8>> {
         self.0.entries.get(field).map(|(_, value)| value)
     }
 
     #[must_use]
-    pub fn contains_key(&self, field: &[u8]) -> bool {
+    pub(crate) fn contains_key(&self, field: &[u8]) -> bool {
         self.get(field).is_some()
     }
 
     /// Returns the field at `index`. The order is arbitrary, but stable until the hash changes.
     #[must_use]
-    pub fn get_index(&self, index: usize) -> Option<(&[u8], &[u8])> {
+    pub(crate) fn get_index(&self, index: usize) -> Option<(&[u8], &[u8])> {
         self.0.entries.get_index(index).map(|(field, (_, value))| (&**field, value.as_slice()))
     }
 
@@ -78,7 +78,8 @@ impl Fields {
     }
 
     /// Iterates over the fields in insertion order.
-    pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
+    #[cfg(test)]
+    fn keys(&self) -> impl Iterator<Item = &[u8]> {
         self.iter().map(|(field, _)| field)
     }
 
@@ -111,7 +112,7 @@ impl Hash {
     }
 
     /// Sets or clears the expiry time of an existing field.
-    pub fn set_deadline(&mut self, field: &[u8], deadline: Option<Millis>) {
+    pub(crate) fn set_deadline(&mut self, field: &[u8], deadline: Option<Millis>) {
         if let Some(deadlines) = &mut self.deadlines
             && let Some((field, before)) = deadlines.by_field.remove_entry(field)
         {
@@ -126,7 +127,7 @@ impl Hash {
     }
 
     /// Iterates over the fields that have a TTL, with their expiry times, earliest first.
-    pub fn expiring_fields(&self) -> impl Iterator<Item = (&[u8], Millis)> {
+    pub(crate) fn expiring_fields(&self) -> impl Iterator<Item = (&[u8], Millis)> {
         let deadlines = self.deadlines.iter().flat_map(|deadlines| &deadlines.by_time);
         deadlines.map(|(deadline, field)| (field.as_slice(), *deadline))
     }
@@ -148,7 +149,7 @@ impl Hash {
     }
 
     /// Sets a field and clears its TTL. Returns true if the field is new.
-    pub fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
+    pub(crate) fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
         let new = self.fields.insert(field, value);
         self.set_deadline(field, None);
         let long = field.len() > ZIPLIST_VALUE_MAX || value.len() > ZIPLIST_VALUE_MAX;

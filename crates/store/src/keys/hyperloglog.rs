@@ -43,7 +43,7 @@ enum Registers {
 
 /// A decoded HyperLogLog.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HyperLogLog {
+pub(crate) struct HyperLogLog {
     registers: Registers,
     /// The cached cardinality, in little-endian order.
     cache: [u8; 8],
@@ -51,7 +51,7 @@ pub struct HyperLogLog {
 
 /// The reason a string is not a valid HyperLogLog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HyperLogLogError {
+pub(crate) enum HyperLogLogError {
     /// The header or the length is wrong.
     InvalidHeader,
     /// The sparse registers are corrupt.
@@ -67,7 +67,7 @@ impl Default for HyperLogLog {
 
 impl HyperLogLog {
     /// Decodes a HyperLogLog from a string value.
-    pub fn parse(bytes: &[u8]) -> Result<HyperLogLog, HyperLogLogError> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<HyperLogLog, HyperLogLogError> {
         let (header, body) =
             bytes.split_at_checked(HEADER_BYTES).ok_or(HyperLogLogError::InvalidHeader)?;
         if !header.starts_with(MAGIC) {
@@ -88,7 +88,7 @@ impl HyperLogLog {
 
     /// Encodes the HyperLogLog as a string value.
     #[must_use]
-    pub fn write(&self) -> Vec<u8> {
+    pub(crate) fn write(&self) -> Vec<u8> {
         let encoding = if self.is_dense() { DENSE_ENCODING } else { SPARSE_ENCODING };
         let mut out = MAGIC.to_vec();
         out.extend([encoding, 0, 0, 0]);
@@ -106,12 +106,12 @@ impl HyperLogLog {
     }
 
     #[must_use]
-    pub fn is_dense(&self) -> bool {
+    pub(crate) fn is_dense(&self) -> bool {
         matches!(self.registers, Registers::Dense(_))
     }
 
     /// Adds an element. Returns true if a register changed.
-    pub fn add(&mut self, element: &[u8]) -> bool {
+    pub(crate) fn add(&mut self, element: &[u8]) -> bool {
         let hash = hash(element);
         let register = hash as usize % REGISTERS;
         let pattern = hash >> REGISTER_BITS | 1 << PATTERN_BITS;
@@ -140,7 +140,7 @@ impl HyperLogLog {
     }
 
     /// Converts to the dense encoding.
-    pub fn make_dense(&mut self) {
+    pub(crate) fn make_dense(&mut self) {
         if self.is_dense() {
             return;
         }
@@ -163,7 +163,7 @@ impl HyperLogLog {
     }
 
     /// Merges `other` by taking the maximum of each register.
-    pub fn merge(&mut self, other: &HyperLogLog) {
+    pub(crate) fn merge(&mut self, other: &HyperLogLog) {
         for (register, value) in other.registers().into_iter().enumerate() {
             if value > 0 {
                 self.raise_register(register, value);
@@ -173,7 +173,7 @@ impl HyperLogLog {
 
     /// Returns the cached cardinality, if it is still valid.
     #[must_use]
-    pub fn cached_count(&self) -> Option<u64> {
+    pub(crate) fn cached_count(&self) -> Option<u64> {
         if self.cache[7] & CACHE_STALE != 0 {
             return None;
         }
@@ -181,18 +181,18 @@ impl HyperLogLog {
     }
 
     /// Marks the cached cardinality as stale.
-    pub fn invalidate_cache(&mut self) {
+    pub(crate) fn invalidate_cache(&mut self) {
         self.cache[7] |= CACHE_STALE;
     }
 
-    pub fn set_cached_count(&mut self, count: u64) {
+    pub(crate) fn set_cached_count(&mut self, count: u64) {
         self.cache = count.to_le_bytes();
     }
 
     /// Estimates the number of distinct elements with Ertl's improved estimator ("New cardinality
     /// estimation algorithms for HyperLogLog sketches"), which defines `tau` and `sigma`.
     #[must_use]
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         /// The constant `1 / (2 ln 2)`.
         const ALPHA: f64 = 0.721_347_520_444_481_7;
 

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The function flags, in the order FUNCTION LIST reports them.
-pub const FLAGS: [&str; 5] =
+#[cfg(feature = "scripts")]
+pub(crate) const FLAGS: [&str; 5] =
     ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 
 #[derive(Debug, Clone, PartialEq, Eq)]

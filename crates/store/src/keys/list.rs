@@ -66,7 +66,7 @@ impl List {
     }
 
     /// Iterates over a range of indices, which must be in bounds.
-    pub fn range(
+    pub(crate) fn range(
         &self,
         indices: Range<usize>,
     ) -> impl ExactSizeIterator<Item = &Vec<u8>> + DoubleEndedIterator {
@@ -80,7 +80,7 @@ impl List {
         self.range(0..self.len())
     }
 
-    pub fn push_front(&mut self, element: Vec<u8>) {
+    pub(crate) fn push_front(&mut self, element: Vec<u8>) {
         if self.chunks.front().is_none_or(|first| first.len() == CHUNK_LEN) {
             self.chunks.push_front(Arc::default());
         }
@@ -89,7 +89,7 @@ impl List {
         }
     }
 
-    pub fn push_back(&mut self, element: Vec<u8>) {
+    pub(crate) fn push_back(&mut self, element: Vec<u8>) {
         if self.chunks.back().is_none_or(|last| last.len() == CHUNK_LEN) {
             self.chunks.push_back(Arc::default());
         }
@@ -98,7 +98,7 @@ impl List {
         }
     }
 
-    pub fn pop_front(&mut self) -> Option<Vec<u8>> {
+    pub(crate) fn pop_front(&mut self) -> Option<Vec<u8>> {
         let first = Arc::make_mut(self.chunks.front_mut()?);
         let element = first.pop_front();
         if first.is_empty() {
@@ -107,7 +107,7 @@ impl List {
         element
     }
 
-    pub fn pop_back(&mut self) -> Option<Vec<u8>> {
+    pub(crate) fn pop_back(&mut self) -> Option<Vec<u8>> {
         let last = Arc::make_mut(self.chunks.back_mut()?);
         let element = last.pop_back();
         if last.is_empty() {
@@ -117,7 +117,7 @@ impl List {
     }
 
     /// Inserts an element before `index`.
-    pub fn insert(&mut self, index: usize, element: Vec<u8>) {
+    pub(crate) fn insert(&mut self, index: usize, element: Vec<u8>) {
         self.edit_range(index..index, |moved, first| moved.insert(index - first, element));
     }
 
@@ -164,7 +164,7 @@ impl List {
     }
 
     /// Removes all elements outside the range.
-    pub fn trim(&mut self, indices: Range<usize>) {
+    pub(crate) fn trim(&mut self, indices: Range<usize>) {
         for _ in indices.end..self.len() {
             self.pop_back();
         }

@@ -4,23 +4,38 @@
 //! nodes.
 
 pub mod allocated;
-pub mod chunked_vec;
+mod chunked_vec;
 pub mod digest;
-pub mod dump;
-pub mod footprint;
+mod dump;
+pub(crate) mod footprint;
 pub(crate) mod geo_polygon;
-pub mod geohash;
+pub(crate) mod geohash;
 mod hash;
 mod hashed_name;
-pub mod hyperloglog;
-pub mod keyspace;
-pub mod library;
-pub mod list;
-pub mod position;
+pub(crate) mod hyperloglog;
+pub(crate) mod keyspace;
+pub(crate) mod library;
+pub(crate) mod list;
+mod position;
 pub mod rdb;
 pub(crate) mod scan_table;
 mod set;
-pub mod sorted_set;
-pub mod stream;
-pub mod stream_group;
-pub mod value;
+pub(crate) mod sorted_set;
+pub(crate) mod stream;
+pub(crate) mod stream_group;
+pub(crate) mod value;
+
+pub use crate::keys::dump::{
+    Dump, DumpOffset, MIN_SCHEDULED_DURATION, OpenSlots, SlotImport, USED_MEM_AT_CREATION,
+    transfer_time,
+};
+pub use crate::keys::footprint::{ELEMENT_BYTES, Footprint, MemoryUsage};
+pub use crate::keys::hash::{Fields, Hash};
+pub use crate::keys::keyspace::{CLUSTER_HAS_DATABASES, Key, Keyspace, StoredValue, Value};
+pub use crate::keys::library::{FunctionLibrary, Libraries, LibraryFunction};
+pub use crate::keys::list::List;
+pub use crate::keys::position::{ReplicationId, ReplicationPosition};
+pub use crate::keys::set::{Set, SetMembers};
+pub use crate::keys::sorted_set::{ScoredMember, SortedSet};
+pub use crate::keys::stream::{Stream, StreamEntry, StreamId, StreamNode, StreamSettings};
+pub use crate::keys::stream_group::StreamGroup;

@@ -3,8 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use sim_core::id::{NodeId, ParseNodeIdError};
-use sim_core::rng::RngStream;
+use sim_core::{NodeId, ParseNodeIdError, RngStream};
 
 /// A replication ID of 40 hex digits, in the same format as a node ID (§0.5). Two servers with the
 /// same ID and offset have the same data.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::keys::hashed_name::HashedName;
 use crate::keys::scan_table::{ScanPage, ScanTable};
 use crate::keys::value::{INTSET_ENTRIES_MAX, SMALL_COLLECTIONS_ARE_LISTPACKS, ZIPLIST_VALUE_MAX};
-use sim_core::rules::version::Release;
+use sim_core::Release;
 use sim_core::text::number;
 
 /// The maximum size of a listpack set (`set-max-listpack-entries`).
@@ -50,7 +50,7 @@ impl SetMembers {
     }
 
     #[must_use]
-    pub fn contains(&self, member: &[u8]) -> bool {
+    fn contains(&self, member: &[u8]) -> bool {
         self.table.get(member).is_some()
     }
 
@@ -115,7 +115,7 @@ impl Set {
     }
 
     #[must_use]
-    pub fn contains(&self, member: &[u8]) -> bool {
+    pub(crate) fn contains(&self, member: &[u8]) -> bool {
         match self {
             Set::Integers(integers) => number::parse(member).is_some_and(|n| integers.contains(&n)),
             Set::Members(members) => members.contains(member),
@@ -123,7 +123,7 @@ impl Set {
     }
 
     /// Adds a member. Returns true if it was not already present.
-    pub fn insert(&mut self, member: &[u8]) -> bool {
+    pub(crate) fn insert(&mut self, member: &[u8]) -> bool {
         let integers = match self {
             Set::Members(members) => return members.insert(member),
             Set::Integers(integers) => integers,
@@ -145,7 +145,7 @@ impl Set {
     }
 
     /// Removes a member. Returns true if it was present.
-    pub fn remove(&mut self, member: &[u8]) -> bool {
+    pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
         match self {
             Set::Integers(integers) => {
                 let Some(integer) = number::parse(member) else { return false };
@@ -166,7 +166,7 @@ impl Set {
 
     /// Returns the members in the order of SMEMBERS in `release`.
     #[must_use]
-    pub fn members_for_release(&self, release: Release) -> Vec<Vec<u8>> {
+    pub(crate) fn members_for_release(&self, release: Release) -> Vec<Vec<u8>> {
         match self {
             Set::Members(members) if members.is_listpack(release) => {
                 members.ordered(true).into_iter().map(Vec::from).collect()

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use crate::keys::chunked_vec::ChunkedVec;
 use crate::keys::hashed_name::HashedName;
 use crate::keys::scan_table::{ScanPage, ScanTable};
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
 use sim_core::text::float;
+use sim_core::{Release, Since};
 
 const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
 
@@ -53,7 +52,7 @@ impl Eq for ScoredMember {}
 pub struct SortedSet {
     index: Box<ScoreIndex>,
     /// True if the set has outgrown the ziplist encoding.
-    pub is_skiplist: bool,
+    pub(crate) is_skiplist: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -67,7 +66,7 @@ impl Eq for ScoreIndex {}
 
 /// A bound of a score range or a lexicographic range.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum RangeBound<T> {
+pub(crate) enum RangeBound<T> {
     /// Less than every value (`-`).
     NegativeInfinity,
     /// Greater than every value (`+`).
@@ -114,18 +113,18 @@ impl SortedSet {
     }
 
     #[must_use]
-    pub fn score(&self, member: &[u8]) -> Option<f64> {
+    pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
         self.index.by_member.get(member).copied()
     }
 
     /// Returns the member's zero-based rank in score order.
     #[must_use]
-    pub fn rank(&self, member: &[u8]) -> Option<usize> {
+    pub(crate) fn rank(&self, member: &[u8]) -> Option<usize> {
         self.score(member).map(|score| self.rank_of(score, member))
     }
 
     /// Sets a member's score, which must not be `NaN`. Returns the previous score.
-    pub fn insert(&mut self, member: &[u8], score: f64) -> Option<f64> {
+    pub(crate) fn insert(&mut self, member: &[u8], score: f64) -> Option<f64> {
         let old_score = self.score(member);
         if old_score == Some(score) {
             return Some(score);
@@ -154,7 +153,7 @@ impl SortedSet {
     }
 
     /// Removes a member and returns its score.
-    pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
+    pub(crate) fn remove(&mut self, member: &[u8]) -> Option<f64> {
         let score = self.index.by_member.remove(member)?;
         let rank = self.rank_of(score, member);
         self.index.by_score.remove(rank);
@@ -162,7 +161,7 @@ impl SortedSet {
     }
 
     /// Removes the member at `rank`.
-    pub fn remove_at(&mut self, rank: usize) -> Option<ScoredMember> {
+    pub(crate) fn remove_at(&mut self, rank: usize) -> Option<ScoredMember> {
         let removed = self.index.by_score.remove(rank)?;
         self.index.by_member.remove(&removed.member);
         Some(removed)
@@ -174,7 +173,7 @@ impl SortedSet {
 
     /// Returns the member at `rank`.
     #[must_use]
-    pub fn get(&self, rank: usize) -> Option<&ScoredMember> {
+    pub(crate) fn get(&self, rank: usize) -> Option<&ScoredMember> {
         self.index.by_score.get(rank)
     }
 
@@ -183,13 +182,16 @@ impl SortedSet {
     }
 
     /// Iterates over a range of ranks, which must be in bounds.
-    pub fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = &ScoredMember> {
+    pub(crate) fn range(
+        &self,
+        ranks: Range<usize>,
+    ) -> impl DoubleEndedIterator<Item = &ScoredMember> {
         self.index.by_score.range(ranks)
     }
 
     /// Returns the ranks of the members within a score range.
     #[must_use]
-    pub fn ranks_in_score_range(&self, [from, to]: [RangeBound<f64>; 2]) -> Range<usize> {
+    pub(crate) fn ranks_in_score_range(&self, [from, to]: [RangeBound<f64>; 2]) -> Range<usize> {
         let start = self.index.by_score.partition_point(|entry| from.excludes_as_min(entry.score));
         let end = self.index.by_score.partition_point(|entry| to.includes_as_max(entry.score));
         start..end.max(start)
@@ -198,7 +200,7 @@ impl SortedSet {
     /// Returns the ranks of the members within a lexicographic range. The result is only meaningful
     /// if all scores are equal.
     #[must_use]
-    pub fn ranks_in_lex_range(&self, [from, to]: [RangeBound<&[u8]>; 2]) -> Range<usize> {
+    pub(crate) fn ranks_in_lex_range(&self, [from, to]: [RangeBound<&[u8]>; 2]) -> Range<usize> {
         let start =
             self.index.by_score.partition_point(|entry| from.excludes_as_min(&entry.member));
         let end = self.index.by_score.partition_point(|entry| to.includes_as_max(&entry.member));

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::keys::stream::StreamId;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// The highest delivery count, which `XNACK … FATAL` sets.
 pub(crate) const DELIVERIES_MAX: u64 = i64::MAX as u64;
@@ -14,13 +14,13 @@ pub struct StreamGroup {
     /// The ID of the last entry delivered to any consumer.
     pub last_id: StreamId,
     /// The `entries-read` counter, if it is known.
-    pub entries_read: Option<u64>,
+    pub(crate) entries_read: Option<u64>,
     /// The pending entries list: entries that were delivered but not acknowledged.
-    pub pending: BTreeMap<StreamId, PendingEntry>,
+    pub(crate) pending: BTreeMap<StreamId, PendingEntry>,
     /// The consumers, by name.
-    pub consumers: BTreeMap<Vec<u8>, StreamConsumer>,
+    pub(crate) consumers: BTreeMap<Vec<u8>, StreamConsumer>,
     /// The next value of [`PendingEntry::sequence`].
-    pub next_sequence: u64,
+    pub(crate) next_sequence: u64,
 }
 
 // Equality ignores state that is not replicated: idle consumers, delivery times and delivery
@@ -37,16 +37,16 @@ impl Eq for StreamGroup {}
 
 /// An entry that was delivered but not yet acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PendingEntry {
-    pub consumer: Vec<u8>,
+pub(crate) struct PendingEntry {
+    pub(crate) consumer: Vec<u8>,
     /// The time of the last delivery.
-    pub delivery_time: Millis,
+    pub(crate) delivery_time: Millis,
     /// The number of times the entry has been delivered.
-    pub delivery_count: u64,
+    pub(crate) delivery_count: u64,
     /// True if XNACK has released the entry, which then has no consumer and no delivery time.
-    pub is_released: bool,
+    pub(crate) is_released: bool,
     /// Orders the entries that have the same delivery time. [`StreamGroup::deliver`] assigns it.
-    pub sequence: u64,
+    pub(crate) sequence: u64,
 }
 
 impl PendingEntry {
@@ -71,19 +71,19 @@ impl PendingEntry {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct StreamConsumer {
+pub(crate) struct StreamConsumer {
     /// The time of the consumer's last read or claim attempt.
-    pub seen_time: Millis,
+    pub(crate) seen_time: Millis,
     /// The time the consumer last received an entry.
-    pub active_time: Option<Millis>,
+    pub(crate) active_time: Option<Millis>,
     /// The IDs of the consumer's pending entries.
-    pub pending: BTreeSet<StreamId>,
+    pub(crate) pending: BTreeSet<StreamId>,
 }
 
 impl StreamGroup {
     /// Updates the time at which a consumer was last seen, creating the consumer if needed. Returns
     /// true if the consumer was created.
-    pub fn touch_consumer(&mut self, consumer: &[u8], now: Millis) -> bool {
+    pub(crate) fn touch_consumer(&mut self, consumer: &[u8], now: Millis) -> bool {
         let is_new = !self.consumers.contains_key(consumer);
         self.consumers.entry(consumer.to_vec()).or_default().seen_time = now;
         is_new
@@ -91,7 +91,7 @@ impl StreamGroup {
 
     /// Marks an entry as pending for a consumer. If the entry was pending for another consumer, it
     /// is transferred.
-    pub fn deliver(&mut self, id: StreamId, entry: PendingEntry) {
+    pub(crate) fn deliver(&mut self, id: StreamId, entry: PendingEntry) {
         self.acknowledge(id);
         if !entry.is_released
             && let Some(consumer) = self.consumers.get_mut(&entry.consumer)
@@ -114,7 +114,7 @@ impl StreamGroup {
     }
 
     /// Removes an entry from the pending list. Returns true if it was pending.
-    pub fn acknowledge(&mut self, id: StreamId) -> bool {
+    pub(crate) fn acknowledge(&mut self, id: StreamId) -> bool {
         let Some(entry) = self.pending.remove(&id) else { return false };
         if let Some(consumer) = self.consumers.get_mut(&entry.consumer) {
             consumer.pending.remove(&id);
@@ -123,7 +123,7 @@ impl StreamGroup {
     }
 
     /// Deletes a consumer and returns the number of entries it had pending.
-    pub fn delete_consumer(&mut self, consumer: &[u8]) -> Option<usize> {
+    pub(crate) fn delete_consumer(&mut self, consumer: &[u8]) -> Option<usize> {
         let deleted = self.consumers.remove(consumer)?;
         for id in &deleted.pending {
             self.pending.remove(id);

@@ -8,23 +8,22 @@
 use crate::keys::list::List;
 use crate::keys::sorted_set::SortedSet;
 use crate::keys::stream::Stream;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
 use sim_core::text::number;
+use sim_core::{Release, Since};
 
-pub use crate::keys::hash::{Fields, Hash};
-pub use crate::keys::set::{Set, SetMembers};
+pub(crate) use crate::keys::hash::Hash;
+pub(crate) use crate::keys::set::Set;
 
 const LISTPACK_REPLACES_ZIPLIST: Since = Since::redis(7, 0);
 pub(super) const SMALL_COLLECTIONS_ARE_LISTPACKS: Since = Since::redis(7, 2);
 const HAS_LISTPACKEX: Since = Since::REDIS;
 
 /// The maximum size of an intset (`set-max-intset-entries`).
-pub const INTSET_ENTRIES_MAX: usize = 512;
+pub(crate) const INTSET_ENTRIES_MAX: usize = 512;
 /// The maximum number of fields in a ziplist hash (`hash-max-ziplist-entries`).
-pub const ZIPLIST_ENTRIES_MAX: usize = 512;
+pub(crate) const ZIPLIST_ENTRIES_MAX: usize = 512;
 /// The maximum field or value length in a ziplist hash (`hash-max-ziplist-value`).
-pub const ZIPLIST_VALUE_MAX: usize = 64;
+pub(crate) const ZIPLIST_VALUE_MAX: usize = 64;
 
 /// The value stored at a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +56,7 @@ impl Value {
 
     /// Returns the OBJECT ENCODING name in Redis 6.2.
     #[must_use]
-    pub fn encoding(&self) -> &'static str {
+    pub(crate) fn encoding(&self) -> &'static str {
         /// The maximum length of an `embstr` string.
         const EMBSTR_MAX: usize = 44;
         match self {
@@ -77,7 +76,7 @@ impl Value {
     /// Returns the OBJECT ENCODING name in `release`. Redis 7.0 replaced ziplists with listpacks,
     /// and 7.2 also uses listpacks for small sets and lists.
     #[must_use]
-    pub fn encoding_for_release(&self, release: Release) -> &'static str {
+    pub(crate) fn encoding_for_release(&self, release: Release) -> &'static str {
         match self {
             // A hash keeps this encoding even after its field TTLs are removed.
             Value::Hash(hash) if hash.has_had_deadlines() => {

@@ -12,9 +12,9 @@ use super::budget::{BYTES_PER_WORK_UNIT, SMALL_HEAP};
 use super::error::ScriptError;
 use super::state::ScriptRun;
 use crate::keys::footprint::Footprint;
-use sim_core::resp::Args;
+use sim_core::Args;
 use sim_core::resp3::Reply;
-use sim_core::text::log::Level;
+use sim_core::text::Level;
 
 /// The error for a restarted script that takes another path. Memory addresses are the only input
 /// that can differ between the two runs.

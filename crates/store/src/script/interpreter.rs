@@ -18,8 +18,7 @@ use super::{
 };
 use crate::keys::library::LibraryFunction;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 const STRICT_SANDBOX: Since = Since::redis(7, 0);
 

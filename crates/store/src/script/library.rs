@@ -13,8 +13,7 @@ use super::interpreter::bind;
 use super::state::ScriptRun;
 use super::{ScriptMode, server};
 use crate::keys::library::{FLAGS, LibraryFunction};
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Release, Since};
 
 const INVALID_NAME_SUBJECT: ByRelease<&str> =
     ByRelease("Library", &[(Since::valkey(8, 1), "Function")]);

@@ -38,11 +38,9 @@ use self::bridge::HostJournal;
 use self::error::ScriptError;
 use self::interpreter::{LuaInterpreter, ScriptOutcome};
 use crate::keys::library::LibraryFunction;
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::text::log::Level;
+use sim_core::text::Level;
+use sim_core::{Args, Release, Since};
 
 /// Since Redis 7.0, errors are tables with an `err` field, and their text starts with an error
 /// code.

@@ -12,12 +12,9 @@ use super::numbers::{format_g, truncate_to_i64};
 use super::state::ScriptRun;
 use super::{STRUCTURED_ERRORS, values};
 use crate::keys::footprint::Footprint;
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::text::float;
-use sim_core::text::log::Level;
+use sim_core::text::{Level, float};
+use sim_core::{Args, ByRelease, Release, Since};
 
 const INVALID_LEVEL: ByRelease<&str> = ByRelease(
     "Invalid debug level.",

@@ -18,7 +18,7 @@ use super::{
     ScriptRandom, numbers, stack,
 };
 use crate::keys::library::LibraryFunction;
-use sim_core::rules::version::Release;
+use sim_core::Release;
 
 /// The state that an interpreter shares with its native functions.
 pub(super) struct ScriptRun {

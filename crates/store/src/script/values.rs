@@ -7,9 +7,8 @@ use mlua::{Lua, Result, Table, Value};
 use super::budget::{BYTES_PER_WORK_UNIT, ScriptBudget, TABLE_COST, VALUE_COST};
 use super::numbers;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
 use sim_core::text::float;
+use sim_core::{Release, Since};
 
 const PRINTS_SHORTEST_DOUBLES: Since = Since::redis(7, 2);
 const HAS_BIG_NUMBERS_AND_VERBATIM: Since = Since::redis(7, 0);

@@ -16,10 +16,9 @@ use crate::cli::fuzz::{
 use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
 use crate::cli::{input, jobs};
-use sim_fuzz::baseline::{
-    Build, BuildPair, ComparisonRun, ComparisonVerdict, InconclusiveReason, SearchStages,
+use sim_fuzz::{
+    Build, BuildPair, Campaign, ComparisonRun, ComparisonVerdict, InconclusiveReason, SearchStages,
 };
-use sim_fuzz::campaign::Campaign;
 use sim_scenario::units::plural;
 
 /// The number of generated test cases if neither `--seeds` nor `--for` is given.

@@ -13,13 +13,13 @@ use crate::cli::output::{self, OutputFile};
 use crate::cli::progress::Progress;
 use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
 use crate::cli::test::junit_file;
-use sim_fuzz::baseline::{
-    BuildPair, CaseClass, CaseId, CaseRecord, CaseStatus, ComparisonObserver, ComparisonResults,
-    ComparisonVerdict,
-};
 use sim_fuzz::driver::directory::TEXT_REPORT;
 use sim_fuzz::report::comparison::{ComparisonReport, describe_case, describe_verdict};
 use sim_fuzz::report::{ReplayCommand, replay};
+use sim_fuzz::{
+    BuildPair, CaseClass, CaseId, CaseRecord, CaseStatus, ComparisonObserver, ComparisonResults,
+    ComparisonVerdict,
+};
 
 /// The search ends at its first regression, so one file suffices.
 const SCENARIO: &str = "regression.toml";

@@ -22,7 +22,7 @@ use crate::cli::serve::faults::processes::{FaultAbort, FaultProcesses};
 use crate::cli::serve::faults::report::FaultReport;
 use crate::cli::serve::origin::ScenarioOrigin;
 use sim_analysis::traffic::{FaultGrade, FaultName, FaultVerdict, FinishedFaultRun};
-use sim_runner::stopwatch::Stopwatch;
+use sim_runner::Stopwatch;
 
 /// The exit code if no run failed, but some verdict is unknown.
 const INCOMPLETE_EXIT_CODE: u8 = 4;

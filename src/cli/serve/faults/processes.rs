@@ -18,8 +18,8 @@ use crate::cli::serve::faults::run_file;
 use crate::cli::serve::supervisor::PendingSignal;
 use crate::cli::signal::Signal;
 use sim_analysis::traffic::{FaultMeasurement, FaultName, FinishedFaultRun};
-use sim_core::shared_sort::SharedSort;
-use sim_runner::stopwatch::Stopwatch;
+use sim_core::SharedSort;
+use sim_runner::Stopwatch;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -10,11 +10,9 @@ use crate::cli::serve::faults::run_file;
 use crate::cli::terminal::width;
 use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
 use sim_analysis::traffic::{FaultGrade, FaultName, FaultVerdict, MeasuredWrites, RecoveryVerdict};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_runner::report::json::VERSION;
-use sim_runner::report::shell;
-use sim_runner::report::table::{Column, table};
-use sim_runner::report::write_json_line;
+use sim_runner::report::{Column, shell, table, write_json_line};
 use sim_scenario::durations::rounded_seconds;
 use sim_scenario::escape::Escaped;
 

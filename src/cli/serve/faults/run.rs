@@ -16,7 +16,7 @@ use crate::cli::serve::recording_of;
 use crate::live::LiveCluster;
 use crate::live::faults::FaultDriver;
 use sim_analysis::traffic::FaultName;
-use sim_runner::session::LiveSession;
+use sim_runner::LiveSession;
 
 pub(in crate::cli::serve) struct FaultRun<'a> {
     fault: FaultName,

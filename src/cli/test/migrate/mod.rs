@@ -6,8 +6,8 @@
 mod pod_logs;
 
 use crate::cli::test::snap_file::{StoredSnapshot, normalise};
-use sim_core::rules::Version;
-use sim_engine::invariants::migrate_violation_messages;
+use sim_core::Version;
+use sim_engine::migrate_violation_messages;
 use sim_runner::report::snapshot::migrate_stable_form;
 use sim_runner::warnings::ScenarioWarnings;
 use sim_scenario::plan::Plan;

@@ -6,12 +6,10 @@ use crate::page::event::{FailBasis, Heartbeat, PageEvent, PageEventKind as Kind}
 use crate::page::narration::captions::CaptionWriter;
 use crate::page::narration::distinct;
 use crate::page::narration::series::participants;
-use sim_analysis::trace::EventKind;
 use sim_analysis::trace::formatter::{Explanation, SummaryAction, milestones};
-use sim_analysis::trace::timeline::{MasterCount, RowContent};
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::Coverage;
+use sim_analysis::trace::{EventKind, MasterCount, RowContent};
+use sim_engine::NodeNo;
+use sim_node::{Coverage, Notice};
 
 impl CaptionWriter<'_> {
     pub(super) fn describe_pfail(&mut self) {

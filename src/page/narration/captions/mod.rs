@@ -10,14 +10,11 @@ use crate::page::narration::replay::PageReplay;
 use crate::page::narration::series::{action_of, participants};
 use crate::page::narration::steps::{NarrationStep, StepCaption};
 use crate::page::narration::{NarrationContext, distinct};
-use sim_analysis::trace::EventKind;
 use sim_analysis::trace::formatter::{self, Explanation, Participants, StatusMessage, milestones};
-use sim_analysis::trace::timeline::{RowContent, StartKind, StopCause};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WriteLossCause;
-use sim_engine::world::Fault;
-use sim_node::effect::Exit;
+use sim_analysis::trace::{EventKind, RowContent, StartKind, StopCause};
+use sim_core::Span;
+use sim_engine::{Fault, NodeNo, WriteLossCause};
+use sim_node::Exit;
 
 pub(super) fn write(context: &NarrationContext<'_>, steps: &mut [NarrationStep]) {
     let mut state = PageReplay::new(context);

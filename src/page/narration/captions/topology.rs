@@ -4,14 +4,11 @@ use crate::page::event::{PageEventKind as Kind, RoleCause};
 use crate::page::narration::captions::CaptionWriter;
 use crate::page::narration::distinct;
 use crate::page::narration::replay::ranges;
-use sim_analysis::trace::EventKind;
 use sim_analysis::trace::formatter::Explanation;
-use sim_analysis::trace::timeline::RowContent;
-use sim_core::slot::SlotSet;
-use sim_core::time::{Millis, Span};
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::wire::packet::Epoch;
+use sim_analysis::trace::{EventKind, RowContent};
+use sim_core::{Millis, SlotSet, Span};
+use sim_engine::NodeNo;
+use sim_node::{Epoch, Notice};
 
 impl CaptionWriter<'_> {
     pub(super) fn describe_topology(&mut self) {

@@ -1,7 +1,6 @@
 //! Follows the advice of `sim diagnose` on simulated clusters in random and in enumerated states.
 
-use sim_runner::options::Options;
-use sim_runner::record::Sink;
+use sim_runner::{Options, Sink};
 use sim_scenario::plan::Plan;
 
 use crate::support::operator::states::Data::{Current, Empty, Stale};
@@ -13,7 +12,7 @@ use crate::support::size::{extended, scaled};
 const HEALTHY: Shard = Shard { master: Up(Current), replica: Up(Current) };
 
 fn model(plan: &Plan, sink: &mut dyn Sink) {
-    sim_runner::execution::run(plan, &Options { without_logs: true, ..Options::default() }, sink);
+    sim_runner::run(plan, &Options { without_logs: true, ..Options::default() }, sink);
 }
 
 fn versions() -> [(&'static str, Backend<'static>); 5] {

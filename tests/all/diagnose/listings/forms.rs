@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 use sim_scenario::listing::{ListedNode, ListedRole, ListingErrorKind, read};
 
 use super::{cluster, first_error};

@@ -1,6 +1,6 @@
 //! Tests each hazard on output from real servers, and on the same cluster without the danger.
 
-use sim_scenario::file::{Directive, Directives};
+use sim_scenario::{Directive, Directives};
 
 use super::safeguards::{assert_report, diagnosis, report};
 use crate::support::project::{Finished, Project};

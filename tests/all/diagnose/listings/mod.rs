@@ -18,9 +18,8 @@ mod settings;
 use std::net::SocketAddr;
 
 use proptest::prelude::*;
-use sim_core::id::NodeId;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence};
+use sim_core::NodeId;
+use sim_runner::{Ending, Options, Silence};
 use sim_scenario::draft;
 use sim_scenario::listing::{ListedCluster, ListedRole, ListingErrorKind, read};
 
@@ -286,7 +285,7 @@ fn a_scenario_takes_a_listing_from_a_file_or_as_text() {
     let inline = format!("'''\n{NODES}'''");
     let ends = ["\"nodes.txt\"", &inline].map(|nodes| {
         let plan = load(nodes, "").unwrap_or_else(|rejected| panic!("{}", render(rejected)));
-        let summary = sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary;
+        let summary = sim_runner::run(&plan, &Options::default(), &mut Silence).summary;
         assert_eq!(summary.ending, Ending::Done, "{:?}", summary.failure);
         summary.fingerprint
     });
@@ -312,7 +311,7 @@ fn node_listed_as_failed_starts_stopped() {
         );
         let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]);
         let plan = plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
-        let summary = sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary;
+        let summary = sim_runner::run(&plan, &Options::default(), &mut Silence).summary;
         assert_eq!(summary.ending, Ending::Done, "{start}: {:?}", summary.failure);
     }
 }
@@ -323,7 +322,7 @@ fn the_scenario_of_a_listing_works() {
     assert!(text.contains("kill 10.0.0.1:6379"), "{text}");
     let plan = sim_scenario::load("draft.toml", text.as_bytes(), &[]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}\n{text}", rejected.render()));
-    let finished = sim_runner::execution::run(&plan, &Options::default(), &mut Silence);
+    let finished = sim_runner::run(&plan, &Options::default(), &mut Silence);
     assert_eq!(finished.summary.ending, Ending::Done, "{:?}", finished.summary.failure);
 }
 

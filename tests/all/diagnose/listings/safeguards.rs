@@ -2,7 +2,7 @@
 
 use sim_advice::diagnosis::{Diagnosis, Staleness};
 use sim_advice::report::diagnosis::DiagnosisReport;
-use sim_scenario::file::{Directive, Directives};
+use sim_scenario::{Directive, Directives};
 
 use crate::support::opening;
 use crate::support::project::Project;

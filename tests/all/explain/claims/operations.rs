@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rayon::prelude::*;
 use serde_json::Value;
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::{RngPurpose, Seed, SmallRngStream};
 
 use super::{VERSIONS, matches, on_one_line, ports, seeds};
 use crate::support::project::Project;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use rayon::prelude::*;
-use sim_core::rng::{RngPurpose, Seed};
+use sim_core::{RngPurpose, Seed};
 
 use super::evidence::{Evidence, KEY_SLOTS, LogLine, logs, records};
 use super::{Case, PARTIAL_COVERAGE, Phase, matches, on_one_line, phases, ports, seeds};

@@ -2,18 +2,15 @@
 
 use rayon::prelude::*;
 
-use sim_analysis::report::timeline::TimelineReport;
+use sim_analysis::report::TimelineReport;
 use sim_analysis::trace::why::{self, Answer, Question};
 use sim_analysis::trace::{Timeline, Trace, captions};
 use sim_analysis::traffic::audited_trace;
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::{Invariant, Violation};
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::profile::Profile;
+use sim_core::{Seed, Span, Time};
+use sim_engine::{Invariant, Violation};
 use sim_fuzz::report::replay;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_fuzz::{Campaign, Profile};
+use sim_runner::{Options, Silence};
 use sim_scenario::plan::Plan;
 
 use super::plain;
@@ -115,7 +112,7 @@ fn check_generated(profile: &str, seed: u64) -> usize {
     check_timeline(&trace, &name);
     check_suggested_questions(&trace, &name);
 
-    let checked = sim_runner::execution::run(&plan, &options(), &mut Silence).report.unwrap();
+    let checked = sim_runner::run(&plan, &options(), &mut Silence).report.unwrap();
     assert!(checked.violations().eq(&trace.violations), "{name}");
     for violation in checked.violations() {
         check_violation(&trace, violation, &name);

@@ -13,16 +13,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rayon::prelude::*;
 
-use sim_analysis::report::timeline::TimelineReport;
-use sim_analysis::report::why::WhyReport;
+use sim_analysis::report::{TimelineReport, WhyReport};
 use sim_analysis::trace::why::{self, Question};
 use sim_analysis::trace::{CausalGraph, EventKind, RecordingOptions, Timeline, Trace};
-use sim_core::time::{Span, Wall};
-use sim_engine::workload::WriteLoss;
-use sim_node::effect::Notice;
-use sim_runner::options::{LiveLogs, Options};
-use sim_runner::record::{Record, RecordEvent, Silence, Sink};
-use sim_runner::report::width::Width;
+use sim_core::{Span, Wall};
+use sim_engine::WriteLoss;
+use sim_node::Notice;
+use sim_runner::report::Width;
+use sim_runner::{LiveLogs, Options, Record, RecordEvent, Silence, Sink};
 use sim_scenario::plan::Plan;
 
 use crate::common;
@@ -111,7 +109,7 @@ fn answers_match_snapshots() {
 fn recording_events_preserves_the_fingerprint() {
     for name in sample(1, ["master_dies", "minority_with_clients", "add_node"]) {
         let plan = scenario(name);
-        let alone = sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary;
+        let alone = sim_runner::run(&plan, &Options::default(), &mut Silence).summary;
         let attention = Question::parse("cluster ok", &plan).unwrap().recording_options();
         let attention = RecordingOptions { records_rejections: true, ..attention };
         let trace = Trace::with_options(&plan, &Options::default(), &attention, &mut Silence);
@@ -321,7 +319,7 @@ fn lost_writes_are_explained_when_an_expectation_ends_the_run() {
          steps = ['wait 1s', 'kill 7000 for 100ms', 'wait 3s', 'expect workload shop lost = 0']",
         common::three_masters(1_000, "")
     );
-    let plan = redis_cluster_sim::load("test", text.as_bytes(), &[]).unwrap();
+    let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
     let trace = Trace::of(&plan, &Options::default(), &mut Silence);
     assert!(trace.summary.failure.is_some());
     assert!(why::answer(&trace, &why::Question::LostWrite(None), None).is_ok());

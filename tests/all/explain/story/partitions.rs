@@ -1,9 +1,7 @@
 //! Tests that timeline rows describe cuts and repairs by the groups that they separate.
 
-use sim_analysis::trace::timeline::RowContent;
-use sim_analysis::trace::{Timeline, Trace};
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_analysis::trace::{RowContent, Timeline, Trace};
+use sim_runner::{Options, Silence};
 
 use super::questions::plan;
 

@@ -2,8 +2,7 @@
 
 use sim_analysis::trace::why::{self, Question};
 use sim_analysis::trace::{Timeline, Trace};
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_runner::{Options, Silence};
 use sim_scenario::plan::Plan;
 
 use super::{plain, scenario as shipped, sim};
@@ -38,7 +37,7 @@ pub(super) fn ask(plan: &Plan, question: &str) -> String {
     let trace = Trace::with_options(plan, &options, &asked.recording_options(), &mut Silence);
     match why::answer(&trace, &asked, None) {
         Ok(answer) => {
-            let report = sim_analysis::report::why::WhyReport { question, answer: &answer };
+            let report = sim_analysis::report::WhyReport { question, answer: &answer };
             let json = plain(|out| report.json(out));
             let json: serde_json::Value = serde_json::from_str(&json).unwrap();
             json["answer"].as_str().unwrap().to_owned()
@@ -173,9 +172,9 @@ fn why_at(plan: &Plan, question: &str, seconds: u64) -> String {
     let asked = Question::parse(question, plan).unwrap();
     let trace =
         Trace::with_options(plan, &Options::default(), &asked.recording_options(), &mut Silence);
-    let at = why::time_origin(&trace) + sim_core::time::Span::secs(seconds);
+    let at = why::time_origin(&trace) + sim_core::Span::secs(seconds);
     let answer = why::answer(&trace, &asked, Some(at)).unwrap();
-    let report = sim_analysis::report::why::WhyReport { question, answer: &answer };
+    let report = sim_analysis::report::WhyReport { question, answer: &answer };
     Vec::from_iter(plain(|out| report.text(out)).split_whitespace()).join(" ")
 }
 

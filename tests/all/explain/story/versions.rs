@@ -1,6 +1,6 @@
 //! Tests that `sim why` gives the right reason on every version.
 
-use sim_core::rules::{Rule, Version};
+use sim_core::{Rule, Version};
 
 use super::questions::{ask, plan_of};
 use crate::support::size::sample;

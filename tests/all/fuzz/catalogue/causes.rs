@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use rayon::prelude::*;
 use redis_cluster_sim::internal::{CatalogueFinding, FindingProbe};
-use sim_fuzz::causes::known::KnownIssue;
-use sim_fuzz::causes::{EvidenceDepth, ExperimentResults, ViolationCause};
-use sim_fuzz::trial;
-use sim_scenario::file::ScenarioFile;
+use sim_fuzz::{EvidenceDepth, ExperimentResults, KnownIssue, ViolationCause, trial};
+use sim_scenario::ScenarioFile;
 
 use crate::common;
 use crate::support::project::Project;

@@ -1,7 +1,7 @@
 //! Generates the tables and counts of findings in the manual and the README.
 
 use redis_cluster_sim::internal::{CatalogueFinding, Measurement};
-use sim_fuzz::causes::catalogue::{RootCause, RootCauseKind, UpstreamReport};
+use sim_fuzz::{RootCause, RootCauseKind, UpstreamReport};
 
 use crate::fuzz::catalogue::{SERVERS, measurements};
 use crate::repository::generated_docs::table;

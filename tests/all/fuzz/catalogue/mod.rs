@@ -10,7 +10,7 @@ use redis_cluster_sim::internal::{
     CatalogueFinding, FindingProbe, Measurement, ReproductionOutcome,
 };
 use redis_cluster_sim::{Ending, Options, Seed, Silence, load, run};
-use sim_core::rules::Version;
+use sim_core::Version;
 
 use crate::common;
 use crate::support::project::Project;

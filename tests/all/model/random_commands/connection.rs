@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
-use sim_core::resp::{Args, args};
+use sim_core::{Args, args};
 use sim_engine::codec::write_command;
 
 /// A reply, with the type byte that introduced it.

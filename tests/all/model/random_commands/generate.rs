@@ -10,8 +10,7 @@
 //! | `#` | six random digits, as part of an argument |
 //! | `%5b` | the byte 0x5b, as part of an argument; `%` alone is the empty argument |
 
-use sim_core::resp::{Args, args};
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::{Args, RngPurpose, Seed, SmallRngStream, args};
 
 use super::undefined::Undefined;
 

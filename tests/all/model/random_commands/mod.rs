@@ -20,11 +20,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use sim_core::resp::args;
-use sim_core::rules::Version;
-use sim_servers::process::group::ProcessGroup;
-use sim_servers::process::ports;
-use sim_servers::process::server::Server;
+use sim_core::{Version, args};
+use sim_servers::process::{ProcessGroup, Server, ports};
 
 use crate::support::project::Project;
 use crate::support::real::wait_for;

@@ -1,6 +1,6 @@
 //! The commands that are not sent to a real server, because it is not a usable reference for them.
 
-use sim_core::resp::{Args, args};
+use sim_core::{Args, args};
 
 use super::connection::WireClient;
 use super::generate::RandomCommand;

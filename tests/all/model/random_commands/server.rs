@@ -1,6 +1,6 @@
 //! One side of the comparison: a master that owns every slot, and a subscriber to its events.
 
-use sim_core::resp::{Args, args};
+use sim_core::{Args, args};
 
 use super::connection::{WireClient, WireValue};
 use super::generate::RandomCommand;

@@ -1,10 +1,10 @@
 //! Compares `--cluster fix` on open slots, uncovered slots and slots with multiple owners.
 
-use sim_core::resp::args;
+use sim_core::args;
+use sim_servers::process::RespClient;
 
 use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};
-use sim_servers::process::client::RespClient;
 
 /// The slots that these tests break, each with a key or hash tag that maps to it.
 const OPEN: (u16, &str) = (0, "{06S}");

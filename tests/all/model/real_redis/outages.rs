@@ -4,9 +4,10 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use sim_advice::whatif::{TrialRunner, WhatifQuestion};
+use sim_advice::trial::TrialRunner;
+use sim_advice::whatif::WhatifQuestion;
 use sim_analysis::sweep::Distribution;
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::draft;
 
 use crate::support::real::{Binaries, Servers};

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use sim_advice::whatif::{Advice, Prediction, TrialRunner, WhatifQuestion};
-use sim_core::resp::args;
-use sim_core::time::Span;
+use sim_advice::trial::TrialRunner;
+use sim_advice::whatif::{Advice, Prediction, WhatifQuestion};
+use sim_core::{Span, args};
 use sim_scenario::draft;
+use sim_servers::process::RespClient;
 
 use crate::support::real::{Binaries, Servers};
-use sim_servers::process::client::RespClient;
 
 const NODES: usize = 6;
 /// A node timeout that is longer than any downtime in these tests, so that no automatic failover

@@ -9,8 +9,8 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-use sim_core::resp::Reply;
-use sim_servers::process::server;
+use sim_core::Reply;
+use sim_servers::process::LOG_FILE;
 
 use crate::support::real::{Binaries, Servers};
 
@@ -107,7 +107,7 @@ impl Cluster {
 
     /// Returns a node's log, across all of its restarts.
     fn log(&self, node: usize) -> String {
-        fs::read_to_string(self.servers.file(self.order[node], server::LOG_FILE)).expect("a log")
+        fs::read_to_string(self.servers.file(self.order[node], LOG_FILE)).expect("a log")
     }
 
     fn until(&self, what: &str, holds: impl FnMut() -> bool) {

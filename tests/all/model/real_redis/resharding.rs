@@ -1,10 +1,10 @@
 //! Compares `reshard` and `rebalance`, including their prompts, key migration and errors.
 
-use sim_core::resp::args;
+use sim_core::args;
+use sim_servers::process::RespClient;
 
 use super::{Comparison, three_masters};
 use crate::support::real::{Binaries, Servers};
-use sim_servers::process::client::RespClient;
 
 /// A hash tag for slot 0.
 const TAG: &str = "{06S}";

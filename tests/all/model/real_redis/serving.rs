@@ -2,7 +2,7 @@
 
 use crate::support::real::{Binaries, Servers, wait_for};
 use crate::support::served::{Client, Served, serve};
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 /// Returns the name of the simulated version that matches the real server.
 fn version_of(servers: &Servers) -> String {

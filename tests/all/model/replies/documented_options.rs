@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use sim_core::rules::Version;
+use sim_core::Version;
 use sim_node::config::Mode;
 
 use super::{ReplyHarness, client, split};

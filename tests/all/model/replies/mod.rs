@@ -11,16 +11,13 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use sim_core::id::Ids;
-use sim_core::resp::{Args, args};
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
-use sim_core::time::{Span, Wall};
+use sim_core::{Args, Ids, Seed, Span, Version, Wall, args};
 use sim_engine::codec::write_frame;
-use sim_node::Node;
 use sim_node::config::{Config, Mode};
-use sim_node::effect::{CallError, CallResult, Ctx, Effect, Exit, Input, LinkId, Outbox};
-use sim_node::process::{Boot, Disk, HostProperties};
+use sim_node::{
+    Boot, CallError, CallResult, Ctx, Disk, Effect, Exit, HostProperties, Input, LinkId, Node,
+    Outbox,
+};
 
 use crate::support::size::sample;
 

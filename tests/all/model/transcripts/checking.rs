@@ -1,6 +1,6 @@
 //! Recordings of `--cluster check`.
 
-use sim_core::slot::Slot;
+use sim_core::Slot;
 
 use super::{as_described, same_output};
 use crate::support::toy_cluster::ToyCluster;

@@ -1,9 +1,8 @@
 //! Recordings of redis-cli without `--cluster`, replayed against simulated nodes.
 
-use sim_core::resp::{Reply, args};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::{CliStatus, Invocation};
+use sim_core::{Reply, Span, args};
+use sim_engine::NodeNo;
+use sim_engine::redis_cli::{CliStatus, Invocation};
 
 use super::compare_texts;
 use crate::support::terminal_cluster::TerminalCluster;

@@ -1,6 +1,6 @@
 //! Recordings of `--cluster create`.
 
-use sim_core::slot::Slot;
+use sim_core::Slot;
 
 use super::same_creation;
 use crate::support::size::sample;

@@ -1,7 +1,6 @@
 //! Recordings of `--cluster fix`.
 
-use sim_core::resp::Reply;
-use sim_core::slot::Slot;
+use sim_core::{Reply, Slot};
 
 use super::{as_described, same_output};
 use crate::support::toy_cluster::ToyCluster;

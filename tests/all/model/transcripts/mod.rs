@@ -16,12 +16,12 @@ use crate::support::masking::help_names;
 use crate::support::size::sample;
 use crate::support::toy_cluster::ToyCluster;
 use crate::support::transcript::Transcript;
-use sim_engine::redis_cli::{ExitCode, executor, run};
+use sim_engine::redis_cli::{ExitCode, run, run_ready};
 
 /// Runs the recorded command against the mock cluster and returns the exit code.
 fn replay(name: &str, transcript: &Transcript, toy: &mut ToyCluster) -> u8 {
     toy.typed = transcript.typed.clone();
-    let outcome = executor::run_ready(run(toy, &transcript.shell, &transcript.words));
+    let outcome = run_ready(run(toy, &transcript.shell, &transcript.words));
     let ExitCode(exit) = outcome.unwrap_or_else(|stuck| panic!("{name}: {stuck}"));
     exit
 }

@@ -1,8 +1,7 @@
 //! Recordings of `--cluster reshard` and `--cluster rebalance`.
 
-use sim_core::resp::Reply;
-use sim_core::slot::Slot;
-use sim_engine::redis_cli::{CliRunError, executor, run};
+use sim_core::{Reply, Slot};
+use sim_engine::redis_cli::{CliRunError, run, run_ready};
 
 use super::{as_described, same_output};
 use crate::support::size::sample;
@@ -58,7 +57,7 @@ fn piped_answers_are_lost_2_9() {
     toy.introduce_all();
     toy.typed = Typed::Pipe(b"2\nd8012c25d37199bd64128028892c4c2a70f79ac2\nall\nyes\n".to_vec());
     let words: Vec<String> = transcript.words[..3].to_vec();
-    let outcome = executor::run_ready(run(&mut toy, &transcript.shell, &words));
+    let outcome = run_ready(run(&mut toy, &transcript.shell, &words));
     let question = "What is the receiving node ID?".to_owned();
     assert_eq!(outcome, Err(CliRunError::PromptAtEof(question)));
 }

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 use super::{as_described, same_output};
 use crate::support::size::sample;

@@ -7,16 +7,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use sim_core::resp::args;
-use sim_core::rng::Seed;
-use sim_core::rules::Version;
-use sim_core::rules::version::Release;
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::{CliStatus, Invocation};
-use sim_engine::redis_cli::{ExitCode, ShellEnvironment, split_args};
-use sim_engine::simulation::Simulation;
-use sim_engine::world::{NodeSetup, ProcessStatus, Setup, World};
+use sim_core::text::split_args;
+use sim_core::{Release, Seed, Span, Time, Version, Wall, args};
+use sim_engine::redis_cli::{CliStatus, ExitCode, Invocation, ShellEnvironment};
+use sim_engine::{NodeNo, NodeSetup, ProcessStatus, Setup, Simulation, World};
 use sim_node::config::{Config, Mode};
 
 use crate::common;

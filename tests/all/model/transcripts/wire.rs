@@ -1,6 +1,6 @@
 //! Checks which commands redis-cli sends to which nodes, and in what order.
 
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 use super::replay;
 use crate::support::toy_cluster::{ToyCluster, ToyNode, Typed};

@@ -7,12 +7,11 @@ mod search;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use sim_analysis::report::sweep::SweepReport;
+use sim_analysis::report::SweepReport;
 use sim_analysis::sweep;
-use sim_core::rng::Seed;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence};
-use sim_scenario::{condition, schema, step};
+use sim_core::Seed;
+use sim_runner::{Ending, Options, Silence};
+use sim_scenario::{condition, step};
 
 use crate::common;
 use crate::support::process::sim_command;
@@ -212,7 +211,7 @@ fn help_finds_every_scenario_key() {
     project.sim("help script.auto-wait").assert(0, &["cluster settles", "sim man steps"]);
     project.sim("help cluster.auto-wait").assert(2, &["has no page"]);
 
-    let schema = schema::schema();
+    let schema = sim_scenario::schema();
     let tables = schema["$defs"].as_object().unwrap().values().chain([&schema]);
     let keys = tables.filter_map(|table| table["properties"].as_object()).flatten();
     // The help of a command takes precedence.
@@ -276,7 +275,7 @@ fn every_step_and_condition_is_described() {
 
 #[test]
 fn every_key_is_described() {
-    let schema = schema::schema();
+    let schema = sim_scenario::schema();
     let tables = schema["$defs"].as_object().unwrap().values().chain([&schema]);
     for key in
         tables.filter_map(|table| table["properties"].as_object()).flatten().map(|(key, _)| key)
@@ -298,8 +297,7 @@ fn every_example_scenario_runs_to_completion() {
                 Ok(plan) => plan,
                 Err(rejected) => panic!("{}", rejected.render()),
             };
-            let summary =
-                sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary;
+            let summary = sim_runner::run(&plan, &Options::default(), &mut Silence).summary;
             assert_eq!(summary.ending, Ending::Done, "{example}\n{:?}", summary.failure);
         }
     }
@@ -441,7 +439,8 @@ fn the_sweep_json_example_is_current() {
 
 #[test]
 fn the_example_steps_in_the_schema_are_valid() {
-    let shown = schema::schema()["$defs"]["ScriptTable"]["properties"]["steps"]["examples"].take();
+    let shown =
+        sim_scenario::schema()["$defs"]["ScriptTable"]["properties"]["steps"]["examples"].take();
     let steps = shown[0].to_string();
     assert!(steps.contains("abort after") && steps.contains("in background"), "{steps}");
     let tables = "[cluster]\nmasters = 3\n[[workload]]\nname = \"shop\"\n";

@@ -8,16 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::{ControlFlow, RangeInclusive};
 
-use sim_core::resp::{Args, Reply, args};
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::data::{DataRecord, KeyName};
-use sim_engine::world::{ClientEvent, World};
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::profile::Profile;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Record, RecordEvent, Silence, Sink};
+use sim_core::{Args, Reply, RngPurpose, Seed, SmallRngStream, Span, args};
+use sim_engine::{ClientEvent, DataRecord, NodeNo, World};
+use sim_fuzz::{Campaign, Profile};
+use sim_node::KeyName;
+use sim_runner::{Ending, Options, Record, RecordEvent, Silence, Sink};
 use sim_scenario::plan::Plan;
 
 use crate::support::size::{extended, scaled};
@@ -309,13 +304,12 @@ fn compare_on_the_model(seeds: impl IntoIterator<Item = u64>) {
 
         let options = Options { without_logs: true, ..Options::default() };
         let mut acks = Acknowledgements::default();
-        let mut finished =
-            sim_runner::execution::run(&plan, &options.clone().check_invariants(), &mut acks);
+        let mut finished = sim_runner::run(&plan, &options.clone().check_invariants(), &mut acks);
         assert_eq!(finished.summary.ending, Ending::Done, "{:?}\n{text}", finished.summary.failure);
         comparison.add(&text, &finished.report.unwrap().data, &acks, &mut finished.world);
 
         if seed % 10 == 0 {
-            let unobserved = sim_runner::execution::run(&plan, &options, &mut Silence);
+            let unobserved = sim_runner::run(&plan, &options, &mut Silence);
             assert_eq!(unobserved.summary.fingerprint, finished.summary.fingerprint, "{text}");
         }
     }

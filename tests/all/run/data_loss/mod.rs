@@ -2,11 +2,9 @@
 
 pub mod closed_loop;
 
-use sim_engine::invariants::{Invariant, Report};
-use sim_engine::network::NodeNo;
-use sim_engine::world::data::DropCause;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence};
+use sim_engine::{Invariant, NodeNo, Report};
+use sim_node::DropCause;
+use sim_runner::{Ending, Options, Silence};
 
 use crate::common::three_masters;
 use crate::support::project::{Finished, Project, unwrapped};
@@ -32,8 +30,7 @@ fn scenario(config: &str, cluster: &str, steps: &str) -> String {
 fn check(config: &str, cluster: &str, steps: &str) -> Report {
     let plan =
         sim_scenario::load("test", scenario(config, cluster, steps).as_bytes(), &[]).unwrap();
-    let finished =
-        sim_runner::execution::run(&plan, &Options::default().check_invariants(), &mut Silence);
+    let finished = sim_runner::run(&plan, &Options::default().check_invariants(), &mut Silence);
     assert_eq!(finished.summary.ending, Ending::Done, "{:?}", finished.summary.failure);
     finished.report.unwrap()
 }

@@ -1,10 +1,8 @@
 //! Tests of correct behaviour that resembles a violation, and of the preconditions of checks.
 
-use sim_core::rng::Seed;
-use sim_engine::invariants::Invariant;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::profile::Profile;
-use sim_fuzz::trial;
+use sim_core::Seed;
+use sim_engine::Invariant;
+use sim_fuzz::{Campaign, Profile, trial};
 
 use super::check_invariants;
 use super::properties::{ids, three_shards};

@@ -5,19 +5,13 @@ use std::rc::Rc;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
-use sim_core::id::Ids;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_engine::invariants::{Invariant, PropertyChecker};
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
-use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_engine::world::{Fault, View};
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::profile::Profile;
-use sim_fuzz::trial;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_core::{Ids, Seed, Span};
+use sim_engine::{
+    Fault, Invariant, NodeNo, Observer, Paths, PropertyChecker, RecordPayload, Subscription, View,
+    WorldRecord,
+};
+use sim_fuzz::{Campaign, Profile, trial};
+use sim_runner::{Options, Silence};
 
 use super::check_invariants;
 use super::properties::{ids, three_shards};
@@ -120,7 +114,7 @@ fn harmless_faults_change_no_verdict_of_a_generated_case() {
         let pair =
             Rc::new(RefCell::new(CheckerPair { checkers: [checker(), checker()], records: 0 }));
         let options = Options { without_logs: true, ..Options::default() };
-        let end = sim_runner::execution::run_watched(
+        let end = sim_runner::run_watched(
             &plan,
             &options,
             &mut Silence,

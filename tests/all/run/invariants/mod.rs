@@ -4,9 +4,8 @@ mod false_alarms;
 mod harmless_faults;
 mod properties;
 
-use sim_engine::invariants::{Exemption, Invariant, Report};
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_engine::{Exemption, Invariant, Report};
+use sim_runner::{Options, Silence};
 
 use crate::common;
 use crate::support::size::sample;
@@ -20,7 +19,7 @@ fn run_with_workload(steps: &str, appendonly: bool) -> Report {
     );
     let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
     let options = Options { judged: true, ..Options::default() };
-    sim_runner::execution::run(&plan, &options, &mut Silence).report.unwrap()
+    sim_runner::run(&plan, &options, &mut Silence).report.unwrap()
 }
 
 fn violation_ids(report: &Report, invariant: Invariant) -> Vec<&'static str> {
@@ -69,7 +68,7 @@ fn migrate_copy_leaves_two_copies_of_a_key() {
 fn check_invariants(text: &str) -> Report {
     let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
     let options = Options { judged: true, ..Options::default() };
-    sim_runner::execution::run(&plan, &options, &mut Silence).report.unwrap()
+    sim_runner::run(&plan, &options, &mut Silence).report.unwrap()
 }
 
 /// Runs `steps` on `masters` masters with one replica each, and returns the invariant report.

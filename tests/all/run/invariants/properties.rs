@@ -1,8 +1,7 @@
 //! Tests of the four end-to-end properties.
 
-use sim_engine::invariants::{Exemption, Invariant, Report};
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_engine::{Exemption, Invariant, Report};
+use sim_runner::{Options, Silence};
 
 use super::check_invariants;
 
@@ -130,8 +129,7 @@ fn untested_invariant_does_not_hold() {
         let expect = format!("expect invariant {invariant} holds");
         let text = three_shards(1, "", &[steps, &["expect invariants hold", &expect]].concat());
         let plan = sim_scenario::load("test", text.as_bytes(), &[]).unwrap();
-        let failure =
-            sim_runner::execution::run(&plan, &Options::default(), &mut Silence).summary.failure;
+        let failure = sim_runner::run(&plan, &Options::default(), &mut Silence).summary.failure;
         assert_eq!(failure.is_some(), expected.is_some(), "{steps:?}: {failure:?}");
         if let Some((failure, reason)) = failure.zip(expected) {
             assert_eq!(failure.message, format!("invariant `{invariant}` was not tested"));

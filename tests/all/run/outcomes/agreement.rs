@@ -2,14 +2,10 @@
 
 use serde_json::Value;
 use sim_analysis::trace::Trace;
-use sim_analysis::trace::format::duration;
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::profile::Profile;
-use sim_fuzz::trial;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_core::{Seed, Span};
+use sim_fuzz::{Campaign, Profile, trial};
+use sim_runner::{Options, Silence};
+use sim_scenario::durations::duration;
 
 use super::{record, scenario};
 use crate::support::project::Project;

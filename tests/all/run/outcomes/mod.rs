@@ -3,9 +3,8 @@
 mod agreement;
 
 use sim_analysis::trace::Trace;
-use sim_engine::service::{Downtime, ServiceRecord};
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence};
+use sim_engine::{Downtime, ServiceRecord};
+use sim_runner::{Ending, Options, Silence};
 
 use crate::support::project::{Finished, Project};
 

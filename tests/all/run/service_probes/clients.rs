@@ -5,12 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use sim_advice::trial::key_in;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::slot::Slot;
-use sim_core::time::{Span, Time};
-use sim_engine::network::graph::Paths;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{ClientEvent, ClientNo};
+use sim_core::{Args, Reply, Slot, Span, Time, args};
+use sim_engine::{ClientEvent, ClientNo, NodeNo, Paths, Site};
 use sim_servers::virtual_time::ClientNetwork;
 
 use crate::run::service_probes::scenario::ProbedScenario;

@@ -3,11 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use sim_core::resp::Reply;
-use sim_core::slot::Slot;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, ServiceHistory, ServiceRecord, SlotService, StaleMasterPeriod};
+use sim_core::{Reply, Slot, Time};
+use sim_engine::{NodeNo, ServiceHistory, ServiceRecord, SlotService, StaleMasterPeriod};
+use sim_node::Access;
 
 use crate::run::service_probes::clients::{ProbingClients, Request, Round};
 use crate::run::service_probes::oracle::{Client, Sight, State, sides};

@@ -11,12 +11,10 @@ use std::cell::RefCell;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::rc::Rc;
 
-use sim_core::time::{Span, Time};
-use sim_engine::service::{ServiceLog, ServiceRecord};
-use sim_engine::simulation::Simulation;
-use sim_fuzz::profile::Profile;
-use sim_runner::options::{Options, Sampler};
-use sim_runner::record::Silence;
+use sim_core::{Span, Time};
+use sim_engine::{ServiceLog, ServiceRecord, Simulation};
+use sim_fuzz::Profile;
+use sim_runner::{Options, Sampler, Silence};
 
 use crate::support::size::extended;
 use clients::ProbingClients;
@@ -55,7 +53,7 @@ fn probe(scenario: &ProbedScenario) -> (ProbingClients, ServiceRecord) {
     let clients = ProbingClients::new(scenario);
     let mut sampler = ProbeSampler { clients, now: Time::ZERO, due: Time::ZERO };
     let options = Options { without_logs: true, ..Options::default() };
-    let finished = sim_runner::execution::run_sampled(
+    let finished = sim_runner::run_sampled(
         &scenario.plan,
         &options,
         &mut Silence,
@@ -68,9 +66,9 @@ fn probe(scenario: &ProbedScenario) -> (ProbingClients, ServiceRecord) {
 
 fn assert_observers_keep_the_fingerprint(scenario: &ProbedScenario) {
     let options = Options { without_logs: true, ..Options::default() };
-    let plain = sim_runner::execution::run(&scenario.plan, &options, &mut Silence);
+    let plain = sim_runner::run(&scenario.plan, &options, &mut Silence);
     let log = Box::new(ServiceLog::default());
-    let observed = sim_runner::execution::run_watched(
+    let observed = sim_runner::run_watched(
         &scenario.plan,
         &options.check_invariants(),
         &mut Silence,

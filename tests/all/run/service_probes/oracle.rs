@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use sim_core::resp::Reply;
-use sim_core::slot::Slot;
-use sim_engine::network::graph::Paths;
-use sim_engine::network::{NodeNo, Site};
+use sim_core::{Reply, Slot};
+use sim_engine::{NodeNo, Paths, Site};
 use sim_scenario::listing::NodeLine;
 
 use crate::run::service_probes::clients::{Request, Round, Survey};

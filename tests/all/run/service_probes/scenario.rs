@@ -1,10 +1,7 @@
 //! Generates the fuzzer's test cases, with further settings and faults that affect clients.
 
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::slot::{Slot, split_evenly};
-use sim_core::time::{Span, Time};
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::profile::{Profile, RandomisedSetting};
+use sim_core::{RngPurpose, Seed, Slot, SmallRngStream, Span, Time, split_evenly};
+use sim_fuzz::{Campaign, Profile, RandomisedSetting};
 use sim_scenario::plan::Plan;
 
 const VERSIONS: [&str; 7] =

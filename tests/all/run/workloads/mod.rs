@@ -4,10 +4,9 @@ use std::ops::ControlFlow;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{ClientOutage, Counter, WorkloadSummary};
-use sim_runner::record::{Ending, Record, RecordEvent, Sink};
+use sim_core::{Span, Time};
+use sim_engine::{ClientOutage, Counter, NodeNo, WorkloadSummary};
+use sim_runner::{Ending, Record, RecordEvent, Sink};
 
 use crate::common;
 use crate::support::size::sample;
@@ -45,9 +44,7 @@ fn run_passing(text: &str, seed: u64) -> WorkloadLog {
     let plan = sim_scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
         .unwrap_or_else(|error| panic!("{}", error.render()));
     let mut sink = WorkloadLog::default();
-    let summary =
-        sim_runner::execution::run(&plan, &sim_runner::options::Options::default(), &mut sink)
-            .summary;
+    let summary = sim_runner::run(&plan, &sim_runner::Options::default(), &mut sink).summary;
     assert_eq!(summary.ending, Ending::Done, "seed {seed}: {:?}", summary.failure);
     sink
 }
@@ -64,9 +61,7 @@ fn failure(text: &str, seed: u64) -> (Ending, String) {
     let plan = sim_scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
         .unwrap_or_else(|error| panic!("{}", error.render()));
     let mut sink = WorkloadLog::default();
-    let summary =
-        sim_runner::execution::run(&plan, &sim_runner::options::Options::default(), &mut sink)
-            .summary;
+    let summary = sim_runner::run(&plan, &sim_runner::Options::default(), &mut sink).summary;
     let failure = summary.failure.map(|failure| failure.label).unwrap_or_default();
     (summary.ending, failure)
 }

@@ -2,12 +2,11 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::Simulation;
-use sim_engine::workload::{ClientGroups, Pace, WorkloadDriver, WorkloadSettings, WorkloadSummary};
-use sim_engine::world::Setup;
+use sim_core::{Seed, Span, Time};
+use sim_engine::{
+    ClientGroups, NodeNo, Pace, Setup, Simulation, WorkloadDriver, WorkloadSettings,
+    WorkloadSummary,
+};
 use sim_node::config::Config;
 
 use super::{cluster, summaries};

@@ -8,8 +8,7 @@ pub mod timing;
 mod verdicts;
 mod warnings;
 
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence, Summary};
+use sim_runner::{Ending, Options, Silence, Summary};
 use sim_scenario::plan::Plan;
 
 /// Returns a plan for three masters with a replica each. The key `foo` belongs to 7002 and 7005.
@@ -25,7 +24,7 @@ pub fn plan(settings: &str, steps: &[&str]) -> Plan {
 }
 
 pub fn run_on_model(plan: &Plan) -> Summary {
-    sim_runner::execution::run(plan, &Options::default(), &mut Silence).summary
+    sim_runner::run(plan, &Options::default(), &mut Silence).summary
 }
 
 /// Returns true if the last step passes. All other steps must.

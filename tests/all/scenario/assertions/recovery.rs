@@ -2,13 +2,11 @@
 
 use redis_cluster_sim::internal::world_of;
 use redis_cluster_sim::{Cluster, Span};
-use sim_core::slot::{Slot, split_evenly};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{ProcessStatus, World};
-use sim_runner::execution::query_would_pass;
+use sim_core::{Slot, split_evenly};
+use sim_engine::{NodeNo, ProcessStatus, Site, World};
 use sim_runner::interpreter::ClusterView as _;
-use sim_runner::simulator::view::WorldView;
-use sim_scenario::hash_tag::hash_tag;
+use sim_runner::{WorldView, query_would_pass};
+use sim_scenario::hash_tag;
 use sim_scenario::plan::Plan;
 use sim_scenario::query::{ClientQuery, QueryTarget};
 

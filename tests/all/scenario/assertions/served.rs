@@ -1,8 +1,8 @@
 //! `cluster is healthy` and `slots are served` hold only if clients can write.
 
 use redis_cluster_sim::{Cluster, Seed, Span};
-use sim_core::rng::RngPurpose;
-use sim_runner::record::Summary;
+use sim_core::RngPurpose;
+use sim_runner::Summary;
 use sim_scenario::plan::Plan;
 
 use crate::scenario::assertions::{last_step_passes, plan, run_on_model};

@@ -1,7 +1,7 @@
 //! Every form of assertion, and its negation, on five clusters. The verdicts follow from "Waits and
 //! assertions" and "Replies" in the manual.
 
-use sim_runner::record::Summary;
+use sim_runner::Summary;
 use sim_scenario::plan::Plan;
 
 use crate::scenario::assertions::{last_step_passes, plan, run_on_model};

@@ -1,8 +1,7 @@
 //! Assertions during which the cluster changes.
 
-use sim_core::time::{Span, Time};
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Silence, Summary};
+use sim_core::{Span, Time};
+use sim_runner::{Ending, Options, Silence, Summary};
 use sim_scenario::plan::Plan;
 
 use crate::scenario::assertions::{last_step_passes, plan, run_on_model};
@@ -113,10 +112,7 @@ fn a_wait_for_a_reply_ends_at_the_requested_stop_or_at_its_timeout() {
     for fault in ["wait 1ms", "pause 7002"] {
         for (limit, ending) in [("1s", Ending::TIMED_OUT), ("9s", Ending::Stopped)] {
             let plan = plan("", &[fault, &format!("wait until get foo = 1 within {limit}")]);
-            assert_eq!(
-                sim_runner::execution::run(&plan, &options, &mut Silence).summary.ending,
-                ending
-            );
+            assert_eq!(sim_runner::run(&plan, &options, &mut Silence).summary.ending, ending);
         }
     }
 }

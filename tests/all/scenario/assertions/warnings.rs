@@ -1,9 +1,7 @@
 //! Warnings about assertions that pass without evidence, at Redis's default node timeout.
 
-use sim_runner::execution::Finished;
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
 use sim_runner::warnings::{self, CollectOptions};
+use sim_runner::{Finished, Options, Silence};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Command, Step};
@@ -100,7 +98,7 @@ const SOUND: &[&str] = &[
 
 fn run_with_warnings(plan: &Plan) -> (Finished, Vec<Diagnostic>) {
     let (finished, found) = warnings::collect(&mut Silence, CollectOptions::default(), |sink| {
-        sim_runner::execution::run(plan, &Options::default(), sink)
+        sim_runner::run(plan, &Options::default(), sink)
     });
     (finished, found.warnings)
 }

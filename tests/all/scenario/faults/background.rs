@@ -1,6 +1,6 @@
 //! Tests of delayed and temporary faults, which run concurrently with the script.
 
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use super::{CLUSTER, assert_fails, assert_passes};
 

@@ -1,7 +1,7 @@
 //! Tests that overlapping faults all take effect, and that ending one fault leaves the others in
 //! place.
 
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use super::{CLUSTER, assert_fails, assert_passes};
 

@@ -1,6 +1,6 @@
 //! A step means the same with `after` as it does after a `wait`.
 
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use crate::common;
 use crate::scenario::faults::{CLUSTER, assert_passes, run};

@@ -1,6 +1,6 @@
 //! Tests of what stays on disk after a kill, a power loss or a restore from a snapshot.
 
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use super::{assert_fails, assert_passes, run};
 use crate::common;

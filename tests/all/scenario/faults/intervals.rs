@@ -4,11 +4,9 @@
 
 use proptest::prelude::*;
 
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::disk::DurationModel;
-use sim_engine::world::{ProcessStatus, World};
-use sim_runner::session::LiveSession;
+use sim_core::Span;
+use sim_engine::{DurationModel, NodeNo, ProcessStatus, World};
+use sim_runner::LiveSession;
 
 const NODES: u32 = 3;
 const LONGEST: u64 = 12;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use super::{CLUSTER, assert_passes, run};
 use crate::common;

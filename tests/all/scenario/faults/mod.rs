@@ -12,7 +12,7 @@ mod reboot;
 
 use std::sync::LazyLock;
 
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use crate::common;
 

@@ -1,6 +1,6 @@
 //! Tests of the `reboot` step, which shuts a machine down cleanly and starts it again later.
 
-use sim_runner::record::Ending;
+use sim_runner::Ending;
 
 use super::{CLUSTER, assert_fails, assert_passes};
 

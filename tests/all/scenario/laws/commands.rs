@@ -1,11 +1,9 @@
 //! Every command of `sim` accepts a script that `sim run` passes, and gives it the same meaning.
 
-use sim_core::rng::Seed;
-use sim_fuzz::BaseScenario;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::profile::Profile;
-use sim_runner::session::LiveSession;
-use sim_scenario::file::ScenarioFile;
+use sim_core::Seed;
+use sim_fuzz::{BaseScenario, Campaign, Profile};
+use sim_runner::LiveSession;
+use sim_scenario::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{CliRunMode, Command, Step, StepKind};
 

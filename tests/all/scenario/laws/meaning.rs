@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::Span;
+use sim_engine::NodeNo;
 use sim_scenario::plan::{Plan, PlannedStep, auto_wait};
 use sim_scenario::step::{
     CliRunMode, Command, ContainerRules, PodAction, ProcessAction, RedisCli, Step,

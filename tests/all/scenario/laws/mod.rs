@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::fmt::{Debug, Display, Write as _};
 
 use rayon::prelude::*;
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
+use sim_core::{RngPurpose, Seed, SmallRngStream};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 

@@ -2,11 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use sim_core::rng::Seed;
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Record, RecordEvent, Sink};
+use sim_core::Seed;
+use sim_engine::{NodeNo, ProcessStatus};
+use sim_runner::{Ending, Options, Record, RecordEvent, Sink};
 use sim_scenario::diagnostic::render;
 use sim_scenario::plan::Plan;
 
@@ -46,7 +44,7 @@ impl Outcome {
     pub fn of(plan: &Plan, seed: Seed) -> Outcome {
         let mut terminal = Terminal("\n".to_owned());
         let options = Options { seed: Some(seed), ..Options::default() };
-        let finished = sim_runner::execution::run(plan, &options, &mut terminal);
+        let finished = sim_runner::run(plan, &options, &mut terminal);
         let is_running = |&node: &NodeNo| finished.world.status(node) != ProcessStatus::Down;
         Outcome {
             failure: finished.summary.failure.as_ref().map(|error| render(&plan.source, error)),

@@ -1,9 +1,8 @@
 //! Compares what every node prints after `cluster settles` with what it prints ten node timeouts later.
 
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Sink, Summary};
 use sim_runner::report::snapshot;
+use sim_runner::{Ending, Options, Sink, Summary};
 use sim_scenario::plan::Plan;
 
 use crate::support::fault_steps::RandomFaults;
@@ -81,7 +80,7 @@ pub fn assert_final(verdicts: &[Verdict]) {
 
 fn check_on_model(seeds: std::ops::Range<u64>) {
     let execute = |plan: &Plan, sink: &mut dyn Sink| {
-        Some(sim_runner::execution::run(plan, &Options::default(), sink).summary)
+        Some(sim_runner::run(plan, &Options::default(), sink).summary)
     };
     let check_seed = |seed: u64| check(seed, VERSIONS[seed as usize % VERSIONS.len()], &execute);
     assert_final(&seeds.into_par_iter().map(check_seed).collect::<Vec<_>>());

@@ -3,11 +3,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use sim_core::id::Ids;
-use sim_core::rules::Version;
-use sim_engine::world::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_core::{Ids, Version};
+use sim_engine::{Observer, RecordPayload, Subscription, WorldRecord};
+use sim_runner::{Options, Silence};
 
 use crate::support::project::{Project, unwrapped};
 use crate::support::size::sample;
@@ -41,12 +39,8 @@ fn saves_and_changes(version: &str, settings: &str, step: &str) -> (u32, u64) {
     let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap();
     let saves = Rc::new(RefCell::new(SaveCounter::default()));
     let observer = Box::new(Rc::clone(&saves));
-    let finished = sim_runner::execution::run_watched(
-        &plan,
-        &Options::default(),
-        &mut Silence,
-        Some(observer),
-    );
+    let finished =
+        sim_runner::run_watched(&plan, &Options::default(), &mut Silence, Some(observer));
 
     let buses = plan.roster.all().map(|node| finished.world.node(node).unwrap().cluster().unwrap());
     let changes = buses.map(|bus| bus.table.revision() + bus.slots.revision()).sum();

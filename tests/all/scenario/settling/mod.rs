@@ -4,7 +4,7 @@ pub mod final_state;
 mod formed;
 
 use redis_cluster_sim::{Cluster, Seed, Span};
-use sim_runner::record::Summary;
+use sim_runner::Summary;
 use sim_scenario::plan::Plan;
 
 use crate::scenario::assertions::{plan, run_on_model};

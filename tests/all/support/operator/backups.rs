@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use sim_core::rng::{RngPurpose, Seed};
+use sim_core::{RngPurpose, Seed};
 
 use super::cluster::{Backend, TestCluster};
 use super::reader::Habits;

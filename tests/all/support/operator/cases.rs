@@ -1,7 +1,7 @@
 //! Closed loops for histories in which the obvious repair loses keys.
 
 use sim_advice::trial::key_in;
-use sim_core::slot::Slot;
+use sim_core::Slot;
 
 use super::cluster::{Backend, TestCluster};
 use super::snapshot::Snapshot;

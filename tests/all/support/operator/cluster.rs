@@ -9,12 +9,11 @@ use std::ops::ControlFlow;
 
 use sim_advice::diagnosis::Diagnosis;
 use sim_advice::trial::key_in;
-use sim_core::slot::Slot;
+use sim_core::Slot;
 use sim_fuzz::trial::load;
-use sim_runner::options::Options;
-use sim_runner::record::{Job, Record, RecordEvent, Sink};
-use sim_scenario::file::{ScenarioFile, ScriptTable};
+use sim_runner::{Job, Options, Record, RecordEvent, Sink};
 use sim_scenario::plan::Plan;
+use sim_scenario::{ScenarioFile, ScriptTable};
 
 use super::live::LiveRun;
 use super::snapshot::{Server, Snapshot, StoppedNode, Values, own_entry};
@@ -229,7 +228,7 @@ impl<'b> TestCluster<'b> {
         let position = self.steps.len();
         let options = Options { without_logs: true, ..Options::default() };
         self.live = Some(self.replay(|plan, sink| {
-            LiveRun::new(plan, sim_runner::execution::run(plan, &options, sink).world, position)
+            LiveRun::new(plan, sim_runner::run(plan, &options, sink).world, position)
         }));
     }
 

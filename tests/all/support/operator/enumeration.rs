@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use sim_runner::record::Sink;
+use sim_runner::Sink;
 use sim_scenario::plan::Plan;
 
 use super::cache::{Cache, normalised};

@@ -1,13 +1,10 @@
 //! Continues a simulation in place, which is much faster than a replay of its script.
 
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::{CliStatus, Invocation};
-use sim_engine::simulation::Simulation;
-use sim_engine::world::{Fault, World};
+use sim_core::{Seed, Span};
+use sim_engine::redis_cli::{CliStatus, Invocation};
+use sim_engine::{Fault, NodeNo, Simulation, World};
+use sim_runner::WorldView;
 use sim_runner::interpreter::{ClusterView, KeyValue};
-use sim_runner::simulator::view::WorldView;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::duration;
 

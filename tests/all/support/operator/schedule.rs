@@ -1,13 +1,9 @@
 //! Breaks clusters with the fuzzer's schedules, which are independent of the adviser's histories.
 
 use sim_advice::diagnosis::Problem;
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::Span;
-use sim_fuzz::campaign::Campaign;
-use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::profile::Profile;
-use sim_fuzz::real_server::FuzzedServer;
-use sim_scenario::file::ScriptStep;
+use sim_core::{RngPurpose, Seed, Span};
+use sim_fuzz::{Campaign, FaultKind, FuzzedServer, Profile};
+use sim_scenario::ScriptStep;
 
 use super::cluster::{Backend, GENERATIONS, TestCluster};
 use super::snapshot::Snapshot;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use sim_core::slot::Slot;
+use sim_core::Slot;
 
 /// The value of each key.
 pub type Values = Vec<u8>;

@@ -1,6 +1,6 @@
 //! The states of three shards with one replica each, and a history that leads to each state.
 
-use sim_core::rng::{RngPurpose, Seed};
+use sim_core::{RngPurpose, Seed};
 
 use super::cluster::{Backend, TestCluster};
 use super::snapshot::{Snapshot, Values};

@@ -1,7 +1,6 @@
 //! Command handlers of the mock servers.
 
-use sim_core::resp::{Args, Reply};
-use sim_core::slot::Slot;
+use sim_core::{Args, Reply, Slot};
 
 use super::{ToyCluster, ToyNode};
 

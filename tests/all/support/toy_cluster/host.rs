@@ -1,7 +1,6 @@
 //! Implements the `Host` trait for the mock cluster.
 
-use sim_core::resp::{Args, Reply};
-use sim_core::time::{Span, Wall};
+use sim_core::{Args, Reply, Span, Wall};
 use sim_engine::redis_cli::{Address, Connection, ConnectionLost, Echo, Host, OutputStream};
 
 use super::answers::text_of;

@@ -10,8 +10,7 @@ mod host;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use sim_core::resp::{Args, Reply};
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{Args, Reply, Slot, SlotSet};
 
 use super::glibc_rand::GlibcRand;
 

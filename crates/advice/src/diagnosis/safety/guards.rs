@@ -16,12 +16,10 @@ use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview, UnsafeStep};
 use crate::diagnosis::shards::BrokenShard;
 use crate::diagnosis::{Diagnosis, Problem, Safeguard, SafetyTest, is_slotless_master};
 use crate::remedy::{Action, CommandFormatter};
-use sim_core::id::NodeId;
-use sim_core::rules::Version;
-use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::{NodeId, SLOTS, SlotSet, Version};
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
-use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
+use sim_store::keys::CLUSTER_HAS_DATABASES;
 
 /// With more masters than this, one command checks all of them.
 const INDIVIDUAL_CHECKS_MAX: usize = 10;

@@ -6,8 +6,7 @@ use std::net::SocketAddr;
 use crate::diagnosis::Diagnosis;
 use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview};
 use crate::remedy::{Action, FailoverOption};
-use sim_core::id::NodeId;
-use sim_core::slot::SlotSet;
+use sim_core::{NodeId, SlotSet};
 use sim_scenario::listing::ListedNode;
 
 /// A way to erase keys, or to put them out of the clients' reach.
@@ -103,7 +102,7 @@ impl SafetyReview<'_> {
                 ],
                 None => self.replicate_hazards(*node, *master),
             },
-            Action::Forget { id, .. } | Action::ForgetEverywhere { id, .. } => {
+            Action::ForgetEverywhere { id, .. } => {
                 match self.broken_shards.iter().position(|shard| shard.master.id == *id) {
                     // This lowers the quorum. The hazards of its slots come with their assignment.
                     Some(shard) => Hazard::of_shard_repair(shard),

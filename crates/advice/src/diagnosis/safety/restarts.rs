@@ -2,8 +2,7 @@
 
 use crate::diagnosis::Diagnosis;
 use crate::diagnosis::safety::copies::{info, key_count};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::SLOTS;
+use sim_core::{SLOTS, SharedSort};
 use sim_scenario::listing::ListedNode;
 
 /// A master is sparse if another has more than this many times its keys per slot. Hash tags often

@@ -8,7 +8,7 @@ use crate::report::diagnosis::safeguards::withheld_restart;
 use crate::report::diagnosis::{DiagnosisReport, placement, words};
 use crate::report::words::access_reminder;
 use sim_analysis::trace::format::capitalize;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 /// A paragraph, and the commands that follow it.
 pub(in crate::report) type AdviceParagraph = (String, Vec<String>);
@@ -22,8 +22,8 @@ const ALLOW_WRITES: &str = "Until the keys have moved, set `min-replicas-to-writ
 /// Everything that the operator has to read and type for one or more findings, in order.
 pub(in crate::report) struct Fix {
     /// The numbers of the findings, starting at 1.
-    pub numbers: Vec<usize>,
-    pub paragraphs: Vec<AdviceParagraph>,
+    pub(crate) numbers: Vec<usize>,
+    pub(crate) paragraphs: Vec<AdviceParagraph>,
 }
 
 /// Ends a sentence with a colon if commands follow.

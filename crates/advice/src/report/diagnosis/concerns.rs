@@ -8,7 +8,7 @@ use crate::diagnosis::{Concern, Diagnosis, MissingEvidence, Problem, Symptom};
 use crate::report::diagnosis::{symptoms, write_wrapped};
 use crate::report::words::join_names;
 use sim_analysis::trace::format::slots_phrase;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 use sim_scenario::listing::EvidenceKind;
 use sim_scenario::units::plural;
 

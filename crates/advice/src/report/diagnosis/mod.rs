@@ -20,8 +20,7 @@ use crate::report::diagnosis::concerns::{ConcernRecord, IgnoredLine};
 pub use crate::report::diagnosis::outage::PossibleOutage;
 use crate::report::words::{join_all, join_names};
 use sim_runner::report::json::VERSION;
-use sim_runner::report::width::Width;
-use sim_runner::report::write_json_line;
+use sim_runner::report::{Width, write_json_line};
 use sim_scenario::units::plural;
 
 /// Formats a diagnosis and its findings.
@@ -93,7 +92,7 @@ impl DiagnosisReport<'_> {
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
-    pub fn write_problems(&self, problems: &[Problem], out: &mut dyn Write) -> io::Result<()> {
+    fn write_problems(&self, problems: &[Problem], out: &mut dyn Write) -> io::Result<()> {
         if self.diagnosis.may_hide_failures() {
             write_wrapped(out, "", CLUSTER_SLOTS_WARNING)?;
             writeln!(out)?;
@@ -136,7 +135,7 @@ impl DiagnosisReport<'_> {
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
-    pub fn plan(&self, out: &mut dyn Write) -> io::Result<()> {
+    fn plan(&self, out: &mut dyn Write) -> io::Result<()> {
         let warning = self.restart_warning();
         for mut fix in self.fixes() {
             fix.paragraphs.retain(|(text, _)| Some(text) != warning.as_ref());

@@ -129,7 +129,7 @@ pub(super) fn advice(problem: &ZoneProblem) -> String {
 }
 
 /// Returns the name of the machine that a node runs on.
-pub(super) fn machine(diagnosis: &Diagnosis, id: Option<&sim_core::id::NodeId>) -> String {
+pub(super) fn machine(diagnosis: &Diagnosis, id: Option<&sim_core::NodeId>) -> String {
     let first = diagnosis.cluster().nodes.iter().find(|node| diagnosis.has_host(node));
     let node = id.and_then(|id| diagnosis.node(*id)).or(first);
     node.map_or_else(String::new, ListedNode::machine)

@@ -8,9 +8,7 @@ use crate::report::diagnosis::advice::{AdviceParagraph, IDENTIFY, paragraph};
 use crate::report::diagnosis::safeguards::unblock_instruction;
 use crate::report::diagnosis::{DiagnosisReport, words};
 use sim_analysis::trace::format::capitalize;
-use sim_core::id::NodeId;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::SlotSet;
+use sim_core::{NodeId, SharedSort, SlotSet};
 use sim_scenario::units::plural;
 
 pub(super) const WAIT: &str = "A replica that was in sync is normally elected within seconds. Go on only if the outage persists";

@@ -4,7 +4,7 @@ use crate::diagnosis::{DiagnosisFinding, KeyLossEvidence, Safeguard, SafetyTest}
 use crate::report::diagnosis::advice::{AdviceParagraph, paragraph};
 use crate::report::diagnosis::{DiagnosisReport, words};
 use sim_analysis::trace::format::capitalize;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 use sim_scenario::listing::ListedNode;
 use sim_scenario::units::plural;
 

@@ -6,9 +6,7 @@ use crate::diagnosis::{OpenSlotMove, Problem, union};
 use crate::report::diagnosis::{DiagnosisReport, placement};
 use crate::report::words::join_names;
 use sim_analysis::trace::format::capitalize;
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
-use sim_core::slot::{SLOTS, SlotSet};
+use sim_core::{NodeId, SLOTS, SlotSet, majority};
 
 /// The maximum number of slot ranges to list before falling back to a count.
 const RANGES_MAX: usize = 4;

@@ -8,7 +8,7 @@ use crate::incident::{
     ExplainedLines, LineCounts, LogAnalysis, LogLevel, LogSeverity, StackTrace, TopicEndCondition,
 };
 use crate::report::incident::short_ids;
-use sim_runner::report::width::Width;
+use sim_runner::report::Width;
 use sim_scenario::units::plural;
 
 const EXPLAINED_QUOTES: usize = 4;

@@ -10,9 +10,9 @@ use std::io::{self, Write};
 use serde_json::{Value, json};
 
 use crate::incident::{LogAnalysis, LogQuote, LoggedIncident, LoggedNode, has_year};
+use sim_runner::report::Width;
 use sim_runner::report::json::VERSION;
 use sim_runner::report::masking::{ID_DIGITS, replace_ids};
-use sim_runner::report::width::Width;
 use sim_scenario::units::plural;
 
 /// With more incidents than this, only the worst is explained in the text.

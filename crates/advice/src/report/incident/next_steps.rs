@@ -5,8 +5,8 @@ use std::io::{self, Write};
 
 use crate::incident::{FailoverOutcome, FailureCause, LoggedIncident};
 use crate::report::incident::short_ids;
-use sim_core::id::NodeId;
-use sim_runner::report::width::Width;
+use sim_core::NodeId;
+use sim_runner::report::Width;
 
 /// FAIL flags within this many seconds suggest a common cause.
 const SIMULTANEOUS_SECS: i64 = 5;

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use crate::incident::{FailoverOutcome, FailureCause, LoggedIncident};
 use crate::report::incident::{date_and_time, short_ids, words, write_incident};
-use sim_runner::report::width::Width;
+use sim_runner::report::Width;
 
 /// Writes a summary, a table of all incidents, and the worst one in full.
 pub(super) fn text(incidents: &[LoggedIncident], out: &mut dyn Write) -> io::Result<()> {

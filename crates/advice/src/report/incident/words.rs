@@ -5,7 +5,7 @@ use crate::incident::{
 };
 use crate::report::words::join_names;
 use sim_analysis::trace::format::capitalize;
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::durations;
 
 pub(super) const NOTHING_FOUND: &str = "These logs show no failure and no failover. That does not \

@@ -12,10 +12,9 @@ use crate::whatif::advice::Repair;
 use crate::whatif::prediction::Instruction;
 use crate::whatif::{self, Advice, FaultOutcome, Prediction, SortedSample, roles_at_end};
 use sim_analysis::trace::format::capitalize;
-use sim_core::rules::Rule;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_runner::report::number::count;
+use sim_core::{Rule, Span};
+use sim_engine::NodeNo;
+use sim_runner::report::count;
 
 const DIAGNOSE_FIRST: &str = "After the fault, run `sim diagnose` on the real state: the next step can erase a copy of the data.";
 

@@ -11,12 +11,9 @@ use crate::report::words::join_names;
 use crate::trial::TrialRun;
 use crate::trial::healing::Heal;
 use crate::whatif::{FaultOutcome, NoRecoveryReason, Prediction, names, pods};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_runner::report::number::count;
-use sim_runner::report::table::{Column, padded_row};
-use sim_runner::report::width::Width;
+use sim_core::{SharedSort, Span};
+use sim_engine::NodeNo;
+use sim_runner::report::{Column, Width, count, padded_row};
 
 /// The number of rows shown when the table is truncated.
 const ROWS_MAX: usize = 8;
@@ -194,14 +191,6 @@ pub(super) fn servers(tried: &[WhatifCaseResult]) -> String {
 }
 
 impl CaseTable<'_> {
-    /// Writes the headline and the table at the default width.
-    ///
-    /// # Errors
-    /// Fails if writing to `out` fails.
-    pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.table_within(Width::default(), out)
-    }
-
     /// Writes the headline and the table, wrapped to `width`.
     ///
     /// # Errors

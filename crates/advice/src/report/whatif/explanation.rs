@@ -13,12 +13,10 @@ use crate::trial::TrialRun;
 use crate::whatif::{FaultOutcome, NoRecoveryReason, Prediction, names, roles_at, roles_at_end};
 use sim_analysis::trace::format::capitalize;
 use sim_analysis::trace::service_text;
-use sim_core::rules::majority;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, DownReason, UnavailableCause};
-use sim_runner::report::shell;
-use sim_runner::report::width::Width;
+use sim_core::{Span, majority};
+use sim_engine::NodeNo;
+use sim_node::{Access, DownReason, UnavailableCause};
+use sim_runner::report::{Width, shell};
 use sim_scenario::step;
 
 impl WhatifReport<'_> {

@@ -5,7 +5,7 @@ use std::io;
 use crate::report::whatif::words::{WrappingWriter, share, slots_of, with_verb, write_labelled};
 use crate::report::whatif::{WhatifReport, display_names};
 use crate::trial::TrialRun;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 impl WhatifReport<'_> {
     /// Returns the sentence that follows the verdict if keys are lost, or an empty string.

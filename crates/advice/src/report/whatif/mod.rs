@@ -27,11 +27,9 @@ use crate::report::whatif::words::{
 };
 use crate::whatif::{self, FaultOutcome, Prediction, SortedSample, WhatifQuestion};
 use sim_analysis::trace::format::capitalize;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_runner::report::number::count;
-use sim_runner::report::table::{Column, table};
-use sim_runner::report::width::Width;
+use sim_core::Span;
+use sim_engine::NodeNo;
+use sim_runner::report::{Column, Width, count, table};
 use sim_scenario::plan::Plan;
 use sim_scenario::units::plural;
 

@@ -9,7 +9,7 @@ use crate::report::whatif::advice::checks;
 use crate::whatif::{
     Advice, FaultOutcome, NoRecoveryReason, Prediction, SortedSample, names, pods,
 };
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_runner::report::csv::write_row;
 use sim_runner::report::json::VERSION;
 use sim_runner::report::write_json_line;

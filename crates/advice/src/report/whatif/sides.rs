@@ -3,7 +3,7 @@
 use crate::report::whatif::words::approx_duration;
 use crate::trial::{OutageDetails, TrialRun};
 use crate::whatif::{Prediction, SortedSample};
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The minimum time that a client must gain by switching masters for the difference to count.
 const MIN_SWITCHING_GAIN: Span = Span::millis(500);

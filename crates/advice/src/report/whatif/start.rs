@@ -8,7 +8,7 @@ use crate::report::whatif::words::{WrappingWriter, approx_duration, slots_of, wr
 use crate::report::words::join_names;
 use crate::start::{Disconnection, Link, LinkAge};
 use crate::whatif::{Prediction, names};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::units::plural;
 
 /// Returns the facts from the input that the simulation reproduces, one clause each.

@@ -6,7 +6,7 @@ use crate::report::whatif::display_names;
 use crate::report::whatif::words::{WrappingWriter, slots_of, with_verb, write_labelled};
 use crate::report::words::join_names;
 use crate::whatif::{NoRecoveryReason, names, without_eligible_replica};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_scenario::plan::Plan;
 
 /// Writes every reason that prevents a failover while the nodes in `down` are unavailable,

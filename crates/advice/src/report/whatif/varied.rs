@@ -11,10 +11,8 @@ use crate::report::whatif::words::{
 };
 use crate::whatif::{Prediction, SortedSample};
 use sim_analysis::trace::format::capitalize;
-use sim_core::time::Span;
-use sim_runner::report::number::count;
-use sim_runner::report::table::{Column, padded_row};
-use sim_runner::report::width::Width;
+use sim_core::Span;
+use sim_runner::report::{Column, Width, count, padded_row};
 
 /// The scenario key for the node timeout. Varying this key adds a column for unnecessary failovers.
 pub const NODE_TIMEOUT: &str = "config.cluster-node-timeout";
@@ -38,14 +36,6 @@ pub struct VariedSettingTable<'a> {
 }
 
 impl VariedSettingTable<'_> {
-    /// Writes the headline and the table at the default width.
-    ///
-    /// # Errors
-    /// Fails if writing to `out` fails.
-    pub fn table(&self, out: &mut dyn Write) -> io::Result<()> {
-        self.table_within(Width::default(), out)
-    }
-
     /// Writes the headline and the table, wrapped to `width`.
     ///
     /// # Errors

@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use crate::report::whatif::BOLD;
 use crate::report::words::join_names;
 use crate::whatif;
-use sim_core::slot::SLOTS;
-use sim_engine::network::NodeNo;
-use sim_runner::report::width::Width;
+use sim_core::SLOTS;
+use sim_engine::NodeNo;
+use sim_runner::report::Width;
 pub(super) use sim_scenario::durations::approx_duration;
 use sim_scenario::plan::Plan;
 
@@ -106,7 +106,7 @@ pub(super) fn write_command(out: &mut WrappingWriter<'_>, line: &str) -> io::Res
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::time::Span;
+    use sim_core::Span;
 
     #[test]
     fn durations_have_two_digits() {

@@ -2,7 +2,7 @@
 
 use crate::settings::ConvertedSettings;
 use crate::settings::helm::values::{Values, is_empty, scalar};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
 
 /// The lines of the charts' redis.conf that differ from a server's defaults, or are rewritten.

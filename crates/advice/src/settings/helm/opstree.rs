@@ -2,7 +2,7 @@
 
 use crate::settings::ConvertedSettings;
 use crate::settings::helm::values::Values;
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::step::{Budget, PodAction, PodCount, PodOptions, Readiness};
 
 /// The directives that the image's start script sets in cluster mode, and for persistence.

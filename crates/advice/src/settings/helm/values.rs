@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use yaml_rust2::Yaml;
 
 use crate::settings::ConvertedSettings;
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::listing::Origin;
 use sim_scenario::step::PodCount;
 

@@ -2,7 +2,7 @@
 
 use crate::remedy::{Action, FailoverOption};
 use crate::whatif::{Advice, Prediction};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_scenario::plan::Plan;
 
 impl Advice {

@@ -4,8 +4,8 @@ use crate::remedy::FailoverOption;
 use crate::trial::Trial;
 use crate::whatif::advice::{Advice, Advisor, actions};
 use crate::whatif::question::Mitigation;
-use sim_core::rules::majority;
-use sim_engine::network::NodeNo;
+use sim_core::majority;
+use sim_engine::NodeNo;
 
 /// The setting that enables AOF, so that writes survive a process restart.
 pub(super) const AOF: &str = "config.appendonly=yes";

@@ -7,10 +7,8 @@ use crate::whatif::advice::immediate::AOF;
 use crate::whatif::advice::{Advice, Advisor, actions};
 use crate::whatif::names;
 use crate::whatif::question::Mitigation;
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
-use sim_core::slot::{SLOTS, Slot};
-use sim_engine::network::NodeNo;
+use sim_core::{NodeId, SLOTS, Slot, majority};
+use sim_engine::NodeNo;
 use sim_scenario::listing::{ListedNode, ListedRole, NodeFacts, NodeInfo};
 
 /// The delay that lets a change propagate before the fault is injected.

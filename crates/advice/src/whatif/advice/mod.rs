@@ -5,9 +5,9 @@ mod actions;
 mod immediate;
 mod long_term;
 mod preventive;
-mod repair;
+pub(crate) mod repair;
 
-pub use crate::whatif::advice::repair::Repair;
+pub(crate) use crate::whatif::advice::repair::Repair;
 
 use std::cell::RefCell;
 use std::net::IpAddr;
@@ -18,9 +18,8 @@ use crate::whatif::{
     FaultOutcome, NoRecoveryReason, Prediction, SortedSample, Trial, TrialRunner, WhatifQuestion,
     roles_at_end,
 };
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::InitialMaster;
+use sim_core::Span;
+use sim_engine::{InitialMaster, NodeNo};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 

@@ -4,8 +4,8 @@ use crate::remedy::Action;
 use crate::whatif::advice::{Advice, Advisor, actions};
 use crate::whatif::faults;
 use crate::whatif::question::Mitigation;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::Span;
+use sim_engine::NodeNo;
 
 impl Advisor<'_> {
     /// Tries failing over to unaffected replicas before the masters are stopped.

@@ -6,8 +6,8 @@ use crate::remedy::{Action, FailoverOption, Score};
 use crate::trial::TrialRun;
 use crate::whatif::Prediction;
 use crate::whatif::advice::{Advice, Advisor, actions};
-use sim_core::shared_sort::SharedSort;
-use sim_engine::network::NodeNo;
+use sim_core::SharedSort;
+use sim_engine::NodeNo;
 
 /// The time in seconds for new addresses to spread before a failover.
 const GOSSIP_TIME: u64 = 15;
@@ -16,13 +16,13 @@ const GOSSIP_TIME: u64 = 15;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Repair {
     /// The nodes to introduce to the first of them with CLUSTER MEET.
-    pub meet: Vec<NodeNo>,
+    pub(crate) meet: Vec<NodeNo>,
     /// The replicas to promote.
-    pub promote: Vec<NodeNo>,
+    pub(crate) promote: Vec<NodeNo>,
     /// Whether to promote the replicas without an election.
-    pub takes_over: bool,
+    takes_over: bool,
     /// The masters on which to turn off `min-replicas-to-write`.
-    pub disable_min_replicas: Vec<NodeNo>,
+    pub(crate) disable_min_replicas: Vec<NodeNo>,
 }
 
 impl Repair {

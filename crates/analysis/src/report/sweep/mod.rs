@@ -11,13 +11,10 @@ use serde::Serialize;
 use serde_json::Value as Json;
 
 use crate::sweep::{Distribution, Measure, Results, Run, Seeds, Unit};
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_runner::record::Ending;
-use sim_runner::report::csv;
+use sim_core::{Seed, Span};
+use sim_runner::Ending;
 use sim_runner::report::json::VERSION;
-use sim_runner::report::table::{Column, table};
-use sim_runner::report::write_json_line;
+use sim_runner::report::{Column, csv, table, write_json_line};
 use sim_scenario::durations::seconds;
 use sim_scenario::escape::Escaped;
 

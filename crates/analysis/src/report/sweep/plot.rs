@@ -9,7 +9,7 @@ use plotters::coord::Shift;
 use plotters::prelude::*;
 
 use crate::sweep::{Measure, Results, Unit};
-use sim_core::time::Span;
+use sim_core::Span;
 
 type PlotResult = Result<(), DrawingAreaErrorKind<io::Error>>;
 

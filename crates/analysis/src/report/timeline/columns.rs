@@ -3,8 +3,8 @@
 use anstyle::{AnsiColor, Style};
 
 use crate::trace::timeline::{Cell, CellLabel, NodeSymbol, Shard, Timeline, TimelineRow};
-use sim_engine::network::NodeNo;
-use sim_runner::report::width::Width;
+use sim_engine::NodeNo;
+use sim_runner::report::Width;
 
 /// The maximum number of nodes that get their own column.
 const NODE_COLUMNS_MAX: usize = 8;

@@ -12,7 +12,7 @@ use crate::report::timeline::TimelineReport;
 use crate::trace::CausalGraph;
 use crate::trace::phases::Outage;
 use crate::trace::timeline::{Cell, NodeSymbol, TimelineRow};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_runner::report::json::{VERSION, format_timestamp};
 use sim_runner::report::stats::fingerprint;
 use sim_runner::report::write_json_line;

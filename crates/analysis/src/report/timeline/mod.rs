@@ -15,12 +15,10 @@ use crate::trace::phases::Outage;
 use crate::trace::summary;
 use crate::trace::timeline::{Cell, NodeSymbol, Timeline, TimelineRow, served_slots};
 use crate::trace::{Trace, service_text};
-use sim_core::slot::SLOTS;
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::workload;
-use sim_runner::report::number::count;
+use sim_core::{SLOTS, Span, Time, Wall};
+use sim_engine::WorkloadSummary;
 use sim_runner::report::stats::fingerprint;
-use sim_runner::report::width::Width;
+use sim_runner::report::{Width, count};
 use sim_scenario::durations::offset as seconds;
 use sim_scenario::escape::Escaped;
 
@@ -301,7 +299,7 @@ fn legend(width: Width, columns: &[TimelineColumn], rows: &[&TimelineRow]) -> St
 }
 
 /// Summarises the outcome of a workload's writes.
-fn workload_summary(workload: &workload::WorkloadSummary) -> String {
+fn workload_summary(workload: &WorkloadSummary) -> String {
     let refused: u64 = workload.refused.values().sum();
     let mut text = format!(
         "Workload \"{}\": {} writes acknowledged, {} lost, {} refused.",

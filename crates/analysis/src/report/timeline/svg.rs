@@ -10,11 +10,10 @@ use crate::trace::format::{DisplayNames, slots_phrase};
 use crate::trace::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
 use crate::trace::timeline::Shard;
 use crate::trace::{PlaybackCaption, captions};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_node::effect::notice::NodeRole;
-use sim_runner::report::width::Width;
-use sim_runner::report::xml::XmlEscaped;
+use sim_core::{Span, Time};
+use sim_engine::NodeNo;
+use sim_node::NodeRole;
+use sim_runner::report::{Width, XmlEscaped};
 
 /// The maximum number of nodes in an SVG timeline.
 pub const SVG_NODES_MAX: usize = 100;

@@ -3,11 +3,9 @@
 use crate::trace::EventKind;
 use crate::trace::causes::facts::{Fact, is_repair};
 use crate::trace::causes::{CauseTracer, NoReplyCause, ReplyWait};
-use sim_core::id::NodeIx;
-use sim_core::time::{Millis, Time};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
-use sim_node::effect::notice::PfailReason;
+use sim_core::{Millis, NodeIx, Time};
+use sim_engine::{Fault, NodeNo, Site};
+use sim_node::PfailReason;
 
 /// The effect of a fault on one direction of the path between two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,14 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::trace::report_index::ReportIndex;
 use crate::trace::{EventKind, Trace, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Delay;
-use sim_engine::world::id_map::IdMap;
-use sim_engine::world::{Fault, View};
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_core::{NodeIx, Span};
+use sim_engine::{Delay, Fault, IdMap, NodeNo, View};
+use sim_node::{AdminCommand, NodeRole, Notice};
 
 /// A lookup key for the most recent event of a given kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,12 +3,10 @@
 use crate::trace::TraceEvent;
 use crate::trace::causes::CauseTracer;
 use crate::trace::causes::facts::Fact;
-use sim_core::id::NodeIx;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{
-    ManualFailoverKind, ManualFailoverStage, NodeRole, PromotionBasis, VoteDenial,
+use sim_core::{NodeIx, Time};
+use sim_engine::NodeNo;
+use sim_node::{
+    ManualFailoverKind, ManualFailoverStage, NodeRole, Notice, PromotionBasis, VoteDenial,
 };
 
 impl CauseTracer<'_> {

@@ -20,14 +20,11 @@ use std::collections::BTreeMap;
 
 use crate::trace::stalls::{Stall, StallLog};
 use crate::trace::{EventKind, Trace, TraceEvent};
-use sim_core::time::{Span, Time};
-use sim_engine::network::kernel::RTO_INITIAL;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
-use sim_engine::world::interception::{Interception, MessageFilter, MessageMatch};
-use sim_engine::world::observe::LONG_STALL;
-use sim_node::effect::Notice;
-use sim_node::wire::packet::MessageType;
+use sim_core::{Span, Time};
+use sim_engine::{
+    Fault, Interception, LONG_STALL, MessageFilter, MessageMatch, NodeNo, RTO_INITIAL, Site,
+};
+use sim_node::{MessageType, Notice};
 
 /// The lowest probability, in parts per million, at which a series of lost packets is plausible.
 const PLAUSIBLE_PPM: u64 = 100;

@@ -8,7 +8,7 @@
 mod connectivity;
 mod facts;
 mod failover;
-mod impairments;
+pub(crate) mod impairments;
 mod service;
 mod views;
 
@@ -17,16 +17,14 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use connectivity::silent_since;
 pub(super) use facts::is_impairment;
 pub(crate) use facts::is_repair;
-pub use impairments::NoReplyCause;
+pub(crate) use impairments::NoReplyCause;
 pub(super) use impairments::{Impairment, ImpairmentIndex, QUEUED_FSYNCS, ReplyWait};
 
 use crate::trace::causes::facts::{Fact, LatestFacts};
 use crate::trace::{EventKind, Trace, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_node::effect::notice::{FailEvidence, PfailReason};
-use sim_node::effect::{Exit, Notice};
+use sim_core::NodeIx;
+use sim_engine::{NodeNo, View};
+use sim_node::{Exit, FailEvidence, Notice, PfailReason};
 
 /// The causal graph of a story. Events are identified by their indices.
 #[derive(Debug)]
@@ -61,7 +59,7 @@ impl CausalGraph {
 
     /// Returns the direct causes of an event.
     #[must_use]
-    pub fn direct_causes(&self, event: usize) -> &[usize] {
+    pub(crate) fn direct_causes(&self, event: usize) -> &[usize] {
         match self.offsets.get(event..) {
             Some(&[start, end, ..]) => &self.causes[start..end],
             _ => &[],
@@ -85,7 +83,7 @@ impl CausalGraph {
     /// events that belong to no row, or to a later one: a row that merges several events can begin
     /// before the cause of its last event.
     #[must_use]
-    pub fn row_causes(&self, rows: &[&[usize]]) -> Vec<Vec<usize>> {
+    pub(crate) fn row_causes(&self, rows: &[&[usize]]) -> Vec<Vec<usize>> {
         let mut row_of_event = BTreeMap::new();
         for (row, events) in rows.iter().enumerate() {
             row_of_event.extend(events.iter().map(|&event| (event, row)));

@@ -3,9 +3,8 @@
 use crate::trace::causes::CauseTracer;
 use crate::trace::causes::facts::Fact;
 use crate::trace::{EventKind, TraceEvent};
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, NodeRole};
+use sim_engine::NodeNo;
+use sim_node::{Coverage, NodeRole, Notice};
 
 impl CauseTracer<'_> {
     /// Returns the reason why a node entered `cluster_state:fail`.

@@ -3,11 +3,9 @@
 use crate::trace::causes::CauseTracer;
 use crate::trace::causes::facts::Fact;
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{NodeRole, SwitchCause};
+use sim_core::{NodeIx, Span};
+use sim_engine::NodeNo;
+use sim_node::{NodeRole, Notice, SwitchCause};
 
 /// The maximum delay between a command and the resulting notice, which is emitted after nodes.conf
 /// is saved.

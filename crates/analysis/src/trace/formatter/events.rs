@@ -6,11 +6,10 @@ use crate::trace::Rescheduling;
 use crate::trace::format::{millis, slots, slots_phrase, verb};
 use crate::trace::formatter::EventFormatter;
 use crate::trace::row::{MasterCount, RowContent, StartKind};
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
-use sim_engine::network::NodeNo;
-use sim_node::effect::notice::{AdminCommand, Coverage, VoteDenial};
-use sim_runner::report::number::count;
+use sim_core::{Millis, SlotSet};
+use sim_engine::NodeNo;
+use sim_node::{AdminCommand, Coverage, VoteDenial};
+use sim_runner::report::count;
 
 impl EventFormatter<'_> {
     /// Describes an event as a clause.

@@ -3,9 +3,8 @@
 use crate::trace::format::{duration, slots_phrase, verb};
 use crate::trace::formatter::EventFormatter;
 use crate::trace::quorum::Quorum;
-use sim_core::slot::SlotSet;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::{SlotSet, Span};
+use sim_engine::NodeNo;
 
 /// A remark that follows the description of an event.
 #[derive(Debug, Clone, Copy)]

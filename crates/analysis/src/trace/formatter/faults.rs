@@ -8,10 +8,8 @@ use crate::trace::formatter::EventFormatter;
 use crate::trace::formatter::events::unzip_unique;
 use crate::trace::formatter::partitions::PathChange;
 use crate::trace::row::{Occupant, StopCause};
-use sim_core::slot::SlotSet;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::{SlotSet, Span};
+use sim_engine::{Fault, NodeNo};
 use sim_scenario::step::Step;
 
 fn stop_verb(cause: StopCause, nodes: usize) -> &'static str {

@@ -1,9 +1,8 @@
 //! Describes the loss of acknowledged writes.
 
 use crate::trace::format::DisplayNames;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WriteLossCause;
-use sim_runner::report::number::count;
+use sim_engine::{NodeNo, WriteLossCause};
+use sim_runner::report::count;
 
 #[must_use]
 pub fn lost_writes(writes: u64) -> String {

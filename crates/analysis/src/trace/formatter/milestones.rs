@@ -2,7 +2,7 @@
 
 use crate::trace::formatter::partitions::PathChange;
 use crate::trace::row::{RowContent, StartKind, StopCause};
-use sim_engine::world::Fault;
+use sim_engine::Fault;
 
 pub const FIRST_SUSPICION: &str = "first PFAIL";
 pub const MARKED_FAIL: &str = "marked FAIL";

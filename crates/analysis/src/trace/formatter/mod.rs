@@ -23,8 +23,8 @@ pub use summaries::{Participants, SummaryAction};
 
 use crate::trace::Trace;
 use crate::trace::format::{DisplayNames, capitalize, verb};
-use sim_engine::network::NodeNo;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_engine::NodeNo;
+use sim_scenario::NodeDirectory;
 
 /// Describes events and states, using the display names of the nodes.
 #[derive(Debug, Clone, Copy)]

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use crate::trace::cuts::{Cuts, PartitionSides, PathGroup, PathSet, group_paths};
 use crate::trace::format::{join, verb};
 use crate::trace::formatter::EventFormatter;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
+use sim_engine::{Fault, NodeNo, Site};
 
 /// A side with more nodes than this is called "the others", if it is the largest.
 const NAMED_MAX: usize = 4;

@@ -5,8 +5,8 @@ use crate::trace::format::{DisplayNames, duration, millis, verb};
 use crate::trace::formatter::has_never_connected;
 use crate::trace::service_text;
 use crate::trace::shard::{PhaseKind, QuorumCount};
-use sim_engine::network::NodeNo;
-use sim_engine::service::{SlotService, UnavailableCause};
+use sim_engine::{NodeNo, SlotService};
+use sim_node::UnavailableCause;
 
 const NODE_TIMEOUT: &str = "cluster-node-timeout";
 
@@ -148,7 +148,7 @@ impl PhaseKind {
 
     /// Returns the reason as a clause.
     #[must_use]
-    pub fn reason(&self, names: &DisplayNames) -> String {
+    pub(crate) fn reason(&self, names: &DisplayNames) -> String {
         self.reason_with_subject(None, names)
     }
 

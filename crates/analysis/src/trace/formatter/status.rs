@@ -3,9 +3,8 @@
 use crate::trace::format::{capitalize, duration, slots_phrase};
 use crate::trace::formatter::EventFormatter;
 use crate::trace::phases::PhaseKind;
-use sim_core::slot::SlotSet;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::{SlotSet, Span};
+use sim_engine::NodeNo;
 
 /// A fact that holds at the time shown.
 #[derive(Debug, Clone, Copy)]

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::trace::format::{DisplayNames, duration, verb};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::Span;
+use sim_engine::NodeNo;
 
 /// An action that can be summarised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::trace::operations::{ClusterChange, NodeChange, OperationLog, UnfinishedOperation};
-use sim_core::id::NodeIx;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole, SwitchCause};
+use sim_core::NodeIx;
+use sim_engine::NodeNo;
+use sim_node::{AdminCommand, NodeRole, Notice, SwitchCause};
 
 #[derive(Default)]
 pub(super) struct MembershipTracker {

@@ -15,14 +15,10 @@ use crate::trace::operations::members::MembershipTracker;
 use crate::trace::operations::processes::ProcessTracker;
 use crate::trace::operations::slots::SlotOwners;
 use crate::trace::{EventKind, Observation, Trace, TraceEvent};
-use sim_core::rules::Version;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole};
-use sim_runner::record::PodChange;
+use sim_core::{SharedSort, Slot, Version};
+use sim_engine::{NodeNo, View};
+use sim_node::{AdminCommand, NodeRole, Notice};
+use sim_runner::PodChange;
 use sim_scenario::step::{Operation as OperationKind, RedisCli, StepKind};
 
 #[derive(Debug, Default)]

@@ -8,14 +8,11 @@ use crate::trace::operations::{
 };
 use crate::trace::shard::FailoverKind;
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::rules::Version;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, View};
+use sim_core::{NodeIx, Version};
+use sim_engine::{Fault, NodeNo, View};
 use sim_node::config::Mode;
-use sim_node::effect::notice::{ManualFailoverKind, SwitchCause};
-use sim_node::effect::{Exit, Notice};
-use sim_runner::record::PodChange;
+use sim_node::{Exit, ManualFailoverKind, Notice, SwitchCause};
+use sim_runner::PodChange;
 
 #[derive(Default)]
 pub(super) struct ProcessTracker {

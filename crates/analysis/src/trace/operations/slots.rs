@@ -5,12 +5,9 @@ use std::collections::BTreeMap;
 use crate::trace::operations::{
     ClusterChange, Migration, NodeChange, OperationLog, RunningCommand, SlotMoves,
 };
-use sim_core::id::NodeIx;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_core::{NodeIx, Span};
+use sim_engine::{NodeNo, View};
+use sim_node::{AdminCommand, NodeRole, Notice};
 
 /// The time within which the last request of a redis-cli that was killed arrives.
 const IN_FLIGHT_WINDOW: Span = Span::millis(2);

@@ -6,16 +6,10 @@ use crate::trace::causes::{QUEUED_FSYNCS, silent_since};
 use crate::trace::quorum::Quorum;
 use crate::trace::shard::{CurrentPhase, PhaseKind, QuorumCount};
 use crate::trace::{EventKind, Trace, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::rules::Timing;
-use sim_core::slot::Slot;
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
-use sim_engine::world::{Fault, View};
+use sim_core::{Millis, NodeIx, Slot, Span, Time, Timing};
+use sim_engine::{Fault, NodeNo, Paths, View};
 use sim_node::config::Mode;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::AdminCommand;
+use sim_node::{AdminCommand, Notice};
 
 /// The time that a node may need to act on a deadline: a few cron runs and a save of nodes.conf.
 pub(super) const CRON_SLACK: Span = Span::millis(300);

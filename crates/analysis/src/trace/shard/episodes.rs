@@ -6,14 +6,9 @@ use crate::trace::causes::{NoReplyCause, ReplyWait, is_impairment, is_repair, si
 use crate::trace::shard::QuorumCount;
 use crate::trace::shard::cursor::{PfailFlag, SeriesKey, TraceCursor};
 use crate::trace::{EventKind, Trace, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::service::UnresponsiveMaster;
-use sim_engine::world::Fault;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{ManualFailoverKind, NodeRole, PfailReason, PromotionBasis};
+use sim_core::{NodeIx, Span, Time, majority};
+use sim_engine::{Fault, NodeNo, UnresponsiveMaster};
+use sim_node::{ManualFailoverKind, NodeRole, Notice, PfailReason, PromotionBasis};
 
 #[derive(Debug, Default)]
 pub(in crate::trace) struct FailureHistory {

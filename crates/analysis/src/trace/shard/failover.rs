@@ -11,12 +11,9 @@ use crate::trace::format::ShortNodeList;
 use crate::trace::shard::cursor::{SeriesKey, TraceCursor, notice_of};
 use crate::trace::shard::{CurrentPhase, PhaseKind, QuorumCount};
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::rules::{Rule, Timing, majority};
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{NodeRole, PromotionBasis};
+use sim_core::{Millis, NodeIx, Rule, Span, Time, Timing, majority};
+use sim_engine::NodeNo;
+use sim_node::{NodeRole, Notice, PromotionBasis};
 
 /// The time within which a FAIL message arrives over a healthy link.
 const MESSAGE_SLACK: Span = Span::secs(1);

@@ -16,13 +16,9 @@ mod timers;
 pub(super) use cursor::TraceCursor;
 pub(super) use episodes::{Failover, FailoverKind, FailureEpisode, FailureHistory};
 
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::slot::Slot;
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::service::{PauseReason, SlotService, UnavailableCause};
-use sim_engine::simulation::NEVER;
+use sim_core::{Millis, NodeIx, Slot, Span, Time, majority};
+use sim_engine::{NEVER, NodeNo, SlotService};
+use sim_node::{PauseReason, UnavailableCause};
 
 use crate::trace::causes::NoReplyCause;
 use crate::trace::format::ShortNodeList;
@@ -274,18 +270,18 @@ impl PhaseKind {
 /// A number of masters, out of all those with slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct QuorumCount {
-    pub count: usize,
-    pub masters: usize,
+    pub(crate) count: usize,
+    pub(crate) masters: usize,
 }
 
 impl QuorumCount {
     #[must_use]
-    pub fn quorum(self) -> usize {
+    pub(crate) fn quorum(self) -> usize {
         majority(self.masters)
     }
 
     #[must_use]
-    pub fn is_quorum(self) -> bool {
+    pub(crate) fn is_quorum(self) -> bool {
         self.count >= self.quorum()
     }
 }

@@ -6,10 +6,9 @@
 use crate::trace::causes::{Impairment, NoReplyCause, ReplyWait};
 use crate::trace::shard::cursor::{SeriesKey, TraceCursor};
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
-use sim_node::effect::Notice;
+use sim_core::NodeIx;
+use sim_engine::{Fault, NodeNo, Site};
+use sim_node::Notice;
 
 impl TraceCursor<'_> {
     /// Returns the reason why `node` gets no replies from a peer, unless it does get them.

@@ -3,13 +3,9 @@
 use crate::trace::shard::cursor::{SeriesKey, TraceCursor};
 use crate::trace::shard::{CurrentPhase, PhaseKind};
 use crate::trace::timeline::annotations::slots_of;
-use sim_core::id::NodeIx;
-use sim_core::rules::{Rule, Timing, majority};
-use sim_core::slot::{SLOTS, Slot};
-use sim_core::time::Time;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::service::{DownReason, OutagePeriod, PauseReason, UnavailableCause};
-use sim_engine::simulation::NEVER;
+use sim_core::{NodeIx, Rule, SLOTS, Slot, Time, Timing, majority};
+use sim_engine::{NEVER, NodeNo, OutagePeriod, Site};
+use sim_node::{DownReason, PauseReason, UnavailableCause};
 
 impl TraceCursor<'_> {
     /// Explains the state of slots in an outage that lasts until `end`.

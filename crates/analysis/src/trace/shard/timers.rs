@@ -3,12 +3,9 @@
 use crate::trace::causes::silent_since;
 use crate::trace::shard::cursor::{CRON_SLACK, SeriesKey, TraceCursor};
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::PfailReason;
+use sim_core::{NodeIx, Span, Time};
+use sim_engine::{Fault, NodeNo};
+use sim_node::{Notice, PfailReason};
 
 /// The ping with which a master starts to wait for a peer.
 #[derive(Debug, Clone, Copy)]

@@ -3,12 +3,10 @@
 use crate::trace::Trace;
 use crate::trace::operations::{ClusterChange, NodeChange, UnfinishedOperation};
 use crate::trace::shard::{FailoverKind, PhaseKind, QuorumCount};
-use sim_core::rules::Defect;
-use sim_core::slot::SlotSet;
-use sim_core::time::{Span, Time};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::service::Access;
-use sim_runner::failed_step::FailedStep;
+use sim_core::{Defect, SlotSet, Span, Time};
+use sim_engine::{NodeNo, Site};
+use sim_node::Access;
+use sim_runner::FailedStep;
 
 #[derive(Debug, Clone)]
 pub(super) struct TimedFact<'s> {

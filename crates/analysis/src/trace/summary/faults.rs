@@ -7,9 +7,8 @@ use crate::trace::summary::fact::{
     LinkFaultEvent, NodeEvent, PartitionSummary, SideSummary, SummaryFact, TimedFact,
 };
 use crate::trace::{EventKind, Trace, TraceEvent};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
-use sim_node::effect::{Exit, Notice};
+use sim_engine::{Fault, NodeNo, Site};
+use sim_node::{Exit, Notice};
 
 /// Returns the faults and the repairs that are not part of an operation.
 pub(super) fn collect(trace: &Trace<'_>) -> Vec<TimedFact<'static>> {

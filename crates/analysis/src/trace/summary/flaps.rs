@@ -1,7 +1,7 @@
 //! Merges a cut that comes and goes into one fact.
 
 use crate::trace::summary::fact::{FlappingCut, LinkFaultEvent, SummaryFact, TimedFact};
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// Fewer cuts are listed one by one.
 const CUTS_MIN: usize = 3;

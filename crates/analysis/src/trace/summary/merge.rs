@@ -3,9 +3,9 @@
 use crate::trace::operations::{ClusterChange, FailoverFailure, NodeChange};
 use crate::trace::shard::PhaseKind;
 use crate::trace::summary::fact::{LinkFaultEvent, SummaryFact, TimedFact};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_runner::failed_step::{FailedStep, StepFailureCause};
+use sim_core::Span;
+use sim_engine::NodeNo;
+use sim_runner::{FailedStep, StepFailureCause};
 use sim_scenario::step::{Operation, StepKind};
 
 /// The most facts among which there is room for details.

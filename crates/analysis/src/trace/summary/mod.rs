@@ -14,7 +14,8 @@ mod sentences;
 mod service;
 mod suspicions;
 
-pub use remarks::{detection_remark, longest_phase_remark, remarks};
+pub use remarks::longest_phase_remark;
+pub(crate) use remarks::{detection_remark, remarks};
 
 use crate::trace::format::DisplayNames;
 use crate::trace::operations::ClusterChange;
@@ -22,9 +23,7 @@ use crate::trace::operations::NodeChange::{Demoted, Started};
 use crate::trace::phases::{Outage, PhaseKind};
 use crate::trace::summary::fact::{SummaryFact, TimedFact};
 use crate::trace::{Trace, data_loss};
-use sim_core::rules::Defect;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
+use sim_core::{Defect, SharedSort, Span};
 use sim_scenario::durations::seconds;
 
 /// The range of the number of events in an opening. It has as many as fit into `CHARS_MAX`.
@@ -77,7 +76,7 @@ pub fn opening_sentences(trace: &Trace<'_>, outages: &[Outage], names: &DisplayN
 
 /// Returns the sentences on one outage, and on the events since the previous one.
 #[must_use]
-pub fn describe(trace: &Trace<'_>, outage: &Outage, names: &DisplayNames) -> String {
+pub(crate) fn describe(trace: &Trace<'_>, outage: &Outage, names: &DisplayNames) -> String {
     let all = timed_facts(trace, &Outage::all(trace));
     let mut chapters =
         all.split_inclusive(|timed| matches!(timed.fact, SummaryFact::ServiceState(_)));

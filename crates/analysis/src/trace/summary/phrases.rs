@@ -9,10 +9,9 @@ use crate::trace::operations::{
     UnfinishedOperation,
 };
 use crate::trace::summary::fact::{LinkFaultEvent, NodeEvent, PartitionSummary};
-use sim_core::rules::Version;
-use sim_core::time::Span;
-use sim_engine::network::{NodeNo, Site};
-use sim_runner::report::number::count;
+use sim_core::{Span, Version};
+use sim_engine::{NodeNo, Site};
+use sim_runner::report::count;
 use sim_scenario::units::plural;
 
 pub(super) fn node_event(event: NodeEvent, nodes: usize, names: &DisplayNames) -> String {

@@ -9,9 +9,9 @@ use crate::trace::shard::{Failover, FailoverKind};
 use crate::trace::summary::fact::ClientScope;
 use crate::trace::summary::sentences::FactPrinter;
 use crate::trace::summary::{faults, format_duration, service, suspicions};
-use sim_core::time::{Span, Time};
-use sim_engine::service::{DownReason, UnavailableCause};
-use sim_engine::world::observe::LONG_STALL;
+use sim_core::{Span, Time};
+use sim_engine::LONG_STALL;
+use sim_node::{DownReason, UnavailableCause};
 
 /// Returns a sentence on the longest phase of the outage at a time, if the protocol causes that.
 #[must_use]
@@ -32,7 +32,7 @@ pub fn longest_phase_remark(trace: &Trace<'_>, at: Time, names: &DisplayNames) -
 /// Returns a remark on what the phases leave out about failure detection: masters that were
 /// replaced although they were running, or else the flags that led nowhere.
 #[must_use]
-pub fn detection_remark(
+pub(crate) fn detection_remark(
     trace: &Trace<'_>,
     outages: &[Outage],
     names: &DisplayNames,
@@ -53,7 +53,7 @@ pub fn detection_remark(
 
 /// Returns sentences on the harm that the phases do not show.
 #[must_use]
-pub fn remarks(trace: &Trace<'_>, names: &DisplayNames) -> Vec<String> {
+pub(crate) fn remarks(trace: &Trace<'_>, names: &DisplayNames) -> Vec<String> {
     let record = &trace.service;
     let mut sentences = Vec::new();
     let all = record.majority_history().downtime();

@@ -7,12 +7,9 @@ use crate::trace::summary::fact::{ClientScope, OutageEnd, SummaryFact, TimedFact
 use crate::trace::summary::{format_duration, phrases};
 use crate::trace::timeline::annotations::TimelineAnnotations;
 use crate::trace::{Trace, data_loss, service_text};
-use sim_core::slot::{SLOTS, SlotSet};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::service::Access;
-use sim_engine::world::observe::LONG_STALL;
-use sim_node::effect::notice::ManualFailoverKind;
+use sim_core::{SLOTS, SlotSet, Span, Time};
+use sim_engine::{LONG_STALL, NodeNo};
+use sim_node::{Access, ManualFailoverKind};
 use sim_scenario::units::plural;
 
 /// With more times than this, "after" could be taken to count from the previous sentence.

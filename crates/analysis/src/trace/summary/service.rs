@@ -8,12 +8,10 @@ use crate::trace::shard::{FailoverKind, PhaseKind, TraceCursor};
 use crate::trace::summary::fact::{ClientScope, OutageEnd, SummaryFact, TimedFact};
 use crate::trace::timeline::annotations::TimelineAnnotations;
 use crate::trace::{EventKind, Trace};
-use sim_core::rules::Defect;
-use sim_core::slot::{SLOTS, SlotSet};
-use sim_core::time::{Span, Time};
-use sim_engine::service::UnavailableCause::{Suspended, Unreachable};
-use sim_engine::service::{Access, Downtime};
-use sim_engine::world::observe::LONG_STALL;
+use sim_core::{Defect, SLOTS, SlotSet, Span, Time};
+use sim_engine::{Downtime, LONG_STALL};
+use sim_node::Access;
+use sim_node::UnavailableCause::{Suspended, Unreachable};
 
 /// A run ends at a promotion if it ends within this time of it.
 const PROMOTION_GRACE_PERIOD: Span = Span::secs(1);

@@ -8,9 +8,9 @@ use crate::trace::Trace;
 use crate::trace::causes::NoReplyCause;
 use crate::trace::shard::{FailureEpisode, QuorumCount, TraceCursor};
 use crate::trace::summary::fact::{SummaryFact, TimedFact};
-use sim_core::shared_sort::SharedSort;
-use sim_engine::network::NodeNo;
-use sim_node::effect::notice::NodeRole;
+use sim_core::SharedSort;
+use sim_engine::NodeNo;
+use sim_node::NodeRole;
 
 /// The most groups of nodes whose flags are described.
 const GROUPS_MAX: usize = 2;

@@ -5,14 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::trace::report_index::ReportIndex;
 use crate::trace::{EventKind, Trace, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::slot::SlotSet;
-use sim_core::time::{EventId, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_engine::world::view::NodeView;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{FailEvidence, NodeRole, PfailReason};
+use sim_core::{EventId, NodeIx, SlotSet, Time};
+use sim_engine::{NodeNo, NodeView, View};
+use sim_node::{FailEvidence, NodeRole, Notice, PfailReason};
 
 /// The results of a first pass over a story. Events are identified by their indices.
 #[derive(Debug, Default)]

@@ -8,16 +8,10 @@ use crate::trace::formatter::{EventFormatter, PathChange};
 use crate::trace::row::{Occupant, RowContent, StartKind, StopCause};
 use crate::trace::timeline::annotations::{TimelineAnnotations, slots_of};
 use crate::trace::{EventKind, Observation, Trace, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::slot::SlotSet;
-use sim_core::time::{EventId, Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, View};
+use sim_core::{EventId, NodeIx, SlotSet, Span, Time, majority};
+use sim_engine::{Fault, NodeNo, View};
 use sim_node::config::Mode;
-use sim_node::effect::notice::{Coverage, NodeRole, Notice, VoteDenial};
-use sim_node::effect::{Exit, notice::PromotionBasis};
-use sim_node::wire::packet::Epoch;
+use sim_node::{Coverage, Epoch, Exit, NodeRole, Notice, PromotionBasis, VoteDenial};
 
 /// The default maximum gap between two events in the same row.
 const MERGE_WINDOW: Span = Span::secs(1);

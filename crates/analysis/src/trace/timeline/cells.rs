@@ -5,14 +5,13 @@ use std::collections::BTreeSet;
 
 use crate::trace::Observation;
 use crate::trace::row::{RowContent, StartKind, StopCause};
-use sim_core::id::NodeIx;
-use sim_engine::network::NodeNo;
-use sim_engine::world::view::NodeView;
-use sim_node::wire::packet::Epoch;
+use sim_core::NodeIx;
+use sim_engine::{NodeNo, NodeView};
+use sim_node::Epoch;
 
 /// What a node does in a timeline row. Variants are ordered from least to most significant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CellLabel {
+pub(crate) enum CellLabel {
     /// The node receives an admin command.
     AdminCommand,
     /// The node discovers a new peer.
@@ -62,7 +61,7 @@ pub enum CellLabel {
 
 /// A node's status, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NodeSymbol {
+pub(crate) enum NodeSymbol {
     /// The process is down or paused.
     Down,
     Healthy,
@@ -76,7 +75,7 @@ pub enum NodeSymbol {
 
 /// The content of a node's column in one row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cell {
+pub(crate) enum Cell {
     Symbol(NodeSymbol),
     Label(CellLabel),
 }
@@ -85,12 +84,12 @@ impl CellLabel {
     /// Returns true for significant actions, such as a promotion. Nodes that take them get their
     /// own column even in a large cluster.
     #[must_use]
-    pub fn is_significant(self) -> bool {
+    pub(crate) fn is_significant(self) -> bool {
         self >= CellLabel::WritesPaused || self == CellLabel::MasterChanged
     }
 
     #[must_use]
-    pub fn text(self) -> String {
+    pub(crate) fn text(self) -> String {
         let word = match self {
             CellLabel::AdminCommand => "told",
             CellLabel::PeerAdded => "meets",
@@ -140,7 +139,7 @@ impl NodeSymbol {
     }
 
     #[must_use]
-    pub const fn text(self) -> &'static str {
+    pub(crate) const fn text(self) -> &'static str {
         match self {
             NodeSymbol::Down => "",
             NodeSymbol::Healthy => ".",

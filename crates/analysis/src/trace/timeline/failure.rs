@@ -3,12 +3,9 @@
 use crate::trace::row::{MasterCount, RowContent};
 use crate::trace::timeline::builder::{MESSAGE_WINDOW, TimelineBuilder};
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PfailReason};
+use sim_core::{NodeIx, Time, majority};
+use sim_engine::NodeNo;
+use sim_node::{Coverage, FailEvidence, NodeRole, Notice, PfailReason};
 
 impl TimelineBuilder<'_> {
     /// Returns true if the message that triggered event `index` also makes the node mark the peer

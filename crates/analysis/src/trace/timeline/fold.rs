@@ -2,8 +2,8 @@
 
 use crate::trace::Observation;
 use crate::trace::row::RowContent;
-use sim_engine::network::NodeNo;
-use sim_node::effect::notice::Coverage;
+use sim_engine::NodeNo;
+use sim_node::Coverage;
 
 impl RowContent {
     /// Merges `new` into this row. If the two cannot be merged, `new` is returned as the error.

@@ -13,24 +13,19 @@ mod fold;
 mod outages;
 mod summary;
 
-pub use crate::trace::formatter::has_never_connected;
-pub use crate::trace::row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
-pub use cells::{Cell, CellLabel, NodeSymbol};
-pub use sim_engine::service::SlotsOutage;
+pub use crate::trace::row::{MasterCount, RowContent, StartKind, StopCause};
+pub(crate) use cells::{Cell, CellLabel, NodeSymbol};
+pub(crate) use sim_engine::SlotsOutage;
 
 use crate::trace::Trace;
 use crate::trace::clients::ClientRow;
 use crate::trace::data_loss;
 use crate::trace::format::DisplayNames;
-use crate::trace::service_text::is_only_paused;
 use crate::trace::timeline::annotations::TimelineAnnotations;
 use crate::trace::timeline::builder::TimelineBuilder;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::service::ServiceHistory;
-use sim_engine::world::View;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{SharedSort, Span, Time};
+use sim_engine::{NodeNo, ServiceHistory, View};
+use sim_node::NodeRole;
 
 /// The timeline of a run.
 #[derive(Debug)]
@@ -42,9 +37,7 @@ pub struct Timeline {
     pub shards: Vec<Shard>,
     pub rows: Vec<TimelineRow>,
     /// The slot outages, longest first.
-    pub outages: Vec<SlotsOutage>,
-    /// True if writes were only paused and never refused.
-    pub is_only_paused: bool,
+    pub(crate) outages: Vec<SlotsOutage>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,13 +58,11 @@ pub struct TimelineRow {
     /// The row's description.
     pub text: String,
     /// The cell for each node, indexed by node number.
-    pub cells: Vec<Cell>,
+    pub(crate) cells: Vec<Cell>,
     /// The number of slots served to the scenario's clients after this row's event.
     pub served_slots: u16,
     /// The indices of the events that the row describes.
     pub described_events: Vec<usize>,
-    /// The indices of the row's own events and of any background events up to the next row.
-    pub events: Vec<usize>,
 }
 
 impl TimelineRow {
@@ -117,14 +108,7 @@ impl Timeline {
         }
 
         let downtime = trace.service.clients.downtime();
-        Timeline {
-            names,
-            time_origin,
-            shards,
-            rows,
-            outages: downtime.by_slots(),
-            is_only_paused: is_only_paused(&downtime),
-        }
+        Timeline { names, time_origin, shards, rows, outages: downtime.by_slots() }
     }
 }
 
@@ -178,7 +162,6 @@ fn build_rows(
             // `Timeline::of` fills this in later.
             served_slots: 0,
             described_events: draft.described_events.clone(),
-            events: draft.events.clone(),
         });
     }
     rows
@@ -230,7 +213,6 @@ fn insert_client_rows(
             // `Timeline::of` fills this in later.
             served_slots: 0,
             described_events: Vec::new(),
-            events: Vec::new(),
         });
     }
     lines.extend(node_lines);

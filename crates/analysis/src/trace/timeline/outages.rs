@@ -6,12 +6,9 @@ use crate::trace::Trace;
 use crate::trace::clients::ClientRow;
 use crate::trace::format::{DisplayNames, slots_phrase};
 use crate::trace::service_text;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Time;
-use sim_engine::service::{
-    Access, Downtime, OutagePeriod, PauseReason, SlotService, UnavailableCause,
-};
-use sim_engine::world::observe::LONG_STALL;
+use sim_core::{SharedSort, Time};
+use sim_engine::{Downtime, LONG_STALL, OutagePeriod, SlotService};
+use sim_node::{Access, PauseReason, UnavailableCause};
 
 /// Returns rows for the outages that no fault or protocol event shows: one for the start, and one
 /// for the end if service resumes then. Brief outages are omitted unless they are ongoing.

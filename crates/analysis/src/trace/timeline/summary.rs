@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use crate::trace::format::DisplayNames;
 use crate::trace::formatter::{Participants, SummaryAction};
 use crate::trace::timeline::{Cell, RowContent, Timeline, TimelineRow};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_runner::report::number::count;
+use sim_core::Span;
+use sim_engine::NodeNo;
+use sim_runner::report::count;
 
 /// An episode with at most this many rows is shown in full.
 const ROWS_MAX: usize = 30;

@@ -5,7 +5,7 @@ use crate::trace::why::Explainer;
 use crate::trace::why::no_failover::Blocker;
 use crate::trace::why::subject::Subject;
 use crate::trace::why::target::ConditionInterval;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_scenario::query::QueryTarget;
 
 /// The INFO field that shows whether a replica is connected to its master.

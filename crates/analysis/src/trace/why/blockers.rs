@@ -5,10 +5,9 @@ use crate::trace::timeline::annotations::slots_of;
 use crate::trace::why::no_failover::Blocker;
 use crate::trace::why::target::ConditionInterval;
 use crate::trace::why::{Explainer, Subject};
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::NodeRole;
+use sim_core::Slot;
+use sim_engine::NodeNo;
+use sim_node::{NodeRole, Notice};
 use sim_scenario::condition::{Condition, PeerStatus};
 
 impl Explainer<'_> {

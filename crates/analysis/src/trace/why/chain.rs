@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::trace::timeline::RowContent;
 use crate::trace::timeline::builder::{DraftRow, TimelineBuilder};
 use crate::trace::why::Explainer;
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// The maximum number of rows in an explanation.
 const LINES_MAX: usize = 9;

@@ -1,7 +1,7 @@
 //! Describes conditions in plain English.
 
 use crate::trace::why::Explainer;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::step::Step;
 

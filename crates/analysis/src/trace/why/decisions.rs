@@ -3,11 +3,9 @@
 use crate::trace::EventKind;
 use crate::trace::why::Explainer;
 use crate::trace::why::chain::CausalChain;
-use sim_core::id::NodeIx;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{NodeRole, SwitchCause};
+use sim_core::{NodeIx, Time};
+use sim_engine::NodeNo;
+use sim_node::{NodeRole, Notice, SwitchCause};
 
 impl Explainer<'_> {
     /// Returns the number of events up to and including the time `until`.

@@ -4,12 +4,9 @@ use crate::trace::format;
 use crate::trace::shard::TraceCursor;
 use crate::trace::why::{Answer, Explainer, SEE_TIMELINE, UnanswerableQuestion};
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::slot::SlotSet;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::FailEvidence;
+use sim_core::{NodeIx, SlotSet, Time};
+use sim_engine::NodeNo;
+use sim_node::{FailEvidence, Notice};
 use sim_scenario::durations::offset;
 
 /// A cluster-wide event that a question can refer to.
@@ -81,7 +78,7 @@ impl Explainer<'_> {
                     [from, to].map(|endpoint| self.trace.node(endpoint).map_or("a node", name));
                 format!(
                     "{to} fails to import {} slots from {from}",
-                    sim_runner::report::number::count(slots)
+                    sim_runner::report::count(slots)
                 )
             }
             _ => return None,

@@ -7,11 +7,9 @@ use crate::trace::why::{
     Answer, ChainStep, Explainer, MAX_SUGGESTIONS, UnanswerableQuestion, suggest,
 };
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WriteLossCause;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_core::Time;
+use sim_engine::{NodeNo, WriteLossCause};
+use sim_node::{AdminCommand, NodeRole, Notice};
 use sim_scenario::step::quote_word;
 
 /// A lost write of a workload or of another client.

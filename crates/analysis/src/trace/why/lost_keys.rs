@@ -3,11 +3,9 @@
 use crate::trace::data_loss;
 use crate::trace::why::suggestions::SuggestedQuestion;
 use crate::trace::why::{Answer, ChainStep, Explainer, UnanswerableQuestion};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{WriteLossCause, WriteLossEvent};
-use sim_engine::world::data::{KeyName, LostKeyGroup};
-use sim_node::effect::Notice;
+use sim_core::Time;
+use sim_engine::{LostKeyGroup, NodeNo, WriteLossCause, WriteLossEvent};
+use sim_node::{KeyName, Notice};
 use sim_scenario::durations::offset;
 use sim_scenario::step::quote_word;
 

@@ -27,11 +27,11 @@ mod target;
 mod views;
 mod violation;
 
-pub use chain::ChainStep;
-pub use incident::Incident;
-pub use question::{FORMS, Question};
-pub use subject::Subject;
-pub use suggestions::{SuggestedQuestion, suggested_questions};
+pub use crate::trace::why::chain::ChainStep;
+pub use crate::trace::why::incident::Incident;
+pub use crate::trace::why::question::Question;
+pub use crate::trace::why::subject::Subject;
+pub use crate::trace::why::suggestions::{SuggestedQuestion, suggested_questions};
 
 use std::collections::BTreeMap;
 
@@ -44,11 +44,9 @@ use crate::trace::why::target::{
     ConditionInterval, blocking_events, intervals, similar_conditions, triggering_event,
 };
 use crate::trace::{CausalGraph, EventKind, Trace, service_text};
-use sim_core::time::Time;
-use sim_engine::invariants::Violation;
-use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, UnavailableCause};
-use sim_node::effect::notice::NodeRole;
+use sim_core::Time;
+use sim_engine::{NodeNo, Violation};
+use sim_node::{Access, NodeRole, UnavailableCause};
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::durations::seconds;
 
@@ -76,7 +74,7 @@ pub struct Answer {
     /// When the statement stopped being true, or `None` if it never did.
     pub to: Option<Time>,
     /// True if the statement describes an instant rather than a lasting state.
-    pub is_instant: bool,
+    pub(crate) is_instant: bool,
     /// The chain of causes, in chronological order.
     pub chain: Vec<ChainStep>,
     /// Additional notes that explain why the state persists and how to fix it.

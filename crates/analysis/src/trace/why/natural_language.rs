@@ -6,10 +6,10 @@
 use crate::trace::why::incident::Incident;
 use crate::trace::why::question::Question;
 use crate::trace::why::subject::Subject;
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
+use sim_core::Slot;
+use sim_engine::NodeNo;
+use sim_scenario::NodeDirectory;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
-use sim_scenario::node_directory::NodeDirectory;
 
 /// Words that do not affect the meaning of a question.
 const FILLER_WORDS: &str = "why did do does was were is are has have had been be being am there a an the that this these \

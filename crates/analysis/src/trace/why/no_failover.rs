@@ -6,11 +6,9 @@ use crate::trace::causes::NoReplyCause;
 use crate::trace::format::{duration, verb};
 use crate::trace::shard::{FailureEpisode, PhaseKind, TraceCursor};
 use crate::trace::why::Explainer;
-use sim_core::id::NodeIx;
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{ManualFailoverStage, NodeRole};
+use sim_core::{NodeIx, Span};
+use sim_engine::NodeNo;
+use sim_node::{ManualFailoverStage, NodeRole, Notice};
 
 /// The reason why something did not happen.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,13 +3,9 @@
 use crate::trace::EventKind;
 use crate::trace::why::Explainer;
 use crate::trace::why::views::ViewEvidence;
-use sim_core::id::NodeIx;
-use sim_core::rules::Rule;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_engine::world::view::NodeView;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{NodeIx, Rule};
+use sim_engine::{NodeNo, NodeView, View};
+use sim_node::{NodeRole, Notice};
 
 impl Explainer<'_> {
     /// Explains why the replica that should migrate to `orphan` has not done so by event `end`.

@@ -4,9 +4,9 @@ use crate::trace::EventKind;
 use crate::trace::shard::{PhaseKind, TraceCursor};
 use crate::trace::why::Explainer;
 use crate::trace::why::target::ConditionInterval;
-use sim_core::id::NodeIx;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
+use sim_core::NodeIx;
+use sim_engine::NodeNo;
+use sim_node::Notice;
 use sim_scenario::durations::offset;
 
 /// The maximum number of "no failover" notes.

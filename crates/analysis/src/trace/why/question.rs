@@ -9,14 +9,13 @@ use crate::trace::why::natural_language;
 use crate::trace::why::natural_language::QuestionParseError;
 use crate::trace::why::service::CLUSTER_OK;
 use crate::trace::why::subject::Subject;
-use sim_core::slot::Slot;
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
+use sim_core::Slot;
+use sim_engine::{Invariant, NodeNo};
+use sim_scenario::Source;
 use sim_scenario::condition::{self, ClusterInfoState, Condition};
 use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
 use sim_scenario::plan::Plan;
 use sim_scenario::query::{self, ClientQuery};
-use sim_scenario::source::Source;
 use sim_scenario::step::phrases;
 use sim_scenario::words::{self, Cursor, Line, Word};
 
@@ -52,7 +51,7 @@ pub enum Question {
 }
 
 /// The supported forms of questions, for use in hints.
-pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; any `wait until` condition (`7001 sees \
+pub(crate) const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; any `wait until` condition (`7001 sees \
     7000 fail`, `7003 info role = master`), preceded by `not` for \"why not\"; `lost KEY`; `NODE \
     refused COMMAND`; `broken INVARIANT`";
 

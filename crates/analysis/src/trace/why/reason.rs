@@ -6,12 +6,10 @@ use crate::trace::shard::{Failover, FailoverKind, PhaseKind};
 use crate::trace::timeline::annotations::slots_of;
 use crate::trace::why::Explainer;
 use crate::trace::why::chain::CausalChain;
-use sim_core::id::NodeIx;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{
-    Coverage, FailEvidence, ManualFailoverKind, NodeRole, PfailReason, PromotionBasis,
+use sim_core::NodeIx;
+use sim_engine::{NodeNo, View};
+use sim_node::{
+    Coverage, FailEvidence, ManualFailoverKind, NodeRole, Notice, PfailReason, PromotionBasis,
 };
 
 impl Explainer<'_> {

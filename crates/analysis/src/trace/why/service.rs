@@ -1,4 +1,4 @@
-//! Answers questions about outages from the [record of service](sim_engine::service).
+//! Answers questions about outages from the [record of service](sim_engine).
 
 use crate::trace::format::{slots_phrase, verb};
 use crate::trace::summary;
@@ -6,15 +6,9 @@ use crate::trace::why::{
     Answer, ChainStep, Explainer, SEE_TIMELINE, Subject, UnanswerableQuestion,
 };
 use crate::trace::{EventKind, TraceEvent, service_text};
-use sim_core::slot::Slot;
-use sim_core::time::Time;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::service::{
-    Access, Downtime, OutageCause, OutagePeriod, PauseReason, UnavailableCause,
-};
-use sim_engine::world::Fault;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_core::{Slot, Time};
+use sim_engine::{Downtime, Fault, NodeNo, OutageCause, OutagePeriod, Site};
+use sim_node::{Access, AdminCommand, NodeRole, Notice, PauseReason, UnavailableCause};
 use sim_scenario::condition::{ClusterInfoState, Condition};
 
 pub(super) const CLUSTER_OK: Subject = Subject::Condition(Condition::Cluster(ClusterInfoState::Ok));

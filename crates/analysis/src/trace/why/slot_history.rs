@@ -3,13 +3,9 @@
 use crate::trace::why::Explainer;
 use crate::trace::why::views::ViewEvidence;
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::id::NodeIx;
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_engine::world::view::NodeView;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_core::{NodeIx, Slot};
+use sim_engine::{NodeNo, NodeView, View};
+use sim_node::{AdminCommand, NodeRole, Notice};
 
 /// The maximum number of changes that are shown. The latest ones are kept.
 const ROWS_MAX: usize = 8;

@@ -6,11 +6,9 @@ use crate::trace::why::{
     Answer, Explainer, Incident, SEE_TIMELINE, UNKNOWN_CAUSE, UnanswerableQuestion,
 };
 use crate::trace::{EventKind, summary};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole, PfailReason, PromotionBasis};
+use sim_core::{Span, Time};
+use sim_engine::{Fault, NodeNo};
+use sim_node::{AdminCommand, NodeRole, Notice, PfailReason, PromotionBasis};
 
 const SAVE_TIME: Span = Span::millis(20);
 const IMPORTED: &str = "it imported a slot, and its claim to that slot must be the newest";

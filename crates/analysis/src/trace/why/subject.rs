@@ -3,7 +3,7 @@
 use crate::trace::why::Explainer;
 use crate::trace::why::addresses::MASTER_LINK;
 use crate::trace::{EventKind, RecordingOptions};
-use sim_node::effect::Notice;
+use sim_node::Notice;
 use sim_scenario::condition::Condition;
 use sim_scenario::query::{ClientQuery, QueryTarget, ReplyCheck};
 use sim_scenario::step::Step;

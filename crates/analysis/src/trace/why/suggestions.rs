@@ -3,12 +3,9 @@
 use crate::trace::causes::NoReplyCause;
 use crate::trace::why::{Answer, Explainer};
 use crate::trace::{EventKind, Trace};
-use sim_core::id::NodeIx;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{FailEvidence, NodeRole};
+use sim_core::{NodeIx, SharedSort, Span, Time};
+use sim_engine::NodeNo;
+use sim_node::{FailEvidence, NodeRole, Notice};
 use sim_scenario::step::quote_word;
 
 /// The maximum number of suggestions, not counting invariant violations.
@@ -22,7 +19,7 @@ pub struct SuggestedQuestion {
     /// The time of the event that the question is about.
     pub at: Time,
     /// A description of the event.
-    pub description: String,
+    pub(crate) description: String,
     pub question: String,
 }
 

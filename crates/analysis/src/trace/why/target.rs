@@ -4,12 +4,9 @@
 use crate::trace::why::subject::Subject;
 use crate::trace::why::{Explainer, MAX_SUGGESTIONS};
 use crate::trace::{EventKind, Trace, TraceEvent};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{SharedSort, Span, Time};
+use sim_engine::{Fault, NodeNo};
+use sim_node::{NodeRole, Notice};
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 
 /// The maximum delay between a change and its notice. A notice may be delayed until nodes.conf is

@@ -3,12 +3,9 @@
 use crate::trace::format::duration;
 use crate::trace::why::{ChainStep, Explainer};
 use crate::trace::{EventKind, TraceEvent};
-use sim_core::slot::{SLOTS, SlotSet};
-use sim_engine::invariants::{Violation, ViolationKind};
-use sim_engine::network::NodeNo;
-use sim_engine::world::View;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{SLOTS, SlotSet};
+use sim_engine::{NodeNo, View, Violation, ViolationKind};
+use sim_node::{NodeRole, Notice};
 use sim_scenario::units::plural;
 
 /// Recorded facts about a violation.

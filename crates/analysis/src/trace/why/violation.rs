@@ -7,11 +7,9 @@ use crate::trace::formatter::describe_loss;
 use crate::trace::why::no_failover::Blocker;
 use crate::trace::why::views::ViewEvidence;
 use crate::trace::why::{Answer, ChainStep, Explainer, UNKNOWN_CAUSE};
-use sim_core::time::EventId;
-use sim_engine::invariants::{Invariant, Violation};
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{WriteLossCause, WriteLossEvent};
-use sim_node::effect::Notice;
+use sim_core::EventId;
+use sim_engine::{Invariant, NodeNo, Violation, WriteLossCause, WriteLossEvent};
+use sim_node::Notice;
 use sim_scenario::durations::offset;
 
 impl Explainer<'_> {

@@ -6,20 +6,14 @@
 use std::collections::BTreeMap;
 
 use crate::trace::writes::ShardLayout;
-use sim_core::slot::Slot;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WriteLossCause;
-use sim_engine::world::traffic::TrafficRecord;
-use sim_engine::world::{Fault, RecordPayload};
-use sim_node::effect::Notice;
-use sim_node::effect::notice::AdminCommand;
-use sim_node::process::dataset::DatasetState;
-use sim_store::keys::position::ReplicationId;
+use sim_core::{Slot, Time};
+use sim_engine::{Fault, NodeNo, RecordPayload, TrafficRecord, WriteLossCause};
+use sim_node::{AdminCommand, DatasetState, Notice};
+use sim_store::keys::ReplicationId;
 
 /// The index of a history. A parent always has a lower index than its children.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HistoryId(usize);
+pub(crate) struct HistoryId(usize);
 
 /// The writes that a history took over from its parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,10 +36,10 @@ enum ForkCause {
 
 /// The start of a history that has a parent.
 #[derive(Debug, Clone, Copy)]
-pub struct HistoryFork {
+pub(crate) struct HistoryFork {
     parent: HistoryId,
     inherits: InheritedWrites,
-    pub at: Time,
+    pub(crate) at: Time,
     node: NodeNo,
     cause: ForkCause,
 }
@@ -58,16 +52,16 @@ impl HistoryFork {
 
 /// The place of a write in the replication stream.
 #[derive(Debug, Clone, Copy)]
-pub struct AppliedWrite {
-    pub at: Time,
-    pub node: NodeNo,
-    pub history: HistoryId,
-    pub offset: u64,
+pub(crate) struct AppliedWrite {
+    pub(crate) at: Time,
+    pub(crate) node: NodeNo,
+    pub(crate) history: HistoryId,
+    pub(crate) offset: u64,
 }
 
 /// Whether a dataset contains a write.
 #[derive(Debug, Clone, Copy)]
-pub enum WriteStatus {
+pub(crate) enum WriteStatus {
     Kept,
     /// The write was left behind at this fork, if the dataset's ancestry has one to blame.
     Lost(Option<HistoryFork>),
@@ -87,7 +81,7 @@ struct NodeDataset {
 }
 
 #[derive(Debug, Default)]
-pub struct HistoryTree {
+pub(crate) struct HistoryTree {
     forks: Vec<Option<HistoryFork>>,
     /// The oldest ancestor of each history.
     roots: Vec<HistoryId>,
@@ -101,7 +95,7 @@ pub struct HistoryTree {
 
 impl HistoryTree {
     /// Follows the datasets of all nodes. The observer needs faults, notices and commands.
-    pub fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
+    pub(crate) fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
         match *payload {
             RecordPayload::Traffic(TrafficRecord::Dataset(node, state)) => {
                 self.update(at, node, state);
@@ -133,7 +127,7 @@ impl HistoryTree {
 
     /// Decides whether the current owner of `slot` still has `write`.
     #[must_use]
-    pub fn write_status(
+    pub(crate) fn write_status(
         &self,
         write: AppliedWrite,
         slot: Slot,
@@ -200,7 +194,7 @@ impl HistoryTree {
 
     /// Returns the reason why `owner` lacks a write that was left behind at `fork`.
     #[must_use]
-    pub fn loss_cause(
+    pub(crate) fn loss_cause(
         &self,
         write: AppliedWrite,
         fork: Option<HistoryFork>,
@@ -227,7 +221,7 @@ impl HistoryTree {
         }
     }
 
-    pub fn record_start(&mut self, node: NodeNo) {
+    pub(crate) fn record_start(&mut self, node: NodeNo) {
         let dataset = self.nodes.entry(node).or_default();
         dataset.is_starting = true;
         dataset.on_disk = None;
@@ -246,7 +240,7 @@ impl HistoryTree {
 
     /// Records the state of a node's dataset. A history is the stream of writes under one
     /// replication ID, so an unknown ID starts a new one, usually forked from an earlier history.
-    pub fn update(&mut self, at: Time, node: NodeNo, state: &DatasetState) {
+    pub(crate) fn update(&mut self, at: Time, node: NodeNo, state: &DatasetState) {
         let dataset = self.nodes.entry(node).or_default();
         if dataset.is_starting && !state.is_serving {
             // Remember the position on disk, which `origin` needs once the node serves.
@@ -319,7 +313,7 @@ impl HistoryTree {
     }
 
     #[must_use]
-    pub fn current(&self, node: NodeNo) -> Option<HistoryId> {
+    pub(crate) fn current(&self, node: NodeNo) -> Option<HistoryId> {
         Some(self.nodes.get(&node)?.last_serving_state?.0)
     }
 
@@ -392,7 +386,7 @@ impl HistoryTree {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::keys::position::ReplicationPosition;
+    use sim_store::keys::ReplicationPosition;
 
     const MASTER: NodeNo = NodeNo(0);
 

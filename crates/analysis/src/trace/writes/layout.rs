@@ -2,14 +2,9 @@
 
 use std::sync::Arc;
 
-use sim_core::id::NodeIx;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::owners::Owners;
-use sim_core::slot::{SLOTS, Slot};
-use sim_engine::network::NodeNo;
-use sim_engine::world::claims::slot_owners;
-use sim_engine::world::{ProcessStatus, World};
-use sim_node::bus::Bus;
+use sim_core::{NodeIx, Owners, SLOTS, SharedSort, Slot};
+use sim_engine::{NodeNo, ProcessStatus, World, slot_owners};
+use sim_node::Bus;
 
 /// A snapshot of the masters and their slots.
 #[derive(Debug, Clone)]

@@ -9,6 +9,6 @@ mod layout;
 mod read_back;
 mod script;
 
-pub use ancestry::{AppliedWrite, HistoryFork, HistoryId, HistoryTree, WriteStatus};
+pub(crate) use ancestry::{AppliedWrite, HistoryTree, WriteStatus};
 pub use layout::ShardLayout;
 pub(super) use script::{LostScriptWrite, ScriptWrites, WriteLog};

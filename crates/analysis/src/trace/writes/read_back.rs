@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 /// Maps each word that was written to a key to the write that it identifies, if any.
 #[derive(Debug, Default)]

@@ -5,19 +5,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::trace::clients::{ClientLoss, ClientTraffic};
 use crate::trace::writes::read_back::WrittenValues;
 use crate::trace::writes::{AppliedWrite, HistoryTree, ShardLayout, WriteStatus};
-use sim_core::resp::Reply;
-use sim_core::slot::Slot;
-use sim_core::time::Time;
-use sim_engine::network::{ClientNo, NodeNo};
-use sim_engine::workload::WriteLossCause;
-use sim_engine::world::traffic::TrafficRecord;
-use sim_engine::world::{ClientEvent, ClientOwner, RecordPayload, World};
+use sim_core::{Reply, Slot, Time};
+use sim_engine::{
+    ClientEvent, ClientNo, ClientOwner, NodeNo, RecordPayload, TrafficRecord, World, WriteLossCause,
+};
 use sim_node::Node;
 use sim_node::clients::command::{keys_of_write, may_write, name_and_key};
 use sim_node::config::Mode;
 use sim_scenario::escape::Escaped;
 use sim_scenario::step::quote_word;
-use sim_store::keys::value::Value;
+use sim_store::keys::Value;
 
 /// A command is quoted up to this many characters.
 const QUOTED_CHARS_MAX: usize = 40;

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use crate::codec::bus::{FieldReader, NAME_BYTES, WireError};
-use sim_core::id::{Ids, NodeId};
-use sim_node::wire::section::{AnnouncedNames, Extensions};
+use sim_core::{Ids, NodeId};
+use sim_node::{AnnouncedNames, Extensions};
 
 /// The `CLUSTERMSG_FLAG0_EXT_DATA` bit, which advertises support for extensions.
 pub(super) const SUPPORTS_EXTENSIONS: u8 = 4;
@@ -23,7 +23,7 @@ const SHARD_ID: u16 = 3;
 
 /// Returns true if the sender of a packet supports extensions.
 #[must_use]
-pub fn supports_extensions(packet: &[u8]) -> bool {
+pub(crate) fn supports_extensions(packet: &[u8]) -> bool {
     packet.get(FLAG_OFFSET).is_some_and(|flags| flags & SUPPORTS_EXTENSIONS != 0)
 }
 

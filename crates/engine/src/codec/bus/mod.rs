@@ -5,18 +5,16 @@
 
 mod extensions;
 
-pub use extensions::supports_extensions;
+pub(crate) use extensions::supports_extensions;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::codec::bus::extensions::{EncodedExtensions, SUPPORTS_EXTENSIONS};
-use sim_core::id::{Endpoint, Ids, NodeId, NodeIx};
-use sim_core::slot::{SLOTS, SlotSet};
-use sim_node::wire::capabilities::Capabilities;
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::{Body, Epoch, HEADER_BYTES, MessageType, Packet};
-use sim_node::wire::section::{Gossip, GossipSection};
+use sim_core::{Endpoint, Ids, NodeId, NodeIx, SLOTS, SlotSet};
+use sim_node::{
+    Body, Capabilities, Epoch, Flags, Gossip, GossipSection, HEADER_BYTES, MessageType, Packet,
+};
 
 /// The first bytes of every packet.
 pub const SIGNATURE: &[u8; 4] = b"RCmb";
@@ -56,7 +54,7 @@ pub fn encode(packet: &Packet, ids: &Ids) -> Vec<u8> {
 
 /// Encodes a packet for a receiver that [supports extensions](supports_extensions).
 #[must_use]
-pub fn encode_extended(packet: &Packet, ids: &Ids) -> Vec<u8> {
+pub(crate) fn encode_extended(packet: &Packet, ids: &Ids) -> Vec<u8> {
     match packet.kind {
         MessageType::Ping | MessageType::Pong | MessageType::Meet => {
             encode_with(packet, extensions::write(&packet.gossip.extensions, ids), ids)

@@ -8,12 +8,11 @@ use proptest::prelude::*;
 use super::{
     FORCE_ACK, MULTI_MEET, WireError, decode, encode, encode_extended, length, supports_extensions,
 };
-use sim_core::id::{Endpoint, Ids, NodeId};
-use sim_core::slot::{SLOTS, Slot, SlotSet};
-use sim_node::wire::capabilities::Capabilities;
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::{Body, Epoch, HEADER_BYTES, MessageType, Packet, PacketPool};
-use sim_node::wire::section::{AnnouncedNames, Extensions, Gossip, GossipSection};
+use sim_core::{Endpoint, Ids, NodeId, SLOTS, Slot, SlotSet};
+use sim_node::{
+    AnnouncedNames, Body, Capabilities, Epoch, Extensions, Flags, Gossip, GossipSection,
+    HEADER_BYTES, MessageType, Packet, PacketPool,
+};
 
 fn an_id() -> impl Strategy<Value = NodeId> {
     "[0-9a-f]{40}".prop_map(|text| text.parse().unwrap())

@@ -6,10 +6,7 @@ use crate::invariants::properties::{handover_bound, recovery_bound};
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::view::NodeView;
-use sim_core::id::NodeIx;
-use sim_core::slot::owners::{OwnedRun, Owners};
-use sim_core::slot::{SLOTS, Slot};
-use sim_core::time::Time;
+use sim_core::{NodeIx, OwnedRun, Owners, SLOTS, Slot, Time};
 
 /// Checks that a core with a quorum has a master for every slot, and that its members are up.
 ///

@@ -5,10 +5,8 @@ use std::collections::BTreeMap;
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::core::{HealthyCore, Member};
 use crate::invariants::{Exemption, Invariant, Report};
-use sim_core::id::NodeIx;
-use sim_core::slot::owners::Owners;
-use sim_core::time::Time;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{NodeIx, Owners, Time};
+use sim_node::NodeRole;
 
 pub(super) fn check(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {
     check_membership(core, deadline, report);

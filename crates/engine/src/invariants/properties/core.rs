@@ -7,11 +7,7 @@ use crate::invariants::properties::service::SlotAvailability;
 use crate::invariants::state::ObservedState;
 use crate::network::NodeNo;
 use crate::world::view::NodeView;
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::slot::Slot;
-use sim_core::slot::owners::Owners;
-use sim_core::time::Time;
+use sim_core::{NodeIx, Owners, Slot, Time, majority};
 
 /// A set of healthy nodes that know each other and are all directly connected.
 pub(super) struct HealthyCore<'a> {

@@ -12,8 +12,7 @@ use crate::invariants::state::ObservedState;
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::workload::{AuditedWrites, WorkloadSummary, WriteLoss, WriteLossCause, WriteLossEvent};
-use sim_core::slot::Slot;
-use sim_core::time::{Span, Time};
+use sim_core::{Slot, Span, Time};
 
 /// Returns the last time at which a client deleted a key.
 pub(super) type DeletionTimes<'a> = &'a dyn Fn(&str) -> Option<Time>;

@@ -11,9 +11,8 @@ use crate::invariants::state::{ObservedState, ShardNo};
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
-use sim_core::id::NodeIx;
-use sim_core::time::Time;
-use sim_node::effect::notice::{AdminCommand, NodeRole, Notice, PromotionBasis};
+use sim_core::{NodeIx, Time};
+use sim_node::{AdminCommand, NodeRole, Notice, PromotionBasis};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Promotion {

@@ -24,9 +24,9 @@ use crate::network::graph::Paths;
 use crate::service::ServiceLog;
 use crate::workload::AuditedWrites;
 use crate::world::observe::RecordPayload;
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 use sim_node::config::Config;
-use sim_node::effect::notice::{Coverage, Notice};
+use sim_node::{Coverage, Notice};
 
 /// The sum of the delays that do not depend on the node timeout, such as the 5 s before a replica
 /// migrates (§8.7) and before a master rejoins (§6.6.6).
@@ -39,7 +39,7 @@ const MAX_CRON_INTERVAL: Span = Span::millis(1_500);
 /// This allows 3 T to detect a failure (§6.1, §6.3), one failed election (§8.2.4), and 10 s for
 /// election and rejoin delays.
 #[must_use]
-pub fn recovery_bound(node_timeout: Span) -> Span {
+pub(crate) fn recovery_bound(node_timeout: Span) -> Span {
     node_timeout.times(3) + node_timeout.times(4).max(Span::secs(4)) + Span::secs(10)
 }
 

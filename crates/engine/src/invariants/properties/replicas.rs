@@ -8,9 +8,8 @@ use crate::invariants::state::ObservedState;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::view::NodeView;
-use sim_core::id::NodeIx;
-use sim_core::time::Time;
-use sim_node::effect::notice::NodeRole;
+use sim_core::{NodeIx, Time};
+use sim_node::NodeRole;
 
 /// Checks that each member has the right role, and that each replica follows a working master.
 pub(super) fn check(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {

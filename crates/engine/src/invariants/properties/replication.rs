@@ -7,11 +7,9 @@ use crate::invariants::properties::PropertyChecker;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::{ProcessStatus, World};
-use sim_core::slot::SlotSet;
-use sim_core::time::{Span, Time};
-use sim_node::Node;
+use sim_core::{SlotSet, Span, Time};
 use sim_node::config::Config;
-use sim_node::effect::notice::NodeRole;
+use sim_node::{Node, NodeRole};
 use sim_store::keys::digest;
 
 /// The state of a replica in relation to its master.

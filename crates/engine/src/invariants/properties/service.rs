@@ -9,11 +9,7 @@ use crate::invariants::properties::handover_bound;
 use crate::invariants::state::ObservedState;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::slot::Slot;
-use sim_core::slot::owners::Owners;
-use sim_core::time::{Span, Time};
+use sim_core::{NodeIx, Owners, Slot, Span, Time, majority};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct SlotAvailability {

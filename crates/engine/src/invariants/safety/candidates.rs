@@ -6,9 +6,8 @@ use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
-use sim_core::id::NodeIx;
-use sim_core::time::{Millis, Time};
-use sim_node::effect::notice::{NodeRole, Notice, PromotionBasis};
+use sim_core::{Millis, NodeIx, Time};
+use sim_node::{NodeRole, Notice, PromotionBasis};
 
 /// Two cron ticks: one to schedule an election and one to start it.
 const CRON_SLACK: Millis = Millis(200);
@@ -140,9 +139,8 @@ impl CandidateChecks {
 mod tests {
     use super::*;
     use crate::invariants::safety::mock_cluster::MockCluster;
-    use sim_core::id::NodeIx;
-    use sim_node::effect::notice::FailEvidence;
-    use sim_node::wire::packet::Epoch;
+    use sim_core::NodeIx;
+    use sim_node::{Epoch, FailEvidence};
 
     #[test]
     fn winner_has_the_data_and_the_highest_offset() {

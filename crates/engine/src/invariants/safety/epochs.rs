@@ -7,10 +7,8 @@ use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::View;
 use crate::world::observe::{Fault, RecordPayload};
-use sim_core::id::NodeIx;
-use sim_core::time::Time;
-use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
-use sim_node::wire::packet::Epoch;
+use sim_core::{NodeIx, Time};
+use sim_node::{AdminCommand, Epoch, NodeRole, Notice};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct EpochChecks(PerNode<KnownEpochs>);
@@ -254,7 +252,7 @@ fn check_peer_epoch(ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, e
 mod tests {
     use super::*;
     use crate::invariants::safety::mock_cluster::MockCluster;
-    use sim_core::time::{Millis, Span};
+    use sim_core::{Millis, Span};
 
     fn learn(of: u32, epoch: u64) -> Notice {
         Notice::ConfigEpoch { node: NodeIx(of), epoch: Epoch(epoch) }

@@ -7,10 +7,8 @@ use crate::invariants::safety::reports::ReportHistory;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
-use sim_core::id::NodeIx;
-use sim_core::rules::{Rule, majority};
-use sim_core::time::{Span, Time};
-use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, Notice};
+use sim_core::{NodeIx, Rule, Span, Time, majority};
+use sim_node::{Coverage, FailEvidence, NodeRole, Notice};
 
 /// The time for a report to travel, plus the second to which Valkey rounds its timestamp.
 const REPORT_SLACK: Span = Span::millis(1_500);

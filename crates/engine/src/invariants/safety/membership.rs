@@ -8,10 +8,8 @@ use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
-use sim_core::id::NodeIx;
-use sim_core::rules::Rule;
-use sim_core::time::{Span, Time};
-use sim_node::effect::notice::{AdminCommand, Notice};
+use sim_core::{NodeIx, Rule, Span, Time};
+use sim_node::{AdminCommand, Notice};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct MembershipChecks {

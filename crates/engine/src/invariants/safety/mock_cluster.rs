@@ -4,14 +4,9 @@ use crate::invariants::{Invariant, InvariantChecker};
 use crate::network::NodeNo;
 use crate::world::observe::{Observer as _, RecordPayload, WorldRecord};
 use crate::world::{Setup, World};
-use sim_core::id::{GroupIx, Ids, NodeIx};
-use sim_core::rng::Seed;
-use sim_core::slot::Slot;
-use sim_core::time::{EventId, Millis, Span, Time, Wall};
+use sim_core::{EventId, GroupIx, Ids, Millis, NodeIx, Seed, Slot, Span, Time, Wall};
 use sim_node::config::{Config, Mode};
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{ClusterSettings, Coverage, NodeRole};
-use sim_node::wire::packet::Epoch;
+use sim_node::{ClusterSettings, Coverage, Epoch, NodeRole, Notice};
 
 /// Masters 0 to 2 with replicas 3 to 5, and a node timeout of one second.
 pub(super) struct MockCluster {

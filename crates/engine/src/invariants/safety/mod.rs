@@ -20,9 +20,8 @@ use crate::invariants::state::ObservedState;
 use crate::network::NodeNo;
 use crate::world::observe::WorldRecord;
 use crate::world::view::NodeView;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::rules::majority;
-use sim_node::wire::packet::Epoch;
+use sim_core::{Ids, NodeIx, majority};
+use sim_node::Epoch;
 
 /// A record, and the state after it was applied.
 pub(super) struct EventContext<'a> {

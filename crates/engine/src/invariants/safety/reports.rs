@@ -9,9 +9,8 @@ use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
-use sim_core::id::NodeIx;
-use sim_core::time::Time;
-use sim_node::effect::Notice;
+use sim_core::{NodeIx, Time};
+use sim_node::Notice;
 
 /// The time of the last event of some kind for each pair of nodes.
 type PairTimes = BTreeMap<(NodeIx, NodeIx), Time>;

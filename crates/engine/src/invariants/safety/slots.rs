@@ -9,14 +9,8 @@ use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
 use crate::world::{ProcessStatus, World};
-use sim_core::id::NodeIx;
-use sim_core::rules::Rule;
-use sim_core::slot::Slot;
-use sim_core::slot::owners::Owners;
-use sim_core::time::Time;
-use sim_node::Node;
-use sim_node::bus::Bus;
-use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
+use sim_core::{NodeIx, Owners, Rule, Slot, Time};
+use sim_node::{AdminCommand, Bus, Node, NodeRole, Notice};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct SlotChecks {
@@ -260,8 +254,7 @@ fn running_masters(world: &World) -> impl Iterator<Item = RunningMaster<'_>> {
 mod tests {
     use super::*;
     use crate::invariants::safety::mock_cluster::{MockCluster, slots_moved_notice};
-    use sim_node::effect::notice::AdminCommand;
-    use sim_node::wire::packet::Epoch;
+    use sim_node::{AdminCommand, Epoch};
 
     const DEMOTED: Notice = Notice::Role { node: NodeIx(1), role: NodeRole::Replica(None) };
 

@@ -8,11 +8,8 @@ use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::time::Time;
-use sim_node::effect::notice::{Notice, PromotionBasis};
-use sim_node::wire::packet::Epoch;
+use sim_core::{NodeIx, Time, majority};
+use sim_node::{Epoch, Notice, PromotionBasis};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct VoteChecks {
@@ -237,7 +234,7 @@ impl VoteChecks {
 mod tests {
     use super::*;
     use crate::invariants::safety::mock_cluster::{MockCluster, slots_moved_notice};
-    use sim_core::time::{Millis, Span};
+    use sim_core::{Millis, Span};
 
     fn request(mock: &mut MockCluster, replica: u32, epoch: u64) {
         let (epoch, delay) = (Epoch(epoch), Millis(700));

@@ -10,8 +10,8 @@ use crate::network::graph::{Path, Paths};
 use crate::network::{NodeNo, Site};
 use crate::world::interception::Interception;
 use crate::world::observe::{Fault, RecordPayload};
-use sim_core::time::{Span, Time};
-use sim_node::effect::Notice;
+use sim_core::{Span, Time};
+use sim_node::Notice;
 
 /// The highest tolerated packet loss, in parts per thousand.
 const TOLERATED_LOSS: u16 = 10;

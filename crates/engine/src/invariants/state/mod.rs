@@ -15,9 +15,9 @@ use crate::network::NodeNo;
 use crate::network::graph::Paths;
 use crate::world::View;
 use crate::world::observe::RecordPayload;
-use sim_core::time::Time;
+use sim_core::Time;
+use sim_node::NodeRole;
 use sim_node::config::Config;
-use sim_node::effect::notice::NodeRole;
 
 /// The state of all nodes and faults, reconstructed from records.
 #[derive(Debug, Clone)]

@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::network::NodeNo;
 use crate::world::View;
 use crate::world::observe::{Fault, RecordPayload};
-use sim_core::id::NodeIx;
-use sim_core::slot::Slot;
-use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
+use sim_core::{NodeIx, Slot};
+use sim_node::{AdminCommand, NodeRole, Notice};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OperatorActions {

@@ -11,13 +11,9 @@ use crate::network::NodeNo;
 use crate::world::View;
 use crate::world::observe::{Fault, RecordPayload};
 use crate::world::view::NodeView;
-use sim_core::id::NodeIx;
-use sim_core::slot::Slot;
-use sim_core::slot::owners::Owners;
-use sim_core::time::Time;
+use sim_core::{NodeIx, Owners, Slot, Time};
 use sim_node::config::Config;
-use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
-use sim_node::wire::packet::Epoch;
+use sim_node::{AdminCommand, Epoch, NodeRole, Notice};
 
 /// Identifies a dataset. A promoted replica inherits the number of the master that it replaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,8 +2,7 @@
 
 use crate::invariants::per_node::PerNode;
 use crate::world::observe::RecordPayload;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::AdminCommand;
+use sim_node::{AdminCommand, Notice};
 
 /// The cause of a batch of notices.
 #[derive(Debug, Clone, Copy, Default)]

@@ -5,9 +5,8 @@ use std::net::SocketAddr;
 use crate::network::connection::EndState;
 use crate::network::streams::{QueuedEvent, Streams};
 use crate::network::{NodeNo, Retransmission, Site};
-use sim_core::id::Endpoint;
-use sim_core::time::Time;
-use sim_node::effect::LinkId;
+use sim_core::{Endpoint, Time};
+use sim_node::LinkId;
 
 pub(super) fn bus_port(address: SocketAddr) -> u16 {
     address.port().saturating_add(Endpoint::BUS_PORT_OFFSET)

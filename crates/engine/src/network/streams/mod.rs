@@ -24,9 +24,8 @@ use crate::network::{
     ConnectOutcome, ConnectRequest, Network, NetworkConfig, NodeNo, Retransmission, SendOutcome,
     Site,
 };
-use sim_core::rng::Seed;
-use sim_core::time::{EventId, Time};
-use sim_node::effect::LinkId;
+use sim_core::{EventId, Seed, Time};
+use sim_node::LinkId;
 
 /// An event at one end of a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use crate::network::kernel::Segmentation;
 use crate::network::streams::hosts::bus_port;
 use crate::network::streams::{QueuedEvent, StreamEvent, Streams};
 use crate::network::{ProbeOutcome, Site};
-use sim_core::time::{Span, Time};
-use sim_node::effect::LinkId;
+use sim_core::{Span, Time};
+use sim_node::LinkId;
 
 /// A sender is notified each time that its peer has read this many bytes. Send buffers must be
 /// larger, or a sender would wait forever.

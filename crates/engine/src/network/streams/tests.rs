@@ -2,7 +2,7 @@
 
 use super::*;
 use StreamEvent::{Accepted, Closed, Connected, Data, Refused, Reset, TimedOut};
-use sim_core::time::Span;
+use sim_core::Span;
 
 const LATER: Time = Time(1_000_000);
 

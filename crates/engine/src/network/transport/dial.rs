@@ -11,9 +11,8 @@ use crate::network::message::LinkKind;
 use crate::network::transport::{Network, path_of};
 use crate::network::{ConnectOutcome, ConnectRequest, NetworkConfig, NodeNo, Site};
 use crate::network::{RefusedConnect, delivery};
-use sim_core::id::Endpoint;
-use sim_core::time::{Span, Time};
-use sim_node::effect::LinkId;
+use sim_core::{Endpoint, Span, Time};
+use sim_node::LinkId;
 
 impl Network {
     /// Changes a node's IP address.

@@ -20,9 +20,8 @@ use crate::network::nagle::LoopIteration;
 use crate::network::ports::{PortListener, Ports};
 use crate::network::send_buffers::{SendBuffer, SendBufferSlab};
 use crate::network::{NetworkConfig, NodeNo, Retransmission, SendOutcome, Site};
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::{EventId, Span, Time};
-use sim_node::effect::{LinkEnd, LinkId};
+use sim_core::{EventId, RngPurpose, Seed, Span, Time};
+use sim_node::{LinkEnd, LinkId};
 
 /// The time of first use of each impaired path since the last network change. Each connection
 /// records its own first use, and the latest one is kept.
@@ -30,7 +29,7 @@ type PathHitTimes = IndexMap<(Site, Site), Time, BuildHasherDefault<SiteHasher>>
 
 /// The connections and network paths.
 #[derive(Debug, Clone)]
-pub struct Network {
+pub(crate) struct Network {
     config: NetworkConfig,
     latencies: Latencies,
     wheel: TimerWheel,
@@ -57,7 +56,7 @@ pub struct Network {
 impl Network {
     /// Creates a healthy network for nodes with the given addresses.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         config: NetworkConfig,
         seed: Seed,
         nodes: impl IntoIterator<Item = IpAddr>,
@@ -90,12 +89,12 @@ impl Network {
     }
 
     #[must_use]
-    pub fn config(&self) -> &NetworkConfig {
+    pub(crate) fn config(&self) -> &NetworkConfig {
         &self.config
     }
 
     #[must_use]
-    pub fn paths(&self) -> &Paths {
+    pub(crate) fn paths(&self) -> &Paths {
         &self.paths
     }
 

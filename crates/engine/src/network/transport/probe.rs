@@ -3,8 +3,8 @@
 use crate::network::connection::EndState;
 use crate::network::transport::Network;
 use crate::network::{ProbeOutcome, Site, TcpReachability};
-use sim_core::time::Time;
-use sim_node::effect::LinkId;
+use sim_core::Time;
+use sim_node::LinkId;
 
 impl Network {
     /// Returns the accepting end of every connection, including those that are no longer in use.

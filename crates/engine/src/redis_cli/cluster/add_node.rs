@@ -3,8 +3,7 @@
 use super::check::NodeList;
 use super::join::JOIN_DELAY;
 use super::{ClusterManager, ClusterMember, ENTRY_NODE, EarlyExit, Host, MemberIx};
-use sim_core::resp::{Reply, args};
-use sim_core::rules::Since;
+use sim_core::{Reply, Since, args};
 
 const COPIES_FUNCTIONS: Since = Since::redis(7, 0);
 

@@ -3,10 +3,7 @@
 
 use super::load::text_of;
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
-use sim_core::resp::{Reply, args};
-use sim_core::rules::Since;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Span;
+use sim_core::{Reply, Since, Slot, SlotSet, Span, args};
 
 const IMPORTS_ATOMICALLY: Since = Since::redis(8, 10);
 

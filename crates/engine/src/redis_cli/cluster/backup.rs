@@ -4,7 +4,7 @@ use super::check::NodeList;
 use super::model::{ClusterMember, OpenSlotEntry};
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::redis_cli::host::Address;
-use sim_core::resp::{Reply, args};
+use sim_core::{Reply, args};
 
 /// The exit code of a process killed by SIGSEGV.
 const SIGSEGV_EXIT_CODE: u8 = 139;

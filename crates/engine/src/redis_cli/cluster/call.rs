@@ -2,7 +2,7 @@
 
 use super::{ClusterManager, EarlyExit, Host};
 use crate::redis_cli::format;
-use sim_core::resp::args;
+use sim_core::args;
 
 impl<H: Host> ClusterManager<'_, H> {
     /// Runs `call host:port command arg arg .. arg`.

@@ -8,8 +8,7 @@ use super::hash_order::HashOrderedMap;
 use super::load::text_of;
 use super::model::{NodesLine, OpenSlotEntry, nodes_lines};
 use super::{ClusterManager, ENTRY_NODE, EarlyExit, Host, MemberIx};
-use sim_core::resp::{Reply, args};
-use sim_core::slot::{SLOTS, Slot, SlotSet};
+use sim_core::{Reply, SLOTS, Slot, SlotSet, args};
 
 /// Whether the cluster check begins by printing the nodes.
 #[derive(Clone, Copy, PartialEq)]

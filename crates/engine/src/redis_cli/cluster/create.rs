@@ -7,9 +7,7 @@ use super::{ClusterManager, ClusterMember, EarlyExit, Host, MemberIx, split_addr
 use crate::redis_cli::cluster::check::{NodeList, succeeded};
 use crate::redis_cli::host::Address;
 use crate::redis_cli::release::CliTerms;
-use sim_core::resp::args;
-use sim_core::rules::Since;
-use sim_core::slot::split_evenly;
+use sim_core::{Since, args, split_evenly};
 
 const ALLOWS_FEW_MASTERS: Since = Since::valkey(8, 1);
 

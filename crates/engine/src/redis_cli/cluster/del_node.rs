@@ -2,7 +2,7 @@
 //! resets it (cli §7).
 
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
-use sim_core::resp::args;
+use sim_core::args;
 
 impl<H: Host> ClusterManager<'_, H> {
     /// Runs `del-node host:port node_id`.

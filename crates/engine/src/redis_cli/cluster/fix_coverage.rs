@@ -5,7 +5,7 @@ use super::model::ranges_text;
 use super::move_slot::{MoveMode, SlotMove};
 use super::{CliTerms, ClusterManager, EarlyExit, Host, MemberIx};
 use crate::redis_cli::cluster::fix_owners::SlotMarks;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{Slot, SlotSet};
 
 /// An uncovered slot and the nodes that hold keys in it.
 #[derive(Clone)]

@@ -4,9 +4,7 @@ use super::model::OpenSlotEntry;
 use super::move_slot::{MoveMode, SlotMove};
 use super::{ClusterManager, ENTRY_NODE, EarlyExit, Host, MemberIx};
 use crate::redis_cli::cluster::fix_owners::SlotMarks;
-use sim_core::resp::{Reply, args};
-use sim_core::rules::Since;
-use sim_core::slot::Slot;
+use sim_core::{Reply, Since, Slot, args};
 
 const PRINTS_REFERENCE_HOST: Since = Since::redis(7, 0);
 const SKIPS_SECOND_BUMP: Since = Since::redis(7, 0);

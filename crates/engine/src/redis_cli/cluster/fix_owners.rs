@@ -2,8 +2,7 @@
 
 use super::move_slot::{MoveMode, SlotMove};
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
-use sim_core::resp::{Reply, args};
-use sim_core::slot::Slot;
+use sim_core::{Reply, Slot, args};
 
 /// The index of `ADDSLOTS` in the transaction. Errors from the other commands are ignored.
 const ADDSLOTS_INDEX: usize = 1;

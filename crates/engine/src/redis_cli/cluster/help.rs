@@ -1,7 +1,7 @@
 //! The arities of the subcommands, and the `help` subcommand (cli §2.2, cli §17).
 
 use super::{CliRelease, ClusterManager, EarlyExit, Host};
-use sim_core::rules::Since;
+use sim_core::Since;
 use sim_node::help;
 
 const HELP_USES_STDOUT: Since = Since::redis(7, 0);

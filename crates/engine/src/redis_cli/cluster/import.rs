@@ -10,9 +10,7 @@ use super::preflight::info_field;
 use super::{ClusterManager, EarlyExit, Host, MemberIx, split_address};
 use crate::redis_cli::host::{Address, Connection};
 use crate::redis_cli::numbers::atoi;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::rules::Since;
-use sim_core::slot::Slot;
+use sim_core::{Args, Reply, Since, Slot, args};
 
 const FIXES_COPY_AND_REPLACE: Since = Since::redis(7, 0);
 

@@ -2,8 +2,7 @@
 
 use super::check::NodeList;
 use super::{ClusterManager, EarlyExit, Host};
-use sim_core::resp::{Reply, args};
-use sim_core::slot::SLOTS;
+use sim_core::{Reply, SLOTS, args};
 
 impl<H: Host> ClusterManager<'_, H> {
     /// Runs `info host:port`.

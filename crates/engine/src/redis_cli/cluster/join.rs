@@ -8,9 +8,7 @@ use super::{ClusterManager, ENTRY_NODE, Host, MemberIx};
 use crate::redis_cli::host::Address;
 use crate::redis_cli::numbers::atoi;
 use crate::redis_cli::processes::resolve;
-use sim_core::resp::args;
-use sim_core::rules::Since;
-use sim_core::time::Span;
+use sim_core::{Since, Span, args};
 
 /// The line that is printed when redis-cli starts waiting. The next line that starts with `>>>`
 /// marks the end of the wait.

@@ -3,7 +3,7 @@
 use super::model::{ClusterMember, NodesLine, nodes_lines};
 use super::{ClusterManager, ENTRY_NODE, EarlyExit, Host, MemberIx, split_address};
 use crate::redis_cli::host::Address;
-use sim_core::resp::{Reply, args};
+use sim_core::{Reply, args};
 
 impl<H: Host> ClusterManager<'_, H> {
     /// Loads the cluster from the address given on the command line.

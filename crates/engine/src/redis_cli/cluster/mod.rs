@@ -42,7 +42,7 @@ use super::options::{CliCredentials, CliOptions, ClusterCommand, ClusterOptions}
 use super::release::{CliRelease, CliTerms};
 use super::{EarlyExit, ShellEnvironment};
 use model::{ClusterMember, NodeName};
-use sim_core::resp::{Args, Reply};
+use sim_core::{Args, Reply};
 
 /// The error that every subcommand prints for an invalid address (cli §2.1).
 const INVALID_ADDRESS_ERROR: &str = "[ERR] Invalid arguments: you need to pass either a valid address (ie. \

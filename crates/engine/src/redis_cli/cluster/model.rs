@@ -8,7 +8,7 @@ use std::fmt;
 
 use crate::redis_cli::host::{Address, Connection};
 use crate::redis_cli::numbers::{atoi, strtol};
-use sim_core::slot::{SLOTS, Slot, SlotSet};
+use sim_core::{SLOTS, Slot, SlotSet};
 
 /// A node ID, treated as an opaque string.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -3,10 +3,8 @@
 use super::load::text_of;
 use super::{CliRelease, ClusterManager, EarlyExit, Host, MemberIx};
 use crate::redis_cli::debug_access::DEBUG_REFUSED;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::rules::Since;
-use sim_core::slot::Slot;
-use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
+use sim_core::{Args, Reply, Since, Slot, args};
+use sim_store::keys::CLUSTER_HAS_DATABASES;
 
 const REPORTS_MOVE_ERRORS: Since = Since::redis(7, 0);
 const ASSIGNS_TARGET_FIRST: Since = Since::redis(7, 0);

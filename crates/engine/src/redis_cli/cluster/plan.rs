@@ -2,8 +2,7 @@
 
 use super::{ClusterManager, MemberIx};
 use crate::redis_cli::numbers::to_int;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
+use sim_core::{SharedSort, Slot};
 
 /// One entry in a reshard plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use super::load::text_of;
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::redis_cli::numbers::strtol;
-use sim_core::resp::{Reply, args};
+use sim_core::{Reply, args};
 
 const NODE_NOT_EMPTY_ERROR: &str = "is not empty. Either the node already knows other nodes (check with \
     CLUSTER NODES) or contains some key in database 0.";

@@ -7,9 +7,7 @@ use crate::redis_cli::cluster::atomic::TaskProgress;
 use crate::redis_cli::cluster::check::{NodeList, succeeded};
 use crate::redis_cli::numbers::{atof, to_int};
 use crate::redis_cli::release::MOVES_SLOT_RANGES;
-use sim_core::rules::Since;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::SLOTS;
+use sim_core::{SLOTS, SharedSort, Since};
 
 const REJECTS_MISSING_WEIGHT: Since = Since::redis(7, 0);
 

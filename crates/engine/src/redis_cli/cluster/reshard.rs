@@ -9,7 +9,7 @@ use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::redis_cli::cluster::atomic::TaskProgress;
 use crate::redis_cli::numbers::atoi;
 use crate::redis_cli::release::MOVES_SLOT_RANGES;
-use sim_core::slot::{SLOTS, Slot};
+use sim_core::{SLOTS, Slot};
 
 const SOURCES_PROMPT: &str = "Please enter all the source node IDs.\n  \
     Type 'all' to use all the nodes as source nodes for the hash slots.\n  \

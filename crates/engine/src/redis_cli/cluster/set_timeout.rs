@@ -2,8 +2,7 @@
 
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::redis_cli::numbers::atoi;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::rules::Since;
+use sim_core::{Args, Reply, Since, args};
 
 const FIXES_TIMEOUT_TYPO: Since = Since::redis(7, 0);
 

@@ -7,9 +7,7 @@ use super::load::text_of;
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
 use super::{ClusterManager, EarlyExit, Host, MemberIx};
-use sim_core::resp::{Reply, args};
-use sim_core::slot::SlotSet;
-use sim_core::time::Span;
+use sim_core::{Reply, SlotSet, Span, args};
 
 const POLL_INTERVAL: Span = Span::millis(100);
 

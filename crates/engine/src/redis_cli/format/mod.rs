@@ -4,8 +4,8 @@ mod json;
 
 use super::options::{CliOptions, ReplyFormat};
 use super::release::CliRelease;
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 use sim_core::text::quoted;
 
 const BREAKS_BEFORE_NESTED_VALUES: Since = Since::redis(7, 0);
@@ -47,7 +47,7 @@ pub(super) fn reply(
 }
 
 /// Formats a reply in raw mode with one element per line, as `--cluster call` does (cli §13).
-pub fn raw(reply: &sim_core::resp::Reply) -> Vec<u8> {
+pub fn raw(reply: &sim_core::Reply) -> Vec<u8> {
     let mut text = Vec::new();
     push_raw(&reply.clone().into(), "\n", &mut text);
     text
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn raw_errors_end_with_newline_18_2() {
-        use sim_core::resp::Reply;
+        use sim_core::Reply;
         assert_eq!(raw(&Reply::err("no")), b"ERR no\n");
         assert_eq!(raw(&Reply::Nil), b"");
         let nested =

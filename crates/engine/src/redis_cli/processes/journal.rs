@@ -10,7 +10,7 @@ use super::Invocation;
 use super::mailbox::{CliMailbox, CliResponse, MailboxHost};
 use crate::redis_cli::executor::LocalTask;
 use crate::redis_cli::{CliRunError, ExitCode, ShellEnvironment, run};
-use sim_core::time::{Time, Wall};
+use sim_core::{Time, Wall};
 
 pub(super) type CliTask = LocalTask<'static, Result<ExitCode, CliRunError>>;
 

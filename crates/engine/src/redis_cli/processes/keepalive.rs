@@ -7,7 +7,7 @@
 use crate::network::ProbeOutcome;
 use crate::network::kernel::{RetransmitSchedule, Segmentation, TimerWheel};
 use crate::redis_cli::host::ConnectionLoss;
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 const IDLE_TIME: Span = Span::secs(15);
 const PROBE_INTERVAL: Span = Span::secs(5);

@@ -16,11 +16,7 @@ use super::{OutputChunk, TextSource};
 use crate::redis_cli::host::{
     Address, Connection, ConnectionLoss, ConnectionLost, Echo, Host, OutputStream,
 };
-use sim_core::resp::{Args, Reply};
-use sim_core::resp3;
-use sim_core::rng::{RngPurpose, RngStream, Seed};
-use sim_core::rules::version::Release;
-use sim_core::time::{Span, Time, Wall};
+use sim_core::{Args, Release, Reply, RngPurpose, RngStream, Seed, Span, Time, Wall, resp3};
 
 /// A blocking operation requested by a tool.
 #[derive(Debug, Clone)]

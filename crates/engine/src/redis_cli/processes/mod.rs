@@ -24,14 +24,12 @@ use std::rc::Rc;
 
 use crate::network::Site;
 use crate::redis_cli::{Address, CliRunError, ExitCode, ShellEnvironment, initial_addresses};
-pub use crate::world::CliId;
+pub(crate) use crate::world::CliId;
 use crate::world::ClientNotification;
 use journal::InputJournal;
 use process::CliProcess;
 pub use process::resolve;
-use sim_core::rng::Seed;
-use sim_core::rules::version::Release;
-use sim_core::time::Time;
+use sim_core::{Release, Seed, Time};
 pub use transport::CliTransport;
 pub use wire_trace::SentRequest;
 
@@ -53,7 +51,7 @@ pub struct Invocation {
 /// A chunk of terminal output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutputChunk {
-    pub at: Time,
+    at: Time,
     pub source: TextSource,
     pub text: Vec<u8>,
 }
@@ -240,11 +238,6 @@ impl CliProcesses {
         self.process(tool).blocked_on()
     }
 
-    #[must_use]
-    pub fn files(&self, tool: CliId) -> BTreeMap<String, Vec<u8>> {
-        self.process(tool).mailbox().files.clone()
-    }
-
     /// Writes a line to a tool's stdin.
     pub fn type_line(&mut self, net: &mut dyn CliTransport, process: CliId, line: &str) {
         self.update(process, |process| {
@@ -262,7 +255,7 @@ impl CliProcesses {
     }
 
     /// Kills a tool and closes its connections.
-    pub fn interrupt(&mut self, net: &mut dyn CliTransport, process: CliId) {
+    fn interrupt(&mut self, net: &mut dyn CliTransport, process: CliId) {
         self.update(process, |process| process.interrupt(net));
     }
 

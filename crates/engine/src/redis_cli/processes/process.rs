@@ -17,10 +17,7 @@ use crate::network::Site;
 use crate::redis_cli::cluster::JOIN_WAIT_MESSAGE;
 use crate::redis_cli::host::{Address, Connection, ConnectionLost, Echo};
 use crate::world::{CliId, ClientEvent, ClientNo, ClientNotification};
-use sim_core::resp::Args;
-use sim_core::rng::Seed;
-use sim_core::rules::version::Release;
-use sim_core::time::{EventId, Span, Time};
+use sim_core::{Args, EventId, Release, Seed, Span, Time};
 
 /// The kernel's connect timeout. This is the sum of seven SYN timeouts, starting at one second and
 /// doubling each time.

@@ -3,12 +3,10 @@
 use super::*;
 use crate::network::NodeNo;
 use crate::world::{ClientOwner, Program, Setup, World};
-use sim_core::resp::Reply;
-use sim_core::time::Span;
+use sim_core::{Reply, Span};
 use sim_node::config::Config;
-use sim_node::effect::{Ctx, Effect, Input};
-use sim_node::process::{Boot, Termination};
-use sim_store::keys::keyspace::Keyspace;
+use sim_node::{Boot, Ctx, Effect, Input, Termination};
+use sim_store::keys::Keyspace;
 
 /// A server that echoes each command, with three exceptions: `moved …` returns a redirection,
 /// `hang-up` closes the connection and `silence` gets no reply.

@@ -5,10 +5,7 @@ use std::net::SocketAddr;
 use crate::network::{ClientNo, NodeNo, ProbeOutcome, Site};
 use crate::redis_cli::DebugAccess;
 use crate::world::{CliId, ClientOwner, Program, World};
-use sim_core::resp::Args;
-use sim_core::rules::Version;
-use sim_core::rules::version::Release;
-use sim_core::time::{EventId, Time, Wall};
+use sim_core::{Args, EventId, Release, Time, Version, Wall};
 
 /// Connects [`CliProcesses`](super::CliProcesses) to simulated nodes, or to real servers on virtual time. The
 /// caller passes the events of these connections to [`CliProcesses::deliver`](super::CliProcesses::deliver).

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::redis_cli::host::Address;
-use sim_core::resp::Args;
+use sim_core::Args;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SentRequest {
@@ -32,7 +32,7 @@ impl fmt::Display for SentRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     fn shown(command: &str) -> String {
         let words: Vec<&str> = command.split(' ').collect();

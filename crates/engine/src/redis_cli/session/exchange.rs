@@ -5,9 +5,7 @@ use crate::redis_cli::host::{Address, Connection, ConnectionLoss, ConnectionLost
 use crate::redis_cli::numbers::atoi;
 use crate::redis_cli::options::Resp3Mode;
 use crate::redis_cli::{EarlyExit, format};
-use sim_core::resp::{Reply, args};
-use sim_core::rules::Since;
-use sim_core::time::Span;
+use sim_core::{Reply, Since, Span, args};
 
 const REPORTS_FAILED_HELLO: Since = Since::redis(7, 0);
 const FOLLOWS_ASK: Since = Since::redis(7, 0);

@@ -15,7 +15,7 @@ use crate::redis_cli::numbers::{atoi, strtol};
 use crate::redis_cli::options::{CliOptions, ReplyFormat};
 use crate::redis_cli::release::CliRelease;
 use crate::redis_cli::{EarlyExit, ShellEnvironment};
-use sim_core::resp::{Args, args};
+use sim_core::{Args, args};
 
 /// The REPL prints the elapsed time of any command that takes at least this many milliseconds (cli
 /// §18.4).

@@ -7,8 +7,7 @@ use crate::workload::endpoints::EndpointNo;
 use crate::workload::settings::ClientLibrary;
 use crate::workload::shared::SharedClientState;
 use crate::workload::transport::Transport;
-use sim_core::resp::Reply;
-use sim_core::time::Time;
+use sim_core::{Reply, Time};
 
 /// A client that reuses its connections sends one in this many lookups to a random member, because
 /// all of its connections may lead to nodes with an outdated slot map.

@@ -18,8 +18,7 @@ use crate::workload::shared::SharedClientState;
 use crate::workload::slot_map::{ClientSlotMap, Redirection};
 use crate::workload::transport::Transport;
 use crate::world::{ClientNo, WorkloadClient};
-use sim_core::rng::SmallRngStream;
-use sim_core::time::{EventId, Span, Time};
+use sim_core::{EventId, SmallRngStream, Span, Time};
 
 #[derive(Debug, Clone)]
 pub(crate) struct VirtualClient {

@@ -9,9 +9,7 @@ use crate::workload::shared::SharedClientState;
 use crate::workload::slot_map::{Redirection, redirection};
 use crate::workload::transport::Transport;
 use crate::world::{ClientEvent, ClientNo};
-use sim_core::resp::Reply;
-use sim_core::slot::Slot;
-use sim_core::time::Time;
+use sim_core::{Reply, Slot, Time};
 
 /// Converts an integer reply to a key's value. Negative values can only be caused by another
 /// client, and are clamped to 0.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::workload::client::VirtualClient;
 use crate::workload::history::KeyNo;
 use crate::workload::shared::SharedClientState;
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct ShardRounds {

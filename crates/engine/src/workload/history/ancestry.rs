@@ -2,7 +2,7 @@
 
 use crate::workload::history::key_history::{KeyForkPoint, KeyHistory};
 use crate::workload::history::lineage::{DatasetLineages, LineageNo};
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// A point at which a dataset or a single key diverged. Only writes with values up to `inherited`
 /// were carried over.

@@ -15,10 +15,7 @@ use crate::workload::history::lineage::LineageNo;
 use crate::workload::history::owners::{find_by_id, importers};
 use crate::workload::history::{FullResyncRecord, WriteHistory, WriteLoss};
 use crate::world::World;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
-use sim_core::slot::owners::Owners;
-use sim_core::time::Time;
+use sim_core::{Owners, SharedSort, Slot, Time};
 use sim_node::Node;
 
 /// The result of comparing the write history with the nodes' data.

@@ -13,12 +13,9 @@ use super::*;
 use crate::workload::change_log::SharedChangeLog;
 use crate::world::claims::slot_owners;
 use crate::world::{ClientEvent, ProcessStatus, Setup};
-use sim_core::resp::{Reply, args};
-use sim_core::rng::Seed;
-use sim_core::time::{Millis, Span};
+use sim_core::{Millis, Reply, Seed, Span, args};
 use sim_node::config::Config;
-use sim_store::keys::keyspace::Value;
-use sim_store::keys::list::List;
+use sim_store::keys::{List, Value};
 
 /// The shard that serves the test keys: one master and two replicas. The cluster has three shards.
 const SHARD: [NodeNo; 3] = [NodeNo(0), NodeNo(3), NodeNo(6)];

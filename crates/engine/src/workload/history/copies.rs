@@ -11,9 +11,8 @@ use crate::workload::history::ancestry::KeyAncestry;
 use crate::workload::history::lineage::LineageNo;
 use crate::workload::history::{WriteAudit, WriteHistory, WriteLoss};
 use crate::world::World;
-use sim_core::time::Time;
-use sim_node::Node;
-use sim_node::bus::Bus;
+use sim_core::Time;
+use sim_node::{Bus, Node};
 
 /// The state of a replica's link to its master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

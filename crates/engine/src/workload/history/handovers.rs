@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use crate::network::NodeNo;
-use sim_core::slot::Slot;
-use sim_core::slot::owners::{OwnedRun, Owners};
-use sim_core::time::Time;
+use sim_core::{OwnedRun, Owners, Slot, Time};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct OwnershipHistory {

@@ -4,11 +4,10 @@ use std::collections::VecDeque;
 
 use crate::network::NodeNo;
 use crate::workload::history::lineage::LineageNo;
-use sim_core::slot::Slot;
 use sim_core::text::number;
-use sim_core::time::Time;
+use sim_core::{Slot, Time};
 use sim_node::Node;
-use sim_store::keys::keyspace::{Key, Value};
+use sim_store::keys::{Key, Value};
 
 /// The number of recent writes per key that are stored with their time and node. Older writes are
 /// compacted into ranges.

@@ -10,9 +10,9 @@
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use sim_core::time::Time;
+use sim_core::Time;
 use sim_node::Node;
-use sim_store::keys::position::ReplicationId;
+use sim_store::keys::ReplicationId;
 
 /// The role in which a node holds the data of a lineage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -32,11 +32,8 @@ use crate::workload::history::owners::{
 };
 use crate::workload::settings::{WorkloadSettings, WriteCommand};
 use crate::world::World;
-use sim_core::slot::owners::{OwnedRun, Owners};
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Time;
-use sim_node::Node;
-use sim_node::bus::Bus;
+use sim_core::{OwnedRun, Owners, Slot, SlotSet, Time};
+use sim_node::{Bus, Node};
 
 pub(crate) use audit::WriteAudit;
 pub(crate) use key_history::parse_counter;
@@ -50,7 +47,7 @@ pub struct WriteLoss {
     /// When the write was acknowledged, and by which node. This is only kept for recent writes.
     pub acknowledged: Option<(Time, NodeNo)>,
     /// The event that caused the loss, as an index into
-    /// [`Summary::events`](crate::workload::Summary::events).
+    /// [`Summary::events`](crate::workload::WorkloadSummary::events).
     pub event: usize,
 }
 

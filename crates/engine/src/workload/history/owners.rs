@@ -5,10 +5,8 @@ use std::collections::BTreeMap;
 use crate::network::NodeNo;
 use crate::world::World;
 use crate::world::claims::ClaimPriority;
-use sim_core::id::NodeIx;
-use sim_core::slot::{Slot, SlotSet};
-use sim_node::Node;
-use sim_node::bus::Bus;
+use sim_core::{NodeIx, Slot, SlotSet};
+use sim_node::{Bus, Node};
 
 /// Returns the slots that a node claims for itself.
 pub(super) fn own_slots(bus: &Bus) -> &SlotSet {

@@ -5,9 +5,7 @@ use super::key_history::RECENT_WRITES;
 use super::*;
 use crate::workload::change_log::SharedChangeLog;
 use crate::world::{ClientEvent, Fault, Setup};
-use sim_core::resp::{Reply, args};
-use sim_core::rng::Seed;
-use sim_core::time::{Millis, Span};
+use sim_core::{Millis, Reply, Seed, Span, args};
 use sim_node::config::Config;
 
 /// The master that owns slot 3300, which holds all test keys.

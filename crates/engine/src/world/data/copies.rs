@@ -3,9 +3,9 @@
 use crate::network::NodeNo;
 use crate::world::claims::Claimant;
 use crate::world::{Program, World};
-use sim_core::slot::{SLOTS, Slot};
+use sim_core::{SLOTS, Slot};
 use sim_node::Node;
-use sim_store::keys::keyspace::{Key, Keyspace};
+use sim_store::keys::{Key, Keyspace};
 
 impl<P: Program> World<P> {
     /// Returns the dataset of a node's process or, if it is down, the keys on its disk.

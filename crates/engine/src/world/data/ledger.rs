@@ -6,9 +6,9 @@ use crate::network::NodeNo;
 use crate::world::data::copies::{CopySearch, ServedKeys};
 use crate::world::data::{DataEvidence, DataRecord, DropCause, KeyName, LossEvent, LostKeyGroup};
 use crate::world::{Program, World};
-use sim_core::time::{Span, Time};
-use sim_node::effect::key_log::{KeyEvent, WriteOrigin};
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::{Span, Time};
+use sim_node::{KeyEvent, WriteOrigin};
+use sim_store::keys::Keyspace;
 
 /// A node that drops keys one by one, for one reason, has a single loss within this time.
 const MERGE_WINDOW: Span = Span::millis(100);

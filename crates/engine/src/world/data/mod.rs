@@ -9,13 +9,12 @@ mod copies;
 mod ledger;
 
 pub(super) use ledger::KeyLedger;
-pub use sim_node::effect::key_log::{DropCause, KeyName};
+pub(crate) use sim_node::{DropCause, KeyName};
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::NodeNo;
-use sim_core::slot::SlotSet;
-use sim_core::time::Time;
+use sim_core::{SlotSet, Time};
 
 /// The keys that a run has lost.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

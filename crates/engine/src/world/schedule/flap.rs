@@ -3,7 +3,7 @@
 use crate::network::{NodeNo, Site};
 use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, Schedule, ZeroIntervalError};
-use sim_core::time::{Span, Time};
+use sim_core::{Span, Time};
 
 /// Repeatedly partitions and reconnects the groups, switching at intervals of `every`. The
 /// partition heals for good after `duration`.

@@ -7,20 +7,20 @@
 
 mod flap;
 mod pattern;
-mod random;
+pub(crate) mod random;
 mod swizzle;
 
 use std::collections::{BTreeSet, VecDeque};
 
 pub use flap::{Flap, flap};
 pub use pattern::FaultPattern;
-pub use random::{RandomCuts, RandomPartitions};
+pub use random::RandomPartitions;
 pub use swizzle::swizzle;
 
 use crate::network::graph::Paths;
 use crate::network::{NodeNo, Site};
 use crate::world::{Fault, Program, World};
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// The error returned when a partition pattern has a zero interval and would never advance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +28,7 @@ use sim_core::time::Time;
 pub struct ZeroIntervalError;
 
 /// A directed path between two nodes.
-pub type NodePath = (NodeNo, NodeNo);
+pub(crate) type NodePath = (NodeNo, NodeNo);
 
 /// The constructor [`Fault::Cut`] or [`Fault::heal_paths`].
 type PathFault = fn(Vec<(Site, Site)>) -> Fault;
@@ -82,7 +82,8 @@ impl Schedule {
 
     /// Retains the faults that satisfy a predicate, which also receives each fault's original
     /// index.
-    pub fn retain(&mut self, mut keeps: impl FnMut(usize, &(Time, Fault)) -> bool) {
+    #[cfg(test)]
+    fn retain(&mut self, mut keeps: impl FnMut(usize, &(Time, Fault)) -> bool) {
         let mut number = 0;
         self.faults.retain(|fault| {
             number += 1;
@@ -190,7 +191,7 @@ impl NetworkBaseline {
 
     /// Returns the open paths to and from the given nodes.
     #[must_use]
-    pub fn paths_around(&self, nodes: &[NodeNo]) -> BTreeSet<NodePath> {
+    fn paths_around(&self, nodes: &[NodeNo]) -> BTreeSet<NodePath> {
         let mut paths = Vec::new();
         for &node in nodes {
             for other in self.all().filter(|&other| other != node) {

@@ -4,7 +4,7 @@ use crate::world::Fault;
 use crate::world::schedule::Schedule;
 use crate::world::schedule::flap::Flap;
 use crate::world::schedule::random::RandomCuts;
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// Yields a pattern's faults in time order. They are generated one at a time, because a long
 /// pattern may not fit in memory.

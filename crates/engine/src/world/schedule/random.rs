@@ -10,8 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::network::NodeNo;
 use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, NodePath, PathFault, Schedule, ZeroIntervalError};
-use sim_core::rng::SmallRngStream;
-use sim_core::time::{Span, Time};
+use sim_core::{SmallRngStream, Span, Time};
 
 /// The parameters of a random partition pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,11 +24,8 @@ pub struct RandomPartitions {
 }
 
 impl RandomPartitions {
-    /// Generates the complete schedule, using a separate random stream for each node.
-    ///
-    /// # Errors
-    /// Returns an error if `every` is zero.
-    pub fn schedule(
+    #[cfg(test)]
+    fn schedule(
         self,
         baseline: &NetworkBaseline,
         rng: impl Fn(NodeNo) -> SmallRngStream,
@@ -37,7 +33,7 @@ impl RandomPartitions {
         self.generate(baseline, rng).map(Iterator::collect)
     }
 
-    /// Returns a lazy iterator over the same faults as [`Self::schedule`].
+    /// Generates the faults lazily, using a separate random stream for each node.
     ///
     /// # Errors
     /// Returns an error if `every` is zero.
@@ -246,7 +242,7 @@ impl PartitionState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::rng::{RngPurpose, Seed};
+    use sim_core::{RngPurpose, Seed};
 
     #[test]
     fn all_cuts_are_restored_at_the_end() {

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use crate::network::NodeNo;
 use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, NodePath, Schedule};
-use sim_core::rng::SmallRngStream;
-use sim_core::time::Span;
+use sim_core::{SmallRngStream, Span};
 
 /// Isolates the nodes one by one in a random order, and then reconnects them in a different random
 /// order, at intervals of `interval`. The path between two of these nodes stays cut as long as either
@@ -68,8 +67,7 @@ mod tests {
 
     use super::*;
     use crate::world::Fault;
-    use sim_core::rng::{RngPurpose, Seed};
-    use sim_core::time::Time;
+    use sim_core::{RngPurpose, Seed, Time};
 
     #[test]
     fn every_cut_is_restored_once() {

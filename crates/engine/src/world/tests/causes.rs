@@ -7,10 +7,9 @@ use crate::network::{NodeNo, Site};
 use crate::world::interception::Interception;
 use crate::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use crate::world::tests::harness::{LOCALHOST, Seen, WorldHarness, words};
-use sim_core::id::Ids;
-use sim_core::text::log::Level;
-use sim_core::time::{EventId, Span};
-use sim_node::wire::packet::MessageType;
+use sim_core::text::Level;
+use sim_core::{EventId, Ids, Span};
+use sim_node::MessageType;
 
 /// The event, cause and description of each record.
 type Notes = Rc<RefCell<Vec<(EventId, EventId, String)>>>;

@@ -3,8 +3,7 @@
 use crate::network::{NodeNo, Site};
 use crate::world::ClientEvent;
 use crate::world::tests::harness::{LOCALHOST, Seen, WorldHarness, setup, words};
-use sim_core::resp::Reply;
-use sim_core::time::{Span, Time};
+use sim_core::{Reply, Span, Time};
 
 #[test]
 fn connect_to_closed_port_is_refused() {

@@ -4,9 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use crate::network::NodeNo;
 use crate::world::{Setup, World};
-use sim_core::resp::args;
-use sim_core::rng::{RngPurpose, Seed};
-use sim_core::time::{Millis, Span};
+use sim_core::{Millis, RngPurpose, Seed, Span, args};
 use sim_node::config::Config;
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);

@@ -7,10 +7,8 @@ use crate::network::NodeNo;
 use crate::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use crate::world::queue::EventId;
 use crate::world::tests::harness::{WorldHarness, setup};
-use sim_core::id::Ids;
-use sim_core::rng::Seed;
-use sim_core::text::log::Level;
-use sim_core::time::Span;
+use sim_core::text::Level;
+use sim_core::{Ids, Seed, Span};
 
 /// An event and its cause, plus a label for packet sends and deliveries.
 type Note = (EventId, EventId, Option<&'static str>);

@@ -5,8 +5,8 @@ use crate::world::crash_points::{Armed, DeathKind, Point};
 use crate::world::interception::{Interception, MessageFilter, MessageMatch};
 use crate::world::tests::harness::{Seen, WorldHarness};
 use crate::world::{Fault, FaultError};
-use sim_core::time::Span;
-use sim_node::wire::packet::MessageType;
+use sim_core::Span;
+use sim_node::MessageType;
 
 const PING: MessageFilter = (NodeNo(0), NodeNo(1), MessageMatch::Bus(MessageType::Ping));
 

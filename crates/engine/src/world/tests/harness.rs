@@ -6,18 +6,13 @@ use crate::network::NodeNo;
 use crate::world::disk::DurationModel;
 use crate::world::program::Program;
 use crate::world::{ClientEvent, ClientNo, FaultError, NodeSetup, Setup, World};
-use sim_core::id::Endpoint;
-use sim_core::id::NodeIx;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time, Wall};
+use sim_core::{Args, Endpoint, NodeIx, Reply, Seed, Span, Time, Wall, args};
 use sim_node::config::Config;
-use sim_node::effect::{CallError, Ctx, Effect, Exit, Input, LinkId, LinkLoss, Outbox};
-use sim_node::process::{Boot, Termination};
-use sim_node::table::PeerIx;
-use sim_node::wire::packet::{Epoch, MessageType};
-use sim_node::wire::replication::ReplMessage;
-use sim_store::keys::keyspace::Keyspace;
+use sim_node::{
+    Boot, CallError, Ctx, Effect, Epoch, Exit, Input, LinkId, LinkLoss, MessageType, Outbox,
+    PeerIx, ReplMessage, Termination,
+};
+use sim_store::keys::Keyspace;
 
 /// An input recorded by the scripted program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use crate::network::{NetworkConfig, NodeNo};
 use crate::world::tests::harness::{Seen, WorldHarness, setup};
-use sim_core::time::Span;
+use sim_core::Span;
 
 fn stage(change: impl FnOnce(&mut NetworkConfig)) -> WorldHarness {
     let mut setup = setup(2);

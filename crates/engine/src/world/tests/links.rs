@@ -2,7 +2,7 @@
 
 use crate::network::NodeNo;
 use crate::world::tests::harness::{Seen, WorldHarness};
-use sim_core::time::Span;
+use sim_core::Span;
 
 #[test]
 fn connect_takes_a_round_trip() {

@@ -2,8 +2,7 @@
 
 use crate::network::NodeNo;
 use crate::world::{ClientEvent, ProcessStatus};
-use sim_core::resp::Reply;
-use sim_core::time::Span;
+use sim_core::{Reply, Span};
 
 use crate::world::tests::harness::{Seen, WorldHarness};
 

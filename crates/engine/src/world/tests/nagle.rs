@@ -1,7 +1,7 @@
 //! Tests for Nagle's algorithm and delayed ACKs on bus links.
 
 use crate::world::tests::harness::{Seen, WorldHarness, setup};
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// Sets up a link from node 0 to node 1. Node 1 has replied promptly to the last message, so it is
 /// now delaying its ACKs.

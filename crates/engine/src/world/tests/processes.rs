@@ -3,9 +3,8 @@
 use crate::network::NodeNo;
 use crate::world::tests::harness::{Seen, WorldHarness, setup};
 use crate::world::{ClientEvent, FaultError, ProcessStatus};
-use sim_core::resp::Reply;
-use sim_core::time::Span;
-use sim_node::effect::CallError;
+use sim_core::{Reply, Span};
+use sim_node::CallError;
 
 #[test]
 fn kill_closes_connections_immediately() {

@@ -7,10 +7,8 @@ use crate::codec::bus;
 use crate::network::NodeNo;
 use crate::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use crate::world::{ClientEvent, FaultError};
-use sim_core::id::Ids;
-use sim_core::resp::{Reply, args};
-use sim_core::time::Span;
-use sim_node::wire::packet::{Epoch, MessageType, PacketPool};
+use sim_core::{Ids, Reply, Span, args};
+use sim_node::{Epoch, MessageType, PacketPool};
 
 const REAL: NodeNo = NodeNo(1);
 

@@ -3,12 +3,9 @@
 use crate::network::NodeNo;
 use crate::world::tests::harness::LOCALHOST;
 use crate::world::{InitialTopology, NodeSetup, Setup, World};
-use sim_core::rng::Seed;
-use sim_core::time::Span;
-use sim_node::Node;
+use sim_core::{Seed, Span};
 use sim_node::config::Config;
-use sim_node::table::PeerIx;
-use sim_node::wire::packet::MessageType;
+use sim_node::{MessageType, Node, PeerIx};
 
 fn cluster(topology: InitialTopology) -> World {
     let nodes = (0..topology.members().count() as u16)

@@ -6,13 +6,9 @@ use std::rc::Rc;
 
 use crate::network::NodeNo;
 use crate::world::{InitialTopology, NodeSetup, ProcessStatus, Setup, View, World};
-use sim_core::id::NodeIx;
-use sim_core::resp::args;
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::slot::owners::Owners;
-use sim_core::time::{Millis, Span};
+use sim_core::{Millis, NodeIx, Owners, RngPurpose, Seed, SmallRngStream, Span, args};
+use sim_node::Flags;
 use sim_node::config::Config;
-use sim_node::wire::flags::Flags;
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NODES: u32 = 7;

@@ -3,8 +3,7 @@
 use crate::model_check::generate::SETTINGS;
 use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::probes;
-use sim_core::rules::Version;
-use sim_core::time::Span;
+use sim_core::{Span, Version};
 use sim_node::config::Config;
 
 pub(super) type ScriptAction = fn(&mut ScriptGenerator);

@@ -16,15 +16,12 @@ use crate::generate::{self as fuzzer, NODE_TIMEOUT_DIRECTIVE, pick};
 use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::probes;
 use crate::profile::{Profile, RandomisedSetting};
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::rules::Version;
-use sim_core::time::Span;
-use sim_engine::world::Fault;
+use sim_core::{RngPurpose, Seed, SmallRngStream, Span, Version};
+use sim_engine::Fault;
 use sim_node::config::Config;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::{ClusterTable, Directive, NetworkTable, NodeTable, ScenarioFile};
-use sim_scenario::located::Located;
 use sim_scenario::step::Step;
+use sim_scenario::{ClusterTable, Directive, Located, NetworkTable, NodeTable, ScenarioFile};
 
 /// The numbers of masters, and of replicas for each.
 const CLUSTER_SHAPES: [(u32, u32); 10] =

@@ -4,8 +4,7 @@ use crate::generate::pick;
 use crate::model_check::generate::actions::ScriptAction;
 use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::probes;
-use sim_core::rules::Since;
-use sim_core::time::Span;
+use sim_core::{Since, Span};
 
 /// The actions that can hit the source's or the target's shard during a migration.
 const INTERRUPTIONS: [ScriptAction; 14] = [

@@ -10,11 +10,7 @@ use crate::model_check::generate::actions::ScriptAction;
 use crate::model_check::generate::one_of;
 use crate::model_check::generate::slots::MigrationVariant;
 use crate::model_check::probes::cli_step;
-use sim_core::rng::SmallRngStream;
-use sim_core::rules::{Since, Version};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{Slot, split_evenly};
-use sim_core::time::Span;
+use sim_core::{SharedSort, Since, Slot, SmallRngStream, Span, Version, split_evenly};
 
 /// A slot that the script uses for keys and migrations.
 #[derive(Debug, Clone)]

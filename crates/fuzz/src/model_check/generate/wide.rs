@@ -3,10 +3,8 @@
 use crate::model_check::generate::actions::ScriptAction;
 use crate::model_check::generate::script::ScriptGenerator;
 use crate::model_check::probes::{BLOCKING_COMMAND, cli_step};
-use sim_core::rules::Since;
-use sim_core::time::Span;
-use sim_scenario::file::{Directive, ScenarioFile};
-use sim_scenario::located::Located;
+use sim_core::{Since, Span};
+use sim_scenario::{Directive, Located, ScenarioFile};
 
 /// Node timeouts in milliseconds. The default is the most frequent.
 pub(super) const TIMEOUTS: [u64; 20] = [

@@ -8,7 +8,8 @@ use crate::exhaustive::ScheduleSpace;
 use crate::exhaustive::survival::{KeylessShards, SurvivalFaultKind, SurvivalSearch};
 use crate::report::abbreviated_list;
 use crate::report::layout::{wrap, wrap_with_indents};
-use sim_scenario::units::{human_readable, plural};
+use sim_scenario::durations::human_readable;
+use sim_scenario::units::plural;
 
 const INDENT: &str = "           ";
 

@@ -12,8 +12,7 @@ use crate::report::layout::{COLUMNS, wrap, wrap_with_indents};
 use crate::report::survival::table::{RowResult, align_rows, has_table};
 use crate::report::survival::{ScriptReport, numbered_step};
 use sim_analysis::trace::format::capitalize;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
+use sim_core::{SharedSort, Span};
 use sim_scenario::units::plural;
 
 /// The most windows that the default report describes.

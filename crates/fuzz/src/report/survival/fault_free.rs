@@ -10,7 +10,7 @@ use crate::report::layout::{COLUMNS, wrap_with_indents};
 use crate::report::survival::table::RowResult;
 use crate::report::survival::{ScriptReport, numbered_step};
 use sim_analysis::trace::format::slots_phrase;
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::units::plural;
 
 impl<'a> ScriptReport<'a> {

@@ -6,7 +6,7 @@ use crate::campaign::exposure::ExposureWindow;
 use crate::campaign::verdict::PromiseResult;
 use crate::exhaustive::survival::SurvivalFaultKind;
 use crate::report::survival::{FaultCases, OutageMeasure, ScriptReport, SurvivalReport};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 impl SurvivalReport<'_> {
     /// Returns a record for each domain.

@@ -21,8 +21,8 @@ use crate::report::command::wider_search_lines;
 use crate::report::explanation::longest_outage_reason;
 use crate::report::layout::{COLUMNS, wrap, wrap_with_indents};
 use crate::report::{CampaignReport, abbreviated_list, entry, finding_id, outage_reason, remedy};
-use sim_core::rng::Seed;
-use sim_scenario::file::ScenarioFile;
+use sim_core::Seed;
+use sim_scenario::ScenarioFile;
 use sim_scenario::units::plural;
 
 pub(super) struct SurvivalReport<'a> {

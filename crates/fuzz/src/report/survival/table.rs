@@ -10,9 +10,7 @@ use crate::report::abbreviated_list;
 use crate::report::harm::format_rounded;
 use crate::report::layout::wrap_with_indents;
 use crate::report::survival::{FaultCases, OutageMeasure, SurvivalReport, promise_passed};
-use sim_core::rng::Seed;
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::Span;
+use sim_core::{Seed, SharedSort, Span};
 use sim_scenario::units::plural;
 
 const BOTH_SIDES_NOTE: &str = " (clients on both sides)";

@@ -21,7 +21,7 @@ use crate::effect::end::CrashCause;
 use crate::effect::notice::SwitchCause;
 use crate::table::PeerIx;
 use crate::wire::packet::{Body, Epoch, Packet};
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{Slot, SlotSet};
 
 /// The offset of `numslots` in `clusterNode`. A crash report shows this value as the faulting
 /// address when the field is read through a null pointer.

@@ -5,7 +5,7 @@ use crate::effect::Exit;
 use crate::lab::{Lab, id, share, slot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
-use sim_core::rules::Defect;
+use sim_core::Defect;
 
 fn claim(
     lab: &mut Lab,
@@ -28,7 +28,7 @@ fn owner(lab: &mut Lab, at: usize, number: u16) -> Option<usize> {
 fn valkey_9_gives_granted_slots_to_an_older_claim() {
     for (version, winner) in [("valkey-8.1", 0), ("valkey-9.1", 1)] {
         let mut lab = Lab::formed(3, 0, 3_000);
-        lab.set_version(sim_core::rules::Version::named(version).unwrap());
+        lab.set_version(sim_core::Version::named(version).unwrap());
         lab.run(300);
         let bus = &mut lab.node(0).bus;
         bus.table.peer_mut(bus.myself).config_epoch = Epoch(9);

@@ -8,7 +8,7 @@ use super::RANDOM_PING_INTERVAL_TICKS;
 use crate::bus::{Bus, BusCtx};
 use crate::config::Config;
 use crate::table::PeerIx;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 impl Bus {
     /// A fast path for `cluster_cron` that only pings and checks peers, used when no other work is

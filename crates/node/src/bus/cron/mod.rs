@@ -26,7 +26,7 @@ use crate::config::Config;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// The number of cron runs between pings to a random peer (§1.1).
 const RANDOM_PING_INTERVAL_TICKS: u64 = 10;
@@ -197,7 +197,7 @@ impl Bus {
 mod tests {
     use super::*;
     use crate::lab::{Lab, endpoint, id, ip};
-    use sim_core::rules::{Rule, Version};
+    use sim_core::{Rule, Version};
 
     #[test]
     fn unanswered_ping_closes_link_to_active_peer() {
@@ -272,7 +272,7 @@ mod tests {
         let successor = lab.peer(0, 3);
         for pinged_just_now in [false, true, false] {
             lab.clear_records();
-            lab.now = lab.now + sim_core::time::Span::millis(100);
+            lab.now = lab.now + sim_core::Span::millis(100);
             let now = lab.now.millis();
             lab.act(0, |node, ctx| {
                 if pinged_just_now {

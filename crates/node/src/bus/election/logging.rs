@@ -4,8 +4,7 @@ use crate::bus::election::CantFailoverReason;
 use crate::bus::{Bus, BusCtx, BusLine, observe};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::time::Millis;
+use sim_core::{ByRelease, Millis, Since};
 
 /// The number of seconds between repeated lines about data that is too old.
 const DATA_AGE_LOG_PERIOD: ByRelease<i64> = ByRelease(

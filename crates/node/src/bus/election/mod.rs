@@ -35,9 +35,7 @@ use crate::config::Config;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType};
-use sim_core::id::NodeIx;
-use sim_core::rng::RngStream;
-use sim_core::time::Millis;
+use sim_core::{Millis, NodeIx, RngStream};
 
 /// How a replica came to replace its master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,38 +46,38 @@ pub(super) enum PromotedBy {
 
 /// The state of this node's latest election: the `failover_auth_*` fields in Redis (§8.1).
 #[derive(Debug, Clone)]
-pub struct Election {
+pub(crate) struct Election {
     /// The time at which the election starts or started (`failover_auth_time`).
-    pub auth_time: Millis,
+    pub(crate) auth_time: Millis,
     /// The total delay between scheduling the election and its start.
-    pub delay: Millis,
+    pub(crate) delay: Millis,
     /// The masters whose votes have been counted.
-    pub votes: Vec<NodeIx>,
+    pub(crate) votes: Vec<NodeIx>,
     /// True once the vote request has been sent (`failover_auth_sent`).
-    pub auth_sent: bool,
+    pub(crate) auth_sent: bool,
     /// The time at which the request was last sent. Only proposed fixes use this.
     pub(super) request_time: Millis,
     /// The number of sibling replicas known to have a higher replication offset (§8.3).
-    pub rank: u32,
+    pub(crate) rank: u32,
     /// The number of failed shards that are ahead of this one in the election order. Always 0 in
     /// Redis 6.2.
-    pub shard_rank: u32,
+    pub(crate) shard_rank: u32,
     /// True if the request has the FORCEACK flag although the failover is automatic. Always false
     /// in Redis 6.2.
-    pub force_ack: bool,
+    pub(crate) force_ack: bool,
     /// The epoch in which votes were requested (`failover_auth_epoch`).
-    pub epoch: Epoch,
+    pub(crate) epoch: Epoch,
     /// Why the last failover attempt could not proceed. Redis calls this `cant_failover_reason`.
-    pub cant_failover_reason: Option<CantFailoverReason>,
+    cant_failover_reason: Option<CantFailoverReason>,
     /// The Unix time, in seconds, at which the reason was last logged.
-    pub reason_logged_at: i64,
+    reason_logged_at: i64,
     /// The random stream for the election delay's jitter.
-    pub rng: RngStream,
+    pub(crate) rng: RngStream,
 }
 
 /// The reason why a replica cannot fail over, matching `CLUSTER_CANT_FAILOVER_*` (§8.3b).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CantFailoverReason {
+pub(crate) enum CantFailoverReason {
     /// The replica has been disconnected from its master for too long.
     DataAge,
     /// The election delay has not elapsed yet.
@@ -93,7 +91,7 @@ pub enum CantFailoverReason {
 impl Election {
     /// Creates the initial state, with no election scheduled (§2.6).
     #[must_use]
-    pub fn new(rng: RngStream) -> Election {
+    pub(crate) fn new(rng: RngStream) -> Election {
         Election {
             auth_time: Millis::NEVER,
             delay: Millis(0),
@@ -111,7 +109,7 @@ impl Election {
     }
 
     #[must_use]
-    pub fn vote_count(&self) -> u32 {
+    pub(crate) fn vote_count(&self) -> u32 {
         self.votes.len() as u32
     }
 

@@ -3,8 +3,8 @@
 use super::*;
 use crate::lab::{Lab, id};
 use crate::wire::packet::MessageType;
-use sim_core::rules::Defect;
-use sim_core::text::log::Level;
+use sim_core::Defect;
+use sim_core::text::Level;
 
 /// Returns a converged cluster with three masters and `replicas` synced replicas.
 fn converged(replicas: usize, node_timeout: i64) -> Lab {
@@ -72,7 +72,7 @@ fn check_election_delays(seeds: u64) {
     for seed in 0..seeds {
         let mut lab = converged(3, 1_000);
         lab.node(3).bus.election.rng =
-            sim_core::rng::Seed(seed).stream(sim_core::rng::RngPurpose::Election, 3, 0);
+            sim_core::Seed(seed).stream(sim_core::RngPurpose::Election, 3, 0);
         lab.kill(0);
         lab.run(5_000);
         let time = |start: &str| {

@@ -30,8 +30,7 @@ use crate::effect::{Ctx, Notice};
 use crate::table::{FailReport, PeerIx};
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Packet};
-use sim_core::rules::majority;
-use sim_core::time::Millis;
+use sim_core::{Millis, majority};
 
 impl Bus {
     /// Flags a peer as PFAIL (§6.1). `silence` is how long the peer has been unresponsive.
@@ -148,7 +147,7 @@ impl Bus {
     /// Returns `size / 2 + 1`, a majority of the masters with slots as of the last state update.
     /// Failed masters are included in `size` (§6.3, §6.6.4).
     #[must_use]
-    pub fn quorum(&self) -> u32 {
+    pub(crate) fn quorum(&self) -> u32 {
         defect::lowered_quorum(self).unwrap_or(majority(self.size))
     }
 

@@ -3,8 +3,8 @@
 use super::*;
 use crate::lab::{Lab, id};
 use crate::wire::packet::{MessageType, Packet};
-use sim_core::rules::{Defect, Rule, Version};
-use sim_core::text::log::Level;
+use sim_core::text::Level;
+use sim_core::{Defect, Rule, Version};
 
 /// Builds a PING in which node `by` reports node `about` as PFAIL.
 fn pfail_gossip(lab: &mut Lab, by: usize, about: usize) -> Box<Packet> {
@@ -191,10 +191,10 @@ fn reports_are_refreshed_removed_and_expired_6_4() {
     let text = format!("Node {} reported node {} as not reachable.", id(1), id(4));
     assert!(lab.logged(0, &text));
     lab.isolate(0);
-    lab.now = sim_core::time::Wall(lab.now.0 + 6_000_000);
+    lab.now = sim_core::Wall(lab.now.0 + 6_000_000);
     lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, a, peer, true));
     assert_eq!(reports(&mut lab), 2, "a report should still be valid at exactly two timeouts");
-    lab.now = sim_core::time::Wall(lab.now.0 + 1_000);
+    lab.now = sim_core::Wall(lab.now.0 + 1_000);
     assert_eq!(reports(&mut lab), 1);
     lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, a, peer, false));
     assert_eq!(reports(&mut lab), 0);
@@ -209,7 +209,7 @@ fn defect_keeps_reports_forever_6_4() {
     let (peer, by) = (lab.peer(0, 4), lab.peer(0, 1));
     lab.isolate(0);
     lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, by, peer, true));
-    lab.now = sim_core::time::Wall(lab.now.0 + 3_600_000_000);
+    lab.now = sim_core::Wall(lab.now.0 + 3_600_000_000);
     assert_eq!(lab.on_bus(0, |bus, ctx| bus.failure_report_count(ctx, peer)), 1);
 }
 

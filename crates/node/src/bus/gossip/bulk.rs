@@ -83,10 +83,8 @@ mod tests {
     use crate::table::{FailReport, PeerIx};
     use crate::wire::flags::Flags;
     use crate::wire::packet::MessageType;
-    use sim_core::id::{Endpoint, Ids};
-    use sim_core::rules::Version;
-    use sim_core::text::log::Level;
-    use sim_core::time::Millis;
+    use sim_core::text::Level;
+    use sim_core::{Endpoint, Ids, Millis, Version};
 
     /// Enough nodes to fill a SIMD group and leave a remainder.
     const NODES: usize = 20;

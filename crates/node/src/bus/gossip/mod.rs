@@ -37,8 +37,8 @@ use crate::table::{GossipScratch, PeerIx, SampleBudget};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
 use crate::wire::section::{Gossip, GossipSection};
-use sim_core::text::log::Level;
-use sim_core::time::Millis;
+use sim_core::Millis;
+use sim_core::text::Level;
 
 /// The number of random draws that are allowed for each wanted gossip entry (§4.4).
 const DRAWS_PER_ENTRY: usize = 3;

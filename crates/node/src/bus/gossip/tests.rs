@@ -1,7 +1,7 @@
 use super::*;
 use crate::lab::{Lab, endpoint, id};
 use crate::wire::packet::MessageType;
-use sim_core::time::Wall;
+use sim_core::Wall;
 use std::collections::BTreeSet;
 
 fn chosen(lab: &mut Lab, at: usize) -> Vec<PeerIx> {
@@ -15,7 +15,7 @@ fn chosen(lab: &mut Lab, at: usize) -> Vec<PeerIx> {
 fn later_versions_do_not_gossip_about_the_receiver() {
     for (version, includes) in [("6.2.3", true), ("redis-8.2", false), ("valkey-9.1", false)] {
         let mut lab = Lab::formed(6, 0, 15_000);
-        lab.set_version(sim_core::rules::Version::named(version).unwrap());
+        lab.set_version(sim_core::Version::named(version).unwrap());
         lab.run(300);
         let receiver = Some(lab.peer(0, 1));
         let mut seen = BTreeSet::new();
@@ -34,7 +34,7 @@ fn later_versions_do_not_gossip_about_the_receiver() {
 #[test]
 fn valkey_9_1_gossips_about_neighbours_in_the_table() {
     let mut lab = Lab::formed(20, 0, 15_000);
-    lab.set_version(sim_core::rules::Version::named("valkey-9.1").unwrap());
+    lab.set_version(sim_core::Version::named("valkey-9.1").unwrap());
     lab.run(300);
     let bus = &lab.node(0).bus;
     let others: Vec<PeerIx> =
@@ -88,7 +88,7 @@ fn there_are_three_draws_for_each_wanted_entry_4_4() {
     let me = lab.node(0).bus.myself;
     let misses = (0..4_000).filter(|_| chosen(&mut lab, 0).is_empty()).count();
     let table = &lab.node(0).bus.table;
-    let mut stream = sim_core::rng::Seed(1).stream(sim_core::rng::RngPurpose::Gossip, 9, 9);
+    let mut stream = sim_core::Seed(1).stream(sim_core::RngPurpose::Gossip, 9, 9);
     let mut lottery = table.sampler(&mut stream);
     let rng = 40_000_u64;
     let self_hits = (0..rng).filter(|_| lottery.draw() == me).count() as u64;
@@ -258,8 +258,7 @@ fn failing_node_takes_gossiped_address_5_9_2() {
         lab.node(0).bus.table.set_flags(peer, flags);
         let mut ping = lab.message(1, MessageType::Ping);
         let mut entry = lab.gossip(2, Flags::MASTER);
-        entry.endpoint =
-            lab.ids.intern_endpoint(sim_core::id::Endpoint { port: 9_000, ..endpoint(2) });
+        entry.endpoint = lab.ids.intern_endpoint(sim_core::Endpoint { port: 9_000, ..endpoint(2) });
         ping.gossip.push(entry);
         lab.deliver(0, 1, &ping);
         assert_eq!(lab.line(0, 2).contains(":9000@17000 "), moves);

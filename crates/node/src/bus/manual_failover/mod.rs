@@ -14,25 +14,25 @@ use crate::effect::{LinkId, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
+use sim_core::Millis;
 use sim_core::resp3::Reply;
-use sim_core::time::Millis;
 
 /// Manual failover state on either the master or the replica: the `mf_*` fields in Redis (§8.1).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ManualFailover {
     /// The deadline, or `Millis::NEVER` if no manual failover is in progress.
-    pub end: Millis,
+    end: Millis,
     /// On the replica, true once the election may start.
-    pub can_start: bool,
+    pub(crate) can_start: bool,
     /// On the master, the replica that requested the failover.
-    pub replica: Option<PeerIx>,
+    pub(crate) replica: Option<PeerIx>,
     /// On the replica, the offset reported by the paused master.
-    pub master_offset: Option<u64>,
+    pub(crate) master_offset: Option<u64>,
 }
 
 /// The variants of `CLUSTER FAILOVER` (§9.15).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FailoverMode {
+pub(crate) enum FailoverMode {
     /// A coordinated failover, which is the default. The master takes part, so that no writes are
     /// lost.
     Coordinated,
@@ -60,7 +60,7 @@ impl ManualFailover {
 
     /// Returns true if a manual failover is in progress and its election may start.
     #[must_use]
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         self.in_progress() && self.can_start
     }
 }

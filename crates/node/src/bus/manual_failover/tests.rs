@@ -5,8 +5,8 @@ use crate::clients::client::Pause;
 use crate::effect::notice::AdminCommand;
 use crate::lab::{Lab, id};
 use crate::wire::packet::Epoch;
-use sim_core::rules::{Defect, Version};
-use sim_core::text::log::Level;
+use sim_core::text::Level;
+use sim_core::{Defect, Version};
 
 fn converged() -> Lab {
     let mut lab = Lab::formed(3, 3, 2_000);

@@ -4,8 +4,7 @@ use crate::bus::nodes_conf::{NodesConf, NodesConfEntry, NodesConfError};
 use crate::bus::shards::update::MOVES_WHOLE_SHARD;
 use crate::bus::{Bus, later};
 use crate::table::PeerIx;
-use sim_core::id::Ids;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Ids, Since};
 
 /// Early releases refuse to load a replica whose saved shard ID differs from its master's.
 const REJECTS_SHARD_MISMATCH: ByRelease<bool> = ByRelease(

@@ -17,11 +17,11 @@ use std::sync::Arc;
 
 use crate::bus::{Bus, ShardId, later};
 use crate::table::PeerIx;
-use sim_core::id::{Ids, NodeId, NodeIx};
+use sim_core::{Ids, NodeId, NodeIx};
 
 /// The shard membership of the known nodes.
 #[derive(Debug, Clone, Default)]
-pub struct Shards {
+pub(crate) struct Shards {
     /// Indexed by `PeerIx`.
     members: Vec<ShardMembership>,
     /// Nodes that remain in the list of a shard that they have left.
@@ -115,7 +115,7 @@ impl Bus {
     /// Returns a node's shard, or `None` if it has a random ID that no other node shares.
     #[must_use]
     #[inline]
-    pub fn shard(&self, ix: PeerIx) -> Option<NodeIx> {
+    pub(crate) fn shard(&self, ix: PeerIx) -> Option<NodeIx> {
         self.shards.member(ix).founder
     }
 

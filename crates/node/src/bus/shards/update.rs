@@ -4,9 +4,7 @@ use crate::bus::{Bus, Todo, later};
 use crate::effect::{Ctx, Effect, KnownDifference};
 use crate::table::PeerIx;
 use crate::wire::packet::Packet;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Ids, NodeIx, Release, Since};
 
 /// A new shard ID applies to a master and all of its replicas together (redis#13468). In other
 /// releases, only the local node follows its master.

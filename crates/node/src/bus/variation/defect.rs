@@ -1,7 +1,7 @@
 //! Bugs that can be injected to test the invariant checks. All are off by default.
 
 use crate::bus::Bus;
-use sim_core::rules::Defect;
+use sim_core::Defect;
 
 // Failure detection and cluster state (§6).
 rule_predicates! {

@@ -1,6 +1,6 @@
 //! Proposed fixes, which no release of Redis or Valkey has. All are off by default.
 
-use sim_core::rules::Rule;
+use sim_core::{Millis, NodeIx, Rule, SlotSet};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,9 +9,6 @@ use crate::table::{PeerIx, Table};
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType, Packet};
 use crate::wire::section::GossipSection;
-use sim_core::id::NodeIx;
-use sim_core::slot::SlotSet;
-use sim_core::time::Millis;
 
 /// The interval between repeated vote requests.
 const REQUEST_RETRY_INTERVAL: Millis = Millis(500);

@@ -1,7 +1,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use sim_core::rules::Rule;
+use sim_core::Rule;
 
 fn bus_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src/bus")

@@ -15,7 +15,7 @@ use crate::effect::{Ctx, LinkId};
 use sim_core::resp3::Reply;
 use sim_store::commands::blocking::StreamReadRequest;
 use sim_store::commands::{list_pop, sorted_set, stream};
-use sim_store::keys::keyspace::{Keyspace, Value};
+use sim_store::keys::{Keyspace, Value};
 
 /// The minimum number of clients visited per cron tick.
 const MIN_CLIENTS_PER_TICK: usize = 5;
@@ -226,7 +226,7 @@ fn next_cron_batch(node: &mut Node) -> Vec<LinkId> {
 mod tests {
     use crate::effect::{Input, LinkId};
     use crate::lab::{CLIENT, Lab, id};
-    use sim_core::resp::{Reply, args};
+    use sim_core::{Reply, args};
 
     const FIRST: LinkId = LinkId(2_000_001);
     const SECOND: LinkId = LinkId(2_000_003);

@@ -3,19 +3,15 @@
 
 use crate::Node;
 use crate::clients::client::KeyChange;
-use crate::clients::command::error::{self, CommandError};
 use crate::clients::command::spec::Spec;
 use crate::clients::command::{help, lookup, unknown};
 use crate::effect::key_log::WriteOrigin;
 use crate::effect::{Ctx, LinkId};
-use sim_core::resp::{Args, args};
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
-use sim_core::slot::Slot;
-use sim_core::time::Millis;
-use sim_store::commands::EventClass;
-use sim_store::commands::hash_expiry;
-use sim_store::keys::keyspace::{Key, StoredValue, Value};
+use sim_core::{Args, Millis, Release, Slot, args};
+use sim_store::commands::{CommandError, error};
+use sim_store::commands::{EventClass, hash_expiry};
+use sim_store::keys::{Key, StoredValue, Value};
 
 pub(crate) struct CommandCall<'a, 'c> {
     pub(crate) node: &'a mut Node,

@@ -1,12 +1,11 @@
 //! The filters of CLIENT KILL and CLIENT LIST.
 
 use crate::clients::command::client_line::{ClientLine, PeerKind};
-use crate::clients::command::error::{keyword, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::LinkId;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
 use sim_core::text::number;
+use sim_core::{Release, Since};
+use sim_store::commands::error::{keyword, parse_integer, text};
 
 const CHECKS_IDS: Since = Since::redis(7, 0);
 const HAS_MAXAGE: Since = Since::redis(7, 4).and_valkey(8, 0);

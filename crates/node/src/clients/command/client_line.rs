@@ -3,12 +3,11 @@
 use std::fmt::{self, Write as _};
 
 use crate::clients::client::{Client, Registration};
-use crate::clients::command::error::{keyword, text};
 use crate::clients::command::{CommandError, DEFAULT_USER};
 use crate::effect::LinkId;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
 use sim_core::text::format_with;
+use sim_core::{Release, Since};
+use sim_store::commands::error::{keyword, text};
 
 const ACCEPTS_PRIMARY: Since = Since::valkey(8, 0);
 const SHOWS_CAPABILITIES: Since = Since::valkey(8, 1);

@@ -4,10 +4,11 @@ use crate::Node;
 use crate::clients::client::Client;
 use crate::clients::command::client_filter::{ClientFilter, SHARES_FILTERS, SkipMe};
 pub(crate) use crate::clients::command::client_line::{ClientLine, PeerKind};
-use crate::clients::command::error::{CommandResult, is_keyword, parse_integer};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use crate::effect::{Effect, LinkId};
 use sim_core::resp3::Reply;
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{is_keyword, parse_integer};
 
 /// Returns a plausible source port for a connection. The simulated network has no source ports, so
 /// this is derived from the link ID.
@@ -175,7 +176,7 @@ impl KillTarget {
 #[cfg(test)]
 mod tests {
     use crate::lab::{CLIENT, Lab};
-    use sim_core::resp::Reply;
+    use sim_core::Reply;
 
     /// Returns a master and a synced replica, each with one client.
     fn replicated() -> Lab {
@@ -233,7 +234,7 @@ mod tests {
     #[test]
     fn the_protocol_of_a_client_is_listed() {
         let mut lab = Lab::formed(1, 0, 15_000);
-        lab.set_version(sim_core::rules::Version::named("redis-7.0").unwrap());
+        lab.set_version(sim_core::Version::named("redis-7.0").unwrap());
         for protocol in ["3", "2"] {
             lab.ask(0, &format!("HELLO {protocol}"));
             assert_eq!(field(&list(&mut lab, 0, "")[0], "resp"), protocol);

@@ -1,15 +1,15 @@
 //! The CONFIG command, and the effects of changing a directive at run time.
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::stats::ServerCounters;
 use crate::config::{ChangeError, Config};
 use crate::effect::Ctx;
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::text::glob;
-use sim_core::text::log::Level;
+use sim_core::text::{Level, glob};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{keyword, text};
 
 /// Redis 7.0 rewrote CONFIG GET and CONFIG SET. They take several directives, and have new errors.
 const TAKES_SEVERAL_DIRECTIVES: Since = Since::redis(7, 0);
@@ -172,7 +172,7 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use crate::lab::Lab;
-    use sim_core::resp::Reply;
+    use sim_core::Reply;
 
     fn get(lab: &mut Lab, node: usize, pattern: &str) -> Vec<String> {
         let Reply::Array(pairs) = lab.ask(node, &format!("CONFIG GET {pattern}")) else {

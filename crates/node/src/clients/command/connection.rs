@@ -1,13 +1,14 @@
 //! Connection commands, such as PING, HELLO, CLIENT and ASKING.
 
 use crate::clients::client::{Block, Client, ReplyMode};
-use crate::clients::command::error::{CommandResult, is_keyword, keyword, parse_integer, text};
 use crate::clients::command::{
     CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, client_state,
     module, tracking, transaction, wait,
 };
 use sim_core::resp3::Reply;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Since};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{is_keyword, keyword, parse_integer, text};
 
 const UNPAUSE_RESETS_DEADLINE: Since = Since::redis(7, 0).and_redis_6_2(6);
 /// Valkey ignores all optional arguments of CLIENT PAUSE and UNBLOCK if there are too many.

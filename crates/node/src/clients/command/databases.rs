@@ -1,10 +1,10 @@
 //! SELECT, MOVE and SWAPDB, and the selection of a database for the duration of a command.
 
 use crate::Node;
-use crate::clients::command::error::{self, CommandResult};
 use crate::clients::command::{CommandCall, CommandError};
 use sim_core::resp3::Reply;
 use sim_store::commands::EventClass;
+use sim_store::commands::{CommandResult, error};
 
 impl Node {
     /// Selects the database that keys refer to, and returns the number of the previous one. The

@@ -4,13 +4,10 @@ use crate::clients::client::KeyChange;
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::end::CrashCause;
 use crate::effect::key_log::WriteOrigin;
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::rng::RngStream;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{Args, RngStream, Slot, SlotSet};
 use sim_store::commands::{Db, DbHost, EventClass};
-use sim_store::keys::keyspace::{Key, Keyspace, StoredValue};
-use sim_store::keys::stream::StreamSettings;
+use sim_store::keys::{Key, Keyspace, StoredValue, StreamSettings};
 
 impl CommandCall<'_, '_> {
     #[inline]

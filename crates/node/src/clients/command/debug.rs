@@ -1,6 +1,5 @@
 //! The DEBUG subcommands that tests and scenarios need.
 
-use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{
     CommandCall, CommandError, CommandOutcome, ControlResult, client_state,
 };
@@ -8,14 +7,12 @@ use crate::config::setting::AppendFsync;
 use crate::effect::end::CrashCause;
 use crate::effect::{Effect, KnownDifference, Notice};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::text::log::Level;
-use sim_core::text::number;
-use sim_core::time::Span;
+use sim_core::text::{Level, number};
+use sim_core::{Since, Span};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{keyword, text};
 use sim_store::commands::key;
-use sim_store::keys::digest;
-use sim_store::keys::footprint::ELEMENT_BYTES;
-use sim_store::keys::rdb;
+use sim_store::keys::{ELEMENT_BYTES, digest, rdb};
 
 const HAS_LATER_SUBCOMMANDS: Since = Since::redis(7, 0);
 const SHORTENS_DOUBLE: Since = Since::redis(7, 0);
@@ -266,8 +263,8 @@ fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
 mod tests {
     use crate::effect::{Exit, Input};
     use crate::lab::{CLIENT, Lab};
-    use sim_core::resp::{Reply, args};
-    use sim_core::text::log::{Level, Role};
+    use sim_core::text::{Level, Role};
+    use sim_core::{Reply, args};
 
     #[test]
     fn unmodelled_subcommands_are_not_reported_as_unknown_b_4() {
@@ -298,7 +295,7 @@ mod tests {
         );
         lab.ask(0, "SET kept v");
         lab.ask(0, "SET dead v PX 1");
-        lab.now = lab.now + sim_core::time::Span::millis(5);
+        lab.now = lab.now + sim_core::Span::millis(5);
         assert_eq!(lab.ask(0, "DEBUG RELOAD"), Reply::ok());
         assert!(lab.logged(0, "DB reloaded by DEBUG RELOAD"));
         assert_eq!(lab.ask(0, "KEYS *"), Reply::Array(vec![Reply::bulk("kept")]));

@@ -1,12 +1,11 @@
 //! MEMORY, LATENCY and LOLWUT. Memory use and latency spikes are not modelled, so most replies are
 //! constant.
 
-use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
 use sim_core::resp3::Reply;
-use sim_store::keys::allocated;
-use sim_store::keys::keyspace::Value;
-use sim_store::keys::rdb;
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{keyword, text};
+use sim_store::keys::{Value, allocated, rdb};
 
 const MEMORY_REPORT: &str = "No report: the allocator and client buffers are not modelled.\n";
 const LATENCY_REPORT: &str = "No report: latency monitoring is not modelled.\n";

@@ -14,11 +14,7 @@ use crate::effect::admission::{
     Access, Admission, AskTarget, PauseReason, SlotRoute, UnavailableCause,
 };
 use crate::effect::{Ctx, Effect, LinkId};
-use sim_core::id::Ids;
-use sim_core::resp::{Args, args};
-use sim_core::rules::Rule;
-use sim_core::slot::Slot;
-use sim_core::time::{Millis, Span};
+use sim_core::{Args, Ids, Millis, Rule, Slot, Span, args};
 
 struct SampleCommand {
     spec: &'static Spec,

@@ -1,9 +1,9 @@
 //! FLUSHDB and FLUSHALL, which also affect slot migrations and the RDB file.
 
-use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::Notice;
 use sim_core::resp3::Reply;
+use sim_store::commands::CommandResult;
 
 /// Implements `FLUSHDB [ASYNC|SYNC]`.
 pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, script};
 use sim_core::resp3::Reply;
 use sim_core::text::glob;
-use sim_store::keys::library::{FunctionLibrary, Libraries};
-use sim_store::keys::rdb;
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{keyword, text};
+use sim_store::keys::{FunctionLibrary, Libraries, rdb};
 
 pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.arg(1)).to_ascii_lowercase();
@@ -212,8 +212,7 @@ fn stats(libraries: &Libraries, running: Reply) -> Reply {
 #[cfg(all(test, feature = "scripts"))]
 mod tests {
     use crate::lab::{CLIENT, Lab};
-    use sim_core::resp::{Reply, args};
-    use sim_core::rules::Version;
+    use sim_core::{Reply, Version, args};
 
     const LIBRARY: &str = "#!lua name=mylib\n\
         redis.register_function('put', function(keys, args) return redis.call('set', keys[1], args[1]) end)";

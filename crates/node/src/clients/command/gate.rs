@@ -9,7 +9,7 @@ use crate::clients::command::{
     wait,
 };
 use crate::effect::LinkId;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Since};
 
 const SUBSCRIBE_PREFIXES: ByRelease<&str> = ByRelease("P", &[(Since::redis(7, 0), "P|S")]);
 

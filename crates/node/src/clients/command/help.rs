@@ -1,8 +1,8 @@
 //! The replies to HELP subcommands (§9.1).
 
 use crate::help;
+use sim_core::Release;
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
 
 /// Returns the reply to the HELP subcommand of `command`.
 pub(super) fn reply(command: &str, release: Release) -> Reply {
@@ -17,7 +17,7 @@ pub(super) fn reply(command: &str, release: Release) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::Reply;
+    use sim_core::Reply;
 
     fn lines(release: Release) -> Vec<String> {
         let Reply::Array(lines) = reply("cluster", release).into_resp2() else {

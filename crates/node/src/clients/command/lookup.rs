@@ -5,8 +5,7 @@ use std::sync::LazyLock;
 
 use crate::clients::command::spec::{CommandFlags, CommandHandler, Spec, V6_2};
 use crate::clients::command::table::COMMANDS;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 const LONGEST_NAME: usize = 24;
 
@@ -142,7 +141,7 @@ pub fn is_query(args: &[Vec<u8>]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     #[test]
     fn commands_are_sorted_and_numbered() {

@@ -9,9 +9,9 @@ use crate::Node;
 use crate::clients::client::ClientFlags;
 use crate::clients::command::{CommandFlags, Spec, catalog, script, transaction};
 use crate::effect::LinkId;
-use sim_core::rules::Since;
+use sim_core::Since;
+use sim_store::keys::Keyspace;
 use sim_store::keys::allocated::allocated_bytes;
-use sim_store::keys::keyspace::Keyspace;
 
 /// Before Redis 7.2, a server at its limit does not queue any command of a transaction.
 const QUEUES_WHEN_OOM: Since = Since::redis(7, 2);

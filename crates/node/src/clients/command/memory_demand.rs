@@ -7,8 +7,7 @@
 use crate::Node;
 use crate::clients::command::{CommandCall, CommandError, CommandFlags, CommandOutcome, Spec};
 use crate::effect::memory::{MemoryExceeded, MemoryLedger};
-use sim_store::keys::footprint::Footprint;
-use sim_store::keys::value::Value;
+use sim_store::keys::{Footprint, Value};
 
 impl From<MemoryExceeded> for CommandError {
     fn from(cause: MemoryExceeded) -> CommandError {
@@ -54,7 +53,7 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
     const MERGE_FACTOR: u64 = 8;
     /// The cost of decoding the 16,384 registers of a HyperLogLog.
     const HYPERLOGLOG_COST: u64 = 16_384 * 32;
-    use sim_store::keys::footprint::ELEMENT_BYTES;
+    use sim_store::keys::ELEMENT_BYTES;
 
     let stored_bytes = || values_bytes(node, spec, args, u64::from(u32::MAX));
     match spec.name {

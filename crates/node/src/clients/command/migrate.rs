@@ -1,23 +1,19 @@
 //! DUMP, RESTORE and MIGRATE (§11.16).
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, parse_integer, text};
 use crate::clients::command::outcome::{AskingFlag, CommandOutcome, deliver_outcome};
 use crate::clients::command::transaction::{self, ExecProgress};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, expect_command, wait};
 use crate::effect::key_log::WriteOrigin;
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
-use sim_core::id::Endpoint;
-use sim_core::resp::{self, Args, args};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::time::{Millis, Span};
+use sim_core::{Args, Endpoint, Millis, Release, Since, Span, args};
+use sim_store::commands::CommandResult;
 use sim_store::commands::EventClass;
+use sim_store::commands::error::{parse_integer, text};
 use sim_store::commands::key::PROPAGATES_ABSOLUTE_TTL;
-use sim_store::keys::footprint::Footprint;
-use sim_store::keys::keyspace::{StoredValue, Value};
 use sim_store::keys::rdb::{self, RestoreError};
+use sim_store::keys::{Footprint, StoredValue, Value};
 
 /// Earlier releases ignore a timeout of the connect, and fail at the first write.
 pub const REPORTS_CONNECT_TIMEOUT: Since = Since::redis(7, 4).and_valkey(8, 0);
@@ -272,7 +268,7 @@ fn connect_error() -> CommandError {
 }
 
 /// Resumes a pending MIGRATE once the call to the target has completed (§11.16).
-pub fn handle_call_result(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
+pub(crate) fn handle_call_result(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
     let Some(mut pending) = node.clients.pending_migrate.take() else { return };
     let CallResult { replies, error } = result;
 
@@ -330,12 +326,12 @@ fn apply_restore_replies(
     node: &mut Node,
     ctx: &mut Ctx<'_>,
     migrate: &PendingMigrate,
-    replies: &[resp::Reply],
+    replies: &[sim_core::Reply],
 ) -> CommandResult {
     // An AUTH or SELECT error fails every key, so it is only reported once at least one RESTORE
     // reply has arrived.
     let (preamble_replies, key_replies) = replies.split_at(migrate.preamble_len.min(replies.len()));
-    let preamble_error = preamble_replies.iter().find_map(resp::Reply::error);
+    let preamble_error = preamble_replies.iter().find_map(sim_core::Reply::error);
 
     let mut first_error = None;
     let mut del_command = vec![b"DEL".to_vec()];

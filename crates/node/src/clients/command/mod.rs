@@ -51,28 +51,31 @@ mod unknown;
 mod wait;
 mod wait_aof;
 
+pub use crate::clients::command::dry_run::AdmissionCache;
+pub use crate::clients::command::lookup::{
+    find_newer, has_valid_arity, is_modelled, is_query, is_unmodelled_newer, names, spec_of,
+};
+pub use crate::clients::command::migrate::REPORTS_CONNECT_TIMEOUT;
+pub use crate::clients::command::spec::{KeyPositions, Spec};
+pub use crate::clients::command::traffic_audit::{
+    has_postponed_command, keys_of_write, may_block, may_write, migrates_atomically, name_and_key,
+    next_client_timeout, pauses_writes,
+};
 pub(crate) use acl::{AclUsers, DEFAULT_USER, DenialReason, may_read_key};
 pub(crate) use blocking::redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
-pub use dry_run::AdmissionCache;
 pub(crate) use dry_run::PublishedAdmission;
-pub(crate) use error::{BAD_PASSWORD, CommandError, NO_PASSWORD_CONFIGURED, NOT_AUTHENTICATED};
+pub(crate) use error::{BAD_PASSWORD, NO_PASSWORD_CONFIGURED, NOT_AUTHENTICATED};
 pub(crate) use lookup::{expect_command, sorted_commands};
-pub use lookup::{
-    find_newer, has_valid_arity, is_modelled, is_query, is_unmodelled_newer, names, spec_of,
-};
 pub(crate) use maxmemory::MemoryLimit;
-pub use migrate::{REPORTS_CONNECT_TIMEOUT, handle_call_result};
+pub(crate) use migrate::handle_call_result;
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::{ScriptCache, script_declares_writes};
 pub(crate) use shard_channels::is_shard_channel_command;
 pub(crate) use shutdown::{ShutdownState, fail_blocked_shutdowns};
-pub(crate) use spec::{CommandFlags, Spec};
-pub use traffic_audit::{
-    has_postponed_command, keys_of_write, may_block, may_write, migrates_atomically, name_and_key,
-    next_client_timeout, pauses_writes,
-};
+pub(crate) use sim_store::commands::CommandError;
+pub(crate) use spec::CommandFlags;
 pub(crate) use unknown::check_replicated;
 pub(crate) use wait::pause_flags;
 
@@ -87,13 +90,11 @@ use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::clients::slot_traffic::CommandCost;
 use crate::effect::{Ctx, LinkId};
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::rules::{ByRelease, Rule, Since};
-use sim_core::slot::Slot;
-use sim_core::text::log::Level;
+use sim_core::text::Level;
+use sim_core::{Args, ByRelease, Rule, Since, Slot};
 use sim_store::commands::error;
-use sim_store::keys::footprint::Footprint;
+use sim_store::keys::Footprint;
 
 /// Since Valkey 9.0, an unauthenticated client gets NOAUTH even for an unknown command.
 const AUTH_PRECEDES_LOOKUP: Since = Since::valkey(9, 0);
@@ -120,7 +121,7 @@ enum CallLevel {
 /// Executes a client command, or queues it if the client is blocked. The reply is emitted as an
 /// effect.
 #[inline]
-pub fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
+pub(crate) fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
     if args.is_empty() {
         return;
     }
@@ -134,7 +135,7 @@ pub fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<
 }
 
 /// Cleans up after a client disconnects.
-pub fn client_disconnected(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
+pub(crate) fn client_disconnected(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
     if node.clients.get(client).is_some() {
         node.log(ctx, Level::Verbose, format_args!("Client closed connection"));
     }
@@ -452,11 +453,6 @@ fn client_state<'n>(node: &'n mut Node, client: LinkId, ctx: &Ctx<'_>) -> &'n mu
     node.clients.get_or_insert(client, ctx.now.secs())
 }
 
-/// Starts the shutdown that follows SIGTERM (Appendix B.1).
-pub fn shutdown(node: &mut Node, ctx: &mut Ctx<'_>) {
-    node.shutdown_cron(ctx);
-}
-
 /// Runs the parts of `serverCron` that handle clients, key expiry and persistence (§0.1.4).
 #[inline]
 pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
@@ -476,7 +472,7 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
 /// Runs the client part of `beforeSleep`: replies to unblocked clients and executes commands
 /// postponed by a pause (§0.2).
 #[inline(always)]
-pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
+pub(crate) fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.blocked_order.is_empty() {
         wait::unblock_ready(node, ctx);
         // In all real releases, nodes.conf has already been saved by this point. Changes made by

@@ -1,10 +1,11 @@
 //! The MODULE command. The built-in modules are listed, but none can be loaded or unloaded.
 
-use crate::clients::command::error::{CommandResult, keyword};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::info::{BUILTIN_MODULE, BuiltinModule};
+use sim_core::Release;
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::keyword;
 
 pub(super) fn module(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match (keyword(call.arg(1)).as_str(), call.args.len()) {

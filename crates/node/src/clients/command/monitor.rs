@@ -1,13 +1,13 @@
 //! MONITOR, which streams every executed command to a client.
 
 use crate::Node;
-use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, Spec, catalog, client_address, client_state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_core::resp3::Reply;
 use sim_core::text::quoted;
+use sim_store::commands::CommandResult;
 
 pub(super) fn monitor(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.in_exec {
@@ -72,7 +72,7 @@ fn feed_all(node: &Node, source: MonitorSource, spec: &Spec, args: &[Vec<u8>], c
 mod tests {
     use super::*;
     use crate::lab::{CLIENT, Lab};
-    use sim_core::resp::Reply;
+    use sim_core::Reply;
 
     #[test]
     fn monitor_shows_commands_and_redacts_auth() {
@@ -82,7 +82,7 @@ mod tests {
         assert_eq!(lab.ask_as(0, watcher, vec![b"MONITOR".to_vec()]), Reply::ok());
         let mut seen = Vec::new();
         for words in ["SET a \"b", "MULTI", "GET a", "EXEC", "CONFIG GET port", "AUTH me secret"] {
-            lab.ask_as(0, CLIENT, sim_core::resp::args(words.split(' ')));
+            lab.ask_as(0, CLIENT, sim_core::args(words.split(' ')));
             seen.extend(lab.replies.iter().filter(|(_, to, _)| *to == watcher).cloned());
         }
         let words = seen.iter().map(|(.., reply)| {

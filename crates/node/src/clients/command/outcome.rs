@@ -6,8 +6,8 @@ use crate::clients::command::CommandError;
 use crate::clients::command::migrate::PendingMigrate;
 use crate::clients::output::ReplyKind;
 use crate::effect::{Ctx, Effect, LinkId};
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 use sim_store::commands::blocking::BlockingOutcome;
 
 /// CLIENT REPLY does not suppress the confirmations of subscriptions.

@@ -12,8 +12,8 @@ use crate::Node;
 use crate::clients::command::{CommandOutcome, dispatch, pauses_writes};
 use crate::effect::prediction::{PredictedChange, PredictedWrite};
 use crate::effect::{Ctx, Effect, LinkId};
-use sim_core::resp::Args;
-use sim_store::keys::keyspace::{StoredValue, Value};
+use sim_core::Args;
+use sim_store::keys::{StoredValue, Value};
 
 /// Reports the effect that a command is about to have. Neither the node nor the run is changed.
 #[cold]

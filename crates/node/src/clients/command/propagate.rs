@@ -7,14 +7,13 @@
 use std::sync::Arc;
 
 use crate::Node;
-use crate::clients::command::error::CommandResult;
 use crate::clients::command::spec::CommandHandler;
 use crate::clients::command::{CommandCall, CommandError, Spec, blocking};
 use crate::effect::{Ctx, LinkId};
 use crate::wire::replication::Write;
-use sim_core::resp::{Args, args};
 use sim_core::resp3::Reply;
-use sim_core::slot::Slot;
+use sim_core::{Args, Slot, args};
+use sim_store::commands::CommandResult;
 
 /// Tracks whether propagated commands need to be wrapped in MULTI and EXEC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -1,10 +1,11 @@
 //! Pub/sub commands, such as PUBLISH and SUBSCRIBE (§4.7).
 
-use crate::clients::command::error::{CommandResult, keyword};
 use crate::clients::command::{CommandCall, CommandOutcome, ControlResult, Spec, client_state};
 use crate::clients::pubsub::{self, Subscribers};
 use sim_core::resp3::Reply;
 use sim_core::text::glob;
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::keyword;
 
 /// Returns true if a RESP2 client may run this command in subscriber mode.
 pub(super) fn is_allowed_in_subscriber_mode(spec: &Spec) -> bool {

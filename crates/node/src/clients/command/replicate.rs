@@ -2,10 +2,11 @@
 //!
 //! Simulated replicas use dedicated links instead, so a client can only request a snapshot.
 
-use crate::clients::command::error::{CommandResult, keyword, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{keyword, parse_integer, text};
 
 const ANNOUNCES_VERSION: Since = Since::valkey(8, 0);
 const FILTERS_RDB: Since = Since::redis(7, 0);

@@ -1,6 +1,5 @@
 //! Server commands: INFO, COMMAND and the persistence commands (§11.15).
 
-use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::spec::CommandFlags;
 use crate::clients::command::{
     CommandCall, CommandError, Spec, catalog, is_shard_channel_command, lookup, unknown,
@@ -8,8 +7,9 @@ use crate::clients::command::{
 use crate::clients::info;
 use crate::persistence::child::StartOutcome;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::text;
 
 const INFO_TAKES_SEVERAL_SECTIONS: Since = Since::redis(7, 0);
 const CANCELS_SAVES: Since = Since::valkey(8, 1);

@@ -2,7 +2,6 @@
 //! to slots like keys do.
 
 use crate::Node;
-use crate::clients::command::error::CommandResult;
 use crate::clients::command::publish::confirmation_reply;
 use crate::clients::command::{
     CommandCall, CommandError, CommandOutcome, ControlResult, Spec, client_state,
@@ -10,8 +9,8 @@ use crate::clients::command::{
 use crate::clients::pubsub;
 use crate::effect::{Ctx, LinkId};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::slot::Slot;
+use sim_core::{Since, Slot};
+use sim_store::commands::CommandResult;
 
 /// In earlier releases, a replica that moves to another shard keeps its subscribers (redis#12577).
 const MOVED_REPLICA_UNSUBSCRIBES: Since = Since::redis(7, 4).and_valkey(8, 0);
@@ -123,8 +122,7 @@ mod tests {
     use crate::effect::{Input, LinkId};
     use crate::lab::{CLIENT, Lab};
     use crate::wire::packet::MessageType;
-    use sim_core::resp::{Reply, args};
-    use sim_core::rules::Version;
+    use sim_core::{Reply, Version, args};
 
     #[test]
     fn a_message_stays_in_the_shard_of_its_channel() {

@@ -2,12 +2,12 @@
 
 use crate::Node;
 use crate::clients::client::Block;
-use crate::clients::command::error::is_keyword;
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult, wait};
 use crate::config::ShutdownFlags;
 use crate::effect::Ctx;
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
+use sim_store::commands::error::is_keyword;
 
 /// Since Redis 7.0, SHUTDOWN takes several options, including ABORT.
 const HAS_ABORT: Since = Since::redis(7, 0);
@@ -65,7 +65,7 @@ pub(crate) fn fail_blocked_shutdowns(node: &mut Node, ctx: &mut Ctx<'_>) {
 #[cfg(test)]
 mod tests {
     use crate::lab::Lab;
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     #[test]
     fn options_depend_on_the_release() {

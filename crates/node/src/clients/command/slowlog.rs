@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, keyword};
 use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, client_list};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 use sim_core::text::number;
-use sim_core::time::{Span, Wall};
+use sim_core::{Since, Span, Wall};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::keyword;
 
 const CHECKS_COUNT: Since = Since::redis(7, 0);
 
@@ -20,7 +20,7 @@ const MAX_ARG_BYTES: usize = 128;
 
 /// The slow log, with the newest entry first.
 #[derive(Debug, Clone, Default)]
-pub struct Slowlog {
+pub(crate) struct Slowlog {
     entries: VecDeque<SlowCommand>,
     /// The ID of the next entry.
     count: i64,
@@ -168,7 +168,7 @@ fn get(log: &Slowlog, count: usize) -> Reply {
 mod tests {
     use super::*;
     use crate::lab::{CLIENT, Lab, START_TIME};
-    use sim_core::resp::{Reply, args};
+    use sim_core::{Reply, args};
 
     fn entries(lab: &mut Lab, how: &str) -> Vec<Vec<Reply>> {
         let Reply::Array(entries) = lab.ask(0, &format!("SLOWLOG GET{how}")) else { panic!() };

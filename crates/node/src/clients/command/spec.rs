@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use crate::clients::command::ControlResult;
 use crate::clients::command::call::CommandCall;
-use crate::clients::command::error::{CommandResult, keyword};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
+use sim_store::commands::CommandResult;
 use sim_store::commands::blocking::BlockingResult;
+use sim_store::commands::error::keyword;
 use sim_store::commands::{Db, stream};
 
 /// The oldest modelled release.
@@ -404,7 +404,7 @@ fn migrate_keys(args: &[Vec<u8>]) -> Range<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     #[test]
     fn key_counts_are_parsed_leniently() {

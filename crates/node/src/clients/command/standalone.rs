@@ -1,11 +1,12 @@
 //! Commands that are rejected in cluster mode: REPLICAOF and FAILOVER (§11.15).
 
 use crate::clients::command::client_list::own_line;
-use crate::clients::command::error::{CommandResult, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError};
-use sim_core::id::Endpoint;
+use sim_core::Endpoint;
 use sim_core::resp3::Reply;
-use sim_core::text::log::Level;
+use sim_core::text::Level;
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{parse_integer, text};
 
 /// Implements `REPLICAOF host port`, `REPLICAOF NO ONE` and the SLAVEOF alias.
 pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -72,7 +73,7 @@ mod tests {
     use crate::config::{Config, Mode};
     use crate::lab::Lab;
     use crate::process::Disk;
-    use sim_core::resp::Reply;
+    use sim_core::Reply;
 
     fn standalone(count: usize) -> Lab {
         let config = Config { mode: Mode::Standalone, ..Config::default() };

@@ -18,15 +18,15 @@ use crate::clients::command::{
     module, monitor, publish, replicate, script, server, shard_channels, shutdown, slowlog,
     standalone, transaction, wait, wait_aof,
 };
-use sim_core::rules::Since;
+use sim_core::Since;
 use sim_store::commands::Direction::{Forward, Reverse};
-use sim_store::commands::geo::GeoCommand;
+use sim_store::commands::geo::{self, GeoCommand};
 use sim_store::commands::list::ListEnd::{Head, Tail};
 use sim_store::commands::set::SetOperation::{Difference, Intersection, Union};
 use sim_store::commands::sorted_set::RangeKind::{Lex, Ranks, Scores};
 use sim_store::commands::sorted_set::ScoreEnd::{Highest, Lowest};
 use sim_store::commands::{
-    TimeUnit, bitfield, bits, float_increment, geo, hash, hash_expiry, hyperloglog, key, lcs, list,
+    TimeUnit, bitfield, bits, float_increment, hash, hash_expiry, hyperloglog, key, lcs, list,
     list_move, list_pop, scan, set, set_count, sort, sorted_set, stream, string,
 };
 

@@ -1,12 +1,13 @@
 //! CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR.
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, keyword, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, Spec, client_state, script};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use crate::effect::LinkId;
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{keyword, parse_integer, text};
 
 /// Since Redis 7.2, a script is tracked by the keys that it reads, not by those that it declares.
 pub(super) const TRACKS_SCRIPT_CALLS: Since = Since::redis(7, 2);

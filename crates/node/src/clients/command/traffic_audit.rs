@@ -4,7 +4,7 @@ use crate::Node;
 use crate::clients::command::spec::{CommandFlags, CommandHandler};
 use crate::clients::command::{script, spec_of};
 use crate::effect::{Ctx, Effect, LinkId};
-use sim_core::time::{Millis, Span};
+use sim_core::{Millis, Span};
 
 /// Returns the name of the command that `args` invokes, and its first key.
 #[must_use]

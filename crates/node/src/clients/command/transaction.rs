@@ -5,17 +5,15 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::clients::client::Transaction;
-use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
     CallLevel, CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl,
     call, catalog, client_state, lookup, propagate,
 };
 use crate::effect::{Ctx, LinkId};
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_store::keys::footprint::Footprint;
+use sim_core::{Args, Release, Since};
+use sim_store::commands::CommandResult;
+use sim_store::keys::Footprint;
 
 /// A watched key counts as modified once it expires, even before it is deleted.
 const EXEC_SEES_EXPIRY: Since = Since::redis(7, 0).and_redis_6_2(5);

@@ -1,10 +1,10 @@
 //! Errors for commands and subcommands that do not exist in a release or are not modelled.
 
-use crate::clients::command::error::{CommandError, text};
 use crate::clients::command::lookup::{find_entry, find_newer, is_unmodelled_newer, spec_of};
 use crate::clients::command::{Spec, catalog};
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
+use sim_store::commands::CommandError;
+use sim_store::commands::error::text;
 
 /// Since Redis 7.0, subcommands have their own names, arities and errors.
 pub(super) const SUBCOMMANDS_ARE_COMMANDS: Since = Since::redis(7, 0);

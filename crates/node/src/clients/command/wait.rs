@@ -2,7 +2,6 @@
 
 use crate::Node;
 use crate::clients::client::{AwaitedAcks, Block, Pause};
-use crate::clients::command::error::is_keyword;
 use crate::clients::command::outcome::{AskingFlag, CommandOutcome, deliver_outcome};
 use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, ControlResult, Spec, catalog, client_state, process,
@@ -11,9 +10,9 @@ use crate::clients::command::{
 use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, LinkId};
 use sim_core::resp3::Reply;
-use sim_core::rules::{Rule, Since};
-use sim_core::time::Millis;
+use sim_core::{Millis, Rule, Since};
 use sim_store::commands::blocking::{ListPop, SortedSetPop, StreamReadRequest, deadline_in_millis};
+use sim_store::commands::error::is_keyword;
 
 /// A command that propagates nothing no longer advances the offset that WAIT waits for.
 pub(super) const AWAITS_OWN_WRITES: Since = Since::redis(7, 2);
@@ -202,8 +201,7 @@ pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandErro
 mod tests {
     use crate::effect::{Input, LinkId};
     use crate::lab::{CLIENT, Lab, id};
-    use sim_core::resp::{Reply, args};
-    use sim_core::rules::Version;
+    use sim_core::{Reply, Version, args};
 
     /// Returns the replies recorded for `client`.
     fn replies_to(lab: &Lab, client: LinkId) -> Vec<Reply> {

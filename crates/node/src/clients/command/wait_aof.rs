@@ -5,8 +5,8 @@ use crate::clients::client::{AwaitedAcks, Block};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use crate::config::setting::AppendFsync;
 use crate::effect::KnownDifference;
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 use sim_store::commands::blocking::deadline_in_millis;
 
 const REPLIES_BEFORE_FSYNC: Since = Since::valkey(9, 1);

@@ -7,7 +7,7 @@ use crate::Node;
 use crate::clients::client::{Block, ClientRegistry};
 use crate::clients::command::DenialReason;
 use crate::clients::info::memory;
-use sim_core::rules::Since;
+use sim_core::Since;
 
 const RENAMES_SERVER_FIELDS: Since = Since::valkey(8, 0);
 
@@ -264,7 +264,7 @@ mod tests {
     use super::FIELDS;
     use crate::lab::Lab;
     use crate::lab::series::names_by_release;
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     /// Returns the field names of an INFO section, in order.
     fn names(version: &str, section: &str) -> Vec<String> {

@@ -6,7 +6,7 @@ use std::fmt::{self, Write as _};
 use crate::Node;
 use crate::clients::info::lines;
 use crate::effect::Ctx;
-use sim_core::rules::Since;
+use sim_core::Since;
 
 const LISTS_SCRIPT_COUNT_FIRST: Since = Since::redis(7, 0);
 

@@ -15,6 +15,7 @@ use std::fmt::{self, Write as _};
 use crate::Node;
 use crate::effect::Ctx;
 use crate::persistence::child::ChildTask;
+use sim_core::Since;
 use sim_core::text::format_with;
 use sim_core::text::number::percentage;
 
@@ -86,7 +87,7 @@ const SECTIONS: [Section; 19] = [
 
 /// Returns the INFO output for one section, or for `default`, `all` or `everything`.
 #[must_use]
-pub fn text(node: &Node, ctx: &Ctx<'_>, section: &str) -> String {
+pub(crate) fn text(node: &Node, ctx: &Ctx<'_>, section: &str) -> String {
     format_sections(node, ctx, &[section])
 }
 
@@ -128,7 +129,6 @@ macro_rules! lines {
     }};
 }
 use lines;
-use sim_core::rules::Since;
 
 /// Since Redis 7.0, INFO has additional fields, which the `fields` module inserts.
 const HAS_LATER_FIELDS: Since = Since::redis(7, 0);
@@ -344,7 +344,7 @@ fn keyspace(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
 #[cfg(test)]
 mod tests {
     use crate::lab::{Lab, endpoint};
-    use sim_core::resp::Reply;
+    use sim_core::Reply;
 
     /// Returns the value of an INFO field.
     fn info(lab: &mut Lab, node: usize, name: &str) -> String {

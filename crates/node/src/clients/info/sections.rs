@@ -5,8 +5,8 @@ use std::fmt::{self, Write as _};
 use crate::Node;
 use crate::clients::info::lines;
 use crate::effect::Ctx;
-use sim_core::rules::{ByRelease, Since};
-use sim_store::keys::keyspace::{Keyspace, Value};
+use sim_core::{ByRelease, Since};
+use sim_store::keys::{Keyspace, Value};
 
 /// A module that is compiled into the server.
 #[derive(Clone, Copy)]

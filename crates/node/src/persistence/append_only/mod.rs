@@ -17,9 +17,8 @@ use crate::config::setting::AppendFsync;
 use crate::effect::end::Termination;
 use crate::effect::{Ctx, Effect};
 use crate::persistence::append_only::slow_fsync::SlowFsync;
-use sim_core::time::{Span, Wall};
-use sim_store::keys::dump::Dump;
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::{Span, Wall};
+use sim_store::keys::{Dump, Keyspace};
 
 /// The age at which the kernel writes dirty pages back to disk (`vm.dirty_expire_centisecs` on
 /// Linux).
@@ -179,8 +178,8 @@ mod tests {
     use crate::effect::Effect;
     use crate::lab::Lab;
     use crate::process::{Boot, Disk, Termination};
-    use sim_core::time::Span;
-    use sim_store::keys::keyspace::Keyspace;
+    use sim_core::Span;
+    use sim_store::keys::Keyspace;
 
     fn alone(appendfsync: &str, disk_syncs: bool) -> Lab {
         let mut config = Config::default();

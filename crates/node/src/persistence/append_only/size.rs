@@ -1,9 +1,9 @@
 //! Tracks the size of the append-only file for `INFO persistence`.
 
 use crate::wire::replication::{StreamCommand, Write, command_bytes, digits};
+use sim_core::Millis;
 use sim_core::text::number;
-use sim_core::time::Millis;
-use sim_store::keys::dump::Dump;
+use sim_store::keys::Dump;
 
 /// The size of the append-only file, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -106,7 +106,7 @@ mod tests {
     use crate::config::Config;
     use crate::lab::Lab;
     use crate::process::Disk;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     #[test]
     fn ttls_are_stored_as_absolute_times() {

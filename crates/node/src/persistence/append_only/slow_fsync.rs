@@ -8,9 +8,8 @@ use crate::effect::end::Termination;
 use crate::effect::{Ctx, Effect};
 use crate::persistence::append_only::WRITE_BACK_AGE;
 use crate::persistence::storage::Storage;
-use sim_core::rules::Since;
-use sim_core::time::{Span, Wall};
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::{Since, Span, Wall};
+use sim_store::keys::Keyspace;
 
 /// Writing to the file could block during an fsync, so the server buffers writes for this long.
 const POSTPONEMENT_SECONDS: i64 = 2;

@@ -15,13 +15,9 @@ use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::files::ClosedAof;
 use crate::persistence::loading::key_delay;
-use sim_core::resp::args;
-use sim_core::rules::{ByRelease, Rule, Since};
-use sim_core::slot::Slot;
-use sim_core::time::{Millis, Span};
-use sim_store::keys::dump::{self, Dump};
-use sim_store::keys::keyspace::Keyspace;
+use sim_core::{ByRelease, Millis, Rule, Since, Slot, Span, args};
 use sim_store::keys::rdb::{LoadError, RdbFormat};
+use sim_store::keys::{Dump, Keyspace, transfer_time};
 
 const LOGS_CLEANING: Since = Since::valkey(9, 0);
 const VERSION_LABEL: ByRelease<&str> = ByRelease("version", &[(Since::VALKEY, "Valkey version")]);
@@ -37,15 +33,15 @@ const MIN_TIMED_SAVE_BYTES: u64 = 1_000_000;
 
 /// A node's persistence state.
 #[derive(Debug, Clone, Default)]
-pub struct Storage {
+pub(crate) struct Storage {
     /// The number of changes since the last save.
-    pub dirty: u64,
+    pub(crate) dirty: u64,
     /// The Unix time of the last save, in seconds. This is initially the startup time.
-    pub last_save: i64,
+    pub(crate) last_save: i64,
     /// The duration of the last background save, in seconds.
-    pub last_duration: Option<i64>,
+    pub(crate) last_duration: Option<i64>,
     /// The duration of the last AOF rewrite, in seconds.
-    pub last_rewrite_duration: Option<i64>,
+    pub(crate) last_rewrite_duration: Option<i64>,
     /// The RDB file.
     pub(crate) rdb_file: Option<Arc<Dump>>,
     /// The append-only file, while writes are not appended to it.
@@ -313,7 +309,7 @@ impl Node {
     fn block_for_save(&self, ctx: &mut Ctx<'_>, dump: &Dump) {
         let mut save_time = key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
         if dump.file_size() >= MIN_TIMED_SAVE_BYTES {
-            save_time = save_time + dump::transfer_time(dump.file_size());
+            save_time = save_time + transfer_time(dump.file_size());
         }
         if save_time > Span::ZERO {
             ctx.out.effects.push(Effect::Sleep(save_time));

@@ -125,7 +125,7 @@ fn modified_string_stays_raw_until_rewritten_or_loaded() {
     let all: Vec<String> =
         ["{k}a", "{k}b", "{k}c"].iter().map(|key| encoding(&mut lab, key)).collect();
     assert_eq!(all, ["raw", "raw", "int"]);
-    assert_eq!(lab.ask(0, "OBJECT REFCOUNT {k}a"), sim_core::resp::Reply::Int(1));
+    assert_eq!(lab.ask(0, "OBJECT REFCOUNT {k}a"), sim_core::Reply::Int(1));
     lab.ask(0, "RENAME {k}a {k}d");
     assert_eq!(encoding(&mut lab, "{k}d"), "raw");
     assert_eq!(lab.node(0).keys.after_load().get(b"{k}d").unwrap().encoding(), "int");

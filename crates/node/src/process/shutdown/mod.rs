@@ -13,9 +13,7 @@ use crate::persistence::storage::LUA_IS_A_MODULE;
 use crate::replication::downstream::Replica;
 use crate::table::PeerIx;
 use crate::wire::replication::StreamCommand;
-use sim_core::resp::args;
-use sim_core::rules::{Rule, Since};
-use sim_core::time::Millis;
+use sim_core::{Millis, Rule, Since, args};
 
 const SCHEDULES_SHUTDOWN_WHILE_LOADING: Since = Since::redis(7, 0);
 const CANCELS_SLOT_MIGRATION: Since = Since::redis(8, 4);

@@ -1,7 +1,6 @@
 use crate::effect::{Exit, Input, LinkId};
 use crate::lab::{CLIENT, Lab};
-use sim_core::resp::{Reply, args};
-use sim_core::rules::Version;
+use sim_core::{Reply, Version, args};
 
 const OTHER: LinkId = LinkId(1_000_005);
 const FAILED: &str = "ERR Errors trying to SHUTDOWN. Check logs.";

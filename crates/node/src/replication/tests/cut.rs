@@ -4,7 +4,7 @@ use crate::effect::{Input, LinkEnd, LinkLoss};
 use crate::lab::{Lab, endpoint, ip};
 use crate::replication::upstream::{HandshakeStep, MasterLinkState};
 use crate::wire::replication::ReplMessage;
-use sim_core::rules::Version;
+use sim_core::Version;
 
 use super::{log_since, masked};
 

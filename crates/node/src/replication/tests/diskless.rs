@@ -2,8 +2,8 @@
 
 use crate::lab::{Lab, endpoint};
 use crate::replication::downstream::ReplicaStage;
-use sim_core::resp::Reply;
-use sim_core::text::log::Level;
+use sim_core::Reply;
+use sim_core::text::Level;
 
 use super::{log_since, masked, offsets, write};
 
@@ -162,9 +162,9 @@ fn swapdb_restores_keys_after_failed_load_a9() {
     );
     let keys: Vec<&[u8]> = lab.node(1).keys.iter().map(|(key, _)| key).collect();
     assert_eq!(keys, [b"old"]);
-    let slot = sim_core::slot::Slot::of_key(b"old");
+    let slot = sim_core::Slot::of_key(b"old");
     assert_eq!(lab.node(1).keys.count_in_slot(slot), 1);
-    assert_eq!(lab.node(1).keys.count_in_slot(sim_core::slot::Slot::of_key(b"{b}")), 0);
+    assert_eq!(lab.node(1).keys.count_in_slot(sim_core::Slot::of_key(b"{b}")), 0);
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn loading_error_names_the_server_that_sends_it() {
     lab.ask(1, "CONFIG SET repl-diskless-load swapdb");
     follow(&mut lab, 1);
     lab.run(800);
-    lab.node(1).config.version = sim_core::rules::Version::named("valkey-8.1").unwrap();
+    lab.node(1).config.version = sim_core::Version::named("valkey-8.1").unwrap();
 
     let error = "LOADING Valkey is loading the dataset in memory";
     assert_eq!(lab.ask(1, "DBSIZE").error(), Some(error));

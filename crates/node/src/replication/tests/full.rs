@@ -5,8 +5,8 @@ use crate::effect::Input;
 use crate::lab::{CLIENT, Lab, endpoint};
 use crate::process::Termination;
 use crate::replication::downstream::ReplicaStage;
-use sim_core::resp::{Reply, args};
-use sim_core::text::log::Role;
+use sim_core::text::Role;
+use sim_core::{Reply, args};
 
 use super::{converged, log_since, masked, offsets, write};
 

@@ -3,8 +3,7 @@
 
 use crate::lab::{Lab, endpoint};
 use crate::replication::tests::{converged, log_since, offsets, write};
-use sim_core::resp::Reply;
-use sim_core::rules::Version;
+use sim_core::{Reply, Version};
 
 const REPLICA: usize = 3;
 

@@ -12,8 +12,8 @@ use crate::bus::manual_failover::FailoverMode;
 use crate::lab::{Lab, ip};
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::StreamCommand;
-use sim_core::resp::{Reply, args};
-use sim_core::text::log::Level;
+use sim_core::text::Level;
+use sim_core::{Reply, args};
 
 /// Returns three masters with one synced replica each. Node 3 replicates node 0.
 fn converged() -> Lab {
@@ -46,7 +46,7 @@ fn masked(lines: &[String]) -> Vec<String> {
     let mask_word = |word: &str| {
         let hex = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
         let hex = hex.split(':').next().unwrap_or_default();
-        if hex.len() == 40 && hex != sim_store::keys::position::ReplicationId::NONE {
+        if hex.len() == 40 && hex != sim_store::keys::ReplicationId::NONE {
             word.replace(hex, "ID")
         } else {
             word.to_owned()

@@ -7,7 +7,7 @@ use crate::effect::Input;
 use crate::lab::{CLIENT, Lab, endpoint};
 use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::StreamCommand;
-use sim_core::resp::{Reply, args};
+use sim_core::{Reply, args};
 
 /// Returns the value of one `INFO` field.
 fn info(lab: &mut Lab, node: usize, name: &str) -> String {

@@ -2,7 +2,7 @@
 
 use super::{KEYS, cluster, keys_at, listed, slow_down};
 use crate::lab::{Lab, id};
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 fn migrate_slot(lab: &mut Lab) -> Reply {
     lab.ask(0, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 3300 3300 NODE {}", id(1)))

@@ -4,8 +4,7 @@ mod jobs;
 mod tasks;
 
 use crate::lab::Lab;
-use sim_core::resp::Reply;
-use sim_core::rules::Version;
+use sim_core::{Reply, Version};
 
 /// The slot of `{b}`, which belongs to node 0.
 const SLOT: usize = 3_300;

@@ -2,7 +2,7 @@
 
 use super::{KEYS, cluster, keys_at, listed, slow_down};
 use crate::lab::{Lab, id};
-use sim_core::resp::Reply;
+use sim_core::Reply;
 
 const IMPORT: &str = "CLUSTER MIGRATION IMPORT 3300 3300";
 

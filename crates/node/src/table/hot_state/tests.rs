@@ -4,7 +4,7 @@ use super::*;
 use crate::wire::names::PeerNameTable;
 use crate::wire::section::ABSENT;
 use proptest::prelude::*;
-use sim_core::id::{EndpointIx, NodeIx};
+use sim_core::{EndpointIx, NodeIx};
 
 fn begin(hot_state: &mut HotState, ix: PeerIx) {
     hot_state.reset(ix);

@@ -12,8 +12,8 @@ use crate::interpreter::output_check::{CheckedOutput, OutputSearchResult};
 use crate::interpreter::reasons::{ClusterDownReason, format_names, name_of};
 use crate::interpreter::truth::Truth;
 use crate::interpreter::view::{ClusterView, KeyValue, PeerEntry};
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
+use sim_core::Slot;
+use sim_engine::NodeNo;
 use sim_scenario::condition::{
     ClusterInfoState, Condition, Field, FieldOperand, PEER_STATUSES, PeerStatus,
 };

@@ -11,14 +11,9 @@ use crate::interpreter::find_in_shard;
 use crate::interpreter::queries::PROBE_TIMEOUT;
 use crate::interpreter::reasons::{ClusterDownReason, is_cut_either_way, name_of};
 use crate::interpreter::view::{ClusterView, PeerEntry};
-use sim_core::id::NodeId;
-use sim_core::rules::majority;
-use sim_core::slot::{Slot, SlotSet};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::service::{
-    Access, NodeService, PauseReason, SlotService, UnavailableCause, first_unserved,
-};
-use sim_node::wire::packet::Epoch;
+use sim_core::{NodeId, Slot, SlotSet, majority};
+use sim_engine::{NodeNo, NodeService, Site, SlotService, first_unserved};
+use sim_node::{Access, Epoch, PauseReason, UnavailableCause};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::ShardRole;
 

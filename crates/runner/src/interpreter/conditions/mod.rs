@@ -13,10 +13,9 @@ pub(crate) use health::{RedirectScope, ServingTopology, UnservedReason, is_unser
 use crate::interpreter::output_check::CheckedOutput;
 use crate::interpreter::truth::Truth;
 use crate::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_field, peers};
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
-use sim_node::wire::flags::Flags;
+use sim_core::Slot;
+use sim_engine::{NodeNo, ProcessStatus};
+use sim_node::Flags;
 use sim_scenario::condition::{ClusterInfoState, Condition, Field, FieldOperand, PeerStatus};
 use sim_scenario::plan::Plan;
 

@@ -5,8 +5,8 @@ use crate::interpreter::conditions::{WatchedCondition, is_active, subconditions}
 use crate::interpreter::reasons::{self, ClusterDownReason, StateAtFailure};
 use crate::interpreter::truth::Truth;
 use crate::interpreter::view::ClusterView;
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
+use sim_core::Slot;
+use sim_engine::NodeNo;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 
 impl WatchedCondition<'_> {

@@ -6,8 +6,8 @@ use crate::interpreter::containers::EXEC_REFUSED;
 use crate::interpreter::outcomes::hints::UNKNOWN_OPTION;
 use crate::interpreter::output_check::CheckedOutput;
 use crate::interpreter::printed_errors::{code, message};
+use sim_scenario::ByteSpan;
 use sim_scenario::query::{ClientQuery, QueryTarget};
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, Operation, RedisCli, StepKind};
 
 /// The start of redis-cli's message about a connection that it has lost.
@@ -20,24 +20,24 @@ const READ_ERRORS: [&str; 6] = ["ERR", "NOAUTH", "NOPERM", "WRONGPASS", "WRONGTY
 
 /// The outcome of a redis-cli step, or of one line of its session.
 pub(in crate::interpreter) struct CliCommandOutcome {
-    pub span: ByteSpan,
-    pub name: String,
-    pub kind: StepKind,
+    pub(crate) span: ByteSpan,
+    pub(crate) name: String,
+    pub(crate) kind: StepKind,
     /// The first key of a write.
-    pub key: Option<String>,
-    pub is_read: bool,
-    pub is_in_background: bool,
+    pub(crate) key: Option<String>,
+    pub(crate) is_read: bool,
+    pub(crate) is_in_background: bool,
     /// False if the error may belong to any of several commands or nodes.
-    pub has_own_error: bool,
-    pub error: Option<CliCommandError>,
+    pub(crate) has_own_error: bool,
+    pub(crate) error: Option<CliCommandError>,
 }
 
 pub(in crate::interpreter) struct CliCommandError {
-    pub cause: StepFailureCause,
+    pub(crate) cause: StepFailureCause,
     /// The line that shows the failure, as redis-cli has printed it.
-    pub text: String,
+    pub(crate) text: String,
     /// The way to avoid the error, if its cause is known.
-    pub fix: Option<String>,
+    pub(crate) fix: Option<String>,
 }
 
 impl CliCommandOutcome {

@@ -2,13 +2,11 @@
 
 use crate::failed_step::{FailedStep, StepFailureCause};
 use crate::interpreter::Backend;
-use sim_core::time::Time;
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
+use sim_core::Time;
+use sim_engine::{Invariant, NodeNo, ProcessStatus};
+use sim_scenario::ByteSpan;
 use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::plan::PlannedStep;
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{Operation, RedisCli, Step, StepKind};
 
 const FAILOVER: StepKind = StepKind::Operation(Operation::Failover);

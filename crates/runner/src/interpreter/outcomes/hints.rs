@@ -6,8 +6,8 @@ use crate::interpreter::Backend;
 use crate::interpreter::error_match::name_of_error;
 use crate::interpreter::outcomes::{last_slot, pending_meets, unknown_ids};
 use crate::interpreter::terminals::{PASSWORD_HINT, needless_password_hint};
-use sim_core::time::Span;
-use sim_scenario::node_directory::DEFAULT_IP;
+use sim_core::Span;
+use sim_scenario::DEFAULT_IP;
 use sim_scenario::step::{RedisCli, trib_option_hint};
 
 /// The error of CLUSTER MEET for a name, which `redis-cli --cluster` passes on before Redis 7.0.

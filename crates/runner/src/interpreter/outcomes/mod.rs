@@ -25,12 +25,12 @@ pub(crate) use hints::FORGET_BLACKLIST_TTL;
 pub(super) use hints::suggested_check;
 pub(crate) use last_slot::{LAST_SLOT_HINT, SETSLOT_ON_REPLICA};
 pub(crate) use pending_meets::unknown_node_in;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_core::Time;
+use sim_engine::NodeNo;
+use sim_scenario::ByteSpan;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::query::ReplyCheck;
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{Operation, RedisCli, Step, StepKind};
 
 #[derive(Default)]
@@ -73,7 +73,7 @@ impl Outcomes {
 
 impl ScriptState {
     /// Makes the run look for failed steps.
-    pub fn enable_outcomes(&mut self) {
+    pub(crate) fn enable_outcomes(&mut self) {
         self.outcomes.is_enabled = true;
     }
 
@@ -88,7 +88,7 @@ impl ScriptState {
     }
 
     /// Returns the unchecked failures so far, in the order of the script.
-    pub fn failed_steps(&self) -> impl Iterator<Item = &FailedStep> {
+    pub(crate) fn failed_steps(&self) -> impl Iterator<Item = &FailedStep> {
         self.outcomes.failures.values()
     }
 

@@ -3,9 +3,9 @@
 use crate::interpreter::ClusterView;
 use crate::interpreter::reasons::is_cut_either_way;
 use crate::interpreter::view::peers;
-use sim_core::id::NodeId;
-use sim_engine::network::NodeNo;
-use sim_node::wire::flags::Flags;
+use sim_core::NodeId;
+use sim_engine::NodeNo;
+use sim_node::Flags;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
 

@@ -3,7 +3,7 @@
 //! An obstacle is the text of the event that is reported if the pod waits in vain.
 
 use crate::interpreter::Backend;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_scenario::step::{Budget, PodAction, PodStep, Readiness, split_pod_name};
 
 /// A pod as the API server sees it.

@@ -13,10 +13,8 @@ use crate::interpreter::output_check::OutputSource;
 use crate::interpreter::variables::is_master_with_slots;
 use crate::interpreter::{ActionProgress, Backend, status_name};
 use crate::record::{PodChange, PodEvent, RecordEvent, StepDuration};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::NEVER;
-use sim_engine::world::{Fault, ProcessStatus};
+use sim_core::{Span, Time};
+use sim_engine::{Fault, NEVER, NodeNo, ProcessStatus};
 use sim_scenario::argv;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{

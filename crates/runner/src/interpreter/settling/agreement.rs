@@ -7,11 +7,9 @@ use crate::interpreter::reasons::is_cut_either_way;
 use crate::interpreter::settling::node_state::ListedPeer;
 use crate::interpreter::view::peers;
 use crate::interpreter::{ClusterView, PeerEntry};
-use sim_core::id::NodeId;
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::SiteHasher;
-use sim_node::wire::flags::Flags;
+use sim_core::{NodeId, Slot};
+use sim_engine::{NodeNo, SiteHasher};
+use sim_node::Flags;
 use sim_scenario::plan::Plan;
 
 /// The inconsistencies between the nodes that can still trigger a state change.

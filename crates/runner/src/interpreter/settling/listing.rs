@@ -2,9 +2,8 @@
 
 use crate::interpreter::ClusterView;
 use crate::interpreter::settling::NodeState;
-use sim_core::id::NodeId;
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
+use sim_core::{NodeId, Slot};
+use sim_engine::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
 

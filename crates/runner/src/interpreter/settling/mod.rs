@@ -8,7 +8,7 @@
 //! 2. No node has changed for the [quiet period](quiet_period), which outlasts every timer that may
 //!    be running.
 //!
-//! Sweeps and the fuzzer end their runs by the same timers (`sim_engine::simulation`), but read the memory
+//! Sweeps and the fuzzer end their runs by the same timers (`sim_engine`), but read the memory
 //! of simulated nodes. This module only uses a [`ClusterView`], so it also works on real servers.
 
 mod agreement;
@@ -25,12 +25,11 @@ use crate::interpreter::{
     Backend, ClusterView, ScriptState, StateAtFailure, StepRemark, long_pause, status_name,
 };
 use crate::record::Ending;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
+use sim_core::{Span, Time};
+use sim_engine::{NodeNo, ProcessStatus};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::human_readable;
 
 /// The time between two samples, which is the period of the cluster cron (§7).
 const SAMPLE_INTERVAL: Span = Span::millis(100);

@@ -8,12 +8,9 @@ use std::net::SocketAddr;
 use crate::interpreter::reasons::name_of;
 use crate::interpreter::view::peers;
 use crate::interpreter::{ClusterView, PeerEntry, status_name};
-use sim_core::id::NodeId;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
-use sim_node::wire::flags::Flags;
+use sim_core::{NodeId, SharedSort, Slot};
+use sim_engine::{NodeNo, ProcessStatus};
+use sim_node::Flags;
 use sim_scenario::plan::Plan;
 
 #[derive(Debug, Clone)]

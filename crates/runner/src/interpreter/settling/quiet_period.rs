@@ -3,10 +3,8 @@
 use crate::interpreter::active_faults::FaultSetting;
 use crate::interpreter::settling::ViewConsistency;
 use crate::interpreter::{ClusterView, ScriptState};
-use sim_core::rules::Timing;
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::network::Site;
-use sim_engine::world::interception::MessageMatch;
+use sim_core::{Millis, Span, Time, Timing};
+use sim_engine::{MessageMatch, Site};
 use sim_scenario::plan::Plan;
 
 /// The time in which an expired timer is noticed by a cron, and its effect is delivered.

@@ -6,10 +6,8 @@ use crate::halt::Halt;
 use crate::interpreter::terminals::{Terminal, TerminalHost, prompts};
 use crate::interpreter::{ClusterView, StateAtFailure, reasons, status_name};
 use crate::record::{Ending, Job};
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::{BlockedOn, resolve};
-use sim_engine::redis_cli::{Address, initial_addresses};
-use sim_engine::world::ProcessStatus;
+use sim_engine::redis_cli::{Address, BlockedOn, initial_addresses, resolve};
+use sim_engine::{NodeNo, ProcessStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::step::InputLine;
 

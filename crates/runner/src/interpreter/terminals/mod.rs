@@ -16,14 +16,14 @@ use crate::record::{Ending, Job, Record, RecordEvent, Sink, StepDuration};
 use failures::unanswered_prompt_error;
 pub use failures::unread_input_hint;
 pub(crate) use failures::{PASSWORD_HINT, needless_password_hint};
-use sim_engine::network::Site;
-use sim_engine::redis_cli::processes::{
-    CliId, CliProcesses, CliStatus, CliTransport, Invocation, SentRequest, TextSource,
+use sim_engine::redis_cli::{
+    CliProcesses, CliRunError, CliStatus, CliTransport, ExitCode, Invocation, SentRequest,
+    ShellEnvironment, TextSource,
 };
-use sim_engine::redis_cli::{CliRunError, ExitCode, ShellEnvironment};
+use sim_engine::{CliId, Site};
+use sim_scenario::ByteSpan;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::auto_wait;
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, InputLine, RedisCli};
 
 /// A backend on virtual time, which runs the model of redis-cli.

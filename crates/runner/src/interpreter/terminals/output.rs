@@ -4,9 +4,8 @@ use crate::halt::RunResult;
 use crate::interpreter::run_pipeline;
 use crate::interpreter::terminals::{OutputPosition, Terminal, TerminalHost};
 use crate::record::{Channel, Job, RecordEvent};
-use sim_engine::redis_cli::ExitCode;
-use sim_engine::redis_cli::processes::TextSource;
-use sim_scenario::filters::FilterOutput;
+use sim_engine::redis_cli::{ExitCode, TextSource};
+use sim_scenario::FilterOutput;
 
 impl dyn TerminalHost<'_> + '_ {
     /// Runs redis-cli's output through its pipeline and shows the result.

@@ -3,9 +3,8 @@
 use crate::interpreter::ScriptState;
 use crate::interpreter::warnings::PendingWarning;
 use crate::interpreter::warnings::notes::RunNote;
-use sim_engine::world::Fault;
-use sim_engine::world::crash_points::DeathKind;
-use sim_node::effect::KnownDifference;
+use sim_engine::{DeathKind, Fault};
+use sim_node::KnownDifference;
 use sim_scenario::plan::Plan;
 
 impl ScriptState {

@@ -16,7 +16,7 @@ use failed_commands::FailedCommandWarning;
 pub(crate) use notes::RunNote;
 use notes::RunNotes;
 use pod_exits::PodExits;
-use sim_core::time::Time;
+use sim_core::Time;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step, quote_word};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::interpreter::ScriptState;
 use crate::record::Sink;
+use sim_scenario::ByteSpan;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::ByteSpan;
 
 /// Advice about the step at `span`.
 pub(crate) struct RunNote {

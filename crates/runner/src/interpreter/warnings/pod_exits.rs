@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 
 use crate::interpreter::{Backend, RunNote};
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
+use sim_core::{Span, Time};
+use sim_engine::{NodeNo, ProcessStatus};
+use sim_scenario::ByteSpan;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, ProcessAction, RedisCli, Step};
 
 /// The steps that stand for the restart of a container wait this long.

@@ -5,7 +5,7 @@
 use crate::interpreter::conditions::is_cut_from_majority;
 use crate::interpreter::warnings::PendingWarning;
 use crate::interpreter::{Backend, ClusterView};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};

@@ -7,16 +7,14 @@ use crate::interpreter::queries::PERIOD;
 use crate::interpreter::victims::{Detection, UnreachableNode};
 use crate::interpreter::warnings::PendingWarning;
 use crate::interpreter::{Backend, ClusterView, ScriptState};
-use sim_core::resp::args;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::Counter;
+use sim_core::{Time, args};
+use sim_engine::{Counter, NodeNo};
 use sim_node::clients::command::is_query;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, ProcessAction, Step, WorkloadAssertion};
-use sim_scenario::units::human_readable;
 
 pub(crate) const UNDETECTED_FAULT_WARNING: &str =
     "the script ends before the cluster has detected a fault";

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::report::stable::EpochMode;
 use crate::report::stable::names::StableNames;
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 /// The columns of a line, except for the ping times. They stay text, so that a snapshot also shows
 /// flags that only a real server knows.
@@ -42,7 +42,7 @@ impl<'a> ListingColumns<'a> {
         self.flags.split(',').any(|other| other == flag)
     }
 
-    fn to_stable_line(&self, epochs: EpochMode) -> String {
+    fn to_stable_line(self, epochs: EpochMode) -> String {
         let ListingColumns { prefix, flags, master, epoch, link, rest, .. } = self;
 
         // A node uses a random ID for a peer until their handshake completes.

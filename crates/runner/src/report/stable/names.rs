@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::report::masking;
-use sim_core::id::NodeId;
-use sim_engine::network::NodeNo;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_core::NodeId;
+use sim_engine::NodeNo;
+use sim_scenario::NodeDirectory;
 
 /// The name for one node ID. Names are ordered by the node's initial address.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,10 +1,10 @@
 //! The stable form of output from a run that is still in progress.
 
 use crate::report::stable::{self, EpochMode, StableNames};
-use sim_core::id::Ids;
-use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
-use sim_node::effect::Notice;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_core::Ids;
+use sim_engine::{Observer, RecordPayload, Subscription, View, WorldRecord};
+use sim_node::Notice;
+use sim_scenario::NodeDirectory;
 use sim_scenario::plan::Plan;
 
 /// An observer that collects the IDs of a run's nodes, in order to replace them with names.

@@ -4,10 +4,9 @@ use std::ops::ControlFlow;
 
 use crate::record::{Record, RecordEvent, Sink, SinkHooks, StepDuration};
 use crate::report::stable::{EpochMode, StableNames, cluster_nodes};
-use sim_core::id::NodeId;
-use sim_core::text::log::Role;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::WorkloadSummary;
+use sim_core::NodeId;
+use sim_core::text::Role;
+use sim_engine::{NodeNo, WorkloadSummary};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 

@@ -7,12 +7,9 @@ use std::collections::BTreeSet;
 use super::replay::{Replay, ReplayOutcome, StepResults};
 use crate::interpreter::unknown_node_in;
 use crate::record::Silence;
-use sim_core::id::{Ids, NodeId};
-use sim_core::rng::Seed;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{self, Observer, RecordPayload, Subscription};
-use sim_node::effect::Notice;
+use sim_core::{Ids, NodeId, Seed, Time};
+use sim_engine::{NodeNo, Observer, RecordPayload, Subscription, WorldRecord};
+use sim_node::Notice;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Operation, ProcessAction, Step, StepKind};
 
@@ -72,7 +69,7 @@ impl Observer for TransientFailureLog {
         Subscription { notices: true, commands: true, ..Subscription::default() }
     }
 
-    fn record(&mut self, record: &world::WorldRecord<'_>, _: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
         let (node, failure) = match record.payload {
             RecordPayload::Notice { node, notice: Notice::Promoted { .. } } => {
                 self.occurrences

@@ -8,11 +8,10 @@ use crate::interpreter::{ClusterView, FORGET_BLACKLIST_TTL, RunNote, peers};
 use crate::record::Silence;
 use crate::simulator::view::WorldView;
 use crate::simulator::{Runner, SuspendedRun};
-use sim_engine::network::NodeNo;
-use sim_engine::world::World;
-use sim_scenario::node_directory::NodeDirectory;
+use sim_engine::{NodeNo, World};
+use sim_scenario::NodeDirectory;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::auto_wait::WAIT;
-use sim_scenario::units::human_readable;
 
 /// The number of steps that a risky part can have, which keeps the time for a long script linear.
 const LOOK_AHEAD: usize = 1_000;

@@ -8,21 +8,21 @@ use std::ops::ControlFlow;
 use super::AUTO_WAIT_HINT;
 use super::hazards::{has_result, is_between_forgets};
 use super::replay::{Replay, ReplayOutcome, StepResults, WaitEdits, enable_auto_wait};
-use crate::execution::query_would_pass;
 use crate::halt::RunResult;
 use crate::interpreter::{ListingSample, RunNote, WatchedCondition};
 use crate::record::{Ending, Silence};
 use crate::simulator::Runner;
+use crate::simulator::query::query_would_pass;
 use crate::simulator::view::WorldView;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::{CliId, CliStatus};
-use sim_engine::simulation::{NEVER, Simulation};
+use sim_core::{Span, Time};
+use sim_engine::redis_cli::CliStatus;
+use sim_engine::{CliId, NEVER, NodeNo, Simulation};
+use sim_scenario::ByteSpan;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{Plan, PlannedStep, StepOrigin};
-use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{RedisCli, Step};
-use sim_scenario::units::{SpanRange, human_readable};
+use sim_scenario::units::SpanRange;
 
 const SETTLE_HINT: &str = "To store the final state, add `wait until cluster settles` before it";
 

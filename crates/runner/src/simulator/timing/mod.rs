@@ -3,20 +3,20 @@
 //! Each review picks its suspects, and then [replays](replay) them with other waits. Only a
 //! difference in that replay is reported, and the run itself is never affected.
 
-pub mod assertions;
+pub(crate) mod assertions;
 mod auto_waits;
 mod commands;
 mod hazards;
 pub(super) mod listings;
 mod replay;
-pub mod seeds;
+pub(crate) mod seeds;
 
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::numbered_steps;
 use crate::simulator::Runner;
 use auto_waits::PendingWaits;
 pub(super) use replay::{StepResults, WaitEdits};
-use sim_core::time::Span;
+use sim_core::Span;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;
 

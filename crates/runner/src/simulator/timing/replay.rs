@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::execution::Finished;
+use crate::finished::Finished;
 use crate::halt::{Halt, RunResult};
 use crate::interpreter::numbered_steps;
 use crate::options::{Options, Pacer};
 use crate::record::Sink;
 use crate::simulator::{Runner, SuspendedRun};
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time};
+use sim_core::{Seed, Span, Time};
 use sim_scenario::plan::{Plan, PlannedStep, auto_wait};
 use sim_scenario::step::Step;
 

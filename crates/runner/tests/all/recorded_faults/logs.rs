@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use sim_core::rng::Seed;
-use sim_core::time::Time;
-use sim_runner::options::{LiveLogs, Options};
-use sim_runner::record::{Ending, Record, RecordEvent, Sink};
+use sim_core::{Seed, Time};
+use sim_runner::{Ending, LiveLogs, Options, Record, RecordEvent, Sink};
 use sim_scenario::diagnostic::Diagnostic;
 
 /// How the matching log lines are reduced to one value.
@@ -99,7 +97,7 @@ pub(crate) fn measure(text: &str, fault: &'static str, seed: u64) -> Measured {
     let options =
         Options { live_logs: LiveLogs::All, seed: Some(Seed(seed)), ..Options::default() };
     let mut notes = LogCollector { word: fault, lines: Vec::new(), fault: None, end: None };
-    let finished = sim_runner::execution::run(&plan, &options, &mut notes);
+    let finished = sim_runner::run(&plan, &options, &mut notes);
     // A short partition may heal before it affects any packet. The runner reports that as an error,
     // but it is a valid sample here.
     let had_no_effect = |error: &Diagnostic| error.message == "this fault had no effect";

@@ -5,8 +5,7 @@
 //! one.
 
 use crate::suggest;
-use sim_node::config::setting::SettingKind;
-use sim_node::config::{self, ConfigDirective, Support};
+use sim_node::config::{self, ConfigDirective, SettingKind, Support};
 
 /// Directives that set the addresses and file names of an individual node.
 pub(super) const NODE_SPECIFIC: [&str; 24] = [

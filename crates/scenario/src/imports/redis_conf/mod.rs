@@ -16,8 +16,8 @@ use crate::imports::redis_conf::ignored::{CREDENTIALS, NODE_SPECIFIC};
 use crate::located::Located;
 use crate::source::{ByteSpan, Source};
 use crate::text::replacement_hint;
-use sim_core::rules::Version;
-use sim_engine::codec::split_args;
+use sim_core::Version;
+use sim_core::text::split_args;
 use sim_node::config::{self, Config, ConfigError, Support};
 
 /// The maximum `include` depth. Exceeding it is treated as a cycle.

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use crate::listing::evidence::{Evidence, EvidenceKind};
 use crate::listing::info::{InfoReply, subfield};
 use crate::listing::{ListedNode, is_synthetic};
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 /// The lag in seconds above which a replica is not in sync, as for `min-replicas-max-lag`.
 const LAG_MAX: u64 = 10;

@@ -10,7 +10,7 @@ use crate::listing::host::ListedHost;
 use crate::listing::lines::{TextLine, lines};
 use crate::listing::noise::{self, NoiseLine};
 use crate::listing::{ListedCluster, ListedNode, NodeInfo, NodeListing, Origin, ReplicaInfo, host};
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 /// The fields of one INFO reply.
 #[derive(Debug, Default)]

@@ -9,8 +9,7 @@ use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextWord;
 use crate::listing::reply::{ReplyCursor, truncated_error};
 use crate::listing::values::ListedValue;
-use sim_core::id::NodeId;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{NodeId, Slot, SlotSet};
 
 /// The keys that a node's dictionary can start with.
 pub(super) const KEYS: [&str; 2] = ["node_id", "connected"];

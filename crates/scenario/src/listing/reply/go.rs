@@ -8,7 +8,7 @@ use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextLine;
 use crate::listing::reply::{ReplyForm, shards};
 use crate::listing::values::ListedValue;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{Slot, SlotSet};
 
 /// The prefixes that identify each reply format.
 const PREFIXES: [(&str, ReplyForm); 6] = [

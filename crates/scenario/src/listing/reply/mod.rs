@@ -12,7 +12,7 @@ use crate::listing::lines::TextLine;
 use crate::listing::noise;
 use crate::listing::values::{self, ListedValue, numbering_length};
 use crate::listing::{ListingErrorKind, TextRange};
-use sim_core::slot::SlotSet;
+use sim_core::SlotSet;
 
 /// The format of a structured reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,8 +6,7 @@ use crate::listing::host::{self, ListedHost};
 use crate::listing::ids::ListedIds;
 use crate::listing::reply::{ReplyCursor, truncated_error};
 use crate::listing::values::ListedValue;
-use sim_core::id::NodeId;
-use sim_core::slot::SlotSet;
+use sim_core::{NodeId, SlotSet};
 
 /// The keys that a node's entry can start with.
 pub(super) const KEYS: [&str; 5] = ["id", "endpoint", "availability-zone", "health", "hostname"];

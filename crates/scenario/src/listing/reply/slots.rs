@@ -8,7 +8,7 @@ use crate::listing::lines::TextWord;
 use crate::listing::reply::{ReplyCursor, truncated_error};
 use crate::listing::values::ListedValue;
 use crate::listing::{ListingErrorKind, entry, ids};
-use sim_core::id::NodeId;
+use sim_core::NodeId;
 
 /// Labels that client libraries print before nodes.
 pub(super) const LABELS: [&str; 7] =

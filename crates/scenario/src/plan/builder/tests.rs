@@ -4,9 +4,8 @@ use super::*;
 use crate::argv;
 use crate::condition::{ClusterInfoState, Condition};
 use crate::step::{ProcessAction, RedisCli, Step};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::Span;
+use sim_engine::{Fault, NodeNo};
 
 fn load(steps: Vec<String>) -> Result<Plan, Box<Rejected>> {
     let text = format!(

@@ -10,11 +10,10 @@ use crate::node_directory::GroupKind;
 use crate::plan::nodes::{Builder, InitialClusterAndMasters};
 use crate::plan::{InitialCluster, start};
 use crate::source::ByteSpan;
-use sim_core::id::NodeId;
-use sim_engine::network::NodeNo;
-use sim_engine::world::InitialMaster;
+use sim_core::NodeId;
+use sim_engine::{InitialMaster, NodeNo};
+use sim_node::Epoch;
 use sim_node::config::Mode;
-use sim_node::wire::packet::Epoch;
 
 impl Builder<'_, '_> {
     /// Adds the nodes of a listing. Running nodes are numbered before those that are down.

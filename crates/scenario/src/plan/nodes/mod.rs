@@ -23,12 +23,8 @@ use crate::plan::{
 };
 use crate::source::{ByteSpan, Source};
 use crate::units;
-use sim_core::id::{Endpoint, NodeId};
-use sim_core::rules::{Defects, Version};
-use sim_core::slot::SLOTS;
-use sim_core::time::Wall;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{self, InitialMaster};
+use sim_core::{Defects, Endpoint, NodeId, SLOTS, Version, Wall};
+use sim_engine::{InitialMaster, InitialTopology, NodeNo};
 use sim_node::config::{Config, Mode, rewrite};
 
 const BUS_OFFSET: u16 = Endpoint::BUS_PORT_OFFSET;
@@ -206,7 +202,7 @@ impl<'a, 's> Builder<'a, 's> {
         }
         // `size_error` has already rejected counts that do not fit.
         let running = u32::try_from(node_count).ok()?;
-        let shards = world::InitialTopology::evenly_split(masters, replicas).masters;
+        let shards = InitialTopology::evenly_split(masters, replicas).masters;
         Some((InitialCluster { running, current_epoch: None, start, start_spread }, shards))
     }
 

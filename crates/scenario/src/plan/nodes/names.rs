@@ -7,7 +7,7 @@ use crate::plan::nodes::{Builder, ranges};
 use crate::source::ByteSpan;
 use crate::step;
 use crate::units::plural;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 /// The maximum length of a name, which is that of a DNS label.
 pub(super) const LENGTH_MAX: usize = 63;

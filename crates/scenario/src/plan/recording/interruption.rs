@@ -3,7 +3,7 @@
 //! Such a comment follows its step, and its `at` is the time at which the session gave up.
 
 use crate::plan::{Plan, PlannedStep};
-use sim_core::time::Time;
+use sim_core::Time;
 
 /// The reason why a step of a session did not complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -27,10 +27,9 @@ use crate::diagnostic::Diagnostic;
 use crate::located::Located;
 use crate::plan::ValueReader;
 use crate::plan::nodes::span_in;
-use sim_core::time::Time;
-use sim_engine::codec::split_args;
-use sim_engine::simulation::external::{ClientAction, ExternalAction, RecordedAction};
-use sim_engine::world::remote::RemoteAction;
+use sim_core::Time;
+use sim_core::text::split_args;
+use sim_engine::{ClientAction, ExternalAction, RecordedAction, RemoteAction};
 
 /// Parses a recording, stopping at the first invalid line.
 pub(super) fn read(

@@ -23,8 +23,7 @@ use crate::template::{self, BoundValue, PlaceholderValue};
 use crate::units::plural;
 use crate::words::{Line, RangeBudget, numbers_in};
 use session::{InputMark, InputReceiver};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_engine::{Fault, NodeNo};
 use terminal::{LineMeaning, TerminalState};
 
 /// The maximum number of steps after expanding `repeat` blocks. A larger count is probably a typo.

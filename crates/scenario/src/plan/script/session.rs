@@ -7,7 +7,7 @@ use crate::plan::{PlannedStep, auto_wait};
 use crate::source::ByteSpan;
 use crate::step::{CliRunMode, Command, InputLine, RedisCli, Statement, Step, StepKind, has_key};
 use crate::words::Line;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 /// The commands whose effect lasts as long as the connection.
 const SETTINGS: [&str; 4] = ["auth", "hello", "select", "readonly"];

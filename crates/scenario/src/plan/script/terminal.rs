@@ -17,7 +17,7 @@ use crate::step::{
     node_in_prompt,
 };
 use crate::words::{Line, words_from_verb};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 /// The meaning of a line in its terminal.
 #[allow(clippy::large_enum_variant, reason = "only one exists at a time")]

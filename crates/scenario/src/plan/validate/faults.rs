@@ -7,10 +7,8 @@ use crate::diagnostic::Diagnostic;
 use crate::plan::PlannedStep;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
 use crate::units;
-use sim_core::time::Wall;
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
-use sim_engine::world::interception::Interception;
+use sim_core::Wall;
+use sim_engine::{Fault, Interception, NodeNo};
 
 /// The faults that earlier steps may have left active.
 #[derive(Debug)]

@@ -26,10 +26,9 @@ use crate::step::{
     CliRunMode, Command, LetValue, Pattern, ProcessAction, RedisCli, Step, check_name,
 };
 use crate::units::human_readable;
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::split_args;
-use sim_engine::simulation::NEVER;
+use sim_core::text::split_args;
+use sim_core::{Span, Time, Wall};
+use sim_engine::{NEVER, NodeNo};
 
 /// Checks the sequence of steps, and returns the errors.
 ///

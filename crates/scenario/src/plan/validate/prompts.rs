@@ -7,9 +7,8 @@ use crate::diagnostic::Diagnostic;
 use crate::plan::PlannedStep;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
 use crate::step::{CliRunMode, Command, ProcessAction, RedisCli, Step};
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::initial_addresses;
-use sim_engine::redis_cli::processes::resolve;
+use sim_engine::NodeNo;
+use sim_engine::redis_cli::{initial_addresses, resolve};
 
 pub(in crate::plan) const MISSING_ANSWER: &str = "missing answer to a redis-cli prompt";
 

@@ -17,9 +17,8 @@ use crate::plan::PlannedStep;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
 use crate::step::{CliRunMode, Command, RedisCli, Step};
 use crate::suggest;
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::resolve;
-use sim_engine::redis_cli::{Address, initial_addresses};
+use sim_engine::NodeNo;
+use sim_engine::redis_cli::{Address, initial_addresses, resolve};
 
 /// The hint for scenarios in which the connection is supposed to fail.
 const INTENDED_FAILURE_HINT: &str = "if the failure is intended, follow this step with `expect output contains \"Could not connect\"`";

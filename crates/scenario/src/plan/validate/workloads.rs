@@ -7,8 +7,7 @@ use crate::plan::{PlannedStep, WorkloadPlan};
 use crate::source::ByteSpan;
 use crate::step::{WorkloadAssertion as Question, WorkloadOperand};
 use crate::suggest;
-use sim_engine::network::Site;
-use sim_engine::workload::{Counter, WorkloadSettings};
+use sim_engine::{Counter, Site, WorkloadSettings};
 
 /// The workloads and their state at the current step.
 pub(super) struct Workloads<'a> {

@@ -47,7 +47,7 @@ use crate::step::phrases::pattern::PatternToken;
 use crate::step::phrases::table::{ParsedSynonym, SynonymTable};
 use crate::units;
 use crate::words::{Cursor, Line, Word, port_range};
-use sim_core::resp::args;
+use sim_core::args;
 use sim_node::clients::command;
 
 /// The maximum number of rewrites per line. This limits the work spent on input such as

@@ -5,7 +5,7 @@ use crate::pasted::flags::{Flag, KUBECTL_PODS};
 use crate::step::{PodAction, PodOptions};
 use crate::units::{self, InvalidValue};
 use crate::words::{Cursor, bad_value};
-use sim_core::time::Span;
+use sim_core::Span;
 
 /// The flags that select pods by properties which a listing does not show.
 const SELECTORS: [&str; 6] =

@@ -12,8 +12,8 @@ use crate::source::ByteSpan;
 use crate::step::Step;
 use crate::units::{self, InvalidValue};
 use crate::words::{Cursor, Word, node, unknown_name};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::Span;
+use sim_engine::NodeNo;
 
 /// A step that terminates pods and starts their replacements.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use crate::node_directory::NodeDirectory;
 use crate::step::text::fault::{self, affected_paths, can_share_side, side};
 use crate::step::{Pattern, Step};
-use sim_engine::network::Site;
-use sim_engine::world::Fault;
+use sim_engine::{Fault, Site};
 
 /// Replaces the paths in `line`, which is the text of `step`, if they have a shorter form.
 pub(super) fn shorten(line: String, step: &Step, directory: &NodeDirectory) -> String {
@@ -103,7 +102,7 @@ mod tests {
     use super::*;
     use crate::step::Entry;
     use crate::step::text::read;
-    use sim_engine::network::NodeNo;
+    use sim_engine::NodeNo;
 
     fn roster() -> NodeDirectory {
         let mut directory = NodeDirectory::default();

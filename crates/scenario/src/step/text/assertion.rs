@@ -8,7 +8,7 @@ use crate::node_directory::NodeDirectory;
 use crate::query::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::step::text::{keyword_for, name, names, word};
 use crate::words::ArgTemplate;
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 pub(super) fn condition(condition: &Condition, directory: &NodeDirectory) -> String {
     let (node, predicate) = words(condition, directory);

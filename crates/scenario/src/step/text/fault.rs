@@ -3,11 +3,8 @@
 use crate::node_directory::NodeDirectory;
 use crate::step::faults::{MESSAGES, REPLICATION};
 use crate::step::text::{UnwritableStep, groups, keyword_for, name, names};
-use sim_core::time::Span;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::Fault;
-use sim_engine::world::crash_points::{Armed, DeathKind, Point};
-use sim_engine::world::interception::{Interception, MessageMatch};
+use sim_core::Span;
+use sim_engine::{Armed, DeathKind, Fault, Interception, MessageMatch, NodeNo, Point, Site};
 
 /// Formats a list of faults as one step, using the parameters of the first fault. The round-trip
 /// check fails if the other faults have different parameters.

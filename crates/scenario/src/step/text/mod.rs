@@ -27,10 +27,8 @@ use crate::source::Source;
 use crate::step::{self, Command, Context, Entry, Pattern, RedisCli, Step, TimedStep};
 use crate::template;
 use crate::words::Line;
-use sim_core::rules::Version;
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::world::Fault;
+use sim_core::{Span, Time, Version, Wall};
+use sim_engine::{Fault, NodeNo};
 
 /// The error for a step or fault that cannot be written in a scenario file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -131,7 +129,7 @@ impl Entry {
     ///
     /// # Errors
     /// Fails if the entry cannot be written.
-    pub fn lines(&self, directory: &NodeDirectory) -> Result<Vec<String>, UnwritableStep> {
+    fn lines(&self, directory: &NodeDirectory) -> Result<Vec<String>, UnwritableStep> {
         match self {
             Entry::Step { at, after, duration, start_offset: _, step } => {
                 lines(*at, *after, *duration, step, directory)

@@ -13,7 +13,7 @@ use crate::step::arguments::{
 use crate::step::text::terminal::pipes;
 use crate::step::{CliRunMode, RedisCli};
 use crate::template::{self, PlaceholderValue, TemplatePiece};
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 
 /// Commands whose next two arguments are a node's host and port.
 const ADDRESS_COMMANDS: [&[&str]; 4] =

@@ -6,10 +6,8 @@ use crate::node_directory::NodeDirectory;
 use crate::step::network::all_pairs;
 use crate::step::text::{UnwritableStep, lines};
 use crate::step::{ProcessAction, Step};
-use sim_core::time::Time;
-use sim_engine::network::Site;
-use sim_engine::world::Fault;
-use sim_engine::world::schedule::Schedule;
+use sim_core::Time;
+use sim_engine::{Fault, Schedule, Site};
 
 /// Formats a fault schedule as delayed steps, such as `after 5s kill 7002`. The lines are meant to
 /// be placed at the top of a script that starts at `begin`. Faults that are due at `begin` are

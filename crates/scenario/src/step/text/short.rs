@@ -4,8 +4,8 @@ use crate::condition::COMPARISONS;
 use crate::node_directory::NodeDirectory;
 use crate::step::text::{groups, keyword_for, name, names, names_or_all, word};
 use crate::step::{LetValue, Pattern, ProcessAction, Selector, WorkloadAssertion, WorkloadOperand};
-use sim_core::time::Span;
-use sim_engine::network::NodeNo;
+use sim_core::Span;
+use sim_engine::NodeNo;
 
 pub(super) fn process(
     action: ProcessAction,

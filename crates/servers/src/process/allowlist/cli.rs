@@ -3,7 +3,7 @@
 //! The parser accepts only command lines that every version of redis-cli interprets the same way.
 
 use crate::process::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
-use sim_engine::codec::split_args;
+use sim_core::text::split_args;
 
 /// The allowed options that take no value. `--quoted-input` is excluded because it would change the
 /// command after it has been checked.
@@ -32,7 +32,7 @@ const LINE_BYTES_MAX: usize = 4_000;
 
 /// How redis-cli interprets the lines on its standard input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CliInput {
+pub(crate) enum CliInput {
     /// Commands typed in an interactive session.
     Commands,
     /// Answers to prompts, or the argument of `-x`.
@@ -59,7 +59,7 @@ impl Allowlist {
     /// # Errors
     /// Returns an error if an option or command is not allowed, or if redis-cli would connect to an
     /// address that is not part of the run.
-    pub fn check_cli_arguments(&self, arguments: &[String]) -> Result<CliInput, NotAllowed> {
+    pub(crate) fn check_cli_arguments(&self, arguments: &[String]) -> Result<CliInput, NotAllowed> {
         let line = CliCommandLine::parse(arguments)?;
 
         // `--cluster` takes its addresses from its operands instead of `-h` and `-p`.
@@ -130,7 +130,7 @@ impl Allowlist {
 
     /// Checks a line of input to redis-cli. Fails if the command is not allowed, or if the terminal
     /// would alter the line.
-    pub fn check_cli_input(&self, input: CliInput, line: &str) -> Result<(), NotAllowed> {
+    pub(crate) fn check_cli_input(&self, input: CliInput, line: &str) -> Result<(), NotAllowed> {
         check_printable(line, "a typed line")?;
         if line.len() > LINE_BYTES_MAX {
             let subject = format!("a typed line of more than {LINE_BYTES_MAX} bytes");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use crate::process::allowlist::{Allowlist, NotAllowed, check_printable, directives, is_listed};
-use sim_core::id::Endpoint;
+use sim_core::Endpoint;
 
 /// Commands that are safe with any arguments. The persistence commands only write to the server's
 /// own directory.
@@ -84,7 +84,7 @@ const SCRIPT_COMMANDS: &str = "eval eval_ro evalsha evalsha_ro fcall fcall_ro";
 impl Allowlist {
     /// Returns true if the command is allowed regardless of its arguments.
     #[must_use]
-    pub fn is_unrestricted(name: &[u8]) -> bool {
+    pub(crate) fn is_unrestricted(name: &[u8]) -> bool {
         // Cache the set, since workloads call this for every command.
         static NAMES: LazyLock<BTreeSet<&[u8]>> =
             LazyLock::new(|| UNRESTRICTED.split_ascii_whitespace().map(str::as_bytes).collect());

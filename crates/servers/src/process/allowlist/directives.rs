@@ -1,7 +1,7 @@
 //! The directives allowed on a real server, in redis.conf or through CONFIG SET.
 
 use crate::process::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
-use sim_engine::codec::split_args;
+use sim_core::text::split_args;
 
 /// Directives that are safe with any value.
 const UNRESTRICTED: &str = "
@@ -98,7 +98,7 @@ const HOST_SPECIFIC: &str = "
 /// run. Such lines are dropped rather than refused, so that a production configuration works
 /// unmodified.
 #[must_use]
-pub fn is_host_specific_directive(line: &str) -> bool {
+pub(crate) fn is_host_specific_directive(line: &str) -> bool {
     let name = line.split(' ').next().unwrap_or_default();
     is_listed(HOST_SPECIFIC, &name.to_ascii_lowercase()) && !line.contains(char::is_control)
 }
@@ -106,7 +106,7 @@ pub fn is_host_specific_directive(line: &str) -> bool {
 impl Allowlist {
     /// Checks a line of redis.conf. Fails if the directive or its value is not allowed, or if the
     /// server could parse it as several lines.
-    pub fn check_config_line(&self, line: &str) -> Result<(), NotAllowed> {
+    pub(crate) fn check_config_line(&self, line: &str) -> Result<(), NotAllowed> {
         let first_word = line.split_whitespace().next().unwrap_or_default();
         let directive = format!("the directive `{first_word}`");
         check_printable(&line.replace('\t', " "), &directive)?;

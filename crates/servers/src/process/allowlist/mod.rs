@@ -20,11 +20,11 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-pub use cli::CliInput;
-pub use directives::is_host_specific_directive;
+pub(crate) use cli::CliInput;
+pub(crate) use directives::is_host_specific_directive;
 
 use crate::process::ports::BUS_OFFSET;
-use sim_core::id::Endpoint;
+use sim_core::Endpoint;
 
 /// Decides which input may be passed to a run's real processes.
 #[derive(Debug, Clone, Default)]
@@ -61,12 +61,12 @@ impl Allowlist {
     }
 
     /// Creates the allowlist for a run whose nodes listen on these ports of 127.0.0.1.
-    pub fn loopback(ports: impl IntoIterator<Item = u16>) -> Allowlist {
+    pub(crate) fn loopback(ports: impl IntoIterator<Item = u16>) -> Allowlist {
         Allowlist::new(ports.into_iter().map(|port| (Ipv4Addr::LOCALHOST, port).into()))
     }
 
     /// Checks that an address is the client address of one of the run's nodes.
-    pub fn address(&self, address: SocketAddr) -> Result<(), NotAllowed> {
+    pub(crate) fn address(&self, address: SocketAddr) -> Result<(), NotAllowed> {
         if self.nodes.contains(&address) { Ok(()) } else { Err(NotAllowed::address(address)) }
     }
 

@@ -2,8 +2,8 @@
 //! file.
 
 use crate::process::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
-use sim_core::id::Endpoint;
-use sim_engine::codec::split_args;
+use sim_core::Endpoint;
+use sim_core::text::split_args;
 
 /// The maximum line length. Redis would split a much longer line in two. Valid lines are shorter
 /// than this, since even listing every slot individually takes only 90 kB.
@@ -13,7 +13,7 @@ const AUXILIARY_FIELDS: &str = "availability-zone nodename shard-id";
 
 impl Allowlist {
     /// Checks that every address on a nodes.conf line belongs to one of the run's nodes.
-    pub fn check_nodes_conf_line(&self, line: &str) -> Result<(), NotAllowed> {
+    pub(crate) fn check_nodes_conf_line(&self, line: &str) -> Result<(), NotAllowed> {
         check_printable(&line.replace('\t', " "), "nodes.conf")?;
         let words = match split_args(line.as_bytes()) {
             Some(words) if line.len() <= LINE_BYTES_MAX => words,

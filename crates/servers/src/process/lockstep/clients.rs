@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::process::lockstep::{LockstepCluster, LockstepError};
-use sim_core::resp::{Args, Reply};
-use sim_core::time::Span;
+use sim_core::{Args, Reply, Span};
 use sim_engine::codec::{ReplyDecoder, RequestDecoder, write_command};
-use sim_engine::network::streams::StreamEvent;
-use sim_engine::network::{NodeNo, ProbeOutcome, Site};
-use sim_node::effect::LinkId;
+use sim_engine::{NodeNo, ProbeOutcome, Site, StreamEvent};
+use sim_node::LinkId;
 
 /// An open client. It is not `Clone`, so it cannot be used after [`LockstepCluster::disconnect`].
 #[derive(Debug, PartialEq, Eq)]
@@ -17,11 +15,11 @@ pub struct ClientId(LinkId);
 
 /// Identifies a client among those that are open. It can be reused after a disconnect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ClientKey(LinkId);
+pub(crate) struct ClientKey(LinkId);
 
 impl ClientId {
     #[must_use]
-    pub fn key(&self) -> ClientKey {
+    pub(crate) fn key(&self) -> ClientKey {
         ClientKey(self.0)
     }
 }
@@ -38,10 +36,10 @@ pub enum ClientState {
 
 /// The writes of a server to one connection, whether or not they have arrived.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct ServerWrites {
-    pub count: u64,
+pub(crate) struct ServerWrites {
+    pub(crate) count: u64,
     /// True if the last write began with an error reply.
-    pub last_was_error: bool,
+    pub(crate) last_was_error: bool,
 }
 
 #[derive(Debug)]
@@ -146,7 +144,7 @@ impl LockstepCluster {
 
     /// Returns the writes of the node that the client is connected to.
     #[must_use]
-    pub fn server_writes(&self, node: NodeNo, client: &ClientId) -> ServerWrites {
+    pub(crate) fn server_writes(&self, node: NodeNo, client: &ClientId) -> ServerWrites {
         let running = self.nodes[node.index()].running.as_ref();
         let server_end = client.0.other();
         running.and_then(|running| running.sockets.writes(server_end)).unwrap_or_default()
@@ -154,7 +152,7 @@ impl LockstepCluster {
 
     /// Returns the outcome of a TCP keepalive probe sent now.
     #[must_use]
-    pub fn keepalive_probe(&self, client: &ClientId) -> ProbeOutcome {
+    pub(crate) fn keepalive_probe(&self, client: &ClientId) -> ProbeOutcome {
         self.net.probe(self.now(), client.0)
     }
 

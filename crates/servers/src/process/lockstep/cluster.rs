@@ -14,12 +14,8 @@ use crate::process::lockstep::{
     Breakpoint, ClientKey, LockstepError, LockstepNodeSetup, LoggedLine, ProbedProgram, ServerExit,
     TappedEvent, TappedEventKind, TurnHistory,
 };
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::graph::Paths;
-use sim_engine::network::streams::Streams;
-use sim_engine::network::{NetworkConfig, NodeNo, Site};
-use sim_engine::world::fingerprint::Fingerprint;
+use sim_core::{Seed, Span, Time, Wall};
+use sim_engine::{Fingerprint, NetworkConfig, NodeNo, Paths, Site, Streams};
 
 /// The reason why a node gets a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +45,7 @@ pub enum MachineStatus {
 
 /// The work that [`LockstepCluster::step`] has done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StepOutcome {
+pub(crate) enum StepOutcome {
     Turn(NodeNo),
     /// A client has received data or changed its state.
     Client(ClientKey),
@@ -103,7 +99,7 @@ impl LockstepCluster {
     ///
     /// # Errors
     /// Fails if an address or a file is not allowed.
-    pub fn with_spare_addresses(
+    pub(crate) fn with_spare_addresses(
         setup: &LockstepSetup,
         spare: &[SocketAddr],
     ) -> Result<LockstepCluster, LockstepError> {
@@ -169,11 +165,6 @@ impl LockstepCluster {
     }
 
     #[must_use]
-    pub fn node_count(&self) -> usize {
-        self.nodes.len()
-    }
-
-    #[must_use]
     pub fn status(&self, node: NodeNo) -> MachineStatus {
         match &self.nodes[node.index()].running {
             Some(running) if running.is_paused => MachineStatus::Paused,
@@ -184,28 +175,28 @@ impl LockstepCluster {
     }
 
     #[must_use]
-    pub fn address(&self, node: NodeNo) -> SocketAddr {
+    pub(crate) fn address(&self, node: NodeNo) -> SocketAddr {
         self.nodes[node.index()].address
     }
 
     /// Returns the time on a node's wall clock.
     #[must_use]
-    pub fn wall_time(&self, node: NodeNo) -> Wall {
+    pub(crate) fn wall_time(&self, node: NodeNo) -> Wall {
         Wall(self.now.0.saturating_add_signed(self.nodes[node.index()].clock.offset(self.now)))
     }
 
     /// Returns the program that a node will use at its next start.
     #[must_use]
-    pub fn program(&self, node: NodeNo) -> &ProbedProgram {
+    pub(crate) fn program(&self, node: NodeNo) -> &ProbedProgram {
         &self.nodes[node.index()].program
     }
 
-    pub fn set_program(&mut self, node: NodeNo, program: ProbedProgram) {
+    pub(crate) fn set_program(&mut self, node: NodeNo, program: ProbedProgram) {
         self.nodes[node.index()].program = program;
     }
 
     #[must_use]
-    pub fn paths(&self) -> &Paths {
+    pub(crate) fn paths(&self) -> &Paths {
         self.net.paths()
     }
 
@@ -216,7 +207,7 @@ impl LockstepCluster {
     }
 
     /// Takes the lines that the nodes have logged since the last call, in time order.
-    pub fn take_log(&mut self) -> Vec<LoggedLine> {
+    pub(crate) fn take_log(&mut self) -> Vec<LoggedLine> {
         std::mem::take(&mut self.log)
     }
 
@@ -240,32 +231,13 @@ impl LockstepCluster {
     ///
     /// # Errors
     /// Fails if a file cannot be read or written.
-    pub fn copy_files(&self, node: NodeNo, to: &Path) -> io::Result<()> {
+    pub(crate) fn copy_files(&self, node: NodeNo, to: &Path) -> io::Result<()> {
         self.nodes[node.index()].disk.copy_to(to)
     }
 
     /// Returns false if a node is known to have neither an RDB nor an append-only file.
     pub(crate) fn may_have_data_files(&self, node: NodeNo) -> bool {
         self.nodes[node.index()].disk.has_data_files().unwrap_or(true)
-    }
-
-    /// Replaces a node's redis.conf.
-    ///
-    /// # Errors
-    /// Fails if a line is not allowed, or if the file cannot be written.
-    pub fn write_config(&mut self, node: NodeNo, text: &str) -> Result<(), LockstepError> {
-        text.lines().try_for_each(|line| self.allowlist.check_config_line(line))?;
-        self.credentials.record_config(text);
-        Ok(self.nodes[node.index()].disk.write("redis.conf", text.as_bytes())?)
-    }
-
-    /// Replaces a node's nodes.conf.
-    ///
-    /// # Errors
-    /// Fails if a line is not allowed, or if the file cannot be written.
-    pub fn write_nodes_conf(&mut self, node: NodeNo, text: &str) -> Result<(), LockstepError> {
-        text.lines().try_for_each(|line| self.allowlist.check_nodes_conf_line(line))?;
-        Ok(self.nodes[node.index()].disk.write("nodes.conf", text.as_bytes())?)
     }
 
     /// Returns the real process ID of a node's server, or `None` if it is not running.
@@ -294,7 +266,7 @@ impl LockstepCluster {
     ///
     /// # Errors
     /// Fails if a server hangs or makes an unsupported call. That server is killed.
-    pub fn step(&mut self, until: Time) -> Result<Option<StepOutcome>, LockstepError> {
+    pub(crate) fn step(&mut self, until: Time) -> Result<Option<StepOutcome>, LockstepError> {
         let Some((due, work)) = self.next_work().filter(|&(due, _)| due <= until) else {
             self.now = self.now.max(until);
             return Ok(None);

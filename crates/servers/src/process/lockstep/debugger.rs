@@ -5,30 +5,30 @@ use std::thread;
 use std::time::Duration;
 
 use crate::process::lockstep::{LockstepCluster, LockstepError};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_core::Time;
+use sim_engine::NodeNo;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A request to wait for a debugger before a node's first turn at or after a given time.
 #[derive(Debug, Clone, Copy)]
-pub struct Breakpoint {
-    pub node: NodeNo,
-    pub at: Time,
+pub(crate) struct Breakpoint {
+    pub(crate) node: NodeNo,
+    pub(crate) at: Time,
     /// Called with the server's real process ID when the wait begins.
-    pub on_stop: fn(u32),
+    pub(crate) on_stop: fn(u32),
 }
 
 impl LockstepCluster {
     /// Sets the breakpoint. It does not change the run, because virtual time stands still for as
     /// long as the debugger keeps the server stopped.
-    pub fn set_breakpoint(&mut self, breakpoint: Breakpoint) {
+    pub(crate) fn set_breakpoint(&mut self, breakpoint: Breakpoint) {
         self.breakpoint = Some(breakpoint);
     }
 
     /// Returns true if a breakpoint is set and has not been reached.
     #[must_use]
-    pub fn has_breakpoint(&self) -> bool {
+    pub(crate) fn has_breakpoint(&self) -> bool {
         self.breakpoint.is_some()
     }
 

@@ -14,11 +14,9 @@ use std::sync::Arc;
 use crate::process::RealServerError;
 use crate::process::lockstep::LockstepError;
 use crate::process::server::LOG_FILE;
-use sim_core::id::NodeId;
-use sim_core::time::{Span, Time};
-use sim_engine::world::FaultError;
-use sim_engine::world::disk::{DiskConfig, first_half};
-use sim_node::persistence::append_only::WRITE_BACK_AGE;
+use sim_core::{NodeId, Span, Time};
+use sim_engine::{DiskConfig, FaultError, first_half};
+use sim_node::WRITE_BACK_AGE;
 
 /// The interval at which Linux looks for old dirty data.
 const WRITE_BACK_INTERVAL: Span = Span::secs(5);

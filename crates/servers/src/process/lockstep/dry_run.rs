@@ -2,10 +2,9 @@
 
 use crate::process::lockstep::protocol::{DRY_RUN_BYTES, DriverRecord, NodeRecord};
 use crate::process::lockstep::{LockstepCluster, LockstepError};
-use sim_core::resp::{Args, Reply, args};
+use sim_core::{Args, Reply, args};
 use sim_engine::codec::{ReplyDecoder, write_command};
-use sim_engine::network::NodeNo;
-use sim_engine::world::fingerprint::Fingerprint;
+use sim_engine::{Fingerprint, NodeNo};
 
 /// An unknown command, which a server rejects in every state. The error separates the replies of a
 /// dry run from those to earlier commands that the server had postponed.

@@ -8,8 +8,8 @@ use rustix::io::Errno;
 use crate::process::RealServerError;
 use crate::process::allowlist::NotAllowed;
 use crate::process::lockstep::HostProblem;
-use sim_core::time::{Span, Time};
-use sim_engine::world::FaultError;
+use sim_core::{Span, Time};
+use sim_engine::FaultError;
 
 /// The reason why a process did not end its turn.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -7,17 +7,14 @@ use rustix::process::Signal;
 use crate::process::lockstep::cluster::is_node_address;
 use crate::process::lockstep::protocol::DriverRecord;
 use crate::process::lockstep::{LockstepCluster, LockstepError, MachineStatus};
-use sim_core::time::{Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
-use sim_engine::world::disk::{DiskConfig, first_half};
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_core::{Time, Wall};
+use sim_engine::{DiskConfig, Fault, FaultError, NodeNo, Paths, ProcessStatus, first_half};
 
 const NODES_CONF: &str = "nodes.conf";
 
 /// Returns the reason why [`LockstepCluster::apply`] always rejects a fault, or `None` if it is supported.
 #[must_use]
-pub fn unsupported_reason(fault: &Fault) -> Option<&'static str> {
+pub(crate) fn unsupported_reason(fault: &Fault) -> Option<&'static str> {
     match fault {
         Fault::Arm(..) | Fault::Disarm(_) => Some("crash points only exist in the model"),
         Fault::Trap(..) | Fault::Release(..) => {
@@ -168,7 +165,7 @@ impl LockstepCluster {
     }
 
     /// Sets what the disks keep after a power failure. The durations in `config` are not used.
-    pub fn configure_disks(&mut self, config: DiskConfig) {
+    pub(crate) fn configure_disks(&mut self, config: DiskConfig) {
         for node in &mut self.nodes {
             node.disk.config = config;
         }
@@ -178,7 +175,7 @@ impl LockstepCluster {
     ///
     /// # Errors
     /// Fails if the node is running or its machine is already off.
-    pub fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), LockstepError> {
+    pub(crate) fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), LockstepError> {
         match self.status(node) {
             MachineStatus::Running | MachineStatus::Paused => {
                 return Err(FaultError::AlreadyRunning.into());

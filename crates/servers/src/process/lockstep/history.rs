@@ -1,7 +1,7 @@
 //! Detects nondeterminism by comparing the turns of two runs with the same inputs.
 
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_core::Time;
+use sim_engine::NodeNo;
 
 /// The number of turns that are kept, which limits a history to 32 MB.
 const MAX_TURNS: usize = 2 << 20;

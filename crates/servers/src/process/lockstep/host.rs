@@ -142,7 +142,7 @@ impl Drop for NoAslrGuard {
 
 /// Returns true if this machine gives a server different addresses in every run.
 #[must_use]
-pub fn has_random_addresses() -> bool {
+pub(crate) fn has_random_addresses() -> bool {
     let setting = fs::read_to_string("/proc/sys/kernel/randomize_va_space").unwrap_or_default();
     setting.trim() != "0" && NoAslrGuard::enable().is_err()
 }

@@ -6,16 +6,16 @@ use std::path::Path;
 
 use crate::process::RealServerError;
 use crate::process::lockstep::process::LIBRARY_FILE;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_core::Time;
+use sim_engine::NodeNo;
 
 /// A line of a node's log, without its newline.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LoggedLine {
-    pub node: NodeNo,
+pub(crate) struct LoggedLine {
+    pub(crate) node: NodeNo,
     /// The time of the turn in which the line was written.
-    pub at: Time,
-    pub text: String,
+    pub(crate) at: Time,
+    pub(crate) text: String,
 }
 
 #[derive(Debug)]

@@ -21,11 +21,8 @@ use crate::process::lockstep::sockets::{NodeSockets, SocketCallError};
 use crate::process::lockstep::{HostProblem, LockstepError, ProbedProgram};
 use crate::process::program::ServerProduct;
 use crate::process::server::LOG_FILE;
-use sim_core::rng::{RngPurpose, Seed, SmallRngStream};
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::network::streams::Streams;
-use sim_engine::world::fingerprint::Fingerprint;
+use sim_core::{RngPurpose, Seed, SmallRngStream, Span, Time, Wall};
+use sim_engine::{Fingerprint, NodeNo, Streams};
 
 /// The maximum lateness of a timer. It keeps the crons of different nodes from staying in phase.
 const TIMER_JITTER: Span = Span::micros(100);
@@ -43,10 +40,10 @@ pub struct LockstepNodeSetup {
     pub nodes_conf: Option<String>,
 }
 
-/// A server that exited or crashed, other than through [`Cluster::kill`](super::Cluster::kill).
+/// A server that exited or crashed, other than through [`Cluster::kill`](super::LockstepCluster::kill).
 #[derive(Debug, Clone)]
 pub struct ServerExit {
-    pub node: NodeNo,
+    pub(crate) node: NodeNo,
     pub at: Time,
     pub status: ExitStatus,
     /// The process's log, followed by its standard output and standard error.

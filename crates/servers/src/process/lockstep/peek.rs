@@ -6,11 +6,10 @@
 use crate::process::lockstep::cluster::TurnKind;
 use crate::process::lockstep::node::RunningServer;
 use crate::process::lockstep::{LockstepCluster, LockstepError};
-use sim_core::resp::{Args, Reply, args};
-use sim_core::shared_sort::SharedSort;
-use sim_core::time::{Span, Time};
-use sim_engine::codec::{ReplyDecoder, split_args, write_command};
-use sim_engine::network::NodeNo;
+use sim_core::text::split_args;
+use sim_core::{Args, Reply, SharedSort, Span, Time, args};
+use sim_engine::NodeNo;
+use sim_engine::codec::{ReplyDecoder, write_command};
 
 /// How long a node may compute without replying before it counts as busy. This is `MAX_DRIFT`.
 const BUSY_TIMEOUT: Span = Span::millis(1);

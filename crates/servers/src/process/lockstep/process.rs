@@ -21,8 +21,8 @@ use crate::process::lockstep::watchdog::{Watchdog, has_live_members};
 use crate::process::lockstep::{HostProblem, LockstepError};
 use crate::process::server::LOG_FILE;
 use crate::process::{RealServerError, command_in_directory};
-use sim_core::time::Time;
-use sim_engine::world::fingerprint::Fingerprint;
+use sim_core::Time;
+use sim_engine::Fingerprint;
 
 const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/preload.so"));
 pub(super) const LIBRARY_FILE: &str = "preload.so";

@@ -14,8 +14,8 @@ use crate::process::lockstep::process::{PreloadedProcess, install_library};
 use crate::process::lockstep::protocol::{DriverRecord, NodeRecord};
 use crate::process::program::ServerProgram;
 use crate::process::{RealServerError, bus_protection};
-use sim_core::time::Time;
-use sim_engine::world::fingerprint::Fingerprint;
+use sim_core::Time;
+use sim_engine::Fingerprint;
 
 /// A server prints its version within a few turns. A program that needs more is not a server.
 const MAX_TURNS: u32 = 1_000;
@@ -70,20 +70,20 @@ impl ProbedProgram {
     }
 
     #[must_use]
-    pub fn server(&self) -> &ServerProgram {
+    pub(crate) fn server(&self) -> &ServerProgram {
         &self.0.server
     }
 
     /// Returns the line that the program prints for `--version`.
     #[must_use]
-    pub fn version_line(&self) -> &str {
+    pub(crate) fn version_line(&self) -> &str {
         &self.0.version_line
     }
 
     /// Returns a hash of the version line and of the file. The line has a build ID, which also
     /// covers the server behind a wrapper script, but a reproducible build keeps it after a patch.
     #[must_use]
-    pub fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         let mut hash = Fingerprint::default();
         hash.mix_bytes(self.version_line().as_bytes());
         hash.mix_bytes(&std::fs::read(&self.server().path).unwrap_or_default());

@@ -9,8 +9,8 @@ use rustix::io::Errno;
 
 use crate::process::lockstep::HostProblem;
 use crate::process::lockstep::dry_run::EventLoop;
-use sim_core::time::{Span, Time};
-use sim_engine::network::streams::KeepaliveSettings;
+use sim_core::{Span, Time};
+use sim_engine::KeepaliveSettings;
 
 pub(super) const MAX_SOCKETS: u32 = 4096;
 /// The size of a socket's receive buffer in the library, and the limit for a record's payload.

@@ -9,10 +9,9 @@ use rustix::io::Errno;
 use crate::process::lockstep::ServerWrites;
 use crate::process::lockstep::protocol::{DriverRecord, MAX_SOCKETS, RECEIVE_WINDOW, SocketCall};
 use crate::process::lockstep::tap::{PacketSplitter, TappedEventKind};
-use sim_core::time::Time;
-use sim_engine::network::streams::{DRAIN_STEP, StreamEvent, Streams};
-use sim_engine::network::{NodeNo, Site};
-use sim_node::effect::LinkId;
+use sim_core::Time;
+use sim_engine::{DRAIN_STEP, NodeNo, Site, StreamEvent, Streams};
+use sim_node::LinkId;
 
 /// The source port of the hidden connection, which identifies it in CLIENT LIST.
 const HIDDEN_PORT: u16 = 1;
@@ -51,7 +50,7 @@ impl NodeConnection {
     }
 }
 
-/// The connection that [`Cluster::peek`](super::Cluster::peek) uses. It bypasses the network.
+/// The connection that [`Cluster::peek`](super::LockstepCluster::peek) uses. It bypasses the network.
 #[derive(Debug, Default)]
 struct HiddenConnection {
     /// `None` if there is no connection, or if the server has closed it.

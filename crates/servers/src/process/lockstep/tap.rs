@@ -1,7 +1,7 @@
 //! Copies the bus packets that a server sends and reads. The server cannot notice this.
 
+use sim_engine::NodeNo;
 use sim_engine::codec::bus::SIGNATURE;
-use sim_engine::network::NodeNo;
 
 /// The size of the signature and the length, with which even a light header starts.
 const PREFIX_BYTES: usize = 8;

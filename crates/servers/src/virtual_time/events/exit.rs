@@ -4,8 +4,8 @@ use std::process::ExitStatus;
 
 use crate::virtual_time::events::BUG_REPORT_START;
 use sim_analysis::trace::{AbortStatus, EventKind, Observation};
-use sim_engine::network::NodeNo;
-use sim_node::effect::Exit;
+use sim_engine::NodeNo;
+use sim_node::Exit;
 
 const SIGSEGV: i32 = 11;
 /// The maximum number of lines taken from a bug report.

@@ -1,15 +1,11 @@
 //! Converts the events in a node's log into notices.
 
 use crate::virtual_time::events::{EventSink, LoggedFailFlag, RoleChange, TraceReader};
-use sim_analysis::server_log::event::LogEvent;
+use sim_analysis::server_log::LogEvent;
 use sim_analysis::trace::{EventKind, Observation};
-use sim_core::id::NodeId;
-use sim_core::rules::{Rule, majority};
-use sim_core::time::{Millis, Time};
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{FailEvidence, NodeRole, VoteDenial};
-use sim_node::wire::packet::Epoch;
+use sim_core::{Millis, NodeId, Rule, Time, majority};
+use sim_engine::NodeNo;
+use sim_node::{Epoch, FailEvidence, NodeRole, Notice, VoteDenial};
 
 impl<S: EventSink> TraceReader<'_, S> {
     /// Reports an event from a node's log, or keeps it as evidence for the node's next snapshot.

@@ -16,19 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::virtual_time::events::service::TracedService;
 use crate::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent};
-use sim_analysis::server_log::event::LogEvent;
+use sim_analysis::server_log::LogEvent;
 use sim_analysis::trace::EventKind;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::resp::Args;
 use sim_core::text::number::parse_seconds_as_micros;
-use sim_core::time::{Millis, Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::observe::ServiceUpdate;
-use sim_engine::world::{Fault, View};
-use sim_node::effect::Notice;
-use sim_node::effect::admission::PauseReason;
-use sim_node::effect::notice::AdminCommand;
-use sim_node::wire::packet::Epoch;
+use sim_core::{Args, Ids, Millis, NodeIx, Span, Time};
+use sim_engine::{Fault, NodeNo, ServiceUpdate, View};
+use sim_node::{AdminCommand, Epoch, Notice, PauseReason};
 use sim_scenario::plan::Plan;
 
 /// Part of the first line of a server's crash report.

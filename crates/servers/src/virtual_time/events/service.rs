@@ -2,13 +2,9 @@
 
 use crate::virtual_time::events::{EventSink, TraceReader};
 use crate::virtual_time::{NodeSnapshot, ObservedService};
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
-use sim_engine::world::observe::ServiceUpdate;
-use sim_node::effect::admission::{
-    Access, Admission, DownReason, PauseReason, SlotRoute, UnavailableCause,
-};
-use sim_node::effect::notice::Coverage;
+use sim_core::Slot;
+use sim_engine::{NodeNo, ServiceUpdate};
+use sim_node::{Access, Admission, Coverage, DownReason, PauseReason, SlotRoute, UnavailableCause};
 
 /// The evidence on one process's treatment of clients.
 #[derive(Debug, Default)]

@@ -5,18 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::virtual_time::NodeSnapshot;
 use crate::virtual_time::events::{EventSink, LoggedFailFlag, RoleChange, TraceReader};
 use sim_analysis::trace::EventKind;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::rules::majority;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::SLOTS;
-use sim_core::slot::owners::Owners;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::view::NodeView;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PfailReason, PromotionBasis};
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::Epoch;
+use sim_core::{Ids, NodeIx, Owners, SLOTS, SharedSort, Span, Time, majority};
+use sim_engine::{NodeNo, NodeView};
+use sim_node::{
+    Coverage, Epoch, FailEvidence, Flags, NodeRole, Notice, PfailReason, PromotionBasis,
+};
 use sim_scenario::listing::NodeLine;
 
 /// On the wall clock, a snapshot can be dated after a log line although it was taken before. For

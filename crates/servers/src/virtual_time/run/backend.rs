@@ -3,19 +3,15 @@
 use crate::virtual_time::ServerTraceEvent;
 use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::view::{NodeSource as _, RealView};
-use sim_core::time::Time;
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_engine::redis_cli::processes::{CliProcesses, CliTransport};
-use sim_engine::workload::{Transport, WorkloadSummary};
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_runner::halt::{Halt, RunResult};
+use sim_core::Time;
+use sim_engine::redis_cli::{CliProcesses, CliTransport};
+use sim_engine::{Fault, FaultError, Invariant, NodeNo, ProcessStatus, Transport, WorkloadSummary};
 use sim_runner::interpreter::{
     Backend, ClusterView, ScriptEvent, ScriptState, StateAtFailure, TerminalHost, Terminals,
     WaitGoal,
 };
-use sim_runner::record::{RecordEvent, Sink};
-use sim_scenario::files::NodeFile;
+use sim_runner::{Halt, RecordEvent, RunResult, Sink};
+use sim_scenario::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
 

@@ -12,16 +12,14 @@ use crate::virtual_time::run::written_keys::{WrittenKeys, changes_subscriptions,
 use crate::virtual_time::servers::release;
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{ClientNetwork, ServerTraceEvent};
-use sim_core::resp::Args;
 use sim_core::resp3::{self, Frame};
-use sim_core::rules::version::Release;
-use sim_core::time::{EventId, Time, Wall};
+use sim_core::{Args, EventId, Release, Time, Wall};
 use sim_engine::codec::ReplyDecoder;
-use sim_engine::network::graph::Paths;
-use sim_engine::network::{NodeNo, ProbeOutcome, Site};
-use sim_engine::redis_cli::processes::{CliId, CliTransport};
-use sim_engine::workload::{Transport, WriteLossCause};
-use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, ClientOwner, WorkloadClient};
+use sim_engine::redis_cli::CliTransport;
+use sim_engine::{
+    CliId, ClientEvent, ClientNo, ClientNotification, ClientOwner, NodeNo, Paths, ProbeOutcome,
+    Site, Transport, WorkloadClient, WriteLossCause,
+};
 
 /// Decodes the byte streams of clients into the events that they get from simulated nodes.
 pub(super) struct Connections {

@@ -10,12 +10,10 @@ use crate::process::audit::{count_command, parse_count};
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::run::released_slots::ReleasedSlots;
 use crate::virtual_time::view::NodeSource as _;
-use sim_core::resp::args;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{WorkloadDriver, WriteLoss, WriteLossCause, WriteLossEvent};
-use sim_engine::world::ProcessStatus;
+use sim_core::{Slot, SlotSet, Time, args};
+use sim_engine::{
+    NodeNo, ProcessStatus, WorkloadDriver, WriteLoss, WriteLossCause, WriteLossEvent,
+};
 
 /// The number of keys per query. A longer batch would make the node look blocked.
 pub(super) const BATCH_SIZE: usize = 64;

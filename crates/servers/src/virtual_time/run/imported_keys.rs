@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view::NodeSource as _;
-use sim_core::resp::{Reply, args};
-use sim_core::slot::Slot;
-use sim_engine::invariants::Report;
-use sim_engine::network::NodeNo;
+use sim_core::{Reply, Slot, args};
+use sim_engine::{NodeNo, Report};
 
 /// The number of keys that are read per slot. A longer reply would make the node look blocked.
 const MAX_KEYS: &str = "10000";

@@ -2,13 +2,11 @@
 
 use crate::virtual_time::ServerTraceEvent;
 use crate::virtual_time::run::VirtualRun;
-use sim_core::text::log::{Level, Role};
-use sim_core::time::{Span, Wall};
-use sim_engine::network::NodeNo;
-use sim_runner::halt::RunResult;
+use sim_core::text::{Level, Role};
+use sim_core::{Span, Wall};
+use sim_engine::NodeNo;
 use sim_runner::interpreter::Backend as _;
-use sim_runner::options::LiveLogs;
-use sim_runner::record::{LogLine, RecordEvent};
+use sim_runner::{LiveLogs, LogLine, RecordEvent, RunResult};
 use sim_scenario::plan::Plan;
 
 /// The positions in the trace up to which log lines have been shown.

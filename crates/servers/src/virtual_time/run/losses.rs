@@ -7,12 +7,8 @@
 use std::collections::BTreeMap;
 
 use crate::virtual_time::run::nodes::RealNodes;
-use sim_core::id::NodeId;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{Ack, WriteLossCause};
-use sim_engine::world::claims::ClaimPriority;
+use sim_core::{NodeId, Slot, SlotSet, Time};
+use sim_engine::{Ack, ClaimPriority, NodeNo, WriteLossCause};
 use sim_scenario::listing::NodeLine;
 
 /// An event that may have lost writes.

@@ -5,11 +5,9 @@ use std::net::SocketAddr;
 use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::simulation::machines::Machines;
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_runner::halt::RunResult;
+use sim_core::Time;
+use sim_engine::{Fault, FaultError, Machines, NodeNo, ProcessStatus};
+use sim_runner::RunResult;
 use sim_runner::interpreter::MachineSteps;
 use sim_scenario::step::Step;
 

@@ -13,7 +13,7 @@ mod nodes;
 mod polling;
 mod properties;
 mod read_back;
-mod recording;
+pub(crate) mod recording;
 mod released_slots;
 mod replicas;
 mod service;
@@ -21,7 +21,7 @@ mod startup;
 mod workloads;
 mod written_keys;
 
-pub use recording::TurnRecording;
+pub(crate) use recording::TurnRecording;
 
 use crate::process::lockstep::{Breakpoint, LockstepCluster, LockstepError, affinity};
 use crate::virtual_time::allowlist_check::not_allowed_error;
@@ -32,19 +32,16 @@ use connections::Connections;
 use logs::LogCursors;
 use nodes::RealNodes;
 use properties::PropertyChecks;
-use sim_core::time::{Span, Time};
-use sim_engine::redis_cli::processes::CliProcesses;
-use sim_engine::simulation::machines::MachineActions;
-use sim_engine::world::data::DataRecord;
-use sim_engine::world::{ClientOwner, Stats};
-use sim_runner::cancellation;
-use sim_runner::halt::{Halt, RunResult};
+use sim_core::{Span, Time};
+use sim_engine::redis_cli::CliProcesses;
+use sim_engine::{ClientOwner, DataRecord, MachineActions, Stats};
 use sim_runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, Record, RecordEvent, Sink, Summary};
+use sim_runner::{
+    Ending, Halt, Options, Record, RecordEvent, RunResult, Sink, Summary, cancellation,
+};
+use sim_scenario::ByteSpan;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::ByteSpan;
 use workloads::WorkloadRuns;
 
 /// How often progress is reported, in virtual time.

@@ -5,9 +5,8 @@ use crate::virtual_time::events::protocol::ProtocolMonitor;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::servers::nearest_model;
 use crate::virtual_time::view::NodeSource as _;
-use sim_core::rules::Version;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, ProcessStatus};
+use sim_core::Version;
+use sim_engine::{Fault, NodeNo, ProcessStatus};
 
 impl RealNodes {
     /// Returns the monitor, for evidence from the current time.

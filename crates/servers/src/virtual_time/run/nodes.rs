@@ -15,17 +15,12 @@ use crate::virtual_time::run::polling::PollSchedule;
 use crate::virtual_time::run::service::ServiceMonitor;
 use crate::virtual_time::view::{NodeSource, cluster_node_timeout, own_id};
 use crate::virtual_time::{NodeSnapshot, ServerTrace, ServerTraceEvent};
-use sim_core::id::NodeId;
-use sim_core::resp::{Args, Reply};
-use sim_core::time::{Span, Time, Wall};
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
+use sim_core::{Args, NodeId, Reply, Span, Time, Wall};
 use sim_engine::redis_cli::DebugAccess;
-use sim_engine::service::PauseReason;
-use sim_engine::workload::WriteLossCause;
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_engine::{Fault, FaultError, NodeNo, Paths, ProcessStatus, WriteLossCause};
+use sim_node::PauseReason;
 use sim_node::config::Config;
-use sim_scenario::files::NodeFile;
+use sim_scenario::NodeFile;
 use sim_scenario::plan::Plan;
 
 /// The driver, and everything that is known about its nodes. All times are the scenario's.

@@ -6,21 +6,15 @@ use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{ServerTrace, ServerTraceEvent};
-use sim_analysis::report::invariants::coverage_gaps;
-use sim_core::id::Ids;
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::{Invariant, PropertyChecker, Report};
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
-use sim_engine::simulation::NEVER;
-use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
-use sim_engine::world::{Fault, StartState};
-use sim_node::effect::Notice;
-use sim_runner::halt::{Halt, RunResult};
+use sim_analysis::report::coverage_gaps;
+use sim_core::{Ids, Span, Time};
+use sim_engine::{
+    Fault, Invariant, NEVER, NodeNo, Observer, Paths, PropertyChecker, RecordPayload, Report,
+    StartState, Subscription, WorldRecord,
+};
+use sim_node::Notice;
 use sim_runner::interpreter::Backend as _;
-use sim_runner::options::Options;
-use sim_runner::record::{Ending, RecordEvent};
-use sim_runner::simulator::invariants::invariant_failure;
+use sim_runner::{Ending, Halt, Options, RecordEvent, RunResult, invariant_failure};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 

@@ -6,12 +6,9 @@ use crate::virtual_time::NodeSnapshot;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::run::written_keys::{KeyExpectation, WrittenKeys};
 use crate::virtual_time::view::NodeSource as _;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::slot::{SLOTS, Slot, SlotSet};
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
-use sim_engine::world::claims::ClaimPriority;
-use sim_engine::world::data::{DataEvidence, DataRecord, KeyName, LostKeyGroup};
+use sim_core::{Args, Reply, SLOTS, Slot, SlotSet, args};
+use sim_engine::{ClaimPriority, DataEvidence, DataRecord, LostKeyGroup, NodeNo, ProcessStatus};
+use sim_node::KeyName;
 use sim_scenario::listing::NodeLine;
 
 /// The number of keys per DEBUG DIGEST-VALUE. A longer command would make the node look blocked.

@@ -3,9 +3,8 @@
 use crate::process::lockstep::TurnHistory;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::{DeterminismCheck, RunError, Servers, run};
-use sim_core::time::{Span, Time};
-use sim_runner::options::Options;
-use sim_runner::record::Silence;
+use sim_core::{Span, Time};
+use sim_runner::{Options, Silence};
 use sim_scenario::plan::Plan;
 
 /// The turns of a finished run.

@@ -4,9 +4,8 @@
 //! already deleted them. The replication offsets show what it has received instead.
 
 use crate::virtual_time::run::nodes::RealNodes;
-use sim_core::slot::SlotSet;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
+use sim_core::{SlotSet, Time};
+use sim_engine::NodeNo;
 
 /// Slots that a master has stopped claiming.
 pub(super) struct ReleasedSlots {

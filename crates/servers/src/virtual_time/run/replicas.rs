@@ -7,11 +7,9 @@ use crate::virtual_time::run::copies::BATCH_SIZE;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::run::read_back::key_counts;
 use crate::virtual_time::view::NodeSource as _;
-use sim_core::resp::{Args, Reply, args};
-use sim_core::shared_sort::SharedSort;
-use sim_engine::invariants::ReplicaState;
-use sim_engine::network::NodeNo;
-use sim_engine::world::data::KeyName;
+use sim_core::{Args, Reply, SharedSort, args};
+use sim_engine::{NodeNo, ReplicaState};
+use sim_node::KeyName;
 use sim_runner::interpreter::info_field;
 use sim_scenario::plan::Plan;
 

@@ -8,15 +8,11 @@ use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::servers::nearest_model;
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{NodeSnapshot, ObservedService, ServerTraceEvent};
-use sim_core::resp::{Args, args};
-use sim_core::rules::{Rule, Version};
-use sim_core::slot::Slot;
-use sim_core::text::log::Level;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, PauseReason, UnavailableCause};
-use sim_engine::world::ProcessStatus;
+use sim_core::text::Level;
+use sim_core::{Args, Rule, Slot, Span, Time, Version, args};
+use sim_engine::{NodeNo, ProcessStatus};
 use sim_node::config::Config;
+use sim_node::{Access, PauseReason, UnavailableCause};
 
 /// The minimum interval between dry runs of a node whose state can change without a log line.
 const SAMPLE_INTERVAL: Span = Span::millis(90);

@@ -8,12 +8,11 @@ use crate::virtual_time::run::copies::ReplicaCopies;
 use crate::virtual_time::run::losses::{DataDivergence, find_loss_cause};
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view::NodeSource as _;
-use sim_core::rng::Seed;
-use sim_core::slot::Slot;
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::workload::{Ack, AuditedWrites, WorkloadDriver, WorkloadSummary, WriteLossCause};
-use sim_engine::world::{ClientNotification, WorkloadClient};
+use sim_core::{Seed, Slot, Time};
+use sim_engine::{
+    Ack, AuditedWrites, ClientNotification, NodeNo, WorkloadClient, WorkloadDriver,
+    WorkloadSummary, WriteLossCause,
+};
 use sim_runner::setup;
 use sim_scenario::plan::Plan;
 

@@ -4,12 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::slot::SlotSet;
 use sim_core::text::number;
-use sim_engine::world::ClientNo;
-use sim_engine::world::data::KeyName;
+use sim_core::{Args, SlotSet};
+use sim_engine::ClientNo;
+use sim_node::KeyName;
 use sim_node::clients::command::keys_of_write;
 
 /// The state in which the clients have left a key.
@@ -239,7 +238,7 @@ fn integer(command: &Args, index: usize) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     /// Returns the state of the key `k` after commands with the given replies.
     fn state_after(exchanges: &[(&str, Option<Reply>)]) -> Option<KeyExpectation> {

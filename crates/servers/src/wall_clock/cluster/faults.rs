@@ -10,8 +10,7 @@ use crate::process::server::{CRASH_REPORT_TIMEOUT, SERVER_TIMEOUT};
 use crate::virtual_time::ServerTraceEvent;
 use crate::wall_clock::cluster::{ProcessPhase, RealCluster};
 use crate::wall_clock::poller::NodePoller;
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_engine::{Fault, FaultError, NodeNo, ProcessStatus};
 
 impl RealCluster<'_> {
     pub(crate) fn status(&self, node: NodeNo) -> ProcessStatus {

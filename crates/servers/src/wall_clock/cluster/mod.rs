@@ -19,15 +19,12 @@ use crate::virtual_time::initial_files::InitialFiles;
 use crate::wall_clock::addresses::AddressMap;
 use crate::wall_clock::unsupported::{is_slow, needs_proxies};
 use crate::wall_clock::view::NodeSnapshot;
-use sim_core::resp::args;
-use sim_core::time::Wall;
-use sim_engine::network::graph::{Delay, Paths};
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{ProcessStatus, StartState};
+use sim_core::{Wall, args};
+use sim_engine::{Delay, NodeNo, Paths, ProcessStatus, Site, StartState};
+use sim_node::Flags;
 use sim_node::config::Mode;
-use sim_node::wire::flags::Flags;
 use sim_runner::setup;
-use sim_scenario::files::NodeFile;
+use sim_scenario::NodeFile;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
@@ -348,7 +345,7 @@ fn is_healthy_peer(line: &NodeLine) -> bool {
 fn initial_files(plan: &Plan, ports: &[u16], addresses: &AddressMap) -> Vec<InitialFiles> {
     let mut setup = setup::of(plan, plan.header.seed);
     for (node, &port) in setup.nodes.iter_mut().zip(ports) {
-        node.ip = sim_scenario::node_directory::DEFAULT_IP;
+        node.ip = sim_scenario::DEFAULT_IP;
         node.config.port = port;
         node.config.announce_ip = None;
         let given = node.disk.nodes_conf.as_deref();

@@ -12,11 +12,9 @@ use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::geohash::GeoPoint;
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::SortedSet;
-use sim_core::resp::args;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
 use sim_core::text::float;
+use sim_core::{Release, Since, args};
 
 const PRINTS_SHORTEST_COORDINATES: Since = Since::redis_only(7, 2);
 const UNITS_IGNORE_CASE: Since = Since::redis(7, 0);

@@ -6,9 +6,8 @@ use crate::commands::sorted_set::read;
 use crate::commands::{CommandError, Db};
 use crate::keys::geo_polygon::GeoPolygon;
 use crate::keys::geohash::{GeoPoint, GeoShape};
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
 use sim_core::text::number;
+use sim_core::{ByRelease, Release, Since};
 
 /// Since Redis 7.0, the error for combining STORE with a WITH* option mentions GEOSEARCHSTORE.
 const ERROR_NAMES_STORE_COMMAND: Since = Since::redis(7, 0);

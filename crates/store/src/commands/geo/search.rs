@@ -11,8 +11,8 @@ use crate::commands::sorted_set::store;
 use crate::keys::geohash::GeoPoint;
 use crate::keys::keyspace::Key;
 use crate::keys::sorted_set::{RangeBound, ScoredMember, SortedSet};
+use sim_core::Release;
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
 
 /// A member within the search area.
 struct GeoMatch {

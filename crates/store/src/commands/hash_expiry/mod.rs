@@ -8,11 +8,8 @@ use crate::commands::key::ExpireOptions;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit, hash};
 use crate::keys::value::Hash;
 use parse::FieldTtl;
-use sim_core::resp::args;
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::time::Millis;
+use sim_core::{ByRelease, Millis, Release, Since, args};
 
 /// Valkey treats a deadline in the past as an expiry, while Redis treats it as a deletion.
 const PAST_DEADLINE_EXPIRES_FIELDS: Since = Since::VALKEY;

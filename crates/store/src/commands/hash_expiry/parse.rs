@@ -6,8 +6,7 @@
 use crate::commands::error::{parse_integer, text};
 use crate::commands::key::ExpireOptions;
 use crate::commands::{CommandError, Db, TimeUnit, hash};
-use sim_core::rules::Since;
-use sim_core::time::Millis;
+use sim_core::{Millis, Since};
 
 const OPTIONS_IN_ANY_ORDER: Since = Since::redis(8, 4);
 /// Valkey implemented these commands independently, with its own parser and errors.

@@ -12,8 +12,8 @@ use crate::commands::{CommandError, Db};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 
 const HAS_COUNT_AGGREGATE: Since = Since::redis(8, 8);
 

@@ -16,8 +16,7 @@ use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::format_score;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 /// Since Redis 7.0, a small sorted set stores an integral score as an integer, so -0 becomes 0.
 pub(super) const STORES_INTEGRAL_SCORES: Since = Since::redis(7, 0);

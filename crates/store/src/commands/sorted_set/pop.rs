@@ -6,11 +6,8 @@ use crate::commands::sorted_set::{member_with_score, members_reply, write};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
-use sim_core::resp::{Args, args};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::time::Millis;
+use sim_core::{Args, Millis, Release, Since, args};
 
 /// Before Redis 7.0, a count below 1 gives an empty reply without even looking up the key.
 const REJECTS_NEGATIVE_COUNT: Since = Since::redis(7, 0);

@@ -10,8 +10,7 @@ use crate::commands::{CommandError, Db, Direction, EventClass};
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{RangeBound, ScoredMember, SortedSet};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 /// A negative LIMIT offset normally selects nothing. In a skiplist, Valkey counts it from the end.
 const COUNTS_OFFSET_FROM_END: Since = Since::valkey(8, 0);

@@ -6,10 +6,8 @@ use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::stream::{
     ReferencePolicy, Stream, StreamEntry, StreamId, TrimRequest, TrimStrategy,
 };
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::time::Millis;
+use sim_core::{Args, Millis, Since};
 
 /// Since Redis 7.0, an ID can be given as `milliseconds-*`.
 const HAS_AUTO_SEQUENCE: Since = Since::redis(7, 0);

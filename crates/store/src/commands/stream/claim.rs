@@ -7,10 +7,8 @@ use crate::commands::stream::{entry_reply, id_reply, parse_id, read, start_bound
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{PendingEntry, StreamGroup};
-use sim_core::resp::{Args, args};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::time::Millis;
+use sim_core::{Args, Millis, Since, args};
 
 /// Since Redis 7.0, claiming a deleted entry removes it from the pending list.
 const DROPS_DELETED_ENTRIES: Since = Since::redis(7, 0);

@@ -6,11 +6,8 @@ use crate::commands::stream::read_reply::ReadReplyBuilder;
 use crate::commands::stream::{entry_reply, id_reply};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{PendingEntry, StreamGroup};
-use sim_core::resp::{Args, args};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::time::Millis;
+use sim_core::{Args, Millis, Release, Since, args};
 
 const EMPTY_READ_CREATES_CONSUMER: Since = Since::redis(7, 2);
 const COUNTS_ENTRIES_READ: Since = Since::redis(7, 0);

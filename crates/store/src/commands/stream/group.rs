@@ -6,8 +6,8 @@ use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::Key;
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::StreamGroup;
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 
 const HAS_ENTRIESREAD: Since = Since::redis(7, 0);
 /// Since Redis 7.0, deleting a missing consumer does not count as a write.

@@ -6,9 +6,7 @@ use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{StreamConsumer, StreamGroup};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::time::Millis;
+use sim_core::{Millis, Release, Since};
 
 /// Since Redis 7.0, XINFO shows the counters that are used to compute a consumer group's lag.
 const REPORTS_LAG: Since = Since::redis(7, 0);

@@ -28,8 +28,8 @@ use crate::commands::error::{CommandResult, is_keyword, parse_integer};
 use crate::commands::{CommandError, Db, Direction, EventClass};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::stream::{ReferencePolicy, Stream, StreamEntry, StreamId};
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 
 const HAS_REFERENCE_POLICIES: Since = Since::redis(8, 2);
 /// XGROUP limits a group's `entries-read` to the stream's `entries-added`.

@@ -6,8 +6,8 @@ use crate::commands::stream::{end_bound, id_reply, read, start_bound};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::StreamId;
 use crate::keys::stream_group::{PendingEntry, StreamGroup};
+use sim_core::Millis;
 use sim_core::resp3::Reply;
-use sim_core::time::Millis;
 
 /// The filter of the extended form of XPENDING.
 struct PendingFilter<'a> {

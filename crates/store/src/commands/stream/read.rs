@@ -12,9 +12,7 @@ use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::{Keyspace, Value};
 use crate::keys::stream::{Stream, StreamId};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::time::Millis;
+use sim_core::{Millis, Release, Since};
 
 /// Since Redis 7.2, a blocked command is executed again when one of its keys is ready. Older
 /// releases only read that key.

@@ -7,9 +7,7 @@ use crate::commands::error::{is_keyword, text};
 use crate::commands::stream::{parse_id, read};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::time::Millis;
+use sim_core::{Millis, Release, Since};
 
 const UNBALANCED_ERROR_NAMES_COMMAND: Since = Since::redis(7, 2);
 const PLUS_IS_LAST_ENTRY: Since = Since::redis(7, 4);
@@ -287,7 +285,7 @@ fn value_count(option: &[u8], release: Release) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     #[test]
     fn keys_are_found_after_the_options() {

@@ -5,8 +5,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::commands::string::{read, write};
 use crate::commands::{CommandError, CommandResult, Db, key};
 use crate::keys::keyspace::{Key, Value};
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 
 const HAS_IFEQ: Since = Since::redis(8, 4).and_valkey(8, 1);
 const HAS_OTHER_COMPARISONS: Since = Since::redis(8, 4);

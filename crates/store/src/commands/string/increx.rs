@@ -4,8 +4,7 @@ use crate::commands::string::options::Expiry;
 use crate::commands::string::write;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit};
 use sim_core::resp3::Reply;
-use sim_core::text::long_double::{LongDouble, ParsedLongDouble};
-use sim_core::text::number;
+use sim_core::text::{LongDouble, ParsedLongDouble, number};
 
 const LBOUND_ABOVE_UBOUND: CommandError =
     CommandError::from_static("ERR LBOUND can't be greater than UBOUND");

@@ -12,8 +12,8 @@ pub use set::{getex, getset, mset, msetex, msetnx, set, set_with_expiry, setnx};
 use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::footprint;
 use crate::keys::keyspace::{Key, StoredValue, Value};
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
 use sim_core::text::number;
 
 /// Before Redis 7.0, negating the smallest decrement wraps around.

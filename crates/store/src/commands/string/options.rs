@@ -2,8 +2,7 @@
 
 use crate::commands::string::condition::ValueCondition;
 use crate::commands::{CommandError, Db, TimeUnit};
-use sim_core::rules::Since;
-use sim_core::time::Millis;
+use sim_core::{Millis, Since};
 
 const ALLOWS_NX_WITH_GET: Since = Since::redis(7, 0);
 const ALLOWS_REPEATED_COMPARISON: Since = Since::REDIS;

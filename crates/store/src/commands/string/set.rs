@@ -7,9 +7,8 @@ use crate::commands::string::{bulk_or_nil, read, write};
 use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit};
 use crate::keys::keyspace::Key;
 use sim_core::resp3::Reply;
-use sim_core::rules::{ByRelease, Since};
 use sim_core::text::number;
-use sim_core::time::Millis;
+use sim_core::{ByRelease, Millis, Since};
 
 /// Since Redis 7.0, SET with GET replies with the old value even if its condition fails.
 const GET_PRECEDES_CONDITION: Since = Since::redis(7, 0);

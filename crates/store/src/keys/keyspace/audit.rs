@@ -1,7 +1,7 @@
 //! Checks a keyspace's counters and indexes against its keys.
 
 use crate::keys::keyspace::{Keyspace, Value};
-use sim_core::slot::Slot;
+use sim_core::Slot;
 
 impl Keyspace {
     /// Panics if the bookkeeping of any database is inconsistent.
@@ -44,7 +44,7 @@ impl Keyspace {
 mod tests {
     use super::*;
     use crate::keys::keyspace::Key;
-    use sim_core::time::Millis;
+    use sim_core::Millis;
 
     fn one_expiring_key() -> Keyspace {
         let mut keys = Keyspace::default();

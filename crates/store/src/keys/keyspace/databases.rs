@@ -7,8 +7,7 @@
 use std::mem::swap;
 
 use crate::keys::keyspace::{Key, Keyspace, StoredValue};
-use sim_core::rules::Since;
-use sim_core::slot::{Slot, SlotSet};
+use sim_core::{Since, Slot, SlotSet};
 
 /// The releases that allow databases other than 0 in cluster mode.
 pub const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);

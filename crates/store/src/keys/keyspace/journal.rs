@@ -138,8 +138,7 @@ impl Footprint for Journal {
 mod tests {
     use super::*;
     use crate::keys::value::Value;
-    use sim_core::slot::Slot;
-    use sim_core::time::Millis;
+    use sim_core::{Millis, Slot};
 
     fn some_keys() -> Keyspace {
         let mut keys = Keyspace::default();

@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use sim_core::slot::Slot;
+use sim_core::Slot;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Key<'a> {

@@ -1,14 +1,14 @@
 //! Lists the keys of a keyspace: in full, by index and by scan cursor.
 
 use crate::keys::keyspace::{Key, Keyspace, StoredValue};
-use sim_core::slot::Slot;
+use sim_core::Slot;
 
 /// A position in a scan of the keyspace. Keys are scanned by slot, and then by hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KeyCursor {
-    pub slot: Slot,
+pub(crate) struct KeyCursor {
+    pub(crate) slot: Slot,
     /// The lowest hash in `slot` that has not been scanned yet.
-    pub hash: u32,
+    pub(crate) hash: u32,
 }
 
 impl Keyspace {
@@ -18,7 +18,7 @@ impl Keyspace {
     }
 
     /// Like [`Keyspace::iter`], but skips the first `skipped` keys without visiting them.
-    pub fn iter_from(&self, skipped: usize) -> impl Iterator<Item = (&[u8], &StoredValue)> {
+    pub(crate) fn iter_from(&self, skipped: usize) -> impl Iterator<Item = (&[u8], &StoredValue)> {
         let (first_slot, offset) = match self.table.locate(skipped) {
             Some((slot, offset)) => (slot.index(), offset),
             // No keys are left, so start after the last slot.

@@ -26,13 +26,11 @@ use crate::keys::library::Libraries;
 use crate::keys::position::ReplicationId;
 use crate::keys::position::ReplicationPosition;
 use crate::keys::rdb::RdbFormat;
-use sim_core::rules::version::Release;
-use sim_core::slot::{Slot, SlotSet};
-use sim_core::time::Millis;
+use sim_core::{Millis, Release, Slot, SlotSet};
 
 pub use crate::keys::keyspace::databases::CLUSTER_HAS_DATABASES;
 pub use crate::keys::keyspace::key::Key;
-pub use crate::keys::keyspace::listing::KeyCursor;
+pub(crate) use crate::keys::keyspace::listing::KeyCursor;
 pub use crate::keys::value::Value;
 
 /// A key's value and expiry time.
@@ -59,7 +57,7 @@ impl StoredValue {
 
     /// Returns the OBJECT ENCODING name in `release`.
     #[must_use]
-    pub fn encoding_for_release(&self, release: Release) -> &'static str {
+    pub(crate) fn encoding_for_release(&self, release: Release) -> &'static str {
         if self.is_raw { "raw" } else { self.value.encoding_for_release(release) }
     }
 }
@@ -139,7 +137,7 @@ impl Keyspace {
     }
 
     /// Returns a key's entry for modification. Use [`Keyspace::set_expiry`] to change its TTL.
-    pub fn entry_mut<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut StoredValue> {
+    pub(crate) fn entry_mut<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut StoredValue> {
         let key = key.into();
         let has_journal = self.has_journal();
         let keys = self.table.slot_mut(key.slot)?;
@@ -214,7 +212,7 @@ impl Keyspace {
     }
 
     /// Marks a string as modified in place, which gives it the `raw` encoding.
-    pub fn make_raw<'k>(&mut self, key: impl Into<Key<'k>>) {
+    pub(crate) fn make_raw<'k>(&mut self, key: impl Into<Key<'k>>) {
         if let Some(entry) = self.entry_mut(key) {
             entry.is_raw = true;
         }

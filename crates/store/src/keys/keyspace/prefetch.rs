@@ -9,8 +9,7 @@ use smallvec::SmallVec;
 
 use crate::keys::hashed_name::hash_of;
 use crate::keys::keyspace::{Keyspace, StoredValue, Value};
-use sim_core::resp::Args;
-use sim_core::slot::Slot;
+use sim_core::{Args, Slot};
 
 /// A smaller keyspace stays in the cache anyway.
 const KEYS_MIN: usize = 4_096;

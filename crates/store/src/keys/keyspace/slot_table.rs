@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::keys::keyspace::StoredValue;
 use crate::keys::keyspace::slot_keys::SlotKeys;
-use sim_core::slot::Slot;
+use sim_core::Slot;
 
 /// The number of slots per page.
 const PAGE_SLOTS: usize = 64;

@@ -5,7 +5,7 @@ use super::write::{length, string, value_with_format};
 use super::{CHECKSUM, RdbFormat};
 use crate::keys::dump::USED_MEM_AT_CREATION;
 use crate::keys::keyspace::Keyspace;
-use sim_core::rules::Since;
+use sim_core::Since;
 
 /// RDB opcodes.
 mod opcode {
@@ -18,7 +18,7 @@ mod opcode {
 
 /// Serialises the keyspace as an RDB file, in the format in which it was saved.
 #[must_use]
-pub fn file(keys: &Keyspace) -> Vec<u8> {
+pub(crate) fn file(keys: &Keyspace) -> Vec<u8> {
     let format = keys.format.unwrap_or(RdbFormat::BASELINE);
     let mut out = format.signature().into_bytes();
     write_aux_fields(&mut out, keys, format);

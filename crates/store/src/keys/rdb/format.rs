@@ -7,8 +7,7 @@ use std::fmt;
 
 use crate::keys::keyspace::Keyspace;
 use crate::keys::rdb::{kind, write};
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Release, Since};
 
 const VERSION: ByRelease<u16> = ByRelease(
     9,
@@ -40,7 +39,8 @@ pub struct RdbFormat {
 
 impl RdbFormat {
     /// The format of Redis 6.2.3.
-    pub const BASELINE: RdbFormat = RdbFormat { release: Release::Redis(6, 2, 3), version: 9 };
+    pub(crate) const BASELINE: RdbFormat =
+        RdbFormat { release: Release::Redis(6, 2, 3), version: 9 };
 
     /// Returns the format in which `release` writes files and DUMP payloads.
     #[must_use]
@@ -166,8 +166,7 @@ const fn is_foreign_to_valkey(version: u16) -> bool {
 mod tests {
     use super::*;
     use crate::keys::value::{Hash, Value};
-    use sim_core::rules::Version;
-    use sim_core::time::Millis;
+    use sim_core::{Millis, Version};
 
     fn release(name: &str) -> Release {
         Version::named(name).unwrap().release()

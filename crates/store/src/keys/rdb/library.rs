@@ -28,13 +28,14 @@ pub(super) fn write_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, out: &m
 /// # Errors
 /// Fails if the payload is newer than `version`, is corrupt or contains anything other than
 /// libraries.
-pub fn restore_libraries(bytes: &[u8], version: u16) -> Result<Vec<Vec<u8>>, RestoreError> {
+#[cfg(test)]
+pub(crate) fn restore_libraries(bytes: &[u8], version: u16) -> Result<Vec<Vec<u8>>, RestoreError> {
     restore_libraries_with_limit(bytes, |found| found <= version, u64::MAX)
         .unwrap_or(Err(RestoreError::Value))
 }
 
-/// Like [`restore_libraries`], but with a predicate for the RDB version. Returns `None` as soon as
-/// the sources exceed `limit` bytes.
+/// Deserialises a FUNCTION DUMP payload whose RDB version `accepts` allows. Returns `None` as soon
+/// as the sources exceed `limit` bytes.
 pub fn restore_libraries_with_limit(
     bytes: &[u8],
     accepts: impl FnOnce(u16) -> bool,

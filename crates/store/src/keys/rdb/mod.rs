@@ -18,12 +18,13 @@ use crc::{CRC_64_REDIS, Crc};
 
 use crate::keys::keyspace::Value;
 
-pub use file::file;
+pub(crate) use file::file;
 pub use format::{LoadError, RdbFormat, RdbLoader};
+pub use library::dump_libraries;
 pub use library::restore_libraries_with_limit;
-pub use library::{dump_libraries, restore_libraries};
 pub(crate) use stream::{entry_bytes, node_bytes};
-pub use write::{encode_value, length_bytes, string_bytes, value_bytes};
+pub use write::encode_value;
+pub(crate) use write::{length_bytes, string_bytes, value_bytes};
 
 /// The size of the footer of a DUMP payload, which holds the version and the checksum.
 const FOOTER_BYTES: usize = 10;
@@ -97,7 +98,8 @@ fn with_footer(mut bytes: Vec<u8>, version: u16) -> Vec<u8> {
 ///
 /// # Errors
 /// Fails if the version is too new, the checksum is wrong or the value is malformed.
-pub fn restore(bytes: &[u8]) -> Result<Value, RestoreError> {
+#[cfg(test)]
+fn restore(bytes: &[u8]) -> Result<Value, RestoreError> {
     let loader = RdbLoader { release: RdbFormat::BASELINE.release, is_relaxed: false };
     restore_with_limit(bytes, loader, u64::MAX).unwrap_or(Err(RestoreError::Value))
 }
@@ -166,8 +168,7 @@ mod tests {
     use crate::keys::stream_group::{PendingEntry, StreamGroup};
     use crate::keys::value::{Hash, Set};
     use proptest::prelude::*;
-    use sim_core::rules::Version;
-    use sim_core::time::Millis;
+    use sim_core::{Millis, Version};
 
     #[test]
     fn a_compressed_payload_is_not_expanded_beyond_the_limit() {

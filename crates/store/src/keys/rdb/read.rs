@@ -6,8 +6,8 @@ use crate::keys::rdb::format::FIRST_VALKEY_VERSION;
 use crate::keys::rdb::{intset, kind, listpack, lzf, stream, ziplist};
 use crate::keys::sorted_set::SortedSet;
 use crate::keys::value::{Hash, Set};
+use sim_core::Millis;
 use sim_core::text::{float, number};
-use sim_core::time::Millis;
 
 /// Reads a value of type `kind` from data of the given RDB version.
 pub(super) fn value(reader: &mut RdbReader<'_>, kind: u8, version: u16) -> Option<Value> {

@@ -7,8 +7,8 @@ use crate::keys::footprint::Footprint;
 use crate::keys::rdb::{kind, listpack};
 use crate::keys::stream::{IdempotencyLog, Stream, StreamEntry, StreamId};
 use crate::keys::stream_group::{PendingEntry, StreamConsumer, StreamGroup};
+use sim_core::Millis;
 use sim_core::text::number;
-use sim_core::time::Millis;
 
 const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;

@@ -274,9 +274,9 @@ impl QuicklistNodeSize {
     }
 }
 
-/// Returns the size of the output of [`value`].
+/// Returns the size of the output of [`encode_value`].
 #[must_use]
-pub fn value_bytes(value: &Value) -> u64 {
+pub(crate) fn value_bytes(value: &Value) -> u64 {
     match value {
         Value::String(bytes) => 1 + string_bytes(bytes),
         Value::List(elements) => 1 + quicklist_bytes(elements.iter()),
@@ -286,7 +286,7 @@ pub fn value_bytes(value: &Value) -> u64 {
 
 /// Returns the encoded size of a length prefix.
 #[must_use]
-pub const fn length_bytes(length: usize) -> u64 {
+pub(crate) const fn length_bytes(length: usize) -> u64 {
     match length {
         0..0x40 => 1,
         0x40..0x4000 => 2,
@@ -297,7 +297,7 @@ pub const fn length_bytes(length: usize) -> u64 {
 
 /// Returns the encoded size of a string.
 #[must_use]
-pub fn string_bytes(bytes: &[u8]) -> u64 {
+pub(crate) fn string_bytes(bytes: &[u8]) -> u64 {
     match number::parse(bytes) {
         Some(-0x80..0x80) => 2,
         Some(-0x8000..0x8000) => 3,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::StreamId;
-use sim_core::time::Millis;
+use sim_core::Millis;
 
 /// The idempotent IDs of a stream's producers.
 #[derive(Debug, Clone)]

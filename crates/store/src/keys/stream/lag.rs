@@ -5,8 +5,7 @@
 
 use super::{Stream, StreamId};
 use crate::keys::stream_group::StreamGroup;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 /// A deletion also counts if it precedes the first entry or the entry being read.
 const DETECTS_EARLIER_DELETIONS: Since =
@@ -17,9 +16,6 @@ const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);
 /// The counter is estimated anew if trimming has removed entries that the group had not read.
 const DETECTS_TRIMMING: Since =
     Since::redis(8, 0).and_redis_7_2(7).and_redis_7_4(2).and_valkey(8, 1);
-
-/// The release for the methods that do not take one.
-const DEFAULT_RELEASE: Release = Release::Redis(8, 2, 3);
 
 impl Stream {
     fn first_id(&self) -> StreamId {
@@ -67,18 +63,6 @@ impl Stream {
         self.last_deleted >= id
     }
 
-    /// Returns the group's new `entries-read` value after reading `count` more entries, ending at
-    /// `id`.
-    #[must_use]
-    pub fn default_entries_read_after(
-        &self,
-        id: StreamId,
-        group: &StreamGroup,
-        count: u64,
-    ) -> Option<u64> {
-        self.entries_read_after(id, group, count, DEFAULT_RELEASE)
-    }
-
     /// Returns the group's `entries-read` value in `release` after reading `count` more entries,
     /// ending at `id`.
     pub(crate) fn entries_read_after(
@@ -104,12 +88,6 @@ impl Stream {
             return group.entries_read;
         }
         self.entries_added_up_to(id, release)
-    }
-
-    /// Returns the number of entries the group has not read, or `None` if that is unknown.
-    #[must_use]
-    pub fn lag(&self, group: &StreamGroup) -> Option<u64> {
-        self.lag_for_release(group, DEFAULT_RELEASE).map(|lag| lag.max(0).unsigned_abs())
     }
 
     /// Returns the lag that `release` reports. It is negative if ENTRIESREAD was set too high.

@@ -43,12 +43,12 @@ impl Default for StreamSettings {
 /// A stream entry ID: a timestamp in milliseconds and a sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct StreamId {
-    pub ms: u64,
-    pub seq: u64,
+    pub(crate) ms: u64,
+    pub(crate) seq: u64,
 }
 
 impl StreamId {
-    pub const MAX: StreamId = StreamId { ms: u64::MAX, seq: u64::MAX };
+    pub(crate) const MAX: StreamId = StreamId { ms: u64::MAX, seq: u64::MAX };
 
     /// Parses `ms-seq`, or `ms` alone with `missing_seq` as the sequence number.
     #[must_use]
@@ -76,7 +76,7 @@ impl StreamId {
 
     /// Returns the previous ID, or `None` for `0-0`.
     #[must_use]
-    pub fn previous(self) -> Option<StreamId> {
+    pub(crate) fn previous(self) -> Option<StreamId> {
         match self.seq.checked_sub(1) {
             Some(seq) => Some(StreamId { seq, ..self }),
             None => Some(StreamId { ms: self.ms.checked_sub(1)?, seq: u64::MAX }),
@@ -94,7 +94,7 @@ impl StreamId {
 
     /// Decodes the output of [`StreamId::to_bytes`].
     #[must_use]
-    pub fn from_bytes(bytes: &[u8]) -> Option<StreamId> {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<StreamId> {
         let ([ms, seq], []) = bytes.as_chunks::<8>() else { return None };
         Some(StreamId { ms: u64::from_be_bytes(*ms), seq: u64::from_be_bytes(*seq) })
     }
@@ -115,7 +115,7 @@ impl fmt::Display for StreamId {
 pub struct StreamEntry {
     pub id: StreamId,
     /// Alternating field names and values.
-    pub fields: Vec<Vec<u8>>,
+    pub(crate) fields: Vec<Vec<u8>>,
 }
 
 /// Metadata for a listpack node of a stream. The simulator tracks nodes because approximate
@@ -123,9 +123,9 @@ pub struct StreamEntry {
 #[derive(Debug, Clone)]
 pub struct StreamNode {
     /// The master entry, which is the first one added to the node.
-    pub master_entry: StreamEntry,
+    pub(crate) master_entry: StreamEntry,
     /// The number of live entries.
-    pub live_entries: usize,
+    pub(crate) live_entries: usize,
     /// The ID of the last entry added, even if it was deleted.
     last_id: StreamId,
     /// The number of entries ever added, including deleted ones.
@@ -151,11 +151,11 @@ pub struct Stream {
     entries: VecDeque<StreamEntry>,
     nodes: VecDeque<StreamNode>,
     /// The highest ID ever added.
-    pub last_id: StreamId,
+    pub(crate) last_id: StreamId,
     /// The highest ID removed by XDEL.
-    pub last_deleted: StreamId,
+    pub(crate) last_deleted: StreamId,
     /// The total number of entries ever added.
-    pub entries_added: u64,
+    pub(crate) entries_added: u64,
     /// The consumer groups, by name.
     pub groups: BTreeMap<Vec<u8>, StreamGroup>,
     pub(crate) idempotency: IdempotencyLog,
@@ -174,7 +174,7 @@ impl Eq for Stream {}
 
 /// The trimming strategy of XADD and XTRIM.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TrimStrategy {
+pub(crate) enum TrimStrategy {
     /// MAXLEN: keep this many of the newest entries.
     MaxLen(usize),
     /// MINID: remove the entries before this ID.
@@ -209,7 +209,7 @@ impl Stream {
 
     /// Returns the ID that `XADD *` would generate, or `None` if the IDs are exhausted.
     #[must_use]
-    pub fn next_id(&self, now_ms: u64) -> Option<StreamId> {
+    pub(crate) fn next_id(&self, now_ms: u64) -> Option<StreamId> {
         if now_ms > self.last_id.ms {
             Some(StreamId { ms: now_ms, seq: 0 })
         } else {
@@ -218,7 +218,8 @@ impl Stream {
     }
 
     /// Appends an entry. Returns false if `id` is not greater than the stream's last ID.
-    pub fn add(&mut self, id: StreamId, fields: Vec<Vec<u8>>) -> bool {
+    #[cfg(test)]
+    pub(crate) fn add(&mut self, id: StreamId, fields: Vec<Vec<u8>>) -> bool {
         self.append(StreamEntry { id, fields }, StreamSettings::default(), 0)
     }
 
@@ -286,12 +287,12 @@ impl Stream {
     }
 
     #[must_use]
-    pub fn get(&self, id: StreamId) -> Option<&StreamEntry> {
+    pub(crate) fn get(&self, id: StreamId) -> Option<&StreamEntry> {
         self.entries.get(self.lower_bound(id)).filter(|item| item.id == id)
     }
 
     /// Iterates over the entries in `from..=to`.
-    pub fn range(
+    pub(crate) fn range(
         &self,
         from: StreamId,
         to: StreamId,
@@ -302,12 +303,15 @@ impl Stream {
     }
 
     /// Iterates over the entries with IDs greater than `id`.
-    pub fn entries_after(&self, id: StreamId) -> impl DoubleEndedIterator<Item = &StreamEntry> {
+    pub(crate) fn entries_after(
+        &self,
+        id: StreamId,
+    ) -> impl DoubleEndedIterator<Item = &StreamEntry> {
         self.entries.range(self.entries.partition_point(|item| item.id <= id)..)
     }
 
     /// Deletes an entry. Returns true if it existed.
-    pub fn delete(&mut self, id: StreamId) -> bool {
+    pub(crate) fn delete(&mut self, id: StreamId) -> bool {
         let index = self.lower_bound(id);
         if self.entries.get(index).is_none_or(|item| item.id != id) {
             return false;

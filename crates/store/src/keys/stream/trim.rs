@@ -29,7 +29,8 @@ pub(crate) struct TrimRequest {
 impl Stream {
     /// Removes the oldest entries and returns how many were removed. If `whole_nodes_only` is `Some(n)`,
     /// only whole nodes are removed, up to a total of `n` entries. `Some(0)` means no limit.
-    pub fn trim(&mut self, strategy: TrimStrategy, only_nodes: Option<usize>) -> usize {
+    #[cfg(test)]
+    pub(crate) fn trim(&mut self, strategy: TrimStrategy, only_nodes: Option<usize>) -> usize {
         self.trim_with(TrimRequest {
             limit: strategy,
             whole_nodes_only: only_nodes.is_some(),

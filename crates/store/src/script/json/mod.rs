@@ -13,8 +13,7 @@ use self::settings::JsonSettings;
 use super::arguments::{self, NativeArgs};
 use super::budget::{self, ScriptBudget, TABLE_COST};
 use super::error::ScriptError;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
 
 const HAS_ARRAY_MARKS: Since = Since::redis(8, 4);
 /// The metatable field that marks a table as an array.

@@ -4,10 +4,9 @@ use std::cell::Cell;
 
 use super::*;
 use crate::script::{ScriptHost, run, run_in_new_interpreter};
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
-use sim_core::text::log::Level;
+use sim_core::text::Level;
+use sim_core::{Args, Release};
 
 /// Records every interaction. A command returns the number of interactions so far.
 #[derive(Debug, Default, PartialEq)]

@@ -1,13 +1,12 @@
 //! Later changes to epochs, slot claims and open slots (§2.8, §5.8, §9.9).
 
-use sim_core::rules::{Rule, Since};
+use sim_core::{Rule, Since, Slot, SlotSet};
 use std::sync::Arc;
 
 use crate::bus::claims::Claim;
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::table::PeerIx;
 use crate::wire::packet::{Epoch, Packet};
-use sim_core::slot::{Slot, SlotSet};
 
 rule_predicates! {
     /// The slots and config epoch that a replica advertises for its master are ignored.

@@ -4,8 +4,7 @@ use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::notice::VoteDenial;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_core::rules::Rule;
-use sim_core::time::Millis;
+use sim_core::{Millis, Rule};
 
 rule_predicates! {
     /// A replica also replaces a master that has no slots.

@@ -4,8 +4,7 @@ use super::is_valkey_before;
 use crate::bus::{Bus, BusCtx, Todo};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_core::rules::{Rule, Since};
-use sim_core::time::Millis;
+use sim_core::{Millis, Rule, Since};
 
 /// Valkey 8.1 adds FAIL without clearing PFAIL, and lists the node as `fail?,fail,noaddr`.
 const NOADDR_CLEARS_PFAIL: Since = Since::valkey(9, 0);

@@ -8,8 +8,7 @@ use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
 use crate::wire::section::GossipSection;
-use sim_core::id::Endpoint;
-use sim_core::rules::{Rule, Since};
+use sim_core::{Endpoint, Rule, Since};
 
 const FAILING_NODES_KEEP_PONG_TIME: Since = Since::valkey(9, 0);
 

@@ -6,8 +6,7 @@ use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
 use crate::wire::capabilities::Capabilities;
 use crate::wire::packet::Packet;
-use sim_core::rules::{Rule, Since, Version};
-use sim_core::time::Millis;
+use sim_core::{Millis, Rule, Since, Version};
 
 const RETRIES_PER_HALF_TIMEOUT: i64 = 10;
 const RESENDS_MEET: Since = Since::valkey(8, 1);

@@ -17,7 +17,7 @@ pub(crate) use membership::*;
 pub(crate) use roles::*;
 
 use crate::bus::Bus;
-use sim_core::rules::Since;
+use sim_core::Since;
 
 /// Returns true for the releases of Valkey that do not have a behaviour yet.
 #[inline]

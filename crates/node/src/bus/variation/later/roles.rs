@@ -4,7 +4,7 @@ use super::is_valkey_before;
 use crate::bus::Bus;
 use crate::effect::notice::SwitchCause;
 use crate::table::PeerIx;
-use sim_core::rules::{Rule, Since};
+use sim_core::{Rule, Since};
 
 /// Valkey 9.0.5 also has this, but the modelled 9.0.3 does not.
 const CHECKS_EPOCH_OF_DEMOTED_MASTER: Since = Since::valkey(9, 1);

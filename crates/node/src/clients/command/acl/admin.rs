@@ -6,14 +6,14 @@ use crate::clients::command::acl::permissions::{
 };
 use crate::clients::command::acl::user::{self, AclUser, HAS_SELECTORS};
 use crate::clients::command::acl::{DEFAULT_USER, DETAILED_DENIALS};
-use crate::clients::command::error::{CommandResult, keyword, parse_integer, text};
 use crate::clients::command::{
     CommandCall, CommandError, catalog, client_state, lookup, server, unknown,
 };
 use crate::effect::{Effect, LinkId};
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Release, Since};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{keyword, parse_integer, text};
 
 const JOINS_PATTERNS: Since = Since::redis(7, 0);
 

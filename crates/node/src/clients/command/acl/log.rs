@@ -3,9 +3,7 @@
 use std::collections::VecDeque;
 
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_core::time::Millis;
+use sim_core::{Millis, Release, Since};
 
 const HAS_ENTRY_IDS: Since = Since::redis(7, 2);
 

@@ -15,13 +15,13 @@ use permissions::DeniedResource;
 use user::AclUser;
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, client_state};
 use crate::effect::{Ctx, LinkId};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::text;
 
 /// Since Redis 7.2, NOPERM errors include the user name, and scripts report the same error message.
 const DETAILED_DENIALS: Since = Since::redis(7, 2);

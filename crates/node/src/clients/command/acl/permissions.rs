@@ -1,12 +1,11 @@
 //! A set of ACL permissions for commands, keys and channels, which Redis calls a selector.
 
-use crate::clients::command::error::text;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::command::{CommandFlags, Spec, catalog, lookup, server};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
 use sim_core::text::glob;
+use sim_core::{Release, Since};
+use sim_store::commands::error::text;
 
 const CHANNELS_DENIED_BY_DEFAULT: Since = Since::redis(7, 0);
 /// Since Redis 7.0, key patterns can be limited to reads or writes: `%R~pattern`.

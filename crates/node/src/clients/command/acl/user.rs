@@ -6,9 +6,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::clients::command::Spec;
 use crate::clients::command::acl::permissions::{AclPermissions, DeniedResource};
-use crate::clients::command::error::text;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
+use sim_store::commands::error::text;
 
 const NEW_USERS_SANITIZE_PAYLOADS: Since = Since::redis(7, 2);
 pub(super) const HAS_SELECTORS: Since = Since::redis(7, 0);

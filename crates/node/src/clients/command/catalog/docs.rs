@@ -4,10 +4,9 @@
 //! different, the Valkey release.
 
 use crate::clients::command::catalog::recorded_info;
-use crate::clients::command::error::text;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
+use sim_core::{Release, Since};
+use sim_store::commands::error::text;
 
 const USES_LAST_COLUMN: Since = Since::VALKEY;
 

@@ -9,13 +9,13 @@ pub(super) use recorded_info::RecordedCommand;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use crate::clients::command::error::{CommandResult, is_keyword, text};
 use crate::clients::command::server::{self, describe, keys_of};
 use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, lookup};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
 use sim_core::text::glob;
+use sim_core::{Release, Since};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{is_keyword, text};
 
 /// From Redis 7.0 on, replies come from recordings of real servers. Redis 6.2 replies are built
 /// from the command table.

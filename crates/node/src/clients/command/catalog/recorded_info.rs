@@ -12,8 +12,7 @@ use std::sync::LazyLock;
 
 use crate::clients::command::lookup;
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Release, Since};
 
 const LISTS_NO_SUBCOMMANDS_AS_ARRAY: Since = Since::valkey(9, 1);
 
@@ -218,7 +217,7 @@ mod tests {
     use super::*;
     use crate::clients::command::table::COMMANDS;
     use crate::lab::series::names_by_release;
-    use sim_core::rules::Version;
+    use sim_core::Version;
 
     #[test]
     fn the_command_table_agrees_with_the_recordings() {

@@ -1,12 +1,13 @@
 //! Valkey 9's atomic slot migration commands, MIGRATESLOTS and CANCELSLOTMIGRATIONS.
 
 use crate::clients::command::cluster::{find, slots};
-use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::table::PeerIx;
 use sim_core::resp3::Reply;
-use sim_core::slot::{Slot, SlotSet};
 use sim_core::text::number;
+use sim_core::{Slot, SlotSet};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::text;
 
 fn refuse<T>(reason: impl std::fmt::Display) -> Result<T, CommandError> {
     Err(CommandError::err(reason))

@@ -1,10 +1,11 @@
 //! CLUSTER MIGRATION, the atomic slot migration command added in Redis 8.4.
 
 use crate::clients::command::cluster::slots;
-use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
+use sim_core::SlotSet;
 use sim_core::resp3::Reply;
-use sim_core::slot::SlotSet;
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::text;
 
 const ARITY_ERROR: CommandError =
     CommandError::from_static("ERR wrong number of arguments for 'cluster|migration' command");

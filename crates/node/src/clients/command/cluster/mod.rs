@@ -17,14 +17,14 @@ mod tests;
 pub(super) use set_slot::replicate_setslot_first;
 pub(super) use slots::clusterscan;
 
-use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::Notice;
 use crate::effect::notice::AdminCommand;
 use crate::table::PeerIx;
-use sim_core::id::NodeId;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
+use sim_core::{NodeId, Since};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{keyword, text};
 
 const REPLICATE_TAKES_NO_ONE: Since = Since::valkey(9, 0);
 

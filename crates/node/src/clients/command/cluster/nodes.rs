@@ -6,14 +6,14 @@ use std::net::IpAddr;
 use crate::bus::Bus;
 use crate::bus::manual_failover::FailoverMode;
 use crate::clients::command::cluster::{find, find_or_error};
-use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::KnownDifference;
 use crate::wire::packet::Epoch;
-use sim_core::id::{Endpoint, NodeId};
 use sim_core::resp3::Reply;
-use sim_core::rules::{Rule, Since};
 use sim_core::text::number;
+use sim_core::{Endpoint, NodeId, Rule, Since};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::text;
 
 const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
 const MEET_ERRORS_OMIT_TCP: Since = Since::redis(7, 2);

@@ -2,14 +2,13 @@
 
 use crate::Node;
 use crate::clients::command::cluster::{find_or_error, shards};
-use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::endpoint::EndpointKind;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::shared_sort::SharedSort;
+use sim_core::{SharedSort, Since};
+use sim_store::commands::CommandResult;
 
 const HIDES_EMPTY_REPLICAS: Since = Since::redis(7, 0);
 const SLOTS_HAVE_METADATA: Since = Since::redis(7, 0);

@@ -7,16 +7,14 @@
 use crate::bus::SlotAction;
 use crate::clients::client::{AwaitedAcks, Block};
 use crate::clients::command::cluster::{find, find_or_error, slots};
-use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
 use crate::effect::end::CrashCause;
 use crate::table::PeerIx;
-use sim_core::resp::args;
 use sim_core::resp3::Reply;
-use sim_core::rules::{ByRelease, Rule, Since};
-use sim_core::slot::Slot;
-use sim_core::time::Millis;
+use sim_core::{ByRelease, Millis, Rule, Since, Slot, args};
+use sim_store::commands::CommandResult;
 use sim_store::commands::blocking::deadline_in_millis;
+use sim_store::commands::error::text;
 
 /// Replicas that announce no version are older than replicated SETSLOT.
 const SKIPS_OLD_REPLICAS: Since = Since::valkey(8, 0);

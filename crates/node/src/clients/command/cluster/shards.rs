@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use crate::clients::command::CommandCall;
 use crate::clients::command::cluster::report::id;
-use crate::clients::command::error::CommandResult;
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::KnownDifference;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
+use sim_core::Since;
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
+use sim_store::commands::CommandResult;
 
 const SHOWS_SHARD_ID: Since = Since::valkey(9, 1);
 const SLOTS_OF_FIRST_OWNER: Since = Since::valkey(8, 0);
@@ -124,8 +124,7 @@ pub(super) fn offset(call: &CommandCall<'_, '_>, node: PeerIx) -> u64 {
 #[cfg(test)]
 mod tests {
     use crate::lab::{Lab, id};
-    use sim_core::resp::Reply;
-    use sim_core::rules::Version;
+    use sim_core::{Reply, Version};
 
     /// Flattens a reply into a list of strings.
     fn words(reply: &Reply) -> Vec<String> {

@@ -3,12 +3,11 @@
 use std::cmp::Reverse;
 
 use crate::clients::command::cluster::slots;
-use crate::clients::command::error::{CommandResult, keyword, parse_integer};
 use crate::clients::command::{CommandCall, CommandError, diagnostics};
 use sim_core::resp3::Reply;
-use sim_core::rules::Since;
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::{SLOTS, Slot};
+use sim_core::{SLOTS, SharedSort, Since, Slot};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{keyword, parse_integer};
 
 const HAS_MEMORY_STATS: Since = Since::redis(8, 4);
 

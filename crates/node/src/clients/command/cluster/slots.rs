@@ -1,12 +1,11 @@
 //! Subcommands that assign slots (ADDSLOTS, DELSLOTS, FLUSHSLOTS) or inspect their keys (§9.7,
 //! §9.8, §9.12-§9.14).
 
-use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
 use sim_core::resp3::Reply;
-use sim_core::rules::{Rule, Since};
-use sim_core::slot::{Slot, SlotSet};
 use sim_core::text::number;
+use sim_core::{Rule, Since, Slot, SlotSet};
+use sim_store::commands::CommandResult;
 use sim_store::commands::cluster_scan;
 
 const PARSES_ALL_SLOTS_FIRST: Since = Since::redis(7, 0);

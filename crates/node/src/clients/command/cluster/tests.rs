@@ -5,8 +5,7 @@ use crate::effect::Input;
 use crate::lab::{CLIENT, Lab, slot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, MessageType};
-use sim_core::resp::{Reply, args};
-use sim_core::rules::{Defect, Rule, Version};
+use sim_core::{Defect, Reply, Rule, Version, args};
 
 fn formed() -> Lab {
     let mut lab = Lab::formed(3, 1, 5_000);

@@ -4,15 +4,13 @@
 use super::ScriptRequest;
 use crate::Node;
 use crate::clients::client::Block;
-use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, wait};
 use crate::effect::{Effect, LinkId};
 use crate::persistence::storage::LUA_IS_A_MODULE;
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::text::log::Level;
-use sim_core::time::{Millis, Span};
+use sim_core::text::Level;
+use sim_core::{Args, ByRelease, Millis, Since, Span};
+use sim_store::commands::CommandResult;
 
 const SLOW_SCRIPT_TEXT: ByRelease<(&str, &str, &str)> =
     ByRelease(("Lua slow", "SHA1", ""), &[(Since::redis(7, 0), ("Slow", "name", "."))]);

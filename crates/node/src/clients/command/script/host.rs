@@ -14,16 +14,12 @@ use crate::clients::command::{
 };
 use crate::clients::redirect::{self, Redirect};
 use crate::effect::{Ctx, LinkId};
-use sim_core::resp::Args;
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
-use sim_core::slot::Slot;
-use sim_core::text::log::Level;
-use sim_store::keys::library::LibraryFunction;
-use sim_store::script::{
-    self as engine, ScriptCall, ScriptHost, ScriptMode, ScriptRandom, ScriptTermination,
-};
+use sim_core::text::Level;
+use sim_core::{Args, ByRelease, Release, Since, Slot};
+use sim_store::keys::LibraryFunction;
+use sim_store::script as engine;
+use sim_store::script::{ScriptCall, ScriptHost, ScriptMode, ScriptRandom, ScriptTermination};
 
 /// The prefix of slot-related script errors.
 const SLOT_ERROR_PREFIX: ByRelease<&str> =
@@ -458,7 +454,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
 #[cfg(test)]
 mod tests {
     use crate::lab::Lab;
-    use sim_core::resp::{Args, Reply, args};
+    use sim_core::{Args, Reply, args};
 
     fn eval(script: &str) -> Args {
         args(["EVAL", script, "1", "{b}"])
@@ -505,7 +501,7 @@ mod tests {
         const NON_LOCAL: &str = "ERR Attempted to access a non local key";
         for version in ["redis-8.10", "valkey-8.1", "valkey-9.1"] {
             let mut lab = Lab::formed(3, 3, 15_000);
-            lab.set_version(sim_core::rules::Version::named(version).unwrap());
+            lab.set_version(sim_core::Version::named(version).unwrap());
             lab.run(4_000);
             for (node, setup, command, script, usual, on_valkey_9) in [
                 (3, "READONLY", "EVAL", WRITE, "READONLY", NON_LOCAL),

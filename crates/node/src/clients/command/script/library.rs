@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::{ScriptRequest, functions_of, is_valid_name, run, shebang};
-use crate::clients::command::error::{parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, ControlResult};
-use sim_core::text::split_args::split_args;
-use sim_store::keys::library::{FunctionLibrary, LibraryFunction};
+use sim_core::text::split_args;
+use sim_store::commands::error::{parse_integer, text};
+use sim_store::keys::{FunctionLibrary, LibraryFunction};
 
 const BAD_NAME: &str = "ERR Library names can only contain letters, numbers, or underscores(_) and must be at \
                         least one character long";

@@ -20,19 +20,19 @@ pub(super) use library::{fcall, load_library};
 #[cfg(feature = "scripts")]
 use host::{functions_of, run};
 #[cfg(not(feature = "scripts"))]
-use stubs::{check, functions_of, is_name, run};
+use stubs::{check, functions_of, is_valid_name, run};
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, Spec};
+use sim_store::commands::CommandResult;
+use sim_store::commands::error::{parse_integer, text};
 #[cfg(feature = "scripts")]
 use sim_store::script::{check, is_valid_name};
 
 use sim_core::resp3::Reply;
-use sim_core::rules::version::Release;
-use sim_core::rules::{ByRelease, Since};
+use sim_core::{ByRelease, Release, Since};
 use sim_store::keys::digest::of_script;
-use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_store::keys::{Footprint, MemoryUsage};
 
 const DEBUG_TAKES_ENGINE: Since = Since::valkey(9, 1);
 const NO_SCRIPT: ByRelease<&str> = ByRelease(

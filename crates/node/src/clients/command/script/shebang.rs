@@ -2,10 +2,9 @@
 //! `#!lua flags=no-writes`.
 
 use crate::clients::command::CommandError;
-use crate::clients::command::error::text;
-use sim_core::rules::Since;
-use sim_core::rules::version::Release;
-use sim_store::keys::library::LibraryFunction;
+use sim_core::{Release, Since};
+use sim_store::commands::error::text;
+use sim_store::keys::LibraryFunction;
 
 const HAS_SHEBANG: Since = Since::redis(7, 0);
 const HAS_PLUGGABLE_ENGINES: Since = Since::valkey(8, 1);

@@ -2,7 +2,7 @@
 
 use super::ScriptRequest;
 use crate::clients::command::{CommandCall, CommandError, ControlResult};
-use sim_store::keys::library::LibraryFunction;
+use sim_store::keys::LibraryFunction;
 
 /// Accepts every script, because this build has no Lua parser.
 pub(super) fn check(_: &[u8]) -> Result<(), String> {
@@ -10,7 +10,7 @@ pub(super) fn check(_: &[u8]) -> Result<(), String> {
 }
 
 /// Accepts every name, since the library will fail to load anyway.
-pub(super) fn is_name(_: &str) -> bool {
+pub(super) fn is_valid_name(_: &str) -> bool {
     true
 }
 

@@ -1,8 +1,7 @@
 //! Hash field expiry in a cluster.
 
 use crate::lab::Lab;
-use sim_core::resp::Reply;
-use sim_core::rules::Version;
+use sim_core::{Reply, Version};
 
 #[test]
 fn field_expiry_is_replicated_and_deletes_empty_hash() {

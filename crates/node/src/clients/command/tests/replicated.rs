@@ -2,7 +2,7 @@
 
 use crate::effect::{Input, LinkId};
 use crate::lab::{CLIENT, Lab};
-use sim_core::resp::args;
+use sim_core::args;
 
 const READER: LinkId = LinkId(2_000_001);
 

@@ -2,7 +2,7 @@
 
 use crate::effect::{Input, LinkId};
 use crate::lab::{Lab, slot};
-use sim_core::resp::{Reply, args};
+use sim_core::{Reply, args};
 
 const READER: LinkId = LinkId(2_000_001);
 

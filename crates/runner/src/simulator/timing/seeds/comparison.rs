@@ -4,11 +4,11 @@ use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
 
 use crate::record::{Sink, Summary};
 use crate::simulator::timing::replay::Replay;
-use sim_core::rng::Seed;
+use sim_core::Seed;
 use sim_scenario::plan::Plan;
 
 /// Returns the snapshot of the run that a function performs. Snapshots are in a higher module.
-pub type SnapshotFn = fn(&Plan, &mut dyn FnMut(&mut dyn Sink) -> Summary) -> String;
+pub(crate) type SnapshotFn = fn(&Plan, &mut dyn FnMut(&mut dyn Sink) -> Summary) -> String;
 
 #[derive(Clone, Copy)]
 pub(super) struct SeedRuns<'a> {

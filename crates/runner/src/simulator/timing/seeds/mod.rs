@@ -6,9 +6,9 @@ mod causes;
 mod comparison;
 mod waits;
 
-pub use comparison::SnapshotFn;
+pub(crate) use comparison::SnapshotFn;
 use comparison::{SeedComparison, SeedRuns};
-use sim_core::rng::Seed;
+use sim_core::Seed;
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::auto_wait::{self, WAIT};
 use sim_scenario::plan::{Plan, PlannedStep};

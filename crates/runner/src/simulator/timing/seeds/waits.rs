@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::causes::RandomCause;
 use super::comparison::{SeedComparison, SeedRuns};
-use sim_core::rng::Seed;
+use sim_core::Seed;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Step, StepKind};

@@ -4,8 +4,8 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
 use crate::node_directory::NodeDirectory;
-use sim_core::time::Span;
-use sim_engine::network::{NodeNo, Site};
+use sim_core::Span;
+use sim_engine::{NodeNo, Site};
 
 pub(super) const NODES: u32 = 5;
 

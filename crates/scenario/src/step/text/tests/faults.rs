@@ -6,13 +6,10 @@ use proptest::sample::select;
 use crate::step::Pattern;
 use crate::step::faults::MESSAGES;
 use crate::step::text::tests::any::{groups, node, nodes, one_of, some_ways, span, spans, ways};
-use sim_core::time::Time;
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Delay;
-use sim_engine::world::Fault;
-use sim_engine::world::crash_points::{Armed, DeathKind, Point};
-use sim_engine::world::interception::{Interception, MessageMatch};
-use sim_engine::world::schedule::RandomPartitions;
+use sim_core::Time;
+use sim_engine::{
+    Armed, DeathKind, Delay, Fault, Interception, MessageMatch, NodeNo, Point, RandomPartitions,
+};
 use sim_node::Milestone;
 
 pub(super) fn each(nodes: Vec<NodeNo>, fault: impl Fn(NodeNo) -> Fault) -> Vec<Fault> {

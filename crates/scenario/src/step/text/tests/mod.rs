@@ -17,12 +17,8 @@ use crate::query::{ClientQuery, QueryTarget};
 use crate::step::{LetValue, ProcessAction, Selector, WorkloadAssertion, WorkloadOperand};
 use crate::units::SpanRange;
 use crate::words::ArgTemplate;
-use sim_core::rules::Version;
-use sim_engine::invariants::Invariant;
-use sim_engine::network::Site;
-use sim_engine::network::graph::Delay;
-use sim_engine::workload::Counter;
-use sim_engine::world::schedule::Schedule;
+use sim_core::Version;
+use sim_engine::{Counter, Delay, Invariant, Schedule, Site};
 
 use any::{limit, node, nodes, one_of, roster, rosters, span, spans, text};
 use faults::{faults, pattern};
@@ -152,7 +148,7 @@ fn kinds(directory: &NodeDirectory) -> Vec<BoxedStrategy<Step>> {
 fn pod_step() -> impl Strategy<Value = crate::step::PodStep> {
     use crate::step::{Budget, PodAction, PodCount, PodOptions, PodStep, Readiness};
     let actions = select(&[PodAction::Delete, PodAction::Drain, PodAction::RollingRestart][..]);
-    let time = || (1..100_u64).prop_map(sim_core::time::Span::secs);
+    let time = || (1..100_u64).prop_map(sim_core::Span::secs);
     let times = (time(), time(), time(), time(), time());
     (actions, nodes(), one_of(&Readiness::ALL), times, 0..512_u16).prop_map(
         |(action, nodes, readiness, (downtime, grace, loading, probe_period, min_ready), bits)| {
@@ -163,7 +159,7 @@ fn pod_step() -> impl Strategy<Value = crate::step::PodStep> {
                 rewrites_addresses: bits & 64 != 0,
                 is_ordered: bits & 128 != 0,
                 budget: has_budget.then_some(Budget::MinAvailable(PodCount::Percent(bits % 100))),
-                timeout: if has_budget { grace } else { sim_core::time::Span::ZERO },
+                timeout: if has_budget { grace } else { sim_core::Span::ZERO },
                 probe_delay: loading,
                 keeps_volume: bits & 1 != 0,
                 keeps_address: bits & 2 != 0,

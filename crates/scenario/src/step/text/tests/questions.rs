@@ -10,8 +10,8 @@ use crate::condition::{
 use crate::query::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::step::text::tests::any::{NODES, all, node, nodes, one_of, text};
 use crate::words::{ArgTemplate, Word};
-use sim_core::slot::Slot;
-use sim_engine::network::NodeNo;
+use sim_core::Slot;
+use sim_engine::NodeNo;
 
 pub(super) fn comparison() -> impl Strategy<Value = Comparison> {
     one_of(&COMPARISONS)

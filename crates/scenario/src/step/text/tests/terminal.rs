@@ -1,6 +1,6 @@
 //! Strategies for terminal commands.
 
-use sim_engine::network::NodeNo;
+use sim_engine::NodeNo;
 use std::num::NonZeroU32;
 
 use proptest::collection::vec;

@@ -3,13 +3,9 @@
 use std::sync::Arc;
 
 use crate::virtual_time::events::protocol::{LOGGED_RULES, ProtocolMonitor, record_at};
-use sim_core::resp::Args;
-use sim_core::time::Time;
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_engine::world::observe::RecordPayload;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::AdminCommand;
+use sim_core::{Args, Time};
+use sim_engine::{Invariant, NodeNo, RecordPayload};
+use sim_node::{AdminCommand, Notice};
 
 /// A command whose effects no poll is known to include.
 pub(super) struct PendingAdminCommand {

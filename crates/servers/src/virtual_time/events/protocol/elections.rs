@@ -2,15 +2,10 @@
 
 use crate::virtual_time::events::RoleChange;
 use crate::virtual_time::events::protocol::ProtocolMonitor;
-use sim_analysis::server_log::event::LogEvent;
-use sim_core::id::NodeIx;
-use sim_core::rules::majority;
-use sim_core::time::{Millis, Time};
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole, PromotionBasis};
-use sim_node::wire::packet::{Epoch, Packet};
+use sim_analysis::server_log::LogEvent;
+use sim_core::{Millis, NodeIx, Time, majority};
+use sim_engine::{Invariant, NodeNo};
+use sim_node::{AdminCommand, Epoch, NodeRole, Notice, Packet, PromotionBasis};
 
 #[derive(Default)]
 pub(super) struct ObservedElection {

@@ -3,14 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::virtual_time::events::protocol::ProtocolMonitor;
-use sim_core::id::NodeIx;
-use sim_core::rules::{Rule, majority};
-use sim_core::time::{Span, Time};
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole};
-use sim_node::wire::packet::Packet;
+use sim_core::{NodeIx, Rule, Span, Time, majority};
+use sim_engine::{Invariant, NodeNo};
+use sim_node::{Coverage, FailEvidence, NodeRole, Notice, Packet};
 
 /// Valkey rounds the time of a report up to a second, and a node's clock runs ahead within a turn.
 const REPORT_ROUNDING: Span = Span::millis(1_100);

@@ -18,21 +18,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use commands::PendingAdminCommand;
 use elections::ObservedElection;
-use sim_analysis::server_log::event::LogEvent;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::rules::Version;
-use sim_core::slot::SlotSet;
-use sim_core::text::log::Level;
-use sim_core::time::{EventId, Time, Wall};
-use sim_engine::invariants::{Invariant, Report, SampledChecker};
-use sim_engine::network::NodeNo;
-use sim_engine::network::graph::Paths;
-use sim_engine::world::Fault;
-use sim_engine::world::observe::{RecordPayload, WorldRecord};
-use sim_engine::world::view::NodeView;
+use sim_analysis::server_log::LogEvent;
+use sim_core::text::Level;
+use sim_core::{EventId, Ids, NodeIx, SlotSet, Time, Version, Wall};
+use sim_engine::{
+    Fault, Invariant, NodeNo, NodeView, Paths, RecordPayload, Report, SampledChecker, WorldRecord,
+};
 use sim_node::config::{Config, Mode};
-use sim_node::effect::Notice;
-use sim_node::effect::notice::FailEvidence;
+use sim_node::{FailEvidence, Notice};
 
 /// The rules whose checks need a node's log at `loglevel notice`, and its node timeout.
 const LOGGED_RULES: [Invariant; 3] =
@@ -228,7 +221,7 @@ impl ProtocolMonitor {
         self.checker.view().node(node)
     }
 
-    /// Like [`Self::notice`], but also counts towards the coverage of the protocol.
+    /// Like [`Self::record_notice`], but also counts towards the coverage of the protocol.
     fn record_decision(&mut self, node: NodeNo, notice: Notice, uncertain: &[Invariant]) {
         self.decisions.push(notice);
         self.record_notice(node, notice, uncertain);

@@ -1,12 +1,10 @@
 //! Compares the bus packets of a node with its last known table.
 
 use crate::virtual_time::events::protocol::{ProtocolMonitor, TrackingState};
-use sim_core::id::NodeIx;
+use sim_core::NodeIx;
+use sim_engine::NodeNo;
 use sim_engine::codec::bus::decode_known_parts;
-use sim_engine::network::NodeNo;
-use sim_node::effect::notice::NodeRole;
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::{Body, MessageType, Packet};
+use sim_node::{Body, Flags, MessageType, NodeRole, Packet};
 use sim_runner::interpreter::info_field;
 
 impl ProtocolMonitor {

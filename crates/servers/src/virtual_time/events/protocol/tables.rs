@@ -8,15 +8,9 @@ use std::collections::BTreeMap;
 use crate::virtual_time::NodeSnapshot;
 use crate::virtual_time::events::protocol::{LOGGED_RULES, ProtocolMonitor, TrackingState};
 use crate::virtual_time::events::snapshot::ListedTable;
-use sim_core::id::{Ids, NodeIx};
-use sim_core::shared_sort::SharedSort;
-use sim_core::slot::SlotSet;
-use sim_engine::invariants::Invariant;
-use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole, PfailReason};
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::Epoch;
+use sim_core::{Ids, NodeIx, SharedSort, SlotSet};
+use sim_engine::{Invariant, NodeNo};
+use sim_node::{AdminCommand, Epoch, Flags, NodeRole, Notice, PfailReason};
 use sim_scenario::listing::NodeLine;
 
 struct SavedConfig {

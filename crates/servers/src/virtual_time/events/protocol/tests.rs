@@ -5,14 +5,10 @@ use std::sync::Arc;
 
 use super::*;
 use crate::virtual_time::NodeSnapshot;
-use sim_core::resp::{Reply, args};
-use sim_core::slot::Slot;
-use sim_core::time::{Millis, Span};
+use sim_core::{Millis, Reply, Slot, Span, args};
+use sim_engine::Violation;
 use sim_engine::codec::bus::encode;
-use sim_engine::invariants::Violation;
-use sim_node::wire::flags::Flags;
-use sim_node::wire::packet::{Epoch, MessageType, Packet, PacketPool};
-use sim_node::wire::section::Gossip;
+use sim_node::{Epoch, Flags, Gossip, MessageType, Packet, PacketPool};
 
 const NONE: [&str; 0] = [];
 

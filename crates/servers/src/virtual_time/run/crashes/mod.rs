@@ -9,17 +9,14 @@ use crate::process::lockstep::ServerExit;
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::run::written_keys::has_word_at;
 use sanitizer::{SanitizerReport, reporting_tool};
-use sim_core::resp::Args;
-use sim_core::rng::Seed;
-use sim_core::time::{Span, Time};
-use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, ProcessStatus};
+use sim_core::{Args, Seed, Span, Time};
+use sim_engine::{Fault, NodeNo, ProcessStatus};
+use sim_runner::Ending;
 use sim_runner::log_line::{LogLevel, LogRole, parse as parse_line};
-use sim_runner::record::Ending;
+use sim_scenario::ByteSpan;
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::durations::human_readable;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::ByteSpan;
-use sim_scenario::units::human_readable;
 
 const REPORT_START: &str = "BUG REPORT START";
 /// How long a server may take to write its crash report, in virtual time.
@@ -301,7 +298,7 @@ pub(super) fn outcome(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_core::resp::args;
+    use sim_core::args;
 
     #[test]
     fn a_crash_is_recognised_in_the_log() {
