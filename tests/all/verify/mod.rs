@@ -112,7 +112,8 @@ fn scenario_that_needs_the_wall_clock_falls_back_to_it() {
 fn nothing_is_left_running_if_the_program_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let pid_file = dir.path().join("pid");
-    let server = mock_server(&dir, r#"echo $$ >"${0%/*}/pid"; exec sleep 300"#);
+    // Several servers start, so each appends its line rather than truncating the file.
+    let server = mock_server(&dir, r#"echo $$ >>"${0%/*}/pid"; exec sleep 300"#);
     let mut program = sim_command()
         .args(["verify", "@master_dies", "--backend=wall-clock", "--server"])
         .arg(&server)
@@ -121,7 +122,10 @@ fn nothing_is_left_running_if_the_program_is_killed() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let pid = || fs::read_to_string(&pid_file).ok()?.trim().parse().ok().and_then(Pid::from_raw);
+    let pid = || {
+        let text = fs::read_to_string(&pid_file).ok()?;
+        Pid::from_raw(text.split_once('\n')?.0.parse().ok()?)
+    };
     wait_until("a server is started", || pid().is_some());
     let pid = pid().unwrap();
     program.kill().unwrap();
