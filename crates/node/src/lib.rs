@@ -60,7 +60,7 @@ pub use crate::effect::key_log::{DropCause, KeyEvent, KeyLog, KeyName, WriteOrig
 pub use crate::effect::memory::{ByteSize, DEFAULT_MEMORY_BUDGET, MemoryExceeded, MemoryLedger};
 pub use crate::effect::notice::{
     AdminCommand, ClusterSettings, Coverage, FailEvidence, ManualFailoverKind, ManualFailoverStage,
-    NodeRole, PfailReason, PromotionBasis, SwitchCause, VoteDenial,
+    NodeRole, PfailReason, PromotionBasis, SwitchCause, SyncFailure, VoteDenial,
 };
 pub use crate::effect::prediction::{PredictedChange, PredictedWrite, PredictionRequests};
 pub use crate::effect::{

@@ -3,13 +3,15 @@
 //! Runs are deterministic, so the evidence comes from replays, once there is an error to show.
 
 use crate::report::why::WhyReport;
-use crate::trace::Trace;
+use crate::trace::format::DisplayNames;
 use crate::trace::why::{
-    Answer, Question, Subject, answer, explain_final_obstacle, explain_missing_failover,
+    Answer, MASTER_LINK, Question, Subject, answer, explain_final_obstacle,
+    explain_missing_failover,
 };
+use crate::trace::{Trace, describe_sync_failure};
 use crate::traffic::audited_trace;
 use sim_core::{Seed, Span, Time};
-use sim_engine::Counter;
+use sim_engine::{Counter, NodeNo};
 use sim_runner::report::Width;
 use sim_runner::{
     EarlyStep, Ending, FailedAssertion, LateResult, Options, Silence, TransientFailure,
@@ -62,6 +64,8 @@ pub fn describe_run(plan: &Plan, seed: Seed, width: Width) -> String {
         && (answer.reason.is_some() || !answer.chain.is_empty())
     {
         text += &WhyReport { question: "", answer: &answer }.summary("cause: ", width);
+    } else {
+        text += &describe_failed_syncs(plan, &assertion, width);
     }
     if may_be_redirected_to_dead_node(&assertion) {
         let retries = "if a redirection leads to a dead node, the step retries for about 5s and \
@@ -72,6 +76,31 @@ pub fn describe_run(plan: &Plan, seed: Seed, width: Width) -> String {
         text += &width.wrap_hanging("hint: ", &describe_missing_wait(plan, &assertion, early));
     } else if let Some(late_result) = assertion.late_result {
         text += &width.wrap_hanging("note: ", &advice(&assertion, late_result));
+    }
+    text
+}
+
+/// Returns a line for each reason why replicas could not sync when the assertion failed. It is the
+/// cause if the assertion is about the link of such a replica, and otherwise only a note.
+fn describe_failed_syncs(plan: &Plan, assertion: &FailedAssertion, width: Width) -> String {
+    let mut awaited: &[NodeNo] = &[];
+    if let Step::ExpectReply(query) | Step::WaitReply(query, _) = &assertion.step.step
+        && query.field.as_deref() == Some(MASTER_LINK)
+        && let QueryTarget::Nodes(nodes) = &query.target
+    {
+        awaited = nodes;
+    }
+
+    let names = DisplayNames::with_prefix(&plan.roster);
+    let mut remaining = assertion.sync_failures.clone();
+    let mut text = String::new();
+    while let Some(&(_, failure)) = remaining.first() {
+        let alike = remaining.extract_if(.., |&mut (_, other)| other == failure);
+        let replicas = Vec::from_iter(alike.map(|(replica, _)| replica));
+        let is_cause = replicas.iter().any(|replica| awaited.contains(replica));
+        let line =
+            format!("{} could not sync: {}", names.list(&replicas), describe_sync_failure(failure));
+        text += &width.wrap_hanging(if is_cause { "cause: " } else { "note: " }, &line);
     }
     text
 }

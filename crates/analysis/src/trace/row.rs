@@ -3,7 +3,7 @@
 use crate::trace::Observation;
 use sim_core::{Millis, SlotSet};
 use sim_engine::{Fault, NodeNo};
-use sim_node::{AdminCommand, Coverage, Epoch, VoteDenial};
+use sim_node::{AdminCommand, Coverage, Epoch, SyncFailure, VoteDenial};
 
 /// The content of a timeline row. Nodes are listed in the order in which they acted.
 #[derive(Debug, Clone, PartialEq)]
@@ -121,6 +121,8 @@ pub enum RowContent {
     },
     /// Nodes start replicating a different master.
     MasterChanged(Vec<NodeNo>, NodeNo),
+    /// The syncs of replicas start to fail.
+    SyncFailed(Vec<NodeNo>, SyncFailure),
     /// A replica migrates to an orphaned master.
     ReplicaMigrated {
         node: NodeNo,
@@ -243,6 +245,7 @@ impl RowContent {
             RowContent::ElectionExpired { .. } => "gives-up",
             RowContent::Promoted { .. } => "takes-over",
             RowContent::MasterChanged(..) => "follows",
+            RowContent::SyncFailed(..) => "fails-to-sync",
             RowContent::ReplicaMigrated { .. } => "migrates",
             RowContent::FailCleared { .. } => "clears",
             RowContent::WritesPaused(..) => "yields",

@@ -45,7 +45,7 @@ use crate::world::observe::ServiceUpdate;
 use crate::world::observe::{Fault, Observer, RecordPayload, Subscription, WorldRecord};
 use sim_core::{Ids, Millis, NodeIx, Owners, Timing};
 use sim_node::config::Mode;
-use sim_node::{ClusterSettings, Epoch, NodeRole, Notice};
+use sim_node::{ClusterSettings, Epoch, NodeRole, Notice, SyncFailure};
 
 /// The state of every node, reconstructed from the records of a run.
 #[derive(Debug, Clone, Default)]
@@ -77,6 +77,7 @@ pub struct NodeView {
     current_epoch: Epoch,
     slots: Owners<NodeIx>,
     master_link: bool,
+    sync_failure: Option<SyncFailure>,
     settings: Option<ClusterSettings>,
 }
 
@@ -240,6 +241,7 @@ impl NodeView {
             current_epoch: Epoch(0),
             slots: Owners::new(),
             master_link: false,
+            sync_failure: None,
             settings: None,
         }
     }
@@ -302,6 +304,7 @@ impl NodeView {
             // The node's own state.
             Notice::State { ok, .. } => self.state_ok = ok,
             Notice::MasterLink { up } => self.master_link = up,
+            Notice::SyncFailure(failure) => self.sync_failure = failure,
             Notice::Settings(settings) => self.settings = Some(settings),
 
             // The effects of these events arrive as separate view change notices.
@@ -450,6 +453,12 @@ impl NodeView {
     #[must_use]
     pub fn master_link(&self) -> bool {
         self.master_link
+    }
+
+    /// Returns the reason why the node's syncs with its master fail, if retries cannot help.
+    #[must_use]
+    pub fn sync_failure(&self) -> Option<SyncFailure> {
+        self.sync_failure
     }
 
     /// Returns the node's `cluster-node-timeout`.

@@ -184,6 +184,9 @@ pub enum Notice {
     CurrentEpoch(Epoch),
     /// The replication link to the master went up or down (`master_link_status`, A.1).
     MasterLink { up: bool },
+    /// The reason why this replica's syncs fail has changed. `None` means that an attempt has got
+    /// past the earlier failure, or that the node no longer replicates that master.
+    SyncFailure(Option<SyncFailure>),
     /// The cluster-related configuration changed.
     Settings(ClusterSettings),
     /// The process was stopped or blocked for this long.
@@ -211,6 +214,7 @@ impl Notice {
                 | Notice::ConfigEpoch { .. }
                 | Notice::CurrentEpoch(_)
                 | Notice::MasterLink { .. }
+                | Notice::SyncFailure(_)
                 | Notice::Settings(_)
                 | Notice::Stalled(_)
                 | Notice::DebugSleep(_)
@@ -428,6 +432,40 @@ pub enum ManualFailoverStage {
     CatchingUp,
     /// The replica had not won the election.
     Election,
+}
+
+/// A reason why a sync fails, and will fail again until an operator intervenes. It never contains a
+/// password.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SyncFailure {
+    /// The master requires authentication, and `masterauth` is not set.
+    PasswordMissing,
+    /// The master rejects `masterauth` for its default user.
+    PasswordRejected,
+    /// The master rejects `masteruser` with `masterauth`.
+    UserRejected,
+    /// `masterauth` is set, but the master's default user has no password.
+    PasswordNotWanted,
+    /// The replica does not accept the version of the master's RDB.
+    RdbVersion(u16),
+    /// The replica does not know the `VALKEY` signature of the master's RDB.
+    RdbSignature,
+    /// The master's RDB, which has this version, contains a type that the replica does not know.
+    RdbType(u16),
+}
+
+impl SyncFailure {
+    /// Returns true if the replica's credentials do not fit its master.
+    #[must_use]
+    pub const fn is_authentication(self) -> bool {
+        matches!(
+            self,
+            SyncFailure::PasswordMissing
+                | SyncFailure::PasswordRejected
+                | SyncFailure::UserRejected
+                | SyncFailure::PasswordNotWanted
+        )
+    }
 }
 
 /// The reason why a node switches to another master. In Valkey, it determines whether the node

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use crate::Node;
-use crate::clients::command::NOT_AUTHENTICATED;
+use crate::clients::command::{NO_PASSWORD_CONFIGURED, NOT_AUTHENTICATED};
 use crate::config::Config;
+use crate::effect::notice::SyncFailure;
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
 use crate::replication::downstream::WRONG_MASTER_ERROR;
 use crate::replication::upstream::{HandshakeStep, MasterLinkState, link_error_text};
@@ -235,6 +236,14 @@ impl Node {
             ReplMessage::Error(error) => {
                 let master = self.master_term().upper;
                 warning!(self, ctx, "Unable to AUTH to {master}: -{error}");
+
+                let has_user = self.config.get("masteruser").is_some_and(|user| !user.is_empty());
+                let failure = match *error {
+                    NO_PASSWORD_CONFIGURED => SyncFailure::PasswordNotWanted,
+                    _ if has_user => SyncFailure::UserRejected,
+                    _ => SyncFailure::PasswordRejected,
+                };
+                self.set_sync_failure(ctx, Some(failure));
                 self.close_upstream(ctx);
             }
             _ => {}
@@ -332,6 +341,14 @@ impl Node {
         let supports_channel = self.config.version.release().has_rdb_channel();
         let has_channel = step == HandshakeStep::RdbChannel;
 
+        // Any reply but an error shows that the master has accepted the connection's credentials.
+        let is_authenticated = !matches!(reply, ReplMessage::Error(_));
+        if is_authenticated
+            && self.replication.sync_failure.is_some_and(SyncFailure::is_authentication)
+        {
+            self.set_sync_failure(ctx, None);
+        }
+
         match *reply {
             ReplMessage::Continue(id) => self.continue_stream(ctx, link, id),
             ReplMessage::FullResync(position) => self.await_rdb(ctx, link, position, has_channel),
@@ -347,6 +364,7 @@ impl Node {
                 notice!(self, ctx, "Retrying with SYNC...");
                 let master = self.master_term().upper;
                 warning!(self, ctx, "{master} aborted replication with an error: {error}");
+                self.set_sync_failure(ctx, Some(SyncFailure::PasswordMissing));
                 self.close_upstream(ctx);
             }
             ReplMessage::Error(error) => {
@@ -414,6 +432,7 @@ impl Node {
             self.drop_replicas(ctx);
         }
 
+        self.set_sync_failure(ctx, None);
         self.mark_upstream_connected(link, ReplicationPosition { id, offset: cached.offset });
         let master = self.master_term().title;
         self.log_sync(ctx, format_args!("{master} accepted a Partial Resynchronization."));

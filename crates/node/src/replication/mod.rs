@@ -43,6 +43,7 @@ use crate::bus::ReplicationStatus;
 use crate::clients::client::Registration;
 use crate::clients::command::propagate::MultiState;
 use crate::effect::LinkId;
+use crate::effect::notice::SyncFailure;
 use crate::replication::download::FinishedDownload;
 use crate::replication::downstream::Replica;
 use crate::replication::follow::StreamBuffer;
@@ -69,6 +70,8 @@ pub struct Replication {
     has_synced: bool,
     /// True if the replication offset came from a previous master (`zero-offset-until-synced`).
     has_stale_offset: bool,
+    /// The reason why the syncs with the current master fail. Only observers read this.
+    pub sync_failure: Option<SyncFailure>,
     /// The replication position when the master link was lost. It is kept for a partial resync.
     cached_master: Option<ReplicationPosition>,
     /// The replication IDs, offset and backlog.
@@ -118,6 +121,7 @@ impl Replication {
             has_synced: false,
             has_dropped_writes: false,
             has_stale_offset: false,
+            sync_failure: None,
             cached_master: None,
             history: ReplicationHistory::new(&mut rng),
             pending_replicas: BTreeMap::new(),

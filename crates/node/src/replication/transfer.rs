@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
+use crate::effect::notice::SyncFailure;
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::persistence::storage::CLEANING_LOG_LINE;
 use crate::replication::upstream::MasterLinkState;
@@ -190,7 +191,10 @@ impl Node {
         }
 
         match format_check {
-            Ok(()) => self.begin_resync_load(ctx, link, position, dump, parts_received),
+            Ok(()) => {
+                self.set_sync_failure(ctx, None);
+                self.begin_resync_load(ctx, link, position, dump, parts_received);
+            }
             Err(error) => self.fail_load(ctx, error, is_diskless),
         }
     }
@@ -206,6 +210,13 @@ impl Node {
             ctx,
             "Failed trying to load the {master} synchronization DB from {source}, check server logs."
         );
+
+        let failure = match error {
+            LoadError::Signature => SyncFailure::RdbSignature,
+            LoadError::Version(version) => SyncFailure::RdbVersion(version),
+            LoadError::Type(version) => SyncFailure::RdbType(version),
+        };
+        self.set_sync_failure(ctx, Some(failure));
 
         let failed_before_flush =
             error.is_in_header() && CHECKS_HEADER_BEFORE_FLUSH.is_in(self.config.version.release());

@@ -2,6 +2,7 @@
 //! A.5-A.10).
 
 use crate::Node;
+use crate::effect::notice::{Notice, SyncFailure};
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
 use crate::persistence::loading::DeferredLinkEvent;
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
@@ -161,6 +162,9 @@ impl Node {
         history: HistoryPolicy,
     ) {
         let was_master = self.replication.master.is_none();
+        if self.replication.master != Some(master) {
+            self.set_sync_failure(ctx, None);
+        }
 
         // Clear the master's address before dropping the old link. This prevents a reconnect. It
         // also makes the log lines use the master role character, as in Redis (§13.1).
@@ -213,6 +217,7 @@ impl Node {
             return;
         }
         self.replication.master = None;
+        self.set_sync_failure(ctx, None);
 
         // Redis caches the master and then immediately discards it, and both steps are logged. Any
         // unfinished sync is aborted afterwards.
@@ -269,6 +274,14 @@ impl Node {
         ctx.out.effects.push(Effect::ReplConnect { link, to });
         self.replication.upstream = MasterLinkState::Connecting { link, last_io: self.unix_now() };
         notice!(self, ctx, "{master} <-> REPLICA sync started");
+    }
+
+    /// Records why the syncs fail. A replica retries every second, so only changes are reported.
+    pub(super) fn set_sync_failure(&mut self, ctx: &mut Ctx<'_>, failure: Option<SyncFailure>) {
+        if self.replication.sync_failure != failure {
+            self.replication.sync_failure = failure;
+            ctx.out.view_notice(|| Notice::SyncFailure(failure));
+        }
     }
 
     /// Aborts the current sync attempt and reconnects immediately (A.4).

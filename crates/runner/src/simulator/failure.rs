@@ -14,6 +14,7 @@ use crate::simulator::timing::{StepResults, WaitEdits};
 use crate::simulator::view::WorldView;
 use sim_core::{NodeId, Seed, Slot, Span, Time};
 use sim_engine::{NodeNo, Simulation};
+use sim_node::SyncFailure;
 use sim_scenario::condition::{ClusterInfoState, Condition};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::query::{ClientQuery, QueryTarget};
@@ -46,6 +47,8 @@ pub struct FailedAssertion {
     pub early_steps: Vec<EarlyStep>,
     /// The ID of each node at the time of the failure.
     pub ids: Vec<Option<NodeId>>,
+    /// The running replicas whose syncs were failing at that time.
+    pub sync_failures: Vec<(NodeNo, SyncFailure)>,
 }
 
 /// The result of waiting for a condition after its step has failed.
@@ -92,6 +95,14 @@ impl FailedAssertion {
         let ids =
             plan.roster.all().map(|node| WorldView(&runner.simulation.world).id(node)).collect();
 
+        let mut sync_failures = Vec::new();
+        for node in plan.roster.all() {
+            let Some(running) = runner.simulation.world.node(node) else { continue };
+            if let Some(failure) = running.replication.sync_failure {
+                sync_failures.push((node, failure));
+            }
+        }
+
         last_event.set(2 * runner.simulation.world.stats().events + BASE_EVENT_BUDGET);
         runner.pacer = Some(&mut stop_after_last_event);
         // Waiting longer is pointless for an `expect … for` that held at first.
@@ -109,6 +120,7 @@ impl FailedAssertion {
             late_result,
             early_steps,
             ids,
+            sync_failures,
         })
     }
 }

@@ -46,6 +46,10 @@ pub(super) enum Fact {
     ManualElection(NodeNo),
     /// The node decided to replicate another master.
     MasterSwitched(NodeNo),
+    /// The node's replication link went up or down.
+    MasterLinkChanged(NodeNo),
+    /// The node's syncs started to fail.
+    SyncFailed(NodeNo),
     /// The node found another ID at the peer's address.
     AddressLost(NodeNo, NodeIx),
     /// The node removed the peer from its table.
@@ -253,6 +257,8 @@ fn notice_facts(trace: &Trace<'_>, view: &View, node: NodeNo, notice: Notice) ->
         Notice::ManualFailover(_) => vec![Fact::ManualFailover(node)],
         Notice::ManualElection => vec![Fact::ManualElection(node)],
         Notice::MasterSwitched(_) => vec![Fact::MasterSwitched(node)],
+        Notice::MasterLink { .. } => vec![Fact::MasterLinkChanged(node)],
+        Notice::SyncFailure(Some(_)) => vec![Fact::SyncFailed(node)],
         Notice::AddressLost { peer, .. } => vec![Fact::AddressLost(node, peer)],
         Notice::Forgotten(peer) => vec![Fact::PeerForgotten(node, peer)],
         Notice::AdminCommandReceived(AdminCommand::Reset) => {

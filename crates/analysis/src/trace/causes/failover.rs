@@ -26,6 +26,7 @@ impl CauseTracer<'_> {
                 if let Some(master) = self.master_node(node) {
                     causes.extend(self.cause_of_timeout(node, master, Time::ZERO));
                 }
+                causes.extend(self.ongoing_sync_failure(node));
                 causes
             }
 
@@ -92,6 +93,12 @@ impl CauseTracer<'_> {
             causes.extend(self.cause_of_timeout(node, master, since));
         }
         causes
+    }
+
+    /// Returns the event since which a replica's syncs have been failing, if they are.
+    fn ongoing_sync_failure(&self, replica: NodeNo) -> Option<usize> {
+        self.view.node(replica).sync_failure()?;
+        self.facts.last(Fact::SyncFailed(replica))
     }
 
     pub(super) fn master_node(&self, replica: NodeNo) -> Option<NodeNo> {

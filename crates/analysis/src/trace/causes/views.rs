@@ -71,6 +71,12 @@ impl CauseTracer<'_> {
                         .chain([Fact::OwnConfigChanged(node), Fact::StartedOrResumed(node)]),
                 )
             }
+            // The settings that are at fault only matter once the replica has to connect again.
+            Notice::SyncFailure(Some(_)) => facts.latest_of([
+                Fact::StartedOrResumed(node),
+                Fact::MasterSwitched(node),
+                Fact::MasterLinkChanged(node),
+            ]),
             Notice::MasterLink { up: false } => match self.view.node(node).role() {
                 NodeRole::Replica(Some(master)) => self
                     .node_with_id(master)

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::trace::Rescheduling;
 use crate::trace::format::{millis, slots, slots_phrase, verb};
 use crate::trace::formatter::EventFormatter;
 use crate::trace::row::{MasterCount, RowContent, StartKind};
+use crate::trace::{Rescheduling, describe_sync_failure};
 use sim_core::{Millis, SlotSet};
 use sim_engine::NodeNo;
 use sim_node::{AdminCommand, Coverage, VoteDenial};
@@ -117,6 +117,10 @@ impl EventFormatter<'_> {
                 1 => format!("{} becomes a replica of {}", list(nodes), self.name(*master)),
                 _ => format!("{} become replicas of {}", list(nodes), self.name(*master)),
             },
+            RowContent::SyncFailed(nodes, failure) => {
+                let fail = verb(nodes.len(), "fails", "fail");
+                format!("{} {fail} to sync: {}", list(nodes), describe_sync_failure(*failure))
+            }
             RowContent::ReplicaMigrated { node, from, to } => format!(
                 "{} migrates from {} to the orphaned master {}",
                 self.name(*node),

@@ -3,8 +3,8 @@
 use crate::trace::causes::NoReplyCause;
 use crate::trace::format::{DisplayNames, duration, millis, verb};
 use crate::trace::formatter::has_never_connected;
-use crate::trace::service_text;
 use crate::trace::shard::{PhaseKind, QuorumCount};
+use crate::trace::{describe_sync_failure, service_text};
 use sim_engine::{NodeNo, SlotService};
 use sim_node::UnavailableCause;
 
@@ -65,6 +65,11 @@ impl PhaseKind {
             | PhaseKind::RejoinDelay { scales_with_timeout, .. } => {
                 scales_with_timeout.then_some(NODE_TIMEOUT)
             }
+            PhaseKind::DataTooOld { sync_failure: Some(failure), .. }
+                if failure.is_authentication() =>
+            {
+                Some("masterauth")
+            }
             PhaseKind::DataTooOld { .. } => Some("cluster-replica-validity-factor"),
             PhaseKind::FailoverDisabled { .. } => Some("cluster-replica-no-failover"),
             PhaseKind::Unassigned { .. } => Some("cluster-require-full-coverage"),
@@ -120,6 +125,11 @@ impl PhaseKind {
             PhaseKind::ClockSetBack { node } => {
                 format!("the clock of {} had gone back, which prolonged the timeouts", name(node))
             }
+            PhaseKind::DataTooOld { replica, sync_failure: Some(failure), .. } => format!(
+                "{} could not sync, and so could not start an election: {}",
+                name(replica),
+                describe_sync_failure(failure)
+            ),
             PhaseKind::DataTooOld { replica, age, .. } if has_never_connected(age) => {
                 format!("{} had not synced, and so could not start an election", name(replica))
             }
@@ -345,16 +355,30 @@ impl PhaseKind {
                 name(master),
                 silence.clause(name(master))
             ),
-            PhaseKind::DataTooOld { replica, age, .. } if has_never_connected(age) => {
-                format!("{} had not synced since it started or got this master", actor(replica))
+            PhaseKind::DataTooOld { replica, age, sync_failure, .. }
+                if has_never_connected(age) =>
+            {
+                let mut text = format!(
+                    "{} had not synced since it started or got this master",
+                    actor(replica)
+                );
+                if let Some(failure) = sync_failure {
+                    text += &format!(": {}", describe_sync_failure(failure));
+                }
+                text
             }
-            PhaseKind::DataTooOld { replica, age, limit } => {
+            PhaseKind::DataTooOld { replica, age, limit, sync_failure } => {
                 let data = if Some(replica) == subject {
                     "its data".to_owned()
                 } else {
                     format!("{}'s data", name(replica))
                 };
-                format!("{data} was {} old, and the limit is {}", millis(age), millis(limit))
+                let mut text =
+                    format!("{data} was {} old, and the limit is {}", millis(age), millis(limit));
+                if let Some(failure) = sync_failure {
+                    text += &format!("; it could not resync: {}", describe_sync_failure(failure));
+                }
+                text
             }
             PhaseKind::FailoverDisabled { replica } => {
                 format!("{} is configured not to fail over", actor(replica))

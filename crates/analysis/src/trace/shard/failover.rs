@@ -155,7 +155,7 @@ impl TraceCursor<'_> {
         let is_due = |event: &&TraceEvent| event.at <= marked + self.slack(replica);
         let decision = last.or(self.next(SeriesKey::Elections(replica)).filter(is_due));
         let Some(Notice::DataTooOld { age, max_age }) = notice_of(decision) else { return None };
-        Some(PhaseKind::data_too_old(replica, age, max_age, view.node_timeout()))
+        Some(PhaseKind::data_too_old(replica, age, max_age, view))
     }
 
     /// Returns a wait if so many voters have forgotten the master that no quorum knows it.

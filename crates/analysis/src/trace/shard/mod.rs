@@ -17,8 +17,8 @@ pub(super) use cursor::TraceCursor;
 pub(super) use episodes::{Failover, FailoverKind, FailureEpisode, FailureHistory};
 
 use sim_core::{Millis, NodeIx, Slot, Span, Time, majority};
-use sim_engine::{NEVER, NodeNo, SlotService};
-use sim_node::{PauseReason, UnavailableCause};
+use sim_engine::{NEVER, NodeNo, NodeView, SlotService};
+use sim_node::{PauseReason, SyncFailure, UnavailableCause};
 
 use crate::trace::causes::NoReplyCause;
 use crate::trace::format::ShortNodeList;
@@ -176,6 +176,8 @@ pub enum PhaseKind {
         /// The time since the last contact with the master, when the replica checked it.
         age: Millis,
         limit: Millis,
+        /// The reason why the replica could not get newer data, if retries could not help.
+        sync_failure: Option<SyncFailure>,
     },
     FailoverDisabled {
         replica: NodeNo,
@@ -261,9 +263,16 @@ impl PhaseKind {
         replica: NodeNo,
         age: Millis,
         allowed: Millis,
-        timeout: Millis,
+        view: &NodeView,
     ) -> PhaseKind {
-        PhaseKind::DataTooOld { replica, age: age + timeout, limit: allowed + timeout }
+        let timeout = view.node_timeout();
+        let sync_failure = view.sync_failure();
+        PhaseKind::DataTooOld {
+            replica,
+            age: age + timeout,
+            limit: allowed + timeout,
+            sync_failure,
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use crate::trace::operations::{ClusterChange, NodeChange, UnfinishedOperation};
 use crate::trace::shard::{FailoverKind, PhaseKind, QuorumCount};
 use sim_core::{Defect, SlotSet, Span, Time};
 use sim_engine::{NodeNo, Site};
-use sim_node::Access;
+use sim_node::{Access, SyncFailure};
 use sim_runner::FailedStep;
 
 #[derive(Debug, Clone)]
@@ -93,6 +93,8 @@ pub(super) enum SummaryFact<'s> {
     UnaffectedSlots(u16),
     NoTimeout,
     NoFailover,
+    /// The replicas had not synced again when the run ended, or when they were promoted.
+    SyncFailed(Vec<NodeNo>, SyncFailure),
     BriefDowntime,
     SeveralClusters,
     SplitBrain,

@@ -22,8 +22,10 @@ use crate::trace::operations::ClusterChange;
 use crate::trace::operations::NodeChange::{Demoted, Started};
 use crate::trace::phases::{Outage, PhaseKind};
 use crate::trace::summary::fact::{SummaryFact, TimedFact};
-use crate::trace::{Trace, data_loss};
+use crate::trace::{FailedSync, FailedSyncEnd, Trace, data_loss};
 use sim_core::{Defect, SharedSort, Span};
+use sim_engine::NodeNo;
+use sim_node::SyncFailure;
 use sim_scenario::durations::seconds;
 
 /// The range of the number of events in an opening. It has as many as fit into `CHARS_MAX`.
@@ -144,7 +146,7 @@ fn final_facts<'s>(
     outages: &[Outage],
     events: &[TimedFact<'_>],
 ) -> Vec<SummaryFact<'s>> {
-    let mut facts = Vec::new();
+    let mut facts = failed_sync_facts(trace, events);
     if outages.last().is_some_and(|outage| outage.is_ongoing) {
         facts.extend(service::unannounced_promotion(trace));
     }
@@ -189,6 +191,29 @@ fn final_facts<'s>(
         facts.push(SummaryFact::OpenSlots);
     }
     facts
+}
+
+/// Returns a fact for each reason why replicas never synced again, unless an obstacle states it.
+fn failed_sync_facts(trace: &Trace<'_>, events: &[TimedFact<'_>]) -> Vec<SummaryFact<'static>> {
+    let mut groups: Vec<(Vec<NodeNo>, SyncFailure)> = Vec::new();
+    for FailedSync { replica, failure, end, .. } in trace.failed_syncs() {
+        let is_obstacle = events.iter().any(|timed| match timed.fact {
+            SummaryFact::Obstacle(PhaseKind::DataTooOld {
+                replica: other, sync_failure, ..
+            }) => other == replica && sync_failure == Some(failure),
+            _ => false,
+        });
+        if is_obstacle || matches!(end, FailedSyncEnd::Ended(_)) {
+            continue;
+        }
+        match groups.iter_mut().find(|(_, other)| *other == failure) {
+            Some((replicas, _)) if replicas.contains(&replica) => {}
+            Some((replicas, _)) => replicas.push(replica),
+            None => groups.push((vec![replica], failure)),
+        }
+    }
+    let facts = groups.into_iter();
+    facts.map(|(replicas, failure)| SummaryFact::SyncFailed(replicas, failure)).collect()
 }
 
 fn has_several_clusters(trace: &Trace<'_>) -> bool {

@@ -6,7 +6,7 @@ use crate::trace::shard::{FailoverKind, QuorumCount};
 use crate::trace::summary::fact::{ClientScope, OutageEnd, SummaryFact, TimedFact};
 use crate::trace::summary::{format_duration, phrases};
 use crate::trace::timeline::annotations::TimelineAnnotations;
-use crate::trace::{Trace, data_loss, service_text};
+use crate::trace::{Trace, data_loss, describe_sync_failure, service_text};
 use sim_core::{SLOTS, SlotSet, Span, Time};
 use sim_engine::{LONG_STALL, NodeNo};
 use sim_node::{Access, ManualFailoverKind};
@@ -220,6 +220,9 @@ impl<'a> FactPrinter<'a> {
             }
             SummaryFact::NoTimeout => "no node timed out on a peer (cluster-node-timeout)".into(),
             SummaryFact::NoFailover => "no failover happened".into(),
+            SummaryFact::SyncFailed(nodes, failure) => {
+                format!("{} could not sync: {}", names.list(nodes), describe_sync_failure(*failure))
+            }
             SummaryFact::BriefDowntime => {
                 return FactText::Sentences(Some(service_text::summary(&trace.service.clients)));
             }

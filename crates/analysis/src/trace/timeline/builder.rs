@@ -389,6 +389,7 @@ impl<'s> TimelineBuilder<'s> {
                 }
                 Some(RowContent::MasterChanged(vec![node], trace.node(master)?))
             }
+            Notice::SyncFailure(failure) => Some(RowContent::SyncFailed(vec![node], failure?)),
             Notice::WritesPaused(to) => Some(RowContent::WritesPaused(node, trace.node(to)?)),
 
             // The row for the promotion already covers these slots.

@@ -32,7 +32,8 @@ pub(crate) enum CellLabel {
     ClusterDown,
     /// Enters `cluster_state:ok`.
     ClusterOk,
-    /// The node refuses a vote or a command, is ineligible for failover, or fails to import slots.
+    /// The node refuses a vote or a command, is ineligible for failover, or fails to sync or to
+    /// import slots.
     Refusal,
     Votes,
     /// The node starts replicating a different master.
@@ -190,6 +191,7 @@ pub(super) fn cell_labels(content: &RowContent) -> Vec<(NodeNo, CellLabel)> {
         RowContent::ElectionExpired { nodes, .. } => each_node(nodes, CellLabel::ElectionLost),
         RowContent::Promoted { node, .. } => vec![(*node, CellLabel::Promoted)],
         RowContent::MasterChanged(nodes, _) => each_node(nodes, CellLabel::MasterChanged),
+        RowContent::SyncFailed(nodes, _) => each_node(nodes, CellLabel::Refusal),
         RowContent::ReplicaMigrated { node, .. } => vec![(*node, CellLabel::MasterChanged)],
         RowContent::FailCleared { nodes, .. } => each_node(nodes, CellLabel::FailCleared),
         RowContent::WritesPaused(node, _) => vec![(*node, CellLabel::WritesPaused)],

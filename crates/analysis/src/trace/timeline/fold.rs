@@ -129,6 +129,11 @@ impl RowContent {
             ) if *master == new_master => {
                 extend_unique(nodes, more);
             }
+            (RowContent::SyncFailed(nodes, failure), RowContent::SyncFailed(more, new_failure))
+                if *failure == new_failure =>
+            {
+                extend_unique(nodes, more);
+            }
             (
                 RowContent::FailCleared { nodes, peers },
                 RowContent::FailCleared { nodes: new_nodes, peers: new_peers },

@@ -9,10 +9,10 @@ use sim_engine::NodeNo;
 use sim_scenario::query::QueryTarget;
 
 /// The INFO field that shows whether a replica is connected to its master.
-pub(super) const MASTER_LINK: &str = "master_link_status";
+pub(crate) const MASTER_LINK: &str = "master_link_status";
 
 /// Returns the queried node if the subject is the `master_link_status` of a single node.
-fn master_link_owner(subject: &Subject) -> Option<NodeNo> {
+pub(super) fn master_link_owner(subject: &Subject) -> Option<NodeNo> {
     let Subject::Reply(query) = subject else { return None };
     let QueryTarget::Nodes(nodes) = &query.target else { return None };
     match (query.field.as_deref(), nodes.as_slice()) {

@@ -23,10 +23,12 @@ mod slot_history;
 mod state_changes;
 mod subject;
 mod suggestions;
+mod syncs;
 mod target;
 mod views;
 mod violation;
 
+pub(crate) use crate::trace::why::addresses::MASTER_LINK;
 pub use crate::trace::why::chain::ChainStep;
 pub use crate::trace::why::incident::Incident;
 pub use crate::trace::why::question::Question;
@@ -165,6 +167,7 @@ pub fn answer(
         Question::Suspicion(node) => explainer.explain_pfail(*node, at),
         Question::EpochChange(node) => explainer.explain_epoch_change(*node, at),
         Question::SlowFailover(node) => explainer.explain_slow_failover(*node, at),
+        Question::FailedSync(node) => explainer.explain_failed_sync(*node, at),
         Question::Recovery => explainer.explain_recovery(at),
     }
 }
@@ -284,7 +287,8 @@ impl<'s> Explainer<'s> {
         let Some(interval) = selected else {
             return Err(self.never_true_error(subject, at, matching.clone().next()));
         };
-        Ok(self.explain_interval(subject, interval))
+        let by_failed_sync = self.explain_link_by_failed_sync(subject, interval);
+        Ok(by_failed_sync.unwrap_or_else(|| self.explain_interval(subject, interval)))
     }
 
     /// Explains why the subject is false at time `at`. Without a time, uses the first false
@@ -315,6 +319,10 @@ impl<'s> Explainer<'s> {
             answer.from = events.last().map(|&event| self.trace.events[event].at);
             answer.to = interval.to;
             answer.notes = self.outage_notes(&events, interval);
+            return Ok(answer);
+        }
+
+        if let Some(answer) = self.explain_link_by_failed_sync(subject, interval) {
             return Ok(answer);
         }
 

@@ -27,7 +27,7 @@ const NEGATIONS: &str = "not no never nobody none nothing cannot can't cant coul
 /// Phrases that count as a negation, as in "failed to take over".
 const NEGATING_PHRASES: [&str; 4] = [" fail to ", " fails to ", " failed to ", " failing to "];
 /// The keywords for each topic.
-const TOPICS: [(QuestionTopic, &str); 17] = [
+const TOPICS: [(QuestionTopic, &str); 18] = [
     (
         QuestionTopic::Failure,
         "fail fails failed failing failure down die dies died dead crash crashed unreachable offline",
@@ -65,6 +65,7 @@ const TOPICS: [(QuestionTopic, &str); 17] = [
         "change changes changed increase increases increased bump bumps bumped higher",
     ),
     (QuestionTopic::Slowness, "long slow"),
+    (QuestionTopic::Sync, "sync syncs synced syncing resync resyncs resynced replication"),
     (
         QuestionTopic::Recovery,
         "recover recovers recovered recovery return returns returned end ends ended",
@@ -104,6 +105,7 @@ enum QuestionTopic {
     Change,
     Slowness,
     Recovery,
+    Sync,
 }
 
 /// Parses a question in plain English.
@@ -285,8 +287,8 @@ fn is_reserved(word: &str) -> bool {
 
     // These topics have nothing to do with a loss, so their words can be keys.
     let is_about_data = |(topic, _): &&(QuestionTopic, &str)| {
-        use QuestionTopic::{Change, Epoch, Recovery, Slowness, Suspicion};
-        !matches!(topic, Recovery | Suspicion | Epoch | Change | Slowness)
+        use QuestionTopic::{Change, Epoch, Recovery, Slowness, Suspicion, Sync};
+        !matches!(topic, Recovery | Suspicion | Epoch | Change | Slowness | Sync)
     };
     let keywords = TOPICS.iter().filter(is_about_data).map(|(_, keywords)| *keywords);
     keywords
@@ -301,7 +303,8 @@ fn build_question(
     is_negated: bool,
 ) -> Option<Question> {
     use QuestionTopic::{
-        Cluster, Data, Failover, Failure, Loss, Master, Migration, Refusal, Replica, Service, Slots,
+        Cluster, Data, Failover, Failure, Loss, Master, Migration, Refusal, Replica, Service,
+        Slots, Sync,
     };
 
     let node = match *nodes {
@@ -322,6 +325,14 @@ fn build_question(
         // "Why did the failover fail?" asks why there was no failover.
         (None, [Failover, Failure]) if !is_negated => {
             Question::MissingIncident(Incident::Failover(None))
+        }
+
+        // Failed syncs.
+        (_, [Sync] | [Replica, Sync] | [Sync, Service]) if is_negated => Question::FailedSync(node),
+        (_, [Sync, Failure] | [Replica, Sync, Failure] | [Sync, Replica, Failure])
+            if !is_negated =>
+        {
+            Question::FailedSync(node)
         }
 
         // Slot migrations.

@@ -46,6 +46,8 @@ pub enum Question {
     EpochChange(Option<NodeNo>),
     /// Asks where the time of a failover went. The node is the winner or the old master.
     SlowFailover(Option<NodeNo>),
+    /// Asks why the syncs of a replica fail.
+    FailedSync(Option<NodeNo>),
     /// Asks what ended an outage.
     Recovery,
 }
@@ -77,6 +79,7 @@ impl Question {
             | Question::Suspicion(_)
             | Question::EpochChange(_)
             | Question::SlowFailover(_)
+            | Question::FailedSync(_)
             | Question::Recovery => RecordingOptions::default(),
         }
     }
@@ -95,6 +98,7 @@ impl Question {
             Question::Suspicion(_)
                 | Question::EpochChange(_)
                 | Question::SlowFailover(_)
+                | Question::FailedSync(_)
                 | Question::Recovery
         )
     }

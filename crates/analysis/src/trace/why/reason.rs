@@ -1,11 +1,11 @@
 //! Builds the "because" clause of an answer from the evidence behind a decision.
 
-use crate::trace::EventKind;
 use crate::trace::format::{millis, slots_phrase};
 use crate::trace::shard::{Failover, FailoverKind, PhaseKind};
 use crate::trace::timeline::annotations::slots_of;
 use crate::trace::why::Explainer;
 use crate::trace::why::chain::CausalChain;
+use crate::trace::{EventKind, describe_sync_failure};
 use sim_core::NodeIx;
 use sim_engine::{NodeNo, View};
 use sim_node::{
@@ -203,11 +203,13 @@ impl Explainer<'_> {
                 self.explain_master_switch(node, master, event, subject)?
             }
 
+            Notice::SyncFailure(failure) => describe_sync_failure(failure?),
+
             // Unsuccessful failovers.
             Notice::DataTooOld { age, max_age } => {
-                let timeout = self.view_before(event).node(node).node_timeout();
+                let view = self.view_before(event);
                 let pronoun = (subject == "it").then_some(node);
-                PhaseKind::data_too_old(node, age, max_age, timeout)
+                PhaseKind::data_too_old(node, age, max_age, view.node(node))
                     .reason_with_subject(pronoun, &self.names)
             }
             Notice::ElectionExpired { votes, needed, .. } => {
