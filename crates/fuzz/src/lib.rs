@@ -46,6 +46,7 @@ pub use crate::baseline::{
     SearchStages, Suite,
 };
 pub use crate::campaign::effects::RuleEffects;
+pub use crate::campaign::existing_keys::parse_keyed_case_id;
 pub use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
 pub use crate::campaign::failed_step::UncheckedFailure;
 pub use crate::campaign::procedure::FaultFreeRuns;

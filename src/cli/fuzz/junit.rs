@@ -1,5 +1,5 @@
 //! `sim fuzz --junit`: a test case for the whole campaign, one for each promise, and one each for
-//! the exposure during and after the script.
+//! the script's own harm and for the exposure during and after it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -29,6 +29,14 @@ impl JunitReport {
         for result in &report.verdict.promises {
             cases.push(case(result.step(), promise_outcome(report, result)));
         }
+        if let Some(summary) = report.harm_summary() {
+            let outcome = if report.verdict.fails_on_harm() {
+                JunitOutcome::Failure { summary, details: String::new() }
+            } else {
+                JunitOutcome::Passed(Some(summary))
+            };
+            cases.push(case("data, steps and restarts", outcome));
+        }
         if let Some(outcome) = exposure_outcome(report) {
             cases.push(case("during the script", outcome));
         }
@@ -56,6 +64,8 @@ fn campaign_outcome(report: &CampaignReport<'_>) -> CliResult<JunitOutcome> {
 
     Ok(match report.status() {
         CampaignStatus::BrokenPromise
+        | CampaignStatus::HarmfulScript
+        | CampaignStatus::FailedRestart
         | CampaignStatus::FatalFaultDuringScript
         | CampaignStatus::NewFinding(_)
         | CampaignStatus::Violation(_) => JunitOutcome::Failure { summary, details },

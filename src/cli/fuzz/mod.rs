@@ -163,7 +163,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
 fn fail_on(given: Option<impl Into<FailOn>>, campaign: &Campaign) -> FailOn {
     match given {
         Some(level) => level.into(),
-        None if campaign.profile.is_survival() => FailOn::Promises,
+        None if campaign.profile.is_survival() => FailOn::Harm,
         None => FailOn::New,
     }
 }
@@ -186,7 +186,7 @@ fn choose_early_output(run: &mut CampaignRun, args: &SearchArgs, limits: &Limits
 
 /// Refuses a gate that no generated test case could fail.
 fn check_has_promises(campaign: &Campaign, fail_on: FailOn) -> CliResult<()> {
-    if fail_on != FailOn::Promises || campaign.base.as_ref().is_some_and(BaseScenario::has_promises)
+    if fail_on.counts_invariants() || campaign.base.as_ref().is_some_and(BaseScenario::has_promises)
     {
         return Ok(());
     }

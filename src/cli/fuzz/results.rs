@@ -118,7 +118,10 @@ pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResul
     }
 
     match status {
-        CampaignStatus::BrokenPromise | CampaignStatus::FatalFaultDuringScript => Ok(ExitStatus::Failure),
+        CampaignStatus::BrokenPromise
+        | CampaignStatus::HarmfulScript
+        | CampaignStatus::FailedRestart
+        | CampaignStatus::FatalFaultDuringScript => Ok(ExitStatus::Failure),
         CampaignStatus::UntestedScript => Err(CliError::Partial {
             message: "not all faults during the script were judged".to_owned(),
             hint: "the script must run to its end, and `--for` must leave enough time".to_owned(),

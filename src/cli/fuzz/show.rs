@@ -13,7 +13,7 @@ use sim_fuzz::driver::{LAST_RELEASE_WITH_ALL_GENERATORS, RetiredCases, directory
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
 use sim_fuzz::{
     Campaign, FuzzedServer, GENERATOR_REVISION, Profile, SCRIPT_SEED, ScriptCaseId, ShrinkCache,
-    script_failure,
+    parse_keyed_case_id, script_failure,
 };
 use sim_scenario::escape::Escaped;
 
@@ -38,8 +38,8 @@ pub(super) fn run(
     Ok(ExitStatus::Success)
 }
 
-/// Returns the scenario for `id`, which is `SEED` for a test case, `SEED-HASH` for a finding, or
-/// `during-SEED-NUMBER` for a fault during the script.
+/// Returns the scenario for `id`, which is `SEED` for a test case, `SEED-HASH` for a finding,
+/// `during-SEED-NUMBER` for a fault during the script, or `keys-SEED` for the script with existing keys.
 fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
     if let Some(dir) = &args.out {
         if !campaign_args(args).is_empty() {
@@ -49,6 +49,12 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
         if let Some(text) = directory::stored_case(dir, id)? {
             return Ok(text);
         }
+    }
+
+    if let Some(seed) = parse_keyed_case_id(id) {
+        let ShownCampaign { campaign, .. } = ShownCampaign::load(args, None)?;
+        let file = campaign.keyed_case(seed).ok_or_else(|| unknown_id_error(id, args))?;
+        return Ok(replay::text(&file));
     }
 
     if let Some(case) = ScriptCaseId::parse(id) {

@@ -22,6 +22,7 @@ mod remedies;
 mod removed_rules;
 mod replay_ids;
 mod report;
+mod script_harm;
 mod setup_harm;
 mod shortcuts;
 mod shrinking;

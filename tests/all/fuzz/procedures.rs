@@ -71,35 +71,6 @@ fn a_cluster_that_is_left_without_a_replica_fails_in_any_order() {
 
 #[test]
 #[ignore = "slow"]
-fn a_script_that_erases_keys_says_so_first() {
-    let project = script(&["send 30 times via 7000 set key:{n} v", "wait 1s", "restart 7000"]);
-    let cache = " --set config.appendonly=false --set config.save=";
-    let texts = [
-        "LOSES DATA without any fault: the script erases 14 keys",
-        "14 keys lost",
-        "3 restart 7000",
-    ];
-    search(&project, cache).assert(0, &texts);
-    search(&project, &format!("=script{cache}")).assert(1, &texts);
-    search(&project, "").assert(0, &["no write lost"]).assert_lacks("LOSES DATA");
-
-    let deletes = script(&["set b 1", "on 7000 flushall", "restart 7003"]);
-    search(&deletes, "").assert_lacks("LOSES DATA");
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_refused_command_is_named_first() {
-    let project = script(&[REMOVE_7003]);
-    let password = "--set config.requirepass=pw --set config.masterauth=pw";
-    let finished = search(&project, &format!("=script {password}"));
-    finished.assert(0, &["NOAUTH"]);
-    assert!(finished.stdout.starts_with("Line 3 failed, so this search"), "{finished:?}");
-    assert_eq!(summary(&project, &format!("--runs 1 {password}"))["failed_step"]["line"], 3);
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_check_of_the_nodes_is_not_repeated_after_a_fault() {
     let project = script(&["failover 7003", "wait 2s", "expect 7003 is master"]);
     search(&project, "").assert(0, &["expect 7003 is master checked only where the script has it"]);
@@ -115,11 +86,11 @@ const PAIRS: [[(&str, &str); 2]; 10] = [
         ("start 7006; ADD_7006; expect 7006 is master; REMOVE_7003", "FAILED: after the script"),
     ],
     [
-        ("failover 7003; expect 7003 is master; expect 7000 is replica of 7003", "EXPOSED during"),
+        ("failover 7003; expect 7003 is master; expect 7000 is replica of 7003", "PASSED"),
         ("failover 7000; expect 7000 is master", "Line 6 failed"),
     ],
     [
-        ("set b 1; restart 7003; failover 7003; restart 7000; expect get b = 1", "EXPOSED during"),
+        ("set b 1; restart 7003; failover 7003; restart 7000; expect get b = 1", "PASSED"),
         (
             "set b 1; on 7000 7003 config set appendonly no; on 7000 7003 config set save ''; on 7000 7003 config rewrite; restart 7000; expect cluster is ok",
             "LOSES DATA",
@@ -128,12 +99,12 @@ const PAIRS: [[(&str, &str); 2]; 10] = [
     [
         (
             "start 7006 7007; ADD_7006; ADD_7007 AS_REPLICA {7006.id}; RESHARD; expect slot 0 owner 7006",
-            "EXPOSED during",
+            "PASSED",
         ),
         ("start 7006; ADD_7006; RESHARD; expect slot 0 owner 7006", "FAILED: after the script"),
     ],
     [
-        ("CALL config set maxmemory 100mb; expect cluster is ok", "PASSED"),
+        ("CALL config set maxmemory 100mb; CALL config rewrite; expect cluster is ok", "PASSED"),
         ("CALL config set max-memory 100mb; expect cluster is ok", "Line 6 failed"),
     ],
     [
@@ -147,7 +118,7 @@ const PAIRS: [[(&str, &str); 2]; 10] = [
         ),
     ],
     [
-        ("stop 7003; start 7003; expect 7003 is replica of 7000", "EXPOSED during"),
+        ("stop 7003; start 7003; expect 7003 is replica of 7000", "EXPOSED for"),
         ("stop 7003; expect cluster is ok", "FAILED: after the script"),
     ],
     [
@@ -163,7 +134,7 @@ const PAIRS: [[(&str, &str); 2]; 10] = [
     [
         (
             "on 7003 config set cluster-replica-no-failover yes; on 7003 save; on 7003 config set cluster-replica-no-failover no; expect cluster is ok",
-            "EXPOSED during",
+            "EXPOSED for",
         ),
         (
             "on 7003 config set cluster-replica-no-failover yes; on 7003 save; expect cluster is ok",
@@ -173,7 +144,7 @@ const PAIRS: [[(&str, &str); 2]; 10] = [
     [
         (
             "on 7003 cluster reset; on 7003 cluster meet 127.0.0.1 7000; on 7003 cluster replicate {7000.id}; expect 7003 is replica of 7000",
-            "EXPOSED during",
+            "EXPOSED for",
         ),
         (
             "on 7003 cluster reset; on 7003 cluster meet 127.0.0.1 7000; expect 7003 knows 6",
@@ -219,7 +190,8 @@ fn host_maintenance_is_exposed_only_while_it_lasts() {
     search(&project("host_maintenance"), "").assert(
         0,
         &[
-            "EXPOSED during the script; the cluster that it leaves survives each loss",
+            "EXPOSED for up to",
+            "the cluster that it leaves survives each loss",
             "after it: 3 hosts ok",
             "host h2 has 2 of the 3 masters",
         ],
@@ -305,14 +277,16 @@ fn a_step_that_needs_one_winner_is_no_broken_promise() {
 #[ignore = "slow"]
 fn a_search_that_runs_out_of_time_says_so_and_resumes() {
     let project = script(&["restart 7003"]);
-    search(&project, " --out all").assert(0, &["EXPOSED during"]);
+    search(&project, " --out all").assert(0, &["a fault is fatal only for"]);
 
     // Leave only the faults during the script to do.
     let mut state: Value = serde_json::from_str(&project.read("all/campaign.json")).unwrap();
     state["tally"]["exposure"] = Value::Null;
     project.write("all/campaign.json", &state.to_string());
     search(&project, " --out all --for 1us").assert(0, &["the time ran out during the script"]);
-    search(&project, " --out all").assert(0, &["EXPOSED during"]).assert_lacks("ran out");
+    search(&project, " --out all")
+        .assert(0, &["a fault is fatal only for"])
+        .assert_lacks("ran out");
 }
 
 /// Either replica of 7000 can win. 7003 is on the host of another master, and 7006 is not.

@@ -329,6 +329,18 @@ pub(super) fn captions<'a>(
 
 /// Describes a loss of keys, and how the node with the last copy dropped that copy.
 pub(super) fn describe(group: &LostKeyGroup, event: LossEvent, names: &DisplayNames) -> String {
+    format!(
+        "{} in {} {} lost: {}",
+        keys(group.keys.len()),
+        slots_phrase(&slots_of_keys(&group.keys)),
+        verb(group.keys.len(), "is", "are"),
+        describe_last_copy(event, names),
+    )
+}
+
+/// Returns a clause on how the node with the last copy of some keys dropped that copy.
+#[must_use]
+pub fn describe_last_copy(event: LossEvent, names: &DisplayNames) -> String {
     let master = event.master.map_or("its master", |master| names.name(master));
     let cause_text = match event.cause {
         DropCause::Exit => "exits without having saved it".to_owned(),
@@ -350,13 +362,7 @@ pub(super) fn describe(group: &LostKeyGroup, event: LossEvent, names: &DisplayNa
         DropCause::Reset => "is flushed by CLUSTER RESET".to_owned(),
         DropCause::Reload => "discards it in DEBUG RELOAD".to_owned(),
     };
-    format!(
-        "{} in {} {} lost: {} has the last copy, and {cause_text}",
-        keys(group.keys.len()),
-        slots_phrase(&slots_of_keys(&group.keys)),
-        verb(group.keys.len(), "is", "are"),
-        names.name(event.node),
-    )
+    format!("{} has the last copy, and {cause_text}", names.name(event.node))
 }
 
 pub(super) fn keys(number: usize) -> String {

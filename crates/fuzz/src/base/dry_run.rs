@@ -6,13 +6,14 @@ use std::ops::{ControlFlow, RangeInclusive};
 use std::rc::Rc;
 
 use crate::base::layout::{Layout, LayoutSnapshot};
+use crate::base::moved_slots::MovedSlots;
 use crate::base::topology::Topology;
 use crate::trial;
 use crate::trial::promise::failed_step;
 use sim_core::{Ids, Seed, SlotSet, Span, Time};
 use sim_engine::{
-    DataEvidence, NodeNo, Observer, ServiceLog, Simulation, Subscription, WorkloadDriver, World,
-    WorldRecord,
+    DataEvidence, Downtime, NodeNo, Observer, ServiceLog, Simulation, Subscription, WorkloadDriver,
+    World, WorldRecord,
 };
 use sim_node::config::Config;
 use sim_runner::interpreter::ClusterView;
@@ -35,17 +36,49 @@ pub(crate) struct ProcedureDryRun {
     pub(crate) layouts: Vec<StableLayout>,
     pub(crate) final_cluster: FinalCluster,
     pub(crate) harm: RunHarm,
+    pub(crate) moved_slots: SlotSet,
     pub(crate) unchecked_failures: Vec<FailedStep>,
 }
 
 /// The harm that one run does to its clients.
 #[derive(Debug)]
 pub(crate) struct RunHarm {
-    pub(crate) longest_outage: Span,
+    pub(crate) longest_outage: Option<RunOutage>,
     pub(crate) has_keys: bool,
     pub(crate) lost_keys: usize,
     /// The acknowledged writes that workloads have lost.
     pub(crate) lost_writes: usize,
+}
+
+/// A period in which some slots are not served.
+#[derive(Debug)]
+pub(crate) struct RunOutage {
+    pub(crate) length: Span,
+    /// The slots that go down first.
+    pub(crate) slots: SlotSet,
+    /// The index of the last operation before its start.
+    pub(crate) first_step: usize,
+    /// The same for its end, or `None` if it lasts to the end of the run.
+    pub(crate) last_step: Option<usize>,
+}
+
+impl RunOutage {
+    fn longest(downtime: &Downtime, operations: &OperationStartLog) -> Option<RunOutage> {
+        let (from, to) =
+            downtime.intervals().into_iter().max_by_key(|&(from, to)| to.since(from))?;
+        let mut slots = SlotSet::default();
+        for period in downtime.periods().iter().filter(|period| period.from == from) {
+            slots.insert_run(period.first, period.last);
+        }
+        let step_at = |time| operations.started_by(time).last().map_or(0, |&(_, index)| index);
+        let has_ended = !downtime.filter(|period| period.to == to).is_ongoing();
+        Some(RunOutage {
+            length: to.since(from),
+            slots,
+            first_step: step_at(from),
+            last_step: has_ended.then(|| step_at(to)),
+        })
+    }
 }
 
 #[derive(Debug)]
@@ -66,6 +99,8 @@ pub(crate) struct FinalCluster {
     pub(crate) unowned_slots: SlotSet,
     /// The running nodes that had these slots or a copy at the start, and are now masters without slots.
     pub(crate) emptied_nodes: Vec<NodeNo>,
+    /// The members whose config files lack some of their settings, with the names of those.
+    pub(crate) unsaved_directives: Vec<(NodeNo, Vec<&'static str>)>,
 }
 
 impl FinalCluster {
@@ -92,12 +127,22 @@ impl FinalCluster {
             myself.is_some_and(|myself| myself.master.is_none() && myself.slot_count == 0)
         });
 
+        let mut unsaved_directives = Vec::new();
+        for node in topology.nodes() {
+            let Some(server) = world.node(node) else { continue };
+            let directives = server.config.differences(server.config_file());
+            if !directives.is_empty() {
+                unsaved_directives.push((node, directives));
+            }
+        }
+
         FinalCluster {
             topology,
             configs: configs.collect(),
             has_open_slots: plan.roster.all().any(|node| view.is_migrating(node)),
             unowned_slots,
             emptied_nodes,
+            unsaved_directives,
         }
     }
 }
@@ -106,14 +151,14 @@ impl ProcedureDryRun {
     pub(crate) fn run(plan: &Plan, seed: u64) -> ProcedureDryRun {
         let options = Options { seed: Some(Seed(seed)), without_logs: true, ..Options::default() };
         let mut log = RunLog::default();
-        let service = Rc::new(RefCell::new(ServiceAndKeyObserver::default()));
+        let observer = Rc::new(RefCell::new(DryRunObserver::default()));
         let mut sampler =
             StateSampler { roster: &plan.roster, next_sample_at: Time::ZERO, samples: Vec::new() };
         let finished = sim_runner::run_sampled(
             plan,
             &options,
             &mut log,
-            Box::new(Rc::clone(&service)),
+            Box::new(Rc::clone(&observer)),
             &mut sampler,
         );
         let RunLog { operations: clock, lost_writes, failed_steps } = log;
@@ -127,15 +172,12 @@ impl ProcedureDryRun {
             }
         }
 
-        let downtime = service.borrow().0.clients(finished.world.now()).downtime();
-        let outages = downtime.filter(|period| period.service.served_by.is_none()).intervals();
+        let DryRunObserver { service, moved } = observer.take();
+        let downtime = service.clients(finished.world.now()).downtime();
+        let outages = downtime.filter(|period| period.service.served_by.is_none());
         let data = finished.world.data_record();
         let harm = RunHarm {
-            longest_outage: outages
-                .iter()
-                .map(|&(from, to)| to.since(from))
-                .max()
-                .unwrap_or_default(),
+            longest_outage: RunOutage::longest(&outages, &clock),
             has_keys: data.evidence != DataEvidence::NoKeys,
             lost_keys: data.lost().len(),
             lost_writes: lost_writes.values().sum(),
@@ -147,6 +189,7 @@ impl ProcedureDryRun {
             layouts,
             final_cluster: FinalCluster::of(&finished.world, plan),
             harm,
+            moved_slots: moved.slots,
             unchecked_failures: failed_steps,
         }
     }
@@ -194,7 +237,7 @@ impl SinkHooks for OperationStartLog {
     }
 }
 
-/// A sink that collects what the script of a rehearsal has done.
+/// A sink that collects what the script of a dry run has done.
 #[derive(Default)]
 struct RunLog {
     operations: OperationStartLog,
@@ -267,13 +310,16 @@ impl Sampler for StateSampler<'_> {
     }
 }
 
-/// An observer of the service, which also makes the world follow the keys.
+/// An observer of the service and the slots, which also makes the world follow the keys.
 #[derive(Default)]
-struct ServiceAndKeyObserver(ServiceLog);
+struct DryRunObserver {
+    service: ServiceLog,
+    moved: MovedSlots,
+}
 
-impl Observer for ServiceAndKeyObserver {
+impl Observer for DryRunObserver {
     fn subscription(&self) -> Subscription {
-        self.0.subscription()
+        self.service.subscription().union(self.moved.subscription())
     }
 
     fn wants_data_record(&self) -> bool {
@@ -281,6 +327,7 @@ impl Observer for ServiceAndKeyObserver {
     }
 
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
-        self.0.record(record, ids);
+        self.service.record(record, ids);
+        self.moved.record(record, ids);
     }
 }

@@ -4,6 +4,7 @@
 
 pub(crate) mod dry_run;
 pub(crate) mod layout;
+mod moved_slots;
 pub(crate) mod procedure;
 pub(crate) mod promises;
 pub(crate) mod scope;
@@ -53,9 +54,11 @@ pub struct BaseScenario {
     pub(crate) procedure: Option<Arc<ProcedureDryRuns>>,
     /// The text to which the spans in `file` refer, if it is known.
     pub(crate) source: Option<Arc<Source>>,
+    /// Whether `auto-wait` has added waits to the script. `file` has them as ordinary steps.
+    pub(crate) has_automatic_waits: bool,
 }
 
-/// Compares the files, from which all other fields are derived.
+/// Compares the files, from which the test cases are derived.
 impl PartialEq for BaseScenario {
     fn eq(&self, other: &BaseScenario) -> bool {
         self.file == other.file

@@ -145,7 +145,7 @@ fn needs_logs(step: &Step) -> bool {
 }
 
 /// Returns a comment in place of a step, because the position of a step seeds its random choices.
-fn placeholder_comment(planned: &PlannedStep) -> Vec<String> {
+pub(crate) fn placeholder_comment(planned: &PlannedStep) -> Vec<String> {
     let text = format!("# left out: {}", planned.text);
     PlannedStep { text, after: None, step: Step::Note(String::new()), ..planned.clone() }
         .unrolled_lines()

@@ -191,6 +191,11 @@ impl ExposureResults {
         !self.windows.is_empty()
     }
 
+    /// Returns the longest window. One that has not closed counts as the longest.
+    pub(crate) fn longest_window(&self) -> Option<&ExposureWindow> {
+        self.windows.iter().max_by_key(|window| window.duration_us.unwrap_or(u64::MAX))
+    }
+
     /// Returns a clause on why the search was cut short.
     pub(crate) fn stop_reason(&self) -> &'static str {
         if self.is_interrupted { "the search was interrupted" } else { "the time ran out" }

@@ -2,10 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::dry_run::{OperationStartLog, ProcedureDryRun};
+use crate::base::BaseScenario;
+use crate::base::dry_run::{OperationStartLog, ProcedureDryRun, RunOutage};
 use crate::campaign::procedure::FailedLine;
 use crate::trial;
-use sim_analysis::trace::format::DisplayNames;
+use sim_analysis::trace::format::{DisplayNames, slots_phrase};
 use sim_analysis::trace::formatter::sentence;
 use sim_analysis::trace::{Trace, data_loss};
 use sim_core::Seed;
@@ -19,6 +20,19 @@ pub(crate) struct FaultFreeHarm {
     /// Whether there were any keys to lose.
     pub(crate) has_keys: bool,
     pub(crate) loss: Option<FaultFreeLoss>,
+    /// The longest outage, if it is longer than the node timeout.
+    #[serde(default)]
+    pub(crate) long_outage: Option<LongOutage>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LongOutage {
+    /// A phrase for the slots that go down first.
+    pub(crate) slots: String,
+    /// The line of the last operation before its start.
+    pub(crate) first_line: usize,
+    /// The same for its end, or `None` if it never ends.
+    pub(crate) last_line: Option<usize>,
 }
 
 /// The acknowledged data that the worst run has lost.
@@ -32,21 +46,53 @@ pub(crate) struct FaultFreeLoss {
     pub(crate) writes: usize,
     /// A sentence on the first loss.
     pub(crate) reason: String,
+    /// Set if the keys are those that the cluster had before the script.
+    #[serde(default)]
+    pub(crate) existing_keys: Option<ExistingKeyLoss>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ExistingKeyLoss {
+    pub(crate) kind: KeyLossKind,
+    /// The shards that lose the keys of the slots which the script does not move.
+    pub(crate) shards: usize,
+    pub(crate) moved_slots: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum KeyLossKind {
+    Flushed,
+    /// The last copy is gone.
+    Erased,
+    /// A copy is left, but not where clients are sent.
+    Stranded,
 }
 
 impl FaultFreeHarm {
-    /// Sums up the runs of `plan`. `place` makes a line from a seed, a number of seeds and the index of
-    /// a step.
+    /// Sums up the runs of `plan`. `lines` has the number of each line of the script.
     pub(super) fn of(
         plan: &Plan,
         dry_runs: &[ProcedureDryRun],
-        place: impl Fn(u64, usize, usize) -> FailedLine,
+        base: &BaseScenario,
+        lines: &[usize],
     ) -> FaultFreeHarm {
-        let outages = dry_runs.iter().map(|run| run.harm.longest_outage.0);
+        let outages = dry_runs.iter().filter_map(|run| run.harm.longest_outage.as_ref());
+        let longest = outages.max_by_key(|outage| outage.length);
+        let line_of = |step| FailedLine::of(base, lines, step, 0, 0).line;
+        let is_long =
+            |outage: &&RunOutage| outage.length > base.timeout || outage.last_step.is_none();
+        let long_outage = longest.filter(is_long).map(|outage| LongOutage {
+            slots: slots_phrase(&outage.slots),
+            first_line: line_of(outage.first_step),
+            last_line: outage.last_step.map(line_of),
+        });
+
         FaultFreeHarm {
-            longest_outage_us: outages.max().unwrap_or_default(),
+            longest_outage_us: longest.map_or(0, |outage| outage.length.0),
             has_keys: dry_runs.iter().any(|run| run.harm.has_keys),
-            loss: worst_loss(plan, dry_runs, place),
+            loss: worst_loss(plan, dry_runs, base, lines),
+            long_outage,
         }
     }
 }
@@ -54,14 +100,15 @@ impl FaultFreeHarm {
 fn worst_loss(
     plan: &Plan,
     dry_runs: &[ProcedureDryRun],
-    place: impl Fn(u64, usize, usize) -> FailedLine,
+    base: &BaseScenario,
+    lines: &[usize],
 ) -> Option<FaultFreeLoss> {
     // The order is reversed so that the scenario's own seed wins a tie.
     let losses = |run: &ProcedureDryRun| (run.harm.lost_keys, run.harm.lost_writes);
     let worst = dry_runs.iter().rev().max_by_key(|run| losses(run))?;
     let seeds = dry_runs.iter().filter(|run| losses(run) != (0, 0)).count();
 
-    // Only a story shows that a key has returned to an earlier value of the script's own.
+    // Only a trace shows that a key has returned to an earlier value of the script's own.
     let has_writes =
         worst.harm.has_keys && plan.steps.iter().any(|planned| planned.step.may_write());
     if seeds == 0 && !has_writes {
@@ -77,9 +124,10 @@ fn worst_loss(
     let (at, reason) = data_loss::first_loss(&trace, &names)?;
     let step = log.started_by(at).last().map_or(0, |&(_, index)| index);
     Some(FaultFreeLoss {
-        location: place(worst.seed, seeds, step),
+        location: FailedLine::of(base, lines, step, worst.seed, seeds),
         keys: trace.data.lost().len(),
         writes: data_loss::lost_write_count(&trace),
         reason: sentence(&reason, &names),
+        existing_keys: None,
     })
 }

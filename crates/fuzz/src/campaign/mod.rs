@@ -5,10 +5,12 @@
 
 pub(crate) mod dedup;
 pub(crate) mod effects;
+pub(crate) mod existing_keys;
 pub(crate) mod exposure;
 pub(crate) mod failed_step;
 pub(crate) mod fault_free_harm;
 pub(crate) mod procedure;
+pub(crate) mod restarts;
 pub(crate) mod script;
 pub(crate) mod search;
 pub(crate) mod selection;

@@ -2,10 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::BaseScenario;
 use crate::base::dry_run::{OperationStartLog, failed_step_index};
 use crate::base::promises::concerns_availability;
 use crate::campaign::Campaign;
 use crate::campaign::fault_free_harm::FaultFreeHarm;
+use crate::campaign::restarts::UnsavedSettings;
 use crate::trial;
 use crate::trial::promise::is_promise;
 
@@ -22,6 +24,8 @@ pub struct FaultFreeRuns {
     /// `None` if there is a `failure`, and in older campaigns.
     #[serde(default)]
     pub(crate) harm: Option<FaultFreeHarm>,
+    #[serde(default)]
+    pub(crate) unsaved_settings: Option<UnsavedSettings>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +37,22 @@ pub(crate) struct FailedLine {
     pub(crate) seed_count: usize,
     pub(crate) line: usize,
     pub(crate) step: String,
+}
+
+impl FailedLine {
+    /// Locates the executed step at `index`. `lines` has the number of each line of the script.
+    pub(super) fn of(
+        base: &BaseScenario,
+        lines: &[usize],
+        index: usize,
+        first_seed: u64,
+        seed_count: usize,
+    ) -> FailedLine {
+        let script = base.script.as_ref().expect("only a valid script is run");
+        let (line, planned) = &script.executed_steps[index];
+        let line = lines.get(*line).copied().unwrap_or_default();
+        FailedLine { first_seed, seed_count, line, step: planned.text.clone() }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,17 +79,15 @@ impl Campaign {
     pub(crate) fn fault_free_runs(&self, lines: &[usize]) -> Option<FaultFreeRuns> {
         let base = self.base.as_ref()?;
         let dry_runs = &base.procedure.as_ref()?.runs;
-        let executed = &base.script.as_ref()?.executed_steps;
-        let place = |first_seed, seed_count, index: usize| {
-            let (line, planned) = &executed[index];
-            let line = lines.get(*line).copied().unwrap_or_default();
-            FailedLine { first_seed, seed_count, line, step: planned.text.clone() }
+        let place = |first_seed, seed_count, index| {
+            FailedLine::of(base, lines, index, first_seed, seed_count)
         };
         let mut runs = FaultFreeRuns {
             seed_count: dry_runs.len(),
             failure: None,
             intermittent_failure: None,
             harm: None,
+            unsaved_settings: None,
         };
         let plan = trial::load(&self.script()?).ok()?;
 
@@ -79,7 +97,8 @@ impl Campaign {
             let failed = Vec::from_iter(failed);
             runs.intermittent_failure =
                 failed.first().map(|&(first_seed, index)| place(first_seed, failed.len(), index));
-            runs.harm = Some(FaultFreeHarm::of(&plan, dry_runs, place));
+            runs.harm = Some(FaultFreeHarm::of(&plan, dry_runs, base, lines));
+            runs.unsaved_settings = UnsavedSettings::after_procedure(base);
             return Some(runs);
         };
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::campaign::existing_keys::ExistingKeyResults;
 use crate::campaign::exposure::ExposureResults;
 use crate::campaign::failed_step::UncheckedFailure;
 use crate::campaign::fault_free_harm::FaultFreeLoss;
@@ -13,6 +14,7 @@ use crate::causes::triage::FailureIndex;
 use crate::faults::kind::{FaultKind, FaultKindSet};
 use crate::trial::coverage::{BlindSpots, CoveragePoint};
 use crate::trial::harm::{CaseHarm, HarmCount, HarmKind};
+use crate::trial::replicas::UnsyncedReplica;
 use crate::trial::signature::Signature;
 use crate::trial::{ClientImpact, TrialResult};
 use sim_core::Seed;
@@ -95,6 +97,12 @@ pub struct CampaignStats {
     /// The first step of the script that fails without a check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_step: Option<UncheckedFailure>,
+    /// The results of the script on a cluster that already has keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) existing_keys: Option<ExistingKeyResults>,
+    /// Whether `auto-wait` has added waits to the script.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_automatic_waits: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,6 +131,9 @@ pub struct SurvivalCaseResult {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "starts_down")]
     pub(crate) was_down_before_fault: bool,
+    /// A replica that has not synced by the end. Only the test case of a restart has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unsynced_replica: Option<UnsyncedReplica>,
 }
 
 /// The numbers of test cases in which a promise held and failed. The others did not test it.
@@ -156,9 +167,22 @@ fn add_counts<K: Copy + Ord>(totals: &mut BTreeMap<K, u64>, counts: &BTreeMap<K,
 }
 
 impl CampaignStats {
-    /// Returns the data that a procedure loses without any fault.
-    pub(crate) fn fault_free_loss(&self) -> Option<&FaultFreeLoss> {
-        self.fault_free_runs.as_ref()?.harm.as_ref()?.loss.as_ref()
+    /// Returns the data that the script loses as written, without any generated fault.
+    pub(crate) fn script_loss(&self) -> Option<&FaultFreeLoss> {
+        let existing = self.existing_keys.as_ref().and_then(|results| results.loss.as_ref());
+        existing.or_else(|| self.fault_free_runs.as_ref()?.harm.as_ref()?.loss.as_ref())
+    }
+
+    /// Returns the first step that fails without a check, with or without existing keys.
+    pub(crate) fn unchecked_failure(&self) -> Option<&UncheckedFailure> {
+        self.failure_with_keys().map(|(failure, _)| failure).or(self.failed_step.as_ref())
+    }
+
+    /// Returns that step and the seed of its run, if it needs the existing keys.
+    pub(crate) fn failure_with_keys(&self) -> Option<&(UncheckedFailure, u64)> {
+        let with_keys = self.existing_keys.as_ref()?.failed_step.as_ref()?;
+        let is_first = self.failed_step.as_ref().is_none_or(|other| with_keys.0.line < other.line);
+        is_first.then_some(with_keys)
     }
 
     /// Records the result of one test case.
@@ -227,6 +251,8 @@ impl CampaignStats {
         self.fault_free_runs =
             self.fault_free_runs.take().or_else(|| other.fault_free_runs.clone());
         self.failed_step = self.failed_step.take().or_else(|| other.failed_step.clone());
+        self.existing_keys = self.existing_keys.take().or_else(|| other.existing_keys.clone());
+        self.has_automatic_waits |= other.has_automatic_waits;
         self.incomplete_cases.extend(other.incomplete_cases.clone());
         self.failed_cases += other.failed_cases;
         self.failed_expectations += other.failed_expectations;

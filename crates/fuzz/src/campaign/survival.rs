@@ -7,7 +7,7 @@ use crate::campaign::stats::{CampaignStats, SurvivalCaseResult};
 use crate::campaign::{Campaign, setup_cache};
 use crate::causes;
 use crate::exhaustive::domains::OutageReason;
-use crate::exhaustive::survival::SurvivalSearch;
+use crate::exhaustive::survival::{SurvivalFaultKind, SurvivalSearch};
 use crate::exhaustive::{InvalidSearch, PartitionShape, SurvivalOptions};
 use crate::generate::SHARD_WRITE_INTERVAL;
 use crate::shrink::ShrunkCase;
@@ -191,6 +191,7 @@ impl Campaign {
         on_all_nodes.retain(|&(_, to)| to > start);
 
         let is_partial_cut = survival.loss(seed).kind.partial_shape().is_some();
+        let is_restart = survival.loss(seed).kind == SurvivalFaultKind::Restart;
         let heal = trial.last_fault_at;
         let is_down_at_heal = on_all_nodes.iter().any(|&(from, to)| from < heal && heal <= to);
         let longest = on_all_nodes.iter().map(|&(from, to)| to.since(from)).max();
@@ -203,6 +204,10 @@ impl Campaign {
             longest_downtime_ms: Some(longest.unwrap_or_default().as_millis()),
             has_harm_before_fault,
             was_down_before_fault: on_all_nodes.iter().any(|&(from, _)| from < start),
+            unsynced_replica: trial
+                .unsynced_replica
+                .clone()
+                .filter(|_| is_restart && !trial.result.is_aborted()),
         };
         stats.case_results.insert(seed.0, result);
     }

@@ -14,16 +14,30 @@ use sim_engine::InvariantKind;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum FailOn {
     Promises,
+    /// In a search of failure domains, also the script's own harm, and a restart after which a node is
+    /// not as it was.
+    Harm,
     #[default]
     New,
     Any,
 }
 
+impl FailOn {
+    /// Returns true if the violation of an invariant can fail a campaign without breaking a promise.
+    #[must_use]
+    pub fn counts_invariants(self) -> bool {
+        matches!(self, FailOn::New | FailOn::Any)
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CampaignStatus {
     BrokenPromise,
-    /// A fault during the script breaks a promise, or the script itself loses data. The search was
-    /// asked to fail for that.
+    /// The script loses data as written, or one of its steps fails without a check.
+    HarmfulScript,
+    /// A restart undoes a setting, or leaves a replica that does not sync.
+    FailedRestart,
+    /// A fault during the script breaks a promise. The search was asked to fail for that.
     FatalFaultDuringScript,
     /// The search was asked to judge the faults during the script, but could not judge them all.
     UntestedScript,
@@ -92,6 +106,8 @@ pub struct CampaignVerdict {
     /// A kind of fault that the profile lists, but that no test case has.
     pub(crate) missing_fault: Option<FaultKind>,
     pub fails_on_exposure: bool,
+    /// Whether this is a search of failure domains.
+    pub(crate) is_survival: bool,
     /// The format of the campaign, if an earlier version of `sim` has stored its results.
     pub(crate) earlier_format: Option<u32>,
 }
@@ -116,6 +132,7 @@ impl CampaignVerdict {
             verdict.promise_violations.push(failure.clone());
         }
 
+        verdict.is_survival = campaign.profile.is_survival();
         verdict.fails_on_exposure =
             campaign.profile.exhaustive.iter().any(|space| space.bounds().fails_on_exposure);
         if campaign.profile.exhaustive.is_none() {
@@ -156,7 +173,13 @@ impl CampaignVerdict {
 
     /// Returns true if the search does not shrink the failures that break no promise.
     pub(crate) fn skips_other_failures(&self) -> bool {
-        self.has_stopped_early || self.fail_on == FailOn::Promises
+        self.has_stopped_early || !self.fail_on.counts_invariants()
+    }
+
+    /// Returns true if the script's own harm and a failed restart fail the search.
+    #[must_use]
+    pub fn fails_on_harm(&self) -> bool {
+        self.is_survival && self.fail_on != FailOn::Promises
     }
 
     #[must_use]
@@ -164,8 +187,17 @@ impl CampaignVerdict {
         if !self.promise_violations.is_empty() {
             return CampaignStatus::BrokenPromise;
         }
-        let is_exposed = stats.exposure.as_ref().is_some_and(ExposureResults::is_exposed);
-        if self.fails_on_exposure && (is_exposed || stats.fault_free_loss().is_some()) {
+        let loses_data = stats.script_loss().is_some();
+        let is_harmful = loses_data || stats.unchecked_failure().is_some();
+        if (self.fails_on_harm() && is_harmful) || (self.fails_on_exposure && loses_data) {
+            return CampaignStatus::HarmfulScript;
+        }
+        if self.fails_on_harm() && stats.has_failed_restart() {
+            return CampaignStatus::FailedRestart;
+        }
+        if self.fails_on_exposure
+            && stats.exposure.as_ref().is_some_and(ExposureResults::is_exposed)
+        {
             return CampaignStatus::FatalFaultDuringScript;
         }
         if let Some(failure) = self.invariant_failure(stats, findings) {
@@ -183,8 +215,8 @@ impl CampaignVerdict {
         if let Some(kind) = self.missing_fault {
             return CampaignStatus::UntestedFault(kind);
         }
-        let has_no_promise =
-            self.fail_on == FailOn::Promises && !self.promises.iter().any(PromiseResult::is_fuzzed);
+        let has_no_promise = !self.fail_on.counts_invariants()
+            && !self.promises.iter().any(PromiseResult::is_fuzzed);
         if has_no_promise || self.promises.iter().any(PromiseResult::is_untested) {
             return CampaignStatus::UntestedPromise;
         }
@@ -208,7 +240,7 @@ impl CampaignVerdict {
         findings: &[Finding],
     ) -> Option<CampaignStatus> {
         match self.fail_on {
-            FailOn::Promises => None,
+            FailOn::Promises | FailOn::Harm => None,
             FailOn::New => {
                 let new = findings.iter().filter(|finding| finding.cause.is_new());
                 new.map(|finding| finding.signature.invariant.kind())

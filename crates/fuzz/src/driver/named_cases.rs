@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::campaign::Campaign;
+use crate::campaign::existing_keys::keyed_case_id;
 use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
 use crate::campaign::script::SCRIPT_SEED;
 use crate::driver::state::CampaignState;
@@ -34,6 +35,13 @@ impl CampaignState {
                 self.case_texts.insert(id.to_string(), replay::text(&file));
             }
         }
+        for seed in self.named_keyed_seeds() {
+            if !self.case_texts.contains_key(&keyed_case_id(seed))
+                && let Some(file) = campaign.keyed_case(seed)
+            {
+                self.case_texts.insert(keyed_case_id(seed), replay::text(&file));
+            }
+        }
         self.case_texts.len() > count_before
     }
 
@@ -46,6 +54,12 @@ impl CampaignState {
             return None;
         }
         Some(replay::text(&campaign.generate_case(seed)))
+    }
+
+    fn named_keyed_seeds(&self) -> Vec<u64> {
+        let Some(results) = &self.stats.existing_keys else { return Vec::new() };
+        let of_loss = results.loss.iter().map(|loss| loss.location.first_seed);
+        of_loss.chain(results.failed_step.iter().map(|&(_, seed)| seed)).collect()
     }
 
     fn named_seeds(&self, campaign: &Campaign) -> BTreeSet<u64> {
@@ -63,6 +77,7 @@ impl CampaignState {
         if let Some(survival) = campaign.profile.survival() {
             let first_hang = stats.case_results.iter().find(|(_, case)| case.has_cli_hang);
             seeds.extend(first_hang.map(|(seed, _)| *seed));
+            seeds.extend(stats.first_unsynced_replica().map(|(seed, _)| seed));
             for cut in survival.partial_cuts() {
                 seeds.extend(
                     stats.case_results.keys().find(|&&seed| survival.loss(Seed(seed)) == cut),

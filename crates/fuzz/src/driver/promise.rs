@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::Signature;
 use crate::campaign::selection::likely_defect_cases;
-use crate::campaign::verdict::FailOn;
 use crate::campaign::{FailingCase, Finding};
 use crate::causes::EvidenceDepth;
 use crate::driver::error::{CampaignError, CampaignResult};
@@ -99,7 +98,7 @@ impl CampaignRun {
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<()> {
-        let is_wanted = self.reports_first_failure && self.fail_on != FailOn::Promises;
+        let is_wanted = self.reports_first_failure && self.fail_on.counts_invariants();
         let has_reported = self.promise_report.counterexample.is_some()
             || self.reported_findings.iter().any(|finding| finding.cause.is_new());
         if !is_wanted || has_reported {
@@ -193,11 +192,14 @@ impl CampaignRun {
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<Option<UnfinishedWork>> {
-        // No setting repairs the steps of a procedure.
+        // None of the candidates repairs the steps of a procedure, or a replica's credentials.
         let is_caused_by_script = self.campaign.has_failing_procedure();
+        let unsynced = self.state.stats.first_unsynced_replica();
+        let has_wrong_password = unsynced.is_some_and(|(_, replica)| replica.has_wrong_credentials);
         if self.first_broken_promise().is_none()
             || self.is_caused_by_layout()
             || is_caused_by_script
+            || has_wrong_password
         {
             return Ok(None);
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::base::BaseScenario;
 use crate::campaign::exposure::{ExposureReason, ExposureResults};
 use crate::campaign::script::{ScriptResult, script_failure};
 use crate::driver::error::CampaignResult;
@@ -22,6 +23,7 @@ impl CampaignRun {
         }
 
         self.find_failed_step();
+        self.run_with_existing_keys();
         if self.state.stats.fault_free_runs.is_none() {
             self.state.stats.fault_free_runs =
                 self.campaign.fault_free_runs(&self.state.script_lines);
@@ -53,16 +55,38 @@ impl CampaignRun {
         Ok(())
     }
 
+    /// Runs the script on a cluster with keys, unless a stored campaign has done so.
+    fn run_with_existing_keys(&mut self) {
+        let Some(base) = &self.campaign.base else { return };
+        self.state.stats.has_automatic_waits |= base.has_automatic_waits;
+        if self.state.stats.existing_keys.is_some()
+            || self.state.has_outdated_results()
+            || self.campaign.has_failing_procedure()
+        {
+            return;
+        }
+        let lines = self.script_line_numbers(base);
+        let results =
+            self.token.apply_in(&self.thread_pool, || self.campaign.run_with_existing_keys(&lines));
+        if !self.token.is_cancelled() {
+            self.state.stats.existing_keys = results;
+        }
+    }
+
+    fn script_line_numbers(&self, base: &BaseScenario) -> Vec<usize> {
+        match &self.state.script_lines[..] {
+            [] => base.line_numbers(),
+            stored => stored.to_vec(),
+        }
+    }
+
     /// Looks for a failed step, unless a stored campaign has done so and the user's file is not at hand.
     fn find_failed_step(&mut self) {
         let Some(base) = &self.campaign.base else { return };
         if base.source().is_none() && self.state.script.is_some() {
             return;
         }
-        let lines = match &self.state.script_lines[..] {
-            [] => base.line_numbers(),
-            stored => stored.to_vec(),
-        };
+        let lines = self.script_line_numbers(base);
 
         let run = |plan: &Plan, sink: &mut dyn Sink| match &self.server {
             // A real server may not support the script's faults. It then has no failed step.

@@ -116,7 +116,7 @@ pub struct CampaignRun {
     /// Whether a broken promise gets an early counterexample and a remedy.
     pub reports_promises: bool,
     pub promise_report: PromiseReport,
-    /// With [`FailOn::Promises`], no other failure is shrunk.
+    /// Unless it counts invariants, only the failures that break a promise are shrunk.
     pub fail_on: FailOn,
     /// Whether findings go to the observer while the search continues.
     pub reports_early: bool,

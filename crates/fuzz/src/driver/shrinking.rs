@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crate::Signature;
 use crate::campaign::dedup::{self, discard_if_cancelled};
-use crate::campaign::verdict::FailOn;
 use crate::campaign::{FailingCase, Finding, ShrinkProgress};
 
 use crate::driver::directory::FindingsUpdate;
@@ -163,7 +162,7 @@ impl CampaignRun {
 
         let campaign = &self.campaign;
         let CampaignState { stats, shrink_cache, .. } = &mut self.state;
-        let only_promises = scope == FailureScope::Promises || self.fail_on == FailOn::Promises;
+        let only_promises = scope == FailureScope::Promises || !self.fail_on.counts_invariants();
         let is_wanted = |(signature, seed): &FailingCase| {
             let is_first = stats.violations[signature].first_seed == Some(*seed);
             (is_first || scope != FailureScope::First)

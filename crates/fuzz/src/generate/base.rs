@@ -17,7 +17,7 @@ use crate::trial::signature::Signature;
 use sim_core::{Seed, SmallRngStream, Span, Version};
 use sim_runner::{Options, Record, RecordEvent, Sink, WorldView};
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, auto_wait};
 use sim_scenario::step::{Step, StepKind};
 use sim_scenario::{
     ClusterTable, Directive, Directives, Located, NetworkTable, ScenarioFile, ScriptStep,
@@ -41,7 +41,9 @@ impl BaseScenario {
                 .or_else(|_| trial::load(&loadable_file));
             match as_written {
                 Ok(as_written) if as_written.has_dependent_lines() => {
-                    return BaseScenario::of(sim_scenario::with_explicit_waits(&file, &as_written));
+                    let explicit = sim_scenario::with_explicit_waits(&file, &as_written);
+                    let has_automatic_waits = as_written.steps.iter().any(auto_wait::has_wait);
+                    return Ok(BaseScenario { has_automatic_waits, ..BaseScenario::of(explicit)? });
                 }
                 Err(_) if file.script.value.has_auto_wait() => {
                     return Err(InvalidBaseScenario::Invalid);
@@ -71,6 +73,7 @@ impl BaseScenario {
             script: None,
             procedure: None,
             source: None,
+            has_automatic_waits: false,
         };
         base.read_script();
         base.file = file;
@@ -83,9 +86,13 @@ impl BaseScenario {
         }
     }
 
-    /// Takes over the source text from which `original` was made.
+    /// Takes over the facts about the text from which `original` was made.
     pub(super) fn derived_from(self, original: &BaseScenario) -> BaseScenario {
-        BaseScenario { source: original.source.clone(), ..self }
+        BaseScenario {
+            source: original.source.clone(),
+            has_automatic_waits: original.has_automatic_waits,
+            ..self
+        }
     }
 
     pub(crate) fn needs_default_promise(&self) -> bool {
@@ -245,6 +252,7 @@ impl BaseScenario {
             script: None,
             procedure: None,
             source: None,
+            has_automatic_waits: false,
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use textwrap::core::display_width;
 
-use crate::campaign::verdict::FailOn;
 use crate::report::layout::{
     COLUMNS, escape_control_chars, wrap_and_split_words, wrap_with_indents,
 };
@@ -85,7 +84,7 @@ fn results<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
         results
             .extend(ranked_results(report).into_iter().filter(|result| result.finding.is_none()));
     }
-    if !promise_violations.is_empty() || report.verdict.fail_on == FailOn::Promises {
+    if !promise_violations.is_empty() || !report.verdict.fail_on.counts_invariants() {
         results.retain(|result| result.class == ResultClass::FailedPromise);
     }
     results
@@ -101,7 +100,7 @@ fn footer_lines(report: &CampaignReport<'_>) -> Vec<String> {
     lines.extend(
         totals::allowed_loss_line(report).iter().flat_map(|line| wrap_and_split_words(line)),
     );
-    if report.verdict.fail_on != FailOn::Promises {
+    if report.verdict.fail_on.counts_invariants() {
         lines.extend(totals::untested_properties(report.stats));
     }
 

@@ -30,10 +30,19 @@ impl ReplayCommand {
     /// Returns the command that replays a seed or a finding ID, in POSIX shell syntax. Lines that
     /// would be wider than `width` are continued with a backslash.
     pub(super) fn lines(&self, id: &str, width: usize) -> Vec<String> {
-        let mut words = vec![CommandWord::Literal("  sim fuzz".to_owned())];
+        self.piped_lines("  sim fuzz", id, "| sim run -", width)
+    }
+
+    /// Like [`ReplayCommand::lines`], for a test case whose harm fails no step.
+    pub(super) fn timeline_lines(&self, id: &str, width: usize) -> Vec<String> {
+        self.piped_lines("  Explain: sim fuzz", id, "| sim timeline -", width)
+    }
+
+    fn piped_lines(&self, start: &str, id: &str, pipe: &str, width: usize) -> Vec<String> {
+        let mut words = vec![CommandWord::Literal(start.to_owned())];
         words.extend(self.fuzz_args.iter().map(|arg| CommandWord::Argument(arg)));
         words.push(CommandWord::Literal(format!("--show {id}")));
-        words.push(CommandWord::Literal("| sim run -".to_owned()));
+        words.push(CommandWord::Literal(pipe.to_owned()));
         words.extend(self.run_args.iter().map(|arg| CommandWord::Argument(arg)));
         command_lines(&words, width)
     }

@@ -112,7 +112,9 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
         "partial_cuts": SurvivalReport::of(report).map(|survival| survival.partial_cut_records()),
         "during_script": ScriptReport::of(report).and_then(|script| script.exposure_record()),
         "procedure": ScriptReport::of(report).and_then(|script| script.procedure_record()),
-        "failed_step": stats.failed_step.as_ref().map(|failure| json!({ "line": failure.line, "step": failure.step, "text": failure.message })),
+        "failed_step": stats.unchecked_failure().map(|failure| json!({ "line": failure.line, "step": failure.step, "text": failure.message })),
+        "script_loss": ScriptReport::of(report).and_then(|script| script.describe_script_loss()),
+        "failed_restart": SurvivalReport::of(report).and_then(|survival| survival.describe_failed_restart()),
         "script_passed": report.verdict.script.as_ref().map(|script| *script == ScriptResult::Passed),
         "complete": !report.verdict.has_missing_cases,
         "findings": report.findings.len(),
@@ -157,11 +159,17 @@ fn result(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Value {
 
 fn verdict(status: CampaignStatus) -> &'static str {
     use CampaignStatus::{
-        BrokenPromise, FatalFaultDuringScript, Incomplete, NewFinding, Passed, UnshrunkViolation,
-        UntestedFault, UntestedPromise, UntestedScript, Violation,
+        BrokenPromise, FailedRestart, FatalFaultDuringScript, HarmfulScript, Incomplete,
+        NewFinding, Passed, UnshrunkViolation, UntestedFault, UntestedPromise, UntestedScript,
+        Violation,
     };
     match status {
-        BrokenPromise | FatalFaultDuringScript | NewFinding(_) | Violation(_) => "failed",
+        BrokenPromise
+        | HarmfulScript
+        | FailedRestart
+        | FatalFaultDuringScript
+        | NewFinding(_)
+        | Violation(_) => "failed",
         Incomplete | UntestedPromise | UntestedFault(_) | UntestedScript | UnshrunkViolation => {
             "undecided"
         }

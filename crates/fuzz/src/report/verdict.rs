@@ -3,11 +3,12 @@
 use crate::base::BaseScenario;
 use crate::base::promises::PromiseCoverage;
 use crate::campaign::Campaign;
+use crate::campaign::existing_keys::keyed_case_id;
 use crate::campaign::script::ScriptResult;
 use crate::campaign::stats::PromiseCount;
-use crate::campaign::verdict::{CampaignStatus, FailOn, PromiseResult};
+use crate::campaign::verdict::{CampaignStatus, PromiseResult};
 use crate::faults::kind::{FaultKind, FaultSource};
-use crate::report::layout::wrap_with_indents;
+use crate::report::layout::{COLUMNS, wrap_with_indents};
 use crate::report::survival::{ScriptReport, SurvivalReport, numbered_step};
 use crate::report::{CampaignReport, comma_separated, entry};
 use crate::trial::signature::Signature;
@@ -36,28 +37,56 @@ impl CampaignReport<'_> {
 
     fn verdict_and_failed_step(&self) -> String {
         let verdict = self.verdict_line();
-        let Some(failure) = &self.stats.failed_step else { return verdict };
+        let Some(failure) = self.stats.unchecked_failure() else { return verdict };
 
         let line = failure.line;
-        let is_pass =
-            self.status() == CampaignStatus::Passed && self.stats.fault_free_loss().is_none();
-        match failure.seed_counts {
-            Some((seeds, all)) => {
-                format!("{verdict}; line {line} failed with {seeds} of {all} seeds")
-            }
-            None if is_pass && failure.is_in_setup => {
-                format!("Line {line} failed, so this search does not cover what the script means")
-            }
-            None => format!("{verdict}; line {line} failed in the script as written"),
+        let mut when = String::new();
+        if let Some((seeds, all)) = failure.seed_counts {
+            when += &format!(" with {seeds} of {all} seeds");
         }
+        if self.stats.failure_with_keys().is_some() {
+            when += " in a cluster that has keys";
+        }
+
+        let is_worst = self.stats.script_loss().is_none()
+            && match self.status() {
+                CampaignStatus::HarmfulScript => true,
+                CampaignStatus::Passed => failure.is_in_setup && failure.seed_counts.is_none(),
+                _ => false,
+            };
+        if is_worst {
+            return format!(
+                "Line {line} failed{when}, so this search does not cover what the script means"
+            );
+        }
+        if when.is_empty() {
+            when += " in the script as written";
+        }
+        format!("{verdict}; line {line} failed{when}")
     }
 
     /// Shows the step that has failed without a check, and its error.
     pub(super) fn failed_step_lines(&self) -> Vec<String> {
-        let Some(failure) = &self.stats.failed_step else { return Vec::new() };
+        let Some(failure) = self.stats.unchecked_failure() else { return Vec::new() };
         let mut lines = numbered_step(failure.line, &failure.step);
         lines.extend(wrap_with_indents(&failure.message, "  ", "  "));
+        if let Some(&(_, seed)) = self.stats.failure_with_keys() {
+            lines.extend(self.context.replay.timeline_lines(&keyed_case_id(seed), COLUMNS));
+        }
         lines
+    }
+
+    /// Returns a clause on the script's own harm or on a failed restart, if there is any.
+    #[must_use]
+    pub fn harm_summary(&self) -> Option<String> {
+        let failed_step = || {
+            let failure = self.stats.unchecked_failure()?;
+            Some(format!("line {} failed: {}", failure.line, failure.step))
+        };
+        ScriptReport::of(self)?
+            .describe_script_loss()
+            .or_else(failed_step)
+            .or_else(|| SurvivalReport::of(self)?.describe_failed_restart())
     }
 
     fn verdict_line(&self) -> String {
@@ -81,6 +110,12 @@ impl CampaignReport<'_> {
         let verdict = match self.status() {
             CampaignStatus::BrokenPromise => {
                 return format!("FAILED: {}", self.broken_promises(&cases));
+            }
+            CampaignStatus::HarmfulScript => {
+                return "FAILED: the script does harm as written".to_owned();
+            }
+            CampaignStatus::FailedRestart => {
+                return "FAILED: a restarted node does not come back as it was".to_owned();
             }
             CampaignStatus::FatalFaultDuringScript => {
                 return "FAILED: a fault during the script breaks a promise".to_owned();
@@ -109,7 +144,7 @@ impl CampaignReport<'_> {
             CampaignStatus::UnshrunkViolation => {
                 "UNDECIDED: not all failures were shrunk".to_owned()
             }
-            CampaignStatus::Passed if self.verdict.fail_on == FailOn::Promises => {
+            CampaignStatus::Passed if !self.verdict.fail_on.counts_invariants() => {
                 return format!("PASSED: no promise is broken in {cases}");
             }
             CampaignStatus::Passed if self.stats.violations.is_empty() => {

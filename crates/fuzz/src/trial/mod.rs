@@ -12,6 +12,7 @@ pub(crate) mod names;
 mod progress;
 pub(crate) mod promise;
 pub(crate) mod replay_result;
+pub(crate) mod replicas;
 pub(crate) mod server_evidence;
 pub(crate) mod signature;
 pub(crate) mod statistics;
@@ -31,6 +32,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(crate) use crate::trial::clients::ClientImpact;
 use crate::trial::coverage::CoverageCounter;
 use crate::trial::promise::{PromiseLog, failed_step, is_promise};
+use crate::trial::replicas::UnsyncedReplica;
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
 use sim_core::{Ids, Time};
@@ -87,6 +89,7 @@ pub(crate) struct LoggedTrial {
     pub(crate) last_fault_at: Time,
     /// Whether a redis-cli has not finished by the end. Only a search of failure domains sets this.
     pub(crate) has_cli_hang: bool,
+    pub(crate) unsynced_replica: Option<UnsyncedReplica>,
 }
 
 /// Validates a scenario by serialising and reloading it, so that errors have source locations.
@@ -322,6 +325,7 @@ fn build_logged_trial(
         schedule_start: promises.schedule_start,
         last_fault_at,
         has_cli_hang: false,
+        unsynced_replica: UnsyncedReplica::first_in(&finished.world),
     }
 }
 

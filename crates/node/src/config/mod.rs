@@ -343,6 +343,17 @@ impl Config {
         }
     }
 
+    /// Returns the names of the directives that have another value in `other`.
+    #[must_use]
+    pub fn differences(&self, other: &Config) -> Vec<&'static str> {
+        if self == other {
+            return Vec::new();
+        }
+        let newer = newer_directives::all_newer_directives().filter(|it| it.old_name().is_none());
+        let names = directives().map(|directive| directive.name).chain(newer.map(|it| it.name));
+        names.filter(|name| self.get(name) != other.get(name)).collect()
+    }
+
     fn newer_directive_text(&self, later: &NewerDirective) -> String {
         match later.old_name() {
             Some(old_name) => self.get(old_name).unwrap_or_default(),

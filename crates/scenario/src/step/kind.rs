@@ -166,7 +166,9 @@ impl Step {
         specs.any(|spec| spec.keys.first != 0)
     }
 
-    fn commands(&self) -> Vec<Vec<String>> {
+    /// Returns the Redis commands that this step sends, each as its words.
+    #[must_use]
+    pub fn commands(&self) -> Vec<Vec<String>> {
         let mut commands = match self {
             Step::Command(Command::RedisCli(cli)) => {
                 let typed = cli.stdin.iter().map(|line| line.words());

@@ -186,7 +186,8 @@ impl<P: Program> World<P> {
     }
 
     /// Returns the last time at which a client deleted a key, or at which the key expired.
-    pub(crate) fn last_deletion(&self, name: &KeyName) -> Option<Time> {
+    #[must_use]
+    pub fn last_deletion(&self, name: &KeyName) -> Option<Time> {
         self.observers.ledger.as_ref()?.deleted_at.get(name).copied()
     }
 

@@ -12,6 +12,10 @@ use sim_scenario::durations::human_readable;
 use sim_scenario::units::plural;
 
 const INDENT: &str = "           ";
+const AUTOMATIC_WAITS_REMARK: &str = "The script was judged with automatic waits: after an \
+    operation that no written wait follows, it waited until the cluster had settled.";
+const OUTAGE_REMARK: &str = "To fail for the script's outage, start a workload before it, and \
+    promise its `longest-outage-ms`.";
 
 #[derive(Default)]
 pub(in crate::report) struct SearchScope {
@@ -40,11 +44,21 @@ impl SearchScope {
             None => {}
         }
 
+        if let Some(results) = &stats.existing_keys {
+            let slots = if results.has_moved_slots { " and each slot that it moves" } else { "" };
+            scope.tried.insert(0, format!("the script with a key in each shard{slots}"));
+        }
+
+        if stats.has_automatic_waits {
+            scope.remarks.push(AUTOMATIC_WAITS_REMARK.to_owned());
+        }
+        let harm = stats.fault_free_runs.as_ref().and_then(|runs| runs.harm.as_ref());
+        if harm.is_some_and(|harm| harm.long_outage.is_some()) && !space.base().has_outage_limit() {
+            scope.remarks.push(OUTAGE_REMARK.to_owned());
+        }
         let has_window = stats.exposure.as_ref().is_some_and(ExposureResults::is_exposed);
-        let loses_data = stats.fault_free_loss().is_some();
-        if (has_window || loses_data) && !space.bounds().fails_on_exposure {
-            let harm = if loses_data { "the script's own losses" } else { "exposure" };
-            scope.remarks.push(format!("To fail for {harm}, use `--survive=script`."));
+        if has_window && !space.bounds().fails_on_exposure {
+            scope.remarks.push("To fail for exposure, use `--survive=script`.".to_owned());
         }
         scope
     }

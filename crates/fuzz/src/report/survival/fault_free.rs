@@ -1,6 +1,9 @@
 //! Reports the runs of a procedure without any fault.
 
-use crate::campaign::fault_free_harm::{FaultFreeHarm, FaultFreeLoss};
+use crate::campaign::existing_keys::keyed_case_id;
+use crate::campaign::fault_free_harm::{
+    ExistingKeyLoss, FaultFreeHarm, FaultFreeLoss, KeyLossKind, LongOutage,
+};
 use crate::campaign::procedure::{FailedLine, FaultFreeFailure, FaultFreeRuns};
 use crate::report::abbreviated_list;
 use crate::report::command::timeline_lines;
@@ -31,38 +34,124 @@ impl<'a> ScriptReport<'a> {
             Some(failed) => format!("{} of {seed_count} seeds", seed_count - failed.seed_count),
         };
         if let Some(harm) = harm {
-            details += &format!(", {}, {}", describe_outage(harm), describe_losses(harm));
+            details += &format!(", {}, {}", describe_outage(harm), self.describe_losses(harm));
         }
         if let Some(failed) = intermittent_failure {
             details += &format!("; with seed {}, line {} fails", failed.first_seed, failed.line);
         }
-        Some(("as written".to_owned(), RowResult::new("ok", details)))
+        let stats = self.report.stats;
+        let verdict = if stats.script_loss().is_some() {
+            "loses data"
+        } else if stats.unchecked_failure().is_some() {
+            "step fails"
+        } else if self.long_outage().is_some() {
+            "outage"
+        } else {
+            "ok"
+        };
+        Some(("as written".to_owned(), RowResult::new(verdict, details)))
     }
 
-    /// Returns a clause on the data that the script loses without any fault.
-    pub(super) fn describe_fault_free_loss(&self) -> Option<String> {
-        let FaultFreeLoss { keys, writes, .. } = self.report.stats.fault_free_loss()?;
-        Some(match keys {
-            0 => format!("the script loses {}", plural(*writes, "acknowledged write")),
-            _ => format!("the script erases {}", plural(*keys, "key")),
+    fn harm(&self) -> Option<&'a FaultFreeHarm> {
+        self.fault_free_runs()?.harm.as_ref()
+    }
+
+    fn long_outage(&self) -> Option<&'a LongOutage> {
+        self.harm()?.long_outage.as_ref()
+    }
+
+    fn has_keys(&self, harm: &FaultFreeHarm) -> bool {
+        harm.has_keys || self.report.stats.existing_keys.is_some()
+    }
+
+    fn describe_losses(&self, harm: &FaultFreeHarm) -> String {
+        match self.report.stats.script_loss() {
+            None if self.has_keys(harm) => "no write lost".to_owned(),
+            None => "no data to lose".to_owned(),
+            Some(FaultFreeLoss { existing_keys: Some(loss), .. }) => {
+                format!("{} lost", describe_extent(loss))
+            }
+            Some(FaultFreeLoss { keys: 0, writes, .. }) => {
+                format!("{} lost", plural(*writes, "write"))
+            }
+            Some(FaultFreeLoss { keys, .. }) => format!("{} lost", plural(*keys, "key")),
+        }
+    }
+
+    /// Returns a predicate on the outage that a procedure causes by itself.
+    pub(super) fn describe_own_outage(&self) -> Option<String> {
+        let harm = self.harm()?;
+        Some(match harm.longest_outage_us {
+            0 => "causes no outage".to_owned(),
+            _ if self.long_outage().is_some_and(|outage| outage.last_line.is_none()) => {
+                "causes an outage that never ends".to_owned()
+            }
+            _ => format!("causes an outage of up to {}", longest_outage(harm)),
         })
     }
 
-    pub(super) fn fault_free_loss_paragraph(&self) -> Vec<String> {
-        let (Some(written), Some(loss)) =
-            (self.fault_free_runs(), self.report.stats.fault_free_loss())
-        else {
-            return Vec::new();
+    /// Returns a predicate on the outage and the loss that a procedure causes by itself.
+    pub(super) fn describe_own_harm(&self) -> Option<String> {
+        let loss = match self.describe_loss() {
+            Some(loss) => loss,
+            None if self.has_keys(self.harm()?) => "loses no key".to_owned(),
+            None => "has no data to lose".to_owned(),
         };
+        Some(format!("{} and {loss}", self.describe_own_outage()?))
+    }
+
+    /// Returns the verdict on a procedure that is down for longer than the node timeout.
+    pub(super) fn outage_headline(&self) -> Option<String> {
+        let harm = self.harm()?;
+        let LongOutage { slots, first_line, last_line } = self.long_outage()?;
+        let loss = if self.has_keys(harm) { "no key is lost" } else { "there is no data to lose" };
+        let start = format!("without any fault: it starts in {slots} after line {first_line}");
+        let length = longest_outage(harm);
+        Some(match last_line {
+            None => format!("OUTAGE {start}, and never ends; {loss}"),
+            Some(last) if last == first_line => format!("OUTAGE of {length} {start}; {loss}"),
+            Some(last) => format!("OUTAGE of {length} {start}, and ends after line {last}; {loss}"),
+        })
+    }
+
+    /// Returns a clause on the data that the script loses as written.
+    pub(in crate::report) fn describe_script_loss(&self) -> Option<String> {
+        Some(format!("the script {}", self.describe_loss()?))
+    }
+
+    fn describe_loss(&self) -> Option<String> {
+        let FaultFreeLoss { keys, writes, existing_keys, .. } = self.report.stats.script_loss()?;
+        let Some(loss) = existing_keys else {
+            return Some(match keys {
+                0 => format!("loses {}", plural(*writes, "acknowledged write")),
+                _ => format!("erases {}", plural(*keys, "key")),
+            });
+        };
+        let keys = describe_extent(loss);
+        Some(match loss.kind {
+            KeyLossKind::Flushed => format!("flushes {keys}"),
+            KeyLossKind::Erased => format!("erases {keys}"),
+            KeyLossKind::Stranded => format!("leaves {keys} where clients cannot read them"),
+        })
+    }
+
+    pub(super) fn script_loss_paragraph(&self) -> Vec<String> {
+        let Some(loss) = self.report.stats.script_loss() else { return Vec::new() };
         let FailedLine { first_seed, seed_count, line, step } = &loss.location;
         let mut text = loss.reason.clone();
-        if *seed_count > 0 {
+        if let Some(written) = self.fault_free_runs()
+            && *seed_count > 0
+        {
             text += &format!(" Data is lost with {seed_count} of {} seeds.", written.seed_count);
         }
 
         let mut lines = numbered_step(*line, step);
         lines.extend(wrap_with_indents(&text, "  ", "  "));
-        lines.extend(timeline_lines(self.report.base_args, *first_seed, COLUMNS));
+        lines.extend(if loss.existing_keys.is_some() {
+            self.report.context.replay.timeline_lines(&keyed_case_id(*first_seed), COLUMNS)
+        } else {
+            timeline_lines(self.report.base_args, *first_seed, COLUMNS)
+        });
         lines
     }
 
@@ -111,19 +200,20 @@ impl<'a> ScriptReport<'a> {
 }
 
 fn describe_outage(harm: &FaultFreeHarm) -> String {
-    match harm.longest_outage_us {
-        0 => "no outage".to_owned(),
-        micros => {
-            format!("longest outage {}", format_rounded(Span::millis(micros.div_ceil(1_000))))
-        }
+    match &harm.long_outage {
+        Some(LongOutage { last_line: None, .. }) => "an outage that never ends".to_owned(),
+        _ if harm.longest_outage_us == 0 => "no outage".to_owned(),
+        _ => format!("longest outage {}", longest_outage(harm)),
     }
 }
 
-fn describe_losses(harm: &FaultFreeHarm) -> String {
-    match &harm.loss {
-        None if harm.has_keys => "no write lost".to_owned(),
-        None => "no data to lose".to_owned(),
-        Some(FaultFreeLoss { keys: 0, writes, .. }) => format!("{} lost", plural(*writes, "write")),
-        Some(FaultFreeLoss { keys, .. }) => format!("{} lost", plural(*keys, "key")),
+fn longest_outage(harm: &FaultFreeHarm) -> String {
+    format_rounded(Span::millis(harm.longest_outage_us.div_ceil(1_000)))
+}
+
+fn describe_extent(loss: &ExistingKeyLoss) -> String {
+    match loss.shards {
+        0 => format!("the keys of {}", plural(loss.moved_slots, "slot")),
+        shards => format!("the keys of {}", plural(shards, "shard")),
     }
 }

@@ -1,15 +1,19 @@
-//! The first line of the report. For a procedure, it answers the first of three questions whose answer
-//! is bad: whether the script works and keeps its data as written, whether the cluster that it leaves
-//! survives each loss, and whether it survives a loss at each point.
+//! The first line of the report. Its first word is the worst result. For a procedure, it also has the
+//! outage and the loss that the script causes by itself.
 
 use crate::campaign::exposure::ExposureResults;
 use crate::campaign::verdict::CampaignStatus;
 use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
 use crate::report::exhaustive::join_with_or;
+use crate::report::harm::format_rounded;
 use crate::report::survival::bounds::replaced_steps;
 use crate::report::survival::{SurvivalReport, promise_passed};
+use sim_core::Span;
 use sim_scenario::units::plural;
+
+/// A shorter window, such as that of a manual failover, does not make a procedure EXPOSED.
+const EXPOSURE_MIN: Span = Span::secs(1);
 
 impl SurvivalReport<'_> {
     /// Returns the verdict, unless it is about something else than the failure domains.
@@ -21,19 +25,24 @@ impl SurvivalReport<'_> {
         let is_procedure = self.script.fault_free_runs().is_some();
         let is_exposed = self.script.exposure().is_some_and(ExposureResults::is_exposed);
         let stays_exposed = self.script.exposure_after_script().is_some();
+        let loses_data = self.report.stats.script_loss().is_some();
         let status = self.report.status();
         let verdict = match status {
             CampaignStatus::BrokenPromise => {
-                let when = if is_procedure { "after the script, " } else { "" };
-                let fault_free_loss = self
-                    .script
-                    .describe_fault_free_loss()
-                    .map(|loss| format!("; without any fault, {loss}"));
-                let fault_free_loss = fault_free_loss.unwrap_or_default();
-                return Some(format!("FAILED: {when}{}{fault_free_loss}", self.first_failure()?));
+                return Some(self.failure_headline(&self.first_failure()?));
             }
-            CampaignStatus::FatalFaultDuringScript | CampaignStatus::Passed if is_procedure => {
+            CampaignStatus::FailedRestart => {
+                return Some(self.failure_headline(&self.describe_failed_restart()?));
+            }
+            CampaignStatus::HarmfulScript
+            | CampaignStatus::FatalFaultDuringScript
+            | CampaignStatus::Passed
+                if is_procedure =>
+            {
                 self.procedure_verdict()
+            }
+            CampaignStatus::HarmfulScript | CampaignStatus::Passed if loses_data => {
+                self.script.loss_headline()?
             }
             CampaignStatus::FatalFaultDuringScript | CampaignStatus::Passed if stays_exposed => {
                 format!("EXPOSED after the script: {}", self.script.exposure_after_script()?)
@@ -41,32 +50,62 @@ impl SurvivalReport<'_> {
             CampaignStatus::Passed if is_exposed => {
                 "PASSED in steady state, but EXPOSED during the script".to_owned()
             }
-            CampaignStatus::Passed => self.pass_headline(),
+            CampaignStatus::HarmfulScript | CampaignStatus::Passed => {
+                format!("PASSED: {}", self.describe_pass())
+            }
             _ => return None,
         };
         Some([vec![verdict], self.caveats()].concat().join("; "))
     }
 
-    fn procedure_verdict(&self) -> String {
-        if let Some(harm) = self.script.lasting_harm_headline() {
-            return harm;
+    fn failure_headline(&self, failure: &str) -> String {
+        if let Some(harm) = self.script.describe_own_harm() {
+            return format!("FAILED: after the script, {failure}; the script itself {harm}");
         }
-        let Some(exposure) = self.script.exposure().filter(|exposure| exposure.case_count > 0)
-        else {
-            return format!("{} after the script", self.pass_headline());
+        match self.script.describe_script_loss() {
+            Some(loss) => format!("FAILED: {failure}; as written, {loss}"),
+            None => format!("FAILED: {failure}"),
+        }
+    }
+
+    fn procedure_verdict(&self) -> String {
+        if let Some(loss) = self.script.loss_headline() {
+            let outage = self.script.describe_own_outage().map(|outage| format!(", and {outage}"));
+            return loss + &outage.unwrap_or_default();
+        }
+        if let Some(outage) = self.script.outage_headline() {
+            return outage;
+        }
+
+        let harm = self.script.describe_own_harm().unwrap_or_default();
+        if let Some(exposure) = self.script.exposure_after_script() {
+            return format!("EXPOSED after the script: {exposure}; the script itself {harm}");
+        }
+        let exposure = self.script.exposure().filter(|exposure| exposure.case_count > 0);
+        let Some(longest) = exposure.and_then(ExposureResults::longest_window) else {
+            let is_complete = exposure.is_some_and(ExposureResults::is_complete);
+            let when = if is_complete { "during or after" } else { "after" };
+            return format!("PASSED: the script {harm}; {when} it, {}", self.describe_pass());
         };
-        if exposure.is_exposed() {
-            let after = if self.fatal_domains().is_empty() {
-                "survives"
-            } else {
-                "keeps its promises after"
-            };
+
+        let length = longest.duration_us.map(|micros| Span::millis(micros.div_ceil(1_000)));
+        if let Some(length) = length.filter(|&length| length < EXPOSURE_MIN)
+            && !self.report.verdict.fails_on_exposure
+        {
+            let length = format_rounded(length);
             return format!(
-                "EXPOSED during the script; the cluster that it leaves {after} each loss"
+                "PASSED: the script {harm}; a fault is fatal only for up to {length} at a time"
             );
         }
-        let when = if exposure.is_complete() { "during or after" } else { "after" };
-        format!("{} {when} the script", self.pass_headline())
+        let extent = match length {
+            Some(length) => format!("for up to {}", format_rounded(length)),
+            None => "during the script".to_owned(),
+        };
+        let after =
+            if self.fatal_domains().is_empty() { "survives" } else { "keeps its promises after" };
+        format!(
+            "EXPOSED {extent}: the script itself {harm}, and the cluster that it leaves {after} each loss"
+        )
     }
 
     fn first_failure(&self) -> Option<String> {
@@ -78,7 +117,7 @@ impl SurvivalReport<'_> {
         Some(format!("{fault} breaks a promise"))
     }
 
-    fn pass_headline(&self) -> String {
+    fn describe_pass(&self) -> String {
         // The other faults check only the promises about data, by default.
         let is_loss_or_restart = |fault: &SurvivalFault| {
             matches!(
@@ -98,13 +137,14 @@ impl SurvivalReport<'_> {
             "loss"
         };
         let units = join_with_or(self.units().into_iter().map(PartitionUnit::singular_name));
-        format!("PASSED: no {promise} is broken by the {faults} of any {units}")
+        format!("no {promise} is broken by the {faults} of any {units}")
     }
 
     /// Returns the caveats that follow the verdict, such as steps that were not tested.
     fn caveats(&self) -> Vec<String> {
         let mut clauses = Vec::new();
         let Some(base) = &self.campaign.base else { return clauses };
+        clauses.extend(self.describe_failed_restart());
         if let Some(written) = self.script.fault_free_runs()
             && let Some(failed) = &written.intermittent_failure
         {

@@ -100,7 +100,7 @@ impl ScriptReport<'_> {
         let written = self.fault_free_runs()?;
         let failure = written.failure.as_ref().map(|failure| &failure.location);
         let failure = failure.or(written.intermittent_failure.as_ref());
-        let loss = self.report.stats.fault_free_loss();
+        let loss = self.report.stats.script_loss();
         Some(json!({
             "seeds": written.seed_count,
             "failed_seeds": failure.map_or(0, |failure| failure.seed_count),

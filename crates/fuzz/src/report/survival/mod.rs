@@ -5,6 +5,7 @@ mod exposure;
 mod fault_free;
 mod headline;
 mod json;
+mod restarts;
 mod script;
 mod table;
 
@@ -104,7 +105,7 @@ impl<'a> SurvivalReport<'a> {
 
         let mut lines = wrap(&self.report.headline());
         lines.push(String::new());
-        if self.report.stats.failed_step.is_some() {
+        if self.report.stats.unchecked_failure().is_some() {
             lines.extend(self.report.failed_step_lines());
             lines.push(String::new());
         }
@@ -120,7 +121,12 @@ impl<'a> SurvivalReport<'a> {
             None => self.unchecked_outages(),
         };
         let remedy = self.report.remedy.map(remedy::brief_lines).unwrap_or_default();
-        let mut paragraphs = vec![self.script.fault_free_loss_paragraph(), details, remedy];
+        let mut paragraphs = vec![
+            self.script.script_loss_paragraph(),
+            details,
+            self.failed_restart_paragraph(),
+            remedy,
+        ];
         paragraphs.extend(self.script.brief_windows());
         paragraphs.extend([
             self.script.outage_during_script(),
@@ -146,7 +152,7 @@ impl<'a> SurvivalReport<'a> {
 
     fn full_paragraphs(&self) -> Vec<Vec<String>> {
         let mut paragraphs = Vec::from_iter(self.script.fault_free_paragraph());
-        paragraphs.push(self.script.fault_free_loss_paragraph());
+        paragraphs.extend([self.script.script_loss_paragraph(), self.failed_restart_paragraph()]);
         paragraphs.extend(self.script.all_windows());
         paragraphs.extend([
             self.script.outage_during_script(),

@@ -30,10 +30,18 @@ impl<'a> ScriptReport<'a> {
 
     /// Returns the verdict on a script whose harm outlasts it.
     pub(super) fn lasting_harm_headline(&self) -> Option<String> {
-        if let Some(loss) = self.describe_fault_free_loss() {
-            return Some(format!("LOSES DATA without any fault: {loss}"));
-        }
-        Some(format!("EXPOSED after the script: {}", self.exposure_after_script()?))
+        self.loss_headline().or_else(|| {
+            Some(format!("EXPOSED after the script: {}", self.exposure_after_script()?))
+        })
+    }
+
+    pub(super) fn loss_headline(&self) -> Option<String> {
+        Some(format!("LOSES DATA {}: {}", self.as_written(), self.describe_script_loss()?))
+    }
+
+    /// Returns the phrase for a run without generated faults. Only a procedure has none of its own.
+    pub(super) fn as_written(&self) -> &'static str {
+        if self.fault_free_runs().is_some() { "without any fault" } else { "as written" }
     }
 
     /// Returns the verdict, unless it is about something else than the script.
@@ -43,7 +51,9 @@ impl<'a> ScriptReport<'a> {
         }
         if !matches!(
             self.report.status(),
-            CampaignStatus::FatalFaultDuringScript | CampaignStatus::Passed
+            CampaignStatus::HarmfulScript
+                | CampaignStatus::FatalFaultDuringScript
+                | CampaignStatus::Passed
         ) {
             return None;
         }
@@ -55,7 +65,7 @@ impl<'a> ScriptReport<'a> {
     /// Returns a paragraph for each failure, loss and window.
     pub(in crate::report) fn paragraphs(&self, is_full: bool) -> Vec<Vec<String>> {
         let mut paragraphs = Vec::from_iter(self.fault_free_paragraph());
-        paragraphs.push(self.fault_free_loss_paragraph());
+        paragraphs.push(self.script_loss_paragraph());
         paragraphs.extend(if is_full { self.all_windows() } else { self.brief_windows() });
         paragraphs.extend([self.outage_during_script(), self.hang_during_script()]);
         paragraphs.retain(|paragraph| !paragraph.is_empty());

@@ -25,6 +25,7 @@ struct RowCases<'a> {
     faults: Vec<FaultCases<'a>>,
     /// The place of the clients, which limits the meaning of "no write lost".
     client_placement: &'static str,
+    is_restart: bool,
 }
 
 pub(super) struct RowResult {
@@ -35,6 +36,11 @@ pub(super) struct RowResult {
 impl RowResult {
     pub(super) fn new(verdict: &str, details: impl Into<String>) -> RowResult {
         RowResult { verdict: verdict.to_owned(), details: details.into() }
+    }
+
+    /// Returns the result of a row in which the faults of these domains fail.
+    pub(super) fn failing(names: &[String], harm: &str) -> RowResult {
+        RowResult::new(&failure_count(names.len()), format!("{}: {harm}", abbreviated_list(names)))
     }
 }
 
@@ -117,14 +123,19 @@ impl<'a> SurvivalReport<'a> {
             let subject = self.subject_with_count(faults.len(), unit.singular_name());
             let client_placement =
                 if concerns_data { BOTH_SIDES_NOTE } else { SURVIVING_SIDE_NOTE };
-            rows.push(RowCases { subject, faults, client_placement });
+            rows.push(RowCases { subject, faults, client_placement, is_restart: false });
         }
 
         if concerns_data {
             let partitions = self.survival.of_kind(SurvivalFaultKind::Partition);
             let faults = Vec::from_iter(partitions.map(|fault| self.cases_of(fault)));
             let subject = self.subject_with_count(faults.len(), "partition");
-            rows.push(RowCases { subject, faults, client_placement: BOTH_SIDES_NOTE });
+            rows.push(RowCases {
+                subject,
+                faults,
+                client_placement: BOTH_SIDES_NOTE,
+                is_restart: false,
+            });
         }
 
         let mut restarts = Vec::new();
@@ -137,7 +148,12 @@ impl<'a> SurvivalReport<'a> {
         }
         if !restarts.is_empty() {
             let subject = self.subject("restarted at once", "restarts");
-            rows.push(RowCases { subject, faults: restarts, client_placement: "" });
+            rows.push(RowCases {
+                subject,
+                faults: restarts,
+                client_placement: "",
+                is_restart: true,
+            });
         }
         rows
     }
@@ -146,14 +162,19 @@ impl<'a> SurvivalReport<'a> {
         let step = result.step();
         let failing = Vec::from_iter(row.faults.iter().filter(|cases| cases.failures(step) > 0));
         if !failing.is_empty() {
-            let verb = if failing.len() == 1 { "fails" } else { "fail" };
             let names = Vec::from_iter(failing.iter().filter_map(|cases| cases.name.as_ref()));
             let mut parts = vec![
                 abbreviated_list(&names),
                 self.worst_harm(&failing, row.client_placement, result),
             ];
             parts.retain(|part| !part.is_empty());
-            return RowResult::new(&format!("{} {verb}", failing.len()), parts.join(": "));
+            return RowResult::new(&failure_count(failing.len()), parts.join(": "));
+        }
+
+        if row.is_restart
+            && let Some(result) = self.failed_restart_row(&row.faults)
+        {
+            return result;
         }
 
         let is_checked =
@@ -208,6 +229,7 @@ impl<'a> SurvivalReport<'a> {
             subject: String::new(),
             faults: Vec::new(),
             client_placement: BOTH_SIDES_NOTE,
+            is_restart: false,
         };
         let mut observed = Vec::new();
         for cut in cuts {
@@ -287,6 +309,10 @@ impl<'a> SurvivalReport<'a> {
         let millis = all.iter().filter_map(|cases| self.longest_outage(cases, measure)).max()?;
         Some(format!("longest outage {}", format_rounded(Span::millis(millis))))
     }
+}
+
+fn failure_count(count: usize) -> String {
+    format!("{count} {}", if count == 1 { "fails" } else { "fail" })
 }
 
 /// Returns false for an `expect` step that no test case checks after its fault, unless it has failed.

@@ -1,0 +1,219 @@
+//! Builds and runs the scenario that writes the existing keys, and then follows the user's script.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use crate::base::BaseScenario;
+use crate::base::dry_run::failed_step_index;
+use crate::base::procedure::placeholder_comment;
+use crate::campaign::existing_keys::keys::ExistingKeys;
+use crate::campaign::existing_keys::loss::KeyFates;
+use crate::campaign::failed_step::UncheckedFailure;
+use crate::generate::time_limit;
+use crate::trial;
+use sim_core::{Ids, Span, Time};
+use sim_engine::{Observer, Subscription, WorldRecord};
+use sim_runner::{FailedStep, Options, Record, Sink, SinkHooks, StepProgress, cancellation};
+use sim_scenario::plan::{Plan, PlannedStep, auto_wait};
+use sim_scenario::query::{ClientQuery, QueryTarget};
+use sim_scenario::step::{Command, Step, StepKind, TimedStep};
+use sim_scenario::{Located, ScenarioFile, ScriptTable};
+
+/// The time in which the keys reach the replicas, and an AOF with `appendfsync everysec` is synced.
+const PROPAGATION_TIME: Span = Span::secs(2);
+/// A write takes at most this many network latencies, and this much time on the disk.
+const LATENCIES_PER_WRITE: u64 = 8;
+const DISK_TIME_PER_WRITE: Span = Span::millis(20);
+
+#[derive(Clone)]
+pub(super) struct KeyedScript {
+    settings: ScenarioFile,
+    pub(super) keys: Arc<ExistingKeys>,
+    /// The lines before the user's script. Each is one step.
+    preamble: Vec<String>,
+    steps: Vec<PlannedStep>,
+    /// The checks that do not hold with the keys, by their index in `steps`.
+    omitted_checks: Vec<usize>,
+}
+
+pub(super) struct KeyedRun {
+    /// The script without the checks that have failed.
+    pub(super) script: KeyedScript,
+    pub(super) plan: Plan,
+    pub(super) seed: u64,
+    pub(super) log: StepLog,
+    pub(super) fates: KeyFates,
+    /// The step that has ended the run, with its error.
+    fatal_step: Option<(usize, String)>,
+}
+
+impl KeyedScript {
+    /// `plan` is that of `settings`. Returns `None` if a step cannot be written.
+    pub(super) fn new(
+        mut settings: ScenarioFile,
+        plan: &Plan,
+        keys: ExistingKeys,
+    ) -> Option<KeyedScript> {
+        let mut preamble = vec![Step::Note("# the keys that the cluster already has".to_owned())];
+        let mut password = String::new();
+        for key in &keys.0 {
+            let required = plan.nodes[key.master.index()].config.get("requirepass");
+            if let Some(required) = required.filter(|required| *required != password) {
+                password.clone_from(&required);
+                preamble.push(Step::Command(Command::Password(required)));
+            }
+            let command = vec!["set".to_owned(), key.text.clone(), "1".to_owned()];
+            preamble.push(Step::Send(ClientQuery::new(QueryTarget::Cluster(key.master), command)));
+        }
+        if !password.is_empty() {
+            preamble.push(Step::Command(Command::Password(String::new())));
+        }
+        preamble.push(Step::wait(PROPAGATION_TIME));
+        let lines = preamble.into_iter().map(|step| TimedStep::from(step).line(&plan.roster).ok());
+        let mut preamble: Vec<String> = lines.collect::<Option<_>>()?;
+
+        // Steps with a time keep their distances, and start once the writes have surely finished.
+        let per_write = plan.header.network.latency_high.times(LATENCIES_PER_WRITE);
+        let writes = (per_write + DISK_TIME_PER_WRITE).times(keys.0.len() as u64);
+        let delay = Span::secs(writes.as_millis().div_ceil(1_000)) + PROPAGATION_TIME;
+        let mut steps = plan.steps.clone();
+        if steps.iter().any(|planned| planned.at.is_some()) {
+            preamble.push(format!("at +{delay} # the script starts"));
+            for planned in &mut steps {
+                planned.at = planned.at.map(|at| at + delay);
+            }
+        }
+        settings.limit = Some(Located::new((time_limit(&settings) + delay).to_string()));
+        settings.lesson = None;
+
+        let keys = Arc::new(keys);
+        Some(KeyedScript { settings, keys, preamble, steps, omitted_checks: Vec::new() })
+    }
+
+    pub(super) fn file(&self, seed: u64) -> ScenarioFile {
+        let mut lines = self.preamble.clone();
+        for (index, planned) in self.steps.iter().enumerate() {
+            if !self.omitted_checks.contains(&index) {
+                lines.extend(planned.unrolled_lines());
+            } else if planned.step.is_wait() || planned.duration.is_some() {
+                lines.push(auto_wait::WAIT.to_owned());
+            } else {
+                lines.extend(placeholder_comment(planned));
+            }
+        }
+
+        let mut file = self.settings.clone();
+        file.seed = Some(Located::new(seed));
+        file.script.value.steps = ScriptTable::from_iter(lines).steps;
+        file
+    }
+
+    /// Runs the script, and starts again without each check that fails. The runs without keys judge the
+    /// checks, because one such as DBSIZE cannot allow for these. Returns `None` if the keys cannot be
+    /// written.
+    pub(super) fn run(&self, seed: u64) -> Option<KeyedRun> {
+        let options = Options { without_logs: true, ..Options::default() };
+        let mut script = self.clone();
+        while !cancellation::is_cancelled() {
+            let plan = trial::load(&script.file(seed)).ok()?;
+            let mut log = StepLog::default();
+            let finished =
+                sim_runner::run_watched(&plan, &options, &mut log, Some(Box::new(KeyObserver)));
+            trial::count_events(&finished.summary);
+
+            let mut fatal_step = None;
+            if let Some(index) = failed_step_index(&plan, &finished.summary) {
+                let index = index.checked_sub(script.preamble.len())?;
+                let is_check =
+                    matches!(script.steps[index].step.kind(), StepKind::Assertion | StepKind::Wait);
+                if is_check && !script.omitted_checks.contains(&index) {
+                    script.omitted_checks.push(index);
+                    continue;
+                }
+                let error = finished.summary.failure.filter(|_| !is_check);
+                fatal_step =
+                    error.map(|error| (index, format!("{} ({})", error.message, error.label)));
+            }
+
+            let fates = KeyFates::of(&script.keys, &finished.world, &plan.roster);
+            return Some(KeyedRun { script, plan, seed, log, fates, fatal_step });
+        }
+        None
+    }
+}
+
+impl KeyedRun {
+    /// Returns the index in the user's script of the last such step that had begun at `time`.
+    pub(super) fn last_step(&self, time: Time, is_wanted: impl Fn(&Step) -> bool) -> Option<usize> {
+        let begun = self.log.starts.iter().take_while(|&&(at, _)| at <= time);
+        let own = begun.filter_map(|(_, index)| index.checked_sub(self.script.preamble.len()));
+        own.filter(|&index| is_wanted(&self.script.steps[index].step)).last()
+    }
+
+    pub(super) fn failed_step(
+        &self,
+        base: &BaseScenario,
+        lines: &[usize],
+    ) -> Option<UncheckedFailure> {
+        // A query that only fails with the keys harms nothing.
+        let mut failures = self.log.failed_steps.iter();
+        if let Some(failure) = failures.find(|failure| failure.kind != StepKind::Query) {
+            let first_step = self.script.preamble.len();
+            return UncheckedFailure::of(failure, &self.plan, first_step, base, lines);
+        }
+
+        let (index, error) = self.fatal_step.as_ref()?;
+        let (line, planned) = base.script.as_ref()?.executed_steps.get(*index)?;
+        Some(UncheckedFailure {
+            line: *lines.get(*line)?,
+            step: planned.text.clone(),
+            message: format!("This step fails: {error}."),
+            seed_counts: None,
+            is_in_setup: true,
+        })
+    }
+}
+
+/// A sink that records when each step begins, and the steps that fail unchecked.
+#[derive(Default)]
+pub(super) struct StepLog {
+    starts: Vec<(Time, usize)>,
+    pub(super) failed_steps: Vec<FailedStep>,
+}
+
+impl Sink for StepLog {
+    fn record(&mut self, _: &Record) -> ControlFlow<()> {
+        ControlFlow::Continue(())
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for StepLog {
+    fn step_progress(&mut self, at: Time, _: &PlannedStep, progress: StepProgress) {
+        if let StepProgress::Started(index) = progress {
+            self.starts.push((at, index));
+        }
+    }
+
+    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
+        Some(&mut self.failed_steps)
+    }
+}
+
+/// An observer that only makes the world follow the keys.
+struct KeyObserver;
+
+impl Observer for KeyObserver {
+    fn subscription(&self) -> Subscription {
+        Subscription::default()
+    }
+
+    fn wants_data_record(&self) -> bool {
+        true
+    }
+
+    fn record(&mut self, _: &WorldRecord<'_>, _: &Ids) {}
+}

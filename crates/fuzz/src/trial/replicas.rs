@@ -1,0 +1,46 @@
+//! Finds the replicas that cannot sync with their masters at the end of a run.
+
+use serde::{Deserialize, Serialize};
+
+use sim_analysis::trace::describe_sync_failure;
+use sim_engine::{NodeNo, World};
+use sim_node::SyncFailure;
+use sim_runner::WorldView;
+use sim_runner::interpreter::ClusterView;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UnsyncedReplica {
+    /// The numbers of the two nodes.
+    pub(crate) replica: u32,
+    pub(crate) master: u32,
+    /// A clause on why the last sync has failed, if the replica knows that.
+    pub(crate) reason: Option<String>,
+    pub(crate) has_wrong_credentials: bool,
+}
+
+impl UnsyncedReplica {
+    /// Returns the first running replica of a running master that is neither in sync nor about to be.
+    pub(super) fn first_in(world: &World) -> Option<UnsyncedReplica> {
+        let view = WorldView(world);
+        let running =
+            || (0..world.node_count() as u32).map(NodeNo).filter(|&node| view.is_up(node));
+        for replica in running().filter(|&node| !view.has_master_link(node)) {
+            let Some(id) = view.myself(replica).and_then(|myself| myself.master) else { continue };
+            let Some(master) = running().find(|&node| view.id(node) == Some(id)) else { continue };
+
+            let failure = world.node(replica)?.replication.sync_failure;
+            let is_busy =
+                view.is_syncing(replica) || view.is_loading(replica) || view.is_loading(master);
+            if failure.is_none() && is_busy {
+                continue;
+            }
+            return Some(UnsyncedReplica {
+                replica: replica.0,
+                master: master.0,
+                reason: failure.map(describe_sync_failure),
+                has_wrong_credentials: failure.is_some_and(SyncFailure::is_authentication),
+            });
+        }
+        None
+    }
+}
