@@ -46,7 +46,15 @@ fn each_reason_is_named() {
 
 #[test]
 fn an_rdb_version_is_named() {
-    let plan = plan("", &["upgrade 7000 to redis-7.4", "restart 7000", "wait 10s"]);
+    // A partial resync needs no RDB, so the master changes its replication ID.
+    let steps = [
+        "upgrade 7000 to redis-7.4",
+        "restart 7000",
+        "send on 7000 debug change-repl-id",
+        "send on 7000 client kill type replica",
+        "wait 10s",
+    ];
+    let plan = plan("", &steps);
     let answer = ask(&plan, "why did replication fail?");
     assert!(answer.contains("7003 cannot sync") && answer.contains("RDB version 12"), "{answer}");
 }
