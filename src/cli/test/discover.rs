@@ -9,7 +9,7 @@ use walkdir::{DirEntry, WalkDir};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
 use crate::cli::load::pipe_hint;
-use crate::cli::test::layout::{SCENARIOS, SNAPSHOTS};
+use crate::cli::test::layout::{self, SCENARIOS, SNAPSHOTS};
 use sim_scenario::draft;
 
 /// The scenario files found under the paths given on the command line.
@@ -54,7 +54,7 @@ pub(in crate::cli) fn scenarios(paths: &[PathBuf]) -> CliResult<DiscoveredScenar
 
     // Several arguments can lead to the same file. Keep its first occurrence.
     let mut seen = BTreeSet::new();
-    found.files.retain(|file| seen.insert(super::layout::resolve(file)));
+    found.files.retain(|file| seen.insert(layout::resolve(file)));
     Ok(found)
 }
 
@@ -85,11 +85,20 @@ fn search(directory: &Path, found: &mut DiscoveredScenarios) -> CliResult<()> {
             ));
         } else if path.is_dir() {
             found.directories.push(path);
-        } else if path.extension() == Some("toml".as_ref()) && may_be_scenario(&path) {
+        } else if is_test(&path) {
             found.files.push(path.strip_prefix(".").unwrap_or(&path).to_owned());
         }
     }
     Ok(())
+}
+
+/// Returns true for a file that a search includes. A file of steps can have any name and looks like
+/// any other text, so only its snapshot identifies it.
+fn is_test(path: &Path) -> bool {
+    if path.extension() == Some("toml".as_ref()) {
+        return may_be_scenario(path);
+    }
+    path.is_file() && layout::has_snapshot(path)
 }
 
 /// Returns false for TOML files that are clearly not scenarios, such as Cargo.toml. A file that

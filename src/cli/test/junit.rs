@@ -7,8 +7,8 @@ use crate::cli::error::ExitStatus;
 use crate::cli::output::OutputKind;
 use crate::cli::test::case::TestMode;
 use crate::cli::test::failure::failure;
-use crate::cli::test::outcome::{CaseOutcome, TestCaseResult};
-use crate::cli::test::print::EXIT_CODE_ONLY;
+use crate::cli::test::outcome::{CaseOutcome, TestCaseResult, are_all_ignored};
+use crate::cli::test::print::{EXIT_CODE_ONLY, NOTHING_RAN};
 use sim_runner::report::XmlEscaped;
 
 pub(super) const JUNIT_FILES: OutputKind =
@@ -103,6 +103,17 @@ pub(super) fn write(
             warnings: result.warnings.clone(),
         });
     }
+    // CI systems show a report that only has skipped cases as green.
+    if are_all_ignored(results) {
+        let summary = NOTHING_RAN.to_owned();
+        cases.push(JunitCase {
+            name: "sim test".to_owned(),
+            elapsed: Duration::ZERO,
+            outcome: JunitOutcome::Error { summary, details: String::new() },
+            warnings: Vec::new(),
+        });
+    }
+
     let suite = mode.version.map_or("sim".to_owned(), |version| format!("sim@{version}"));
     write_suite(&suite, &cases, elapsed, out)
 }

@@ -76,6 +76,43 @@ impl SnapshotPath {
     }
 }
 
+/// Returns true if a file other than TOML has a snapshot, for any version.
+pub(super) fn has_snapshot(file: &Path) -> bool {
+    let shared = SnapshotPath::of(file, None).file;
+    let Some(Ok(entries)) = shared.parent().map(fs::read_dir) else { return false };
+    let stem = file.file_stem().unwrap_or_default().to_string_lossy();
+
+    entries.flatten().map(|entry| entry.path()).any(|snapshot| {
+        if !scenario_stems(&snapshot).contains(&stem.to_string()) {
+            return false;
+        }
+        match snap_file::read(&snapshot) {
+            // The name of a snapshot has no extension, so it also fits `b.md` next to `b.txt`.
+            Ok(stored) => stored.is_some_and(|stored| {
+                is_from_sim(&stored) && Path::new(&stored.source).extension() == file.extension()
+            }),
+            // The test then reports the damaged snapshot.
+            Err(_) => !file.with_extension("toml").exists(),
+        }
+    })
+}
+
+/// Returns the file stems of the scenarios to which a snapshot can belong: `b@7.0` and `b` for
+/// `b@7.0.snap`.
+fn scenario_stems(snapshot: &Path) -> Vec<String> {
+    let name = snapshot.file_name().unwrap_or_default().to_string_lossy();
+    let Some(stem) = name.strip_suffix(".snap") else { return Vec::new() };
+
+    let mut stems = vec![stem.to_owned()];
+    stems.extend(stem.rsplit_once('@').map(|(name, _)| name.to_owned()));
+    stems
+}
+
+/// Returns false for a snapshot of a Rust test that uses insta, which may be in the same directory.
+fn is_from_sim(stored: &StoredSnapshot) -> bool {
+    stored.revision.is_some() || stored.source.ends_with(".toml")
+}
+
 /// Returns the orphaned snapshots for these directories: those whose scenario no longer exists.
 pub(super) fn stale_snapshots(directories: &[PathBuf]) -> Vec<PathBuf> {
     let mut visited = BTreeSet::new();
@@ -95,18 +132,21 @@ pub(super) fn stale_snapshots(directories: &[PathBuf]) -> Vec<PathBuf> {
 }
 
 fn is_stale(snapshot: &Path, root: &Path) -> bool {
-    let Ok(Some(StoredSnapshot { source, .. })) = snap_file::read(snapshot) else { return false };
-    // Rust tests that use insta may keep their snapshots in the same directory.
-    if !source.ends_with(".toml") {
+    let Ok(Some(stored)) = snap_file::read(snapshot) else { return false };
+    if !is_from_sim(&stored) {
         return false;
     }
     let Ok(relative) = snapshot.strip_prefix(root.join(SNAPSHOTS)) else { return false };
-    let stem = relative.file_stem().unwrap_or_default().to_string_lossy();
-    let without_version = stem.rsplit_once('@').map_or(&*stem, |(name, _)| name);
-    let has_scenario = |name: &str| {
-        let scenario = relative.with_file_name(format!("{name}.toml"));
+    let exists = |name: String| {
+        let scenario = relative.with_file_name(name);
         let is_sibling = scenario.components().count() == 1 && root.join(&scenario).exists();
         is_sibling || root.join(SCENARIOS).join(&scenario).exists()
     };
-    !has_scenario(&stem) && !has_scenario(without_version)
+
+    // A file of steps that is rewritten as TOML keeps its snapshot.
+    let extension = Path::new(&stored.source).extension();
+    let suffix = extension.map_or(String::new(), |extension| format!(".{}", extension.display()));
+    !scenario_stems(snapshot)
+        .iter()
+        .any(|stem| exists(format!("{stem}{suffix}")) || exists(format!("{stem}.toml")))
 }

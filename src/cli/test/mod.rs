@@ -28,7 +28,7 @@ use crate::cli::load::reject_ignored_override;
 use crate::cli::output::OutputFile;
 use crate::cli::progress::note_slow_build_for;
 use crate::cli::test::case::{ScenarioTest, TestMode};
-use crate::cli::test::outcome::TestCaseResult;
+use crate::cli::test::outcome::{TestCaseResult, are_all_ignored};
 use crate::cli::test::print::TestPrinter;
 use crate::cli::test::update::UpdateMode;
 use crate::cli::versions;
@@ -81,6 +81,15 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
     }
     printer.finish()?;
 
+    if are_all_ignored(&results) {
+        let hint = if args.seeds.is_some() && real.is_none() {
+            "each scenario's line gives the reason; `--seeds` needs `stable = true` in `[test]`"
+        } else {
+            "each scenario's line gives the reason; `--include-ignored` overrides `ignore` and \
+             `model-only`"
+        };
+        return Err(CliError::usage("every scenario was ignored, so nothing was tested", hint));
+    }
     Ok(most_severe_status(&results))
 }
 

@@ -141,6 +141,10 @@ impl TestCaseResult {
     }
 }
 
+pub(super) fn are_all_ignored(results: &[TestCaseResult]) -> bool {
+    results.iter().all(|result| matches!(result.outcome, CaseOutcome::Ignored(_)))
+}
+
 impl CaseOutcome {
     fn status(&self) -> ExitStatus {
         match self {

@@ -20,6 +20,7 @@ const FAIL_STYLE: Style = AnsiColor::Red.on_default();
 const NOTICE_STYLE: Style = AnsiColor::Yellow.on_default();
 
 pub(super) const EXIT_CODE_ONLY: &str = "exit code only (`test.stable` is not set)";
+pub(super) const NOTHING_RAN: &str = "no scenario ran";
 
 /// Prints test results. It stores the first write error instead of returning it, so that the
 /// remaining tests still run.
@@ -129,7 +130,7 @@ impl<'o> TestPrinter<'o> {
         let (style, word) = if failed > 0 {
             (FAIL_STYLE, "FAILED")
         } else if passed == 0 {
-            (NOTICE_STYLE, "no scenario ran")
+            (FAIL_STYLE, NOTHING_RAN)
         } else {
             (PASS_STYLE, "ok")
         };

@@ -144,7 +144,9 @@ fn test_skips_a_scenario_that_does_not_apply_to_the_server() {
         ("model-only = 'a race'", "ignored, a race"),
     ] {
         let text = scenario(&format!("{FORMED}[test]\n{setting}\n"), &["wait 1s"]);
-        with_fake_server(&text).sim("test a.toml --server ./fake").assert(0, &[reason]);
+        with_fake_server(&text)
+            .sim("test a.toml --server ./fake")
+            .assert(2, &[reason, "nothing was tested"]);
     }
 }
 
@@ -158,7 +160,7 @@ fn a_server_that_does_not_start_is_quoted() {
 #[test]
 fn test_skips_an_unsupported_scenario_unless_it_is_named() {
     let project = with_fake_server(&scenario(FORMED, &["hold PING 7000 -> 7001"]));
-    project.sim("test . --server ./fake").assert(0, &["ignored, line 6: `hold PING"]);
+    project.sim("test . --server ./fake").assert(2, &["ignored, line 6: `hold PING"]);
     project.sim("test a.toml --server ./fake").assert(2, &["a.toml:6:"]);
 }
 
@@ -236,7 +238,9 @@ fn machines_addresses_and_clocks_behave_as_in_the_model() {
     let (project, servers) = with_real_servers(&scenario(tables, &steps));
     project.sim("run a.toml").assert(0, &[]);
     for server in servers {
-        project.sim(&format!("test a.toml --server {server}")).assert(0, &["1 passed"]);
+        project
+            .sim(&format!("test a.toml --server {server}"))
+            .assert(0, &["... ok, exit code only", "1 passed; 0 failed; 1 not compared"]);
     }
     assert!(!project.has("snapshots"));
 }

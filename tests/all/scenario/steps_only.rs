@@ -40,11 +40,12 @@ fn the_transcript_names_the_overrides() {
 }
 
 #[test]
-fn only_a_named_file_of_steps_is_tested() {
+fn a_file_of_steps_is_tested_if_it_is_named_or_has_a_snapshot() {
     let project = Project::with(&[("scenarios/a.txt", "cluster nodes\n")]);
+    project.sim("test scenarios").assert(2, &["no scenarios"]);
     project.sim("test scenarios/a.txt --update --seeds 0..1").assert(0, &["snapshots/a.snap"]);
     project.sim("test scenarios/a.txt").assert(0, &["1 passed"]);
-    project.sim("test scenarios").assert(2, &["no scenarios"]);
+    project.sim("test scenarios").assert(0, &["1 passed"]);
 }
 
 #[test]

@@ -158,14 +158,14 @@ fn a_scenario_is_skipped_on_versions_that_it_does_not_list() {
         ("empty.toml", &listing("[]")),
     ]);
 
-    project.sim("test some.toml --as 7.0").assert(0, &["ignored, applies only to 6.2, valkey-9.1"]);
-    project.sim("test newer.toml --as 6.2").assert(0, &["ignored, applies only to 8.2"]);
+    project.sim("test some.toml --as 7.0").assert(2, &["ignored, applies only to 6.2, valkey-9.1"]);
+    project.sim("test newer.toml --as 6.2").assert(2, &["ignored, applies only to 8.2"]);
     for version in ["6.2.3", "6.2.14", "valkey-9.1"] {
         project.sim(&format!("test some.toml --as {version}")).assert(1, &["does not exist"]);
     }
-    project.sim("test patch.toml --as 6.2.14").assert(0, &["ignored, applies only to 6.2.3"]);
+    project.sim("test patch.toml --as 6.2.14").assert(2, &["ignored, applies only to 6.2.3"]);
     let ranges = "applies only to 7 (Redis 7.4), 8 (Redis 8.4 to 8.10)";
-    project.sim("test major.toml --as 8.2").assert(0, &[ranges]);
+    project.sim("test major.toml --as 8.2").assert(2, &[ranges]);
     project.sim("test typo.toml --as 7.0").assert(2, &["unknown version `valky`"]);
     project.sim("test empty.toml --as 7.0").assert(2, &["`versions` is empty"]);
 }
@@ -184,7 +184,7 @@ fn a_scenario_can_expect_a_failure_or_be_ignored() {
     project.sim("test passes.toml -u").assert(1, &["ended with exit code 0, expected 1"]);
     project
         .sim("test slow.toml")
-        .assert(0, &["... ignored, takes a day", "no scenario ran. 0 passed; 0 failed; 1 ignored"]);
+        .assert(2, &["... ignored, takes a day", "no scenario ran. 0 passed; 0 failed; 1 ignored"]);
     project.sim("test slow.toml --include-ignored").assert(1, &["does not exist"]);
     project.sim("check wrong.toml").assert(2, &["invalid `exit-code` 2", "`only` is empty"]);
 }
@@ -249,6 +249,53 @@ fn testing_nothing_is_an_error() {
     project.sim("test empty").assert(2, &["no scenarios in empty"]);
     project.sim("test . --filter typo").assert(2, &["`--filter typo` matches no scenario"]);
     project.sim("test @node_down").assert(2, &["has no snapshot"]);
+}
+
+#[test]
+fn a_command_fails_if_every_scenario_is_ignored() {
+    let project = Project::with(&[("scenarios/exact.toml", &with_step("ping"))]);
+    project
+        .sim("test --seeds 0..1 --junit a.xml")
+        .assert(2, &["no scenario ran", "nothing was tested", "`stable = true`"]);
+    assert!(project.read("a.xml").contains(r#"<error message="no scenario ran">"#));
+
+    project.write("scenarios/stable.toml", &(with_step("ping") + "test.stable = true"));
+    project.sim("test -u --seeds 0..1 --junit a.xml").assert(0, &["1 passed; 0 failed; 1 ignored"]);
+    assert!(project.read("a.xml").contains(r#"errors="0""#));
+}
+
+#[test]
+fn a_file_of_steps_is_found_by_its_snapshot() {
+    let project = Project::with(&[
+        ("scenarios/a.toml", &with_step("ping")),
+        ("scenarios/a.md", "Notes on a.toml"),
+        ("scenarios/b.txt", "ping"),
+        ("scenarios/b.md", "Notes on b.txt"),
+        ("scenarios/c.rs", ""),
+        ("snapshots/c.snap", "---\nsource: scenarios/c.rs\n---\ntext\n"),
+    ]);
+    project.sim("test -u").assert(0, &["running 1 scenario\n"]);
+    project.sim("test scenarios/b.txt -u").assert(0, &[]);
+    project.sim("test").assert(0, &["running 2 scenarios", "b.txt ... ok"]).assert_lacks("stale");
+
+    project.write("scenarios/b.txt", "echo changed");
+    project.sim("test").assert(1, &["b.txt ... FAILED"]);
+    fs::remove_file(project.path("scenarios/b.txt")).unwrap();
+    project
+        .sim("test")
+        .assert(0, &["stale snapshots", "snapshots/b.snap\n"])
+        .assert_lacks("c.snap");
+}
+
+#[test]
+fn a_file_of_steps_is_found_by_a_damaged_snapshot_or_that_of_a_version() {
+    let project = Project::with(&[("scenarios/steps", "ping")]);
+    project.sim("test --as redis-7.0").assert(2, &["no scenarios in"]);
+    project.sim("test scenarios/steps --as redis-7.0 -u").assert(0, &[]);
+    project.sim("test --as redis-7.0").assert(0, &["steps ... ok"]);
+
+    project.write("snapshots/steps@redis-7.0.snap", "<<<<<<< HEAD");
+    project.sim("test --as redis-7.0").assert(2, &["cannot read the snapshot"]);
 }
 
 #[test]

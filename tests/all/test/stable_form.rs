@@ -101,7 +101,7 @@ fn a_failure_names_the_seed_and_stores_nothing() {
 fn seeds_need_a_stable_snapshot() {
     let project = Project::with(&[("a.toml", NOISY)]);
     project.sim("test a.toml --seeds 0..1").assert(2, &["set `stable = true`"]);
-    project.sim("test . --seeds 0..1").assert(0, &["ignored, `--seeds` needs", "0 passed"]);
+    project.sim("test . --seeds 0..1").assert(2, &["ignored, `--seeds` needs", "0 passed"]);
     project.write("a.toml", &format!("test.stable = 'very'\n{NOISY}"));
     project.sim("test a.toml").assert(2, &["a.toml:1:"]);
 }
