@@ -15,7 +15,7 @@ _VARIABLES = ("REDIS_URL", "SIM_PORT", "SIM_TLS_CA")
 # ends with this process even if this process is killed.
 _KEEPER = ["sh", "-c", "printf '%s\\n' " + " ".join(f'"${name}"' for name in _VARIABLES) + "; read _; exit 0"]
 
-# The start of the note about a step that has failed.
+# The start of the note about a failure that is not an error reply.
 _FAILED_STEP = "note: the step `"
 
 # The start of the error with which `sim serve` refuses to move a scenario that names ports.
@@ -118,7 +118,7 @@ class Cluster:
         return Address(host.strip("[]"), int(port))
 
     def take_failed_steps(self) -> "list[str]":
-        """Returns the notes about the steps that have failed since the last call."""
+        """Returns the notes about the steps that have failed without a `StepError` since the last call."""
         if self._errors.closed:
             return []
         # `sim serve` shares the file's position, so it must not move.

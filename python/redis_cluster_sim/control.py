@@ -7,7 +7,7 @@ import socket
 
 
 class StepError(Exception):
-    """The control port replied with an error. `code` is its first word, such as ERR, UNMET or TIMEOUT."""
+    """The control port replied with an error. `code` is its first word, such as ERR, FAILED, UNMET or TIMEOUT."""
 
     def __init__(self, step, reply):
         super().__init__(step, reply)

@@ -127,7 +127,10 @@ def pytest_runtest_makereport(item):
 
 
 def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None:
-    """Lists the steps that have failed. They are not warnings, which `-W error` would turn into failures."""
+    """Lists the failures that raised no `StepError`: those of a client's command, and those that came after the reply.
+
+    They are not warnings, which `-W error` would turn into failures.
+    """
     reports = [report for group in terminalreporter.stats.values() for report in group]
     notes = [(report.nodeid, note) for report in reports for note in getattr(report, "sim_notes", [])]
     if notes:

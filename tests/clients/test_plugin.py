@@ -38,17 +38,40 @@ def test_cluster_is_reused_and_reset(run):
     run(source).assert_outcomes(passed=3)
 
 
-def test_a_failed_step_is_listed_with_its_test(run):
+def test_a_refused_operation_raises(run):
     source = """
+        import pytest
+        from redis_cluster_sim import StepError
+
         def test_refused(sim):
-            assert "ERR" in sim("failover master of key cart:2")
+            sim("failover master of key cart:2")
+
+        def test_expected(sim):
+            with pytest.raises(StepError, match="to a replica") as refusal:
+                sim("failover master of key cart:2")
+            assert refusal.value.code == "FAILED"
 
         def test_accepted(sim):
             sim("failover replica of key cart:2")
     """
     result = run(source, "-W", "error")
+    result.assert_outcomes(passed=2, failed=1)
+    result.stdout.fnmatch_lines(["E *StepError: SIM failover master of key cart:2: FAILED the step `cluster failover` failed*"])
+    result.stdout.no_fnmatch_line("*sim: failed steps*")
+
+
+def test_a_failed_client_command_is_listed_with_its_test(run):
+    source = """
+        def test_refused(sim):
+            sim("set a text")
+            assert "ERR" in sim("incr a")
+
+        def test_accepted(sim):
+            sim("incr a")
+    """
+    result = run(source, "-W", "error")
     result.assert_outcomes(passed=2)
-    result.stdout.fnmatch_lines(["*sim: failed steps*", "*test_refused: note: the step `cluster failover` failed*"])
+    result.stdout.fnmatch_lines(["*sim: failed steps*", "*test_refused: note: the step `incr a` failed*"])
     result.stdout.no_fnmatch_line("*test_accepted: note*")
 
 

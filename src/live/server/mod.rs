@@ -1,6 +1,7 @@
 //! The event loop of `sim serve`: advances virtual time, reads requests and writes replies.
 
 mod commands;
+mod failures;
 mod hangups;
 mod reachability;
 mod requests;

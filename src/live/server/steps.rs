@@ -8,10 +8,10 @@ use mio::{Events, Token};
 use crate::live::clock::{Speed, VirtualClock};
 use crate::live::control::ControlCommand;
 use crate::live::server::commands::{FAST_FORWARD_NOTE, step_reply};
+use crate::live::server::failures::{FailureScope, failure_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
 use sim_core::{Reply, Span};
 use sim_runner::{ResolvedStep, StepError, StepResult};
-use sim_scenario::escape::Escaped;
 use sim_scenario::step::{Command, Step};
 
 /// How long a step runs before sockets are polled. Most steps finish sooner, so they appear atomic
@@ -91,8 +91,8 @@ impl LiveCluster<'_> {
         }
 
         let mut total = StepResult { output: String::new(), elapsed: Span::ZERO };
-        for line in lines {
-            let step = match self.session.parse_step(&line) {
+        for (index, line) in lines.iter().enumerate() {
+            let step = match self.session.parse_step(line) {
                 Ok(step) => step,
                 Err(error) => return Ok(step_reply(Err(error))),
             };
@@ -102,12 +102,28 @@ impl LiveCluster<'_> {
             if let Err(message) = self.check_addresses(step.step()) {
                 return Ok(Reply::err(message));
             }
+
+            // Failures from before this step must not be taken for its own.
+            self.note_failed_steps();
+            let scope = FailureScope::of(&step);
             match self.run_step(step, request, events, control)? {
                 Ok(result) => total.append(&result),
                 Err(error) => return Ok(step_reply(Err(error))),
             }
+            if let Some(failure) = self.take_failed_operation(&scope)
+                && !lines.get(index + 1).is_some_and(|next| self.checks_output(next))
+            {
+                return Ok(failure_reply(&failure));
+            }
         }
         Ok(step_reply(Ok(total)))
+    }
+
+    /// Returns true for `expect output …`, which decides whether the step before it may fail.
+    fn checks_output(&self, line: &str) -> bool {
+        self.session.parse_step(line).is_ok_and(
+            |next| matches!(next.step(), Step::Expect(condition) if condition.reads_output()),
+        )
     }
 
     /// Runs one step, and serves the sockets at intervals. The outer error is a failure of the
@@ -172,18 +188,7 @@ impl LiveCluster<'_> {
         let outcome = self.session.finish_step(finished);
         self.clock.set(self.session.now(), self.launched_at.elapsed());
         poll_result?;
-        self.note_failed_steps();
         Ok(outcome)
-    }
-
-    /// Reports each failed step on one line. A client may check the step's reply itself, so the reply
-    /// stays as it is.
-    pub(super) fn note_failed_steps(&mut self) {
-        let Some(report) = self.on_note else { return };
-        for failure in self.session.take_failed_steps() {
-            let note = format!("the step `{}` failed. {}", failure.name, failure.evidence());
-            report(&Escaped(&note).to_string());
-        }
     }
 
     /// Returns true if fast-forwarding a step would hide a slot migration from connected clients.

@@ -5,6 +5,7 @@
 mod client_audit;
 mod control;
 mod deadlines;
+mod failed_operations;
 #[cfg(unix)]
 mod faults;
 mod large_recordings;

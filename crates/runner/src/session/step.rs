@@ -18,6 +18,7 @@ use crate::simulator::SuspendedRun;
 use crate::simulator::query::RunCopy;
 use sim_core::{Span, Time};
 use sim_engine::{Setup, Simulation};
+use sim_scenario::ByteSpan;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -79,6 +80,12 @@ impl ResolvedStep {
     #[must_use]
     pub fn step(&self) -> &Step {
         &self.step.step
+    }
+
+    /// Returns the location by which a [`FailedStep`](crate::FailedStep) refers to this step.
+    #[must_use]
+    pub fn span(&self) -> ByteSpan {
+        self.step.span.clone()
     }
 }
 
