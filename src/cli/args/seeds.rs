@@ -20,7 +20,7 @@ pub(in crate::cli) struct SweepArgs {
     pub(in crate::cli) file: PathBuf,
 
     /// The inclusive range of seeds, for example `0..999`.
-    #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
+    #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true, default_value = "0..99")]
     pub(in crate::cli) seeds: Seeds,
 
     #[command(flatten)]

@@ -220,7 +220,15 @@ fn wrong_seeds_are_refused() {
         let (out, err) = sweep(&[MASTER_DIES, "--seeds", seeds], 2);
         assert!(out.is_empty() && err.contains(expected), "{seeds}: {err}");
     }
-    assert!(sweep(&[MASTER_DIES], 2).1.contains("--seeds"));
+}
+
+#[test]
+fn the_default_is_a_hundred_seeds() {
+    let text = "cluster = { masters = 3, formed = true }\nscript.steps = ['wait 1ms']";
+    let path = file("sweep_default_seeds.toml", text);
+    let table = |seeds: &[&str]| sweep(&[&[&path, "--measure", "packets"], seeds].concat(), 0).0;
+    assert_eq!(table(&[]), table(&["--seeds", "0..99"]));
+    assert_ne!(table(&[]), table(&["--seeds", "0..1"]));
 }
 
 #[test]
