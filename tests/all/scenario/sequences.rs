@@ -367,3 +367,39 @@ fn a_session_does_not_pass_invariants_that_it_cannot_check() {
         assert!(error.message.starts_with("this expectation was not tested"), "{error}");
     });
 }
+
+#[test]
+fn a_step_on_its_own_line_may_omit_the_target_of_the_previous_fault() {
+    for steps in [
+        &["segfault 7002", "restart"][..],
+        &["pause 7000 7001", "wait 1s", "get a", "resume them"],
+        &[
+            "kill 7002",
+            "wait until 7005 is master",
+            "lose disk",
+            "start",
+            "wait until it is replica",
+        ],
+        &["kill 7001", "stop 7002", "wait until stopped", "log 7000", "start"],
+    ] {
+        assert_eq!(lines(&plan(steps)), lines(&plan(&[&steps.join(", ")])));
+        let file = sim_scenario::parse("a.toml", text("", steps).as_bytes(), &[]).unwrap();
+        assert_eq!(lines(&load(&file.to_toml().unwrap())), lines(&plan(steps)));
+    }
+    assert_eq!(
+        lines(&plan(&["kill 7002", "# why", "wait 1s, start"])),
+        "kill 7002; # why; wait 1s; start 7002"
+    );
+
+    for steps in [
+        &["restart"][..],
+        &["kill 7002", "on 7001 shutdown", "restart"],
+        &["kill 7002", "cut 7000 -> 7001", "restart"],
+        &["kill 2 masters", "restart"],
+        &["after 5s kill 7002", "restart"],
+        &["kill 7002", "repeat 2 times: restart, kill 7001"],
+    ] {
+        let rejected = sim_scenario::load("a.toml", text("", steps).as_bytes(), &[]).unwrap_err();
+        assert!(rejected.render().contains("a node"), "{steps:?}: {}", rejected.render());
+    }
+}

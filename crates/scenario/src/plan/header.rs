@@ -12,7 +12,7 @@ use sim_engine::{DiskConfig, NetworkConfig};
 use sim_node::{DEFAULT_MEMORY_BUDGET, HostProperties};
 
 /// The default start date, 2021-05-27T00:00:00Z.
-const START: Wall = Wall(1_622_073_600_000_000);
+pub(super) const START: Wall = Wall(1_622_073_600_000_000);
 /// The default virtual time limit of a run.
 pub const LIMIT: Span = Span::secs(3_600);
 /// The maximum time limit. It is far longer than any useful run, and small enough that timestamps

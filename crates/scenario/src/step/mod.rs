@@ -72,6 +72,7 @@ pub use crate::step::pods::{
     Budget, PodAction, PodCount, PodOptions, PodStep, Readiness, is_kubectl_flag, split_pod_name,
 };
 pub use crate::step::process::{ContainerRules, ProcessAction};
+pub(crate) use crate::step::sequence::LineSplitter;
 pub use crate::step::sequence::Sequence;
 pub use crate::step::text::{Renaming, UnwritableStep, quote_word, schedule_lines};
 pub use crate::step::wording::normalise_with_names;

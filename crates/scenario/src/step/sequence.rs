@@ -3,15 +3,17 @@
 //!
 //! Commas also occur in node lists and in the arguments of Redis commands. A comma therefore ends a
 //! step only if another step follows it, and a line that starts with a data command is never split.
+//!
+//! A step may omit its nodes, which are then those of the previous fault, even on an earlier line.
 
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
 use crate::node_directory::NodeDirectory;
 use crate::pasted::pipeline::{CommentSyntax, comment_start};
-use crate::step::NodeCount;
 use crate::step::phrases::looks_like_node;
 use crate::step::{
-    is_container_tool, normalise_with_names, timing, verb_with_names, verbs, words_from_verb,
+    Context, Entry, NodeCount, is_container_tool, normalise_with_names, parse, timing,
+    verb_with_names, verbs, words_from_verb,
 };
 use crate::units;
 use crate::words::{Line, Word, bad_value};
@@ -75,6 +77,14 @@ impl Sequence {
     /// # Errors
     /// Fails if `repeat` is malformed, or if `after` delays a step that others follow.
     pub fn split_with_names(line: Line, directory: &NodeDirectory) -> Result<Sequence, Diagnostic> {
+        let mut sequence = Sequence::split_at_commas(line, directory)?;
+        if sequence.steps.len() > 1 {
+            sequence.fill_in_nodes(None, directory)?;
+        }
+        Ok(sequence)
+    }
+
+    fn split_at_commas(line: Line, directory: &NodeDirectory) -> Result<Sequence, Diagnostic> {
         let (rounds, mut rest) = strip_repeat(line)?;
         let may_be_sequence =
             rounds.is_some() || (rest.text.contains(',') && opens_sequence(&rest.text, directory));
@@ -90,16 +100,119 @@ impl Sequence {
             rest = rest.part(next_step..rest.text.len());
         }
         steps.push(rest);
-
-        // A step may omit its nodes, as `restart` does in `kill 7000, wait 5s, restart`.
-        if steps.len() > 1 {
-            let mut previous_nodes = None;
-            for step in &mut steps {
-                fill_in_nodes(step, &mut previous_nodes, directory)?;
-            }
-        }
         Ok(Sequence { rounds, steps })
     }
+
+    /// Completes the steps that omit their nodes, as `restart` does in `kill 7000, wait 5s, restart`.
+    fn fill_in_nodes(
+        &mut self,
+        mut previous_nodes: Option<String>,
+        directory: &NodeDirectory,
+    ) -> Result<(), Diagnostic> {
+        for step in &mut self.steps {
+            fill_in_nodes(step, &mut previous_nodes, directory)?;
+        }
+        Ok(())
+    }
+}
+
+/// Splits the consecutive lines of a script, whose steps may omit the nodes of an earlier line.
+pub(crate) struct LineSplitter<'a> {
+    context: Context<'a>,
+    /// The nodes of the last fault before `unread`.
+    target: Option<String>,
+    /// The latest steps. They are only parsed if a step omits its nodes, because few steps do.
+    unread: Vec<Line>,
+}
+
+impl<'a> LineSplitter<'a> {
+    pub(crate) fn new(context: Context<'a>) -> LineSplitter<'a> {
+        LineSplitter { context, target: None, unread: Vec::new() }
+    }
+
+    /// Like [`Sequence::split_with_names`], for the next line.
+    pub(crate) fn split(&mut self, line: Line) -> Result<Sequence, Diagnostic> {
+        let result = self.split_and_complete(line);
+        match &result {
+            Ok(Sequence { rounds: None, steps }) => self.unread.extend(steps.iter().cloned()),
+            _ => self.forget_target(),
+        }
+        result
+    }
+
+    /// Keeps later steps from referring to the lines so far.
+    pub(crate) fn forget_target(&mut self) {
+        self.target = None;
+        self.unread.clear();
+    }
+
+    fn split_and_complete(&mut self, line: Line) -> Result<Sequence, Diagnostic> {
+        let directory = self.context.roster;
+        let mut sequence = Sequence::split_at_commas(line, directory)?;
+
+        // In the second round of a loop, the previous fault could be another one.
+        let needs_target =
+            sequence.rounds.is_none() && sequence.steps.iter().any(|step| self.lacks_nodes(step));
+        let target = if needs_target { self.current_target() } else { None };
+        if sequence.steps.len() > 1 || target.is_some() {
+            sequence.fill_in_nodes(target, directory)?;
+        }
+        Ok(sequence)
+    }
+
+    /// Returns true if a step omits its nodes and is invalid without them.
+    fn lacks_nodes(&self, step: &Line) -> bool {
+        let Ok((_, words)) = canonical_words(step, self.context.roster) else { return false };
+        operands_without_nodes(&words).is_some()
+            && !has_placeholder(step)
+            && parse(step, self.context).is_err()
+    }
+
+    fn current_target(&mut self) -> Option<String> {
+        for step in std::mem::take(&mut self.unread) {
+            self.read_target(&step);
+        }
+        self.target.clone()
+    }
+
+    fn read_target(&mut self, step: &Line) {
+        let words = canonical_words(step, self.context.roster).map(|(_, words)| words);
+        let words = words.unwrap_or_default();
+        let Some(verb) = words.first() else { return };
+        let names_target =
+            is_fault_verb(&verb.text) || strip_any_phrase(&words, &NODE_ACTIONS).is_some();
+
+        // A step with a placeholder cannot be parsed yet.
+        match parse(step, self.context) {
+            // The next step would run before a delayed fault.
+            Ok(Entry::Step { after: Some(_), .. }) if names_target => self.target = None,
+            Ok(_) if names_target => update_target(&words, &mut self.target),
+            Err(_) if has_placeholder(step) && names_target => {
+                update_target(&words, &mut self.target);
+            }
+            Err(_) if has_placeholder(step) && is_one_of(verb, &["wait", "expect"]) => {}
+            Ok(Entry::Step { step, .. }) if !step.kind().changes_cluster() => {}
+            // After `on 7001 shutdown`, nobody means the target of an earlier fault.
+            _ => self.target = None,
+        }
+    }
+}
+
+fn has_placeholder(step: &Line) -> bool {
+    step.text.contains('{')
+}
+
+/// Returns a step in its canonical wording, and its words after `at TIME` and `after DURATION`.
+/// It has no words if its quotes are unbalanced.
+fn canonical_words(
+    step: &Line,
+    directory: &NodeDirectory,
+) -> Result<(Line, Vec<Word>), Diagnostic> {
+    let canonical = normalise_with_names(step.clone(), directory)?;
+    let verb_index =
+        canonical.text.split_whitespace().count() - words_from_verb(&canonical.text).count();
+    let words = canonical.words().unwrap_or_default().into_iter().skip(verb_index).collect();
+    Ok((canonical, words))
 }
 
 /// Splits `repeat N times:` off the start of a line.
@@ -257,19 +370,13 @@ fn fill_in_nodes(
     previous_nodes: &mut Option<String>,
     directory: &NodeDirectory,
 ) -> Result<(), Diagnostic> {
-    let canonical = normalise_with_names(step.clone(), directory)?;
-    let Ok(words) = canonical.words() else { return Ok(()) };
-    // Skip `at TIME` and `after DURATION`.
-    let verb_index =
-        canonical.text.split_whitespace().count() - words_from_verb(&canonical.text).count();
-    let words = words.get(verb_index..).unwrap_or_default();
-
-    let Some(operands) = operands_without_nodes(words) else {
-        update_target(words, previous_nodes);
+    let (canonical, words) = canonical_words(step, directory)?;
+    let Some(operands) = operands_without_nodes(&words) else {
+        update_target(&words, previous_nodes);
         return Ok(());
     };
     let Some(nodes) = previous_nodes else {
-        let label = "no earlier fault on this line has a single target";
+        let label = "the previous fault has no single target, or there is none";
         return Err(Diagnostic::new("this step needs a node", step.full_span(), label));
     };
 

@@ -11,12 +11,13 @@ use crate::file::{RepeatTable, ScriptStep, ScriptTable};
 use crate::located::Located;
 use crate::node_directory::{NewPods, NodeDirectory};
 use crate::pasted::typography::with_plain_spaces;
+use crate::plan::header::START;
 use crate::plan::placeholders::{self, PlaceholderScope};
 use crate::plan::{Header, LineContext, PlannedStep, StepOrigin, ValueReader};
 use crate::source::{ByteSpan, Source};
 use crate::step::{
-    self, AmbiguousComparison, AmbiguousWrite, Context, Entry, LetValue, Sequence, Statement, Step,
-    WrittenStep,
+    self, AmbiguousComparison, AmbiguousWrite, Context, Entry, LetValue, LineSplitter, Sequence,
+    Statement, Step, WrittenStep,
 };
 use crate::step::{NodeCount, phrases};
 use crate::template::{self, BoundValue, PlaceholderValue};
@@ -144,12 +145,14 @@ impl StepReader<'_, '_> {
         let mut steps: Vec<PlannedStep> = Vec::new();
         // Input lines that follow an invalid step are skipped, to avoid follow-on errors.
         let mut last_is_valid = true;
+        let mut splitter = LineSplitter::new(self.context);
         for entry in entries {
             let text = match &entry.value {
                 ScriptStep::Line(text) => text,
                 ScriptStep::Repeat(table) => {
                     let unrolled = self.repeat(table, &entry.span, steps.len());
                     steps.extend(unrolled);
+                    splitter.forget_target();
                     last_is_valid = true;
                     continue;
                 }
@@ -158,7 +161,7 @@ impl StepReader<'_, '_> {
             // One line can hold several steps, optionally in a loop.
             let first_step = steps.len();
             let line = Line::new(text.clone(), entry.span.clone(), self.source);
-            match Sequence::split_with_names(line, self.context.roster) {
+            match splitter.split(line) {
                 Ok(Sequence { rounds: None, steps: lines }) => {
                     for line in lines {
                         last_is_valid = self.read_line(line, nesting, last_is_valid, &mut steps);
@@ -536,15 +539,18 @@ pub(crate) fn split_sequences(
     source: &Source,
     directory: &NodeDirectory,
 ) -> Vec<Located<ScriptStep>> {
+    // The date of the start only affects the times of steps, which are not kept.
+    let mut splitter = LineSplitter::new(Context { roster: directory, start: START });
     let mut split = Vec::new();
     for entry in entries {
         let (rounds, steps) = match &entry.value {
             ScriptStep::Repeat(table) => {
+                splitter.forget_target();
                 (Some(table.repeat.clone()), split_sequences(&table.steps, source, directory))
             }
             ScriptStep::Line(text) => {
                 let line = Line::new(text.clone(), entry.span.clone(), source);
-                match Sequence::split_with_names(line, directory) {
+                match splitter.split(line) {
                     Ok(Sequence { rounds, steps }) => {
                         (rounds, steps.into_iter().map(line_entry).collect())
                     }
