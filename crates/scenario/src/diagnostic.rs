@@ -11,6 +11,7 @@ use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 use crate::characters;
 use crate::escape::sanitised;
 use crate::source::{ByteSpan, Source, char_start};
+use crate::table_hints::table_hint;
 use crate::units::plural;
 
 /// The maximum number of errors to display per file. Further errors are only counted.
@@ -255,6 +256,9 @@ fn render_at(level: Level<'static>, source: &Source, diagnostic: &Diagnostic) ->
     let mut group = Group::with_title(title).element(main_snippet).elements(other_snippets);
     if let Some(hint) = &diagnostic.hint {
         group = group.element(Level::HELP.with_name("hint").message(sanitised(hint)));
+        if let Some(way) = table_hint(source, hint) {
+            group = group.element(Level::HELP.with_name("hint").message(way));
+        }
     }
     Renderer::styled().render(&[group])
 }

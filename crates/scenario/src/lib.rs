@@ -40,6 +40,7 @@ pub mod step;
 pub mod step_lines;
 pub mod steps_only;
 pub mod suggest;
+mod table_hints;
 pub mod template;
 pub mod text;
 mod tree;

@@ -58,6 +58,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             ],
             &["spelling", "units"],
             &["pod_options", "filters", "source"],
+            &["table_hints"],
             &["diagnostic", "located", "node_directory"],
             &["file", "template", "text", "tree"],
             &["schema", "schema_check", "words"],

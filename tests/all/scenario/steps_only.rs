@@ -202,3 +202,21 @@ fn steps_in_place_of_a_file_name_are_told_to_use_a_pipe() {
         sim("run", name).assert(2, &["cannot read"]).assert_lacks("| sim run");
     }
 }
+
+#[test]
+fn hints_about_settings_work_without_tables() {
+    let project = Project::with(&[
+        ("pod", "delete pod redis-2"),
+        ("ip", "redis-cli --cluster check 10.0.0.9:6379"),
+    ]);
+    let option = "cluster.names=\"redis-{0..5}\"";
+    project.sim("check pod").assert(2, &[&format!("`--set '{option}'`")]).assert_lacks("[cluster]");
+    project.sim(&format!("run pod --set {option}")).assert(0, &[]);
+    project.sim("check ip").assert(2, &["`addresses = [", "pass `--set 'cluster.KEY=VALUE'`"]);
+
+    project.write(
+        "a.toml",
+        "cluster.masters = 3\nscript.steps = ['redis-cli --cluster check 10.0.0.9:6379']",
+    );
+    project.sim("check a.toml").assert(2, &["`addresses = ["]).assert_lacks("--set");
+}

@@ -7,7 +7,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use crate::files::FileNames;
 use crate::pod_options::PodOptions;
+use crate::source::Source;
 use crate::suggest;
+use crate::table_hints::AS_TOML;
 pub(crate) use new_pods::NewPods;
 use sim_engine::NodeNo;
 use sim_node::config::{Config, Mode};
@@ -45,6 +47,8 @@ pub struct NodeDirectory {
     /// Whether the script is a runbook, which it is if `[cluster]` has `addresses`. A port on localhost
     /// then leads to the only node that has it, and every command is read like one in a container.
     pub is_runbook: bool,
+    /// Whether the input has only steps, so that hints cannot refer to its tables.
+    pub(crate) is_steps_only: bool,
     /// The options that a Helm chart gives the pods, which are the defaults of pod steps.
     pub chart: Option<PodOptions>,
     /// The pods that the pod table shows as not ready, including those that match no node.
@@ -83,6 +87,11 @@ pub enum NodeLookupError {
 }
 
 impl NodeDirectory {
+    /// Returns an empty directory for the nodes of the scenario in `source`.
+    pub(crate) fn for_source(source: &Source) -> NodeDirectory {
+        NodeDirectory { is_steps_only: source.is_steps_only(), ..NodeDirectory::default() }
+    }
+
     /// Adds a node. If the address is taken, returns the existing node as the error.
     ///
     /// # Panics
@@ -161,6 +170,9 @@ impl NodeDirectory {
             }
             None => format!("[\"{name}\", …]"),
         };
+        if self.is_steps_only {
+            return format!("pass `--set 'cluster.names={names}'` to `sim run`, {AS_TOML}");
+        }
         format!("add `names = {names}` to `[cluster]`, or `name = \"{name}\"` to its `[[node]]`")
     }
 

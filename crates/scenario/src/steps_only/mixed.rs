@@ -11,11 +11,10 @@ use crate::schema::SCHEMA;
 use crate::schema_check::{config_directive, table_has_key};
 use crate::source::{ByteSpan, Source};
 use crate::step::redis_prompt;
+use crate::table_hints::AS_TOML;
 use crate::{step_lines, tree};
 
 const SCRIPT: &str = "script";
-const AS_TOML: &str =
-    "or write the file as TOML, with the steps in `[script] steps` (see `sim help scenario`)";
 
 pub(super) struct BareStep {
     span: ByteSpan,

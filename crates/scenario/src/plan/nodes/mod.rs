@@ -119,7 +119,7 @@ impl<'a, 's> Builder<'a, 's> {
             version: versions::read(Version::default(), version, rules, reader),
             defects: defects::read(defects, reader),
             header,
-            roster: NodeDirectory::default(),
+            roster: NodeDirectory::for_source(reader.source),
             nodes: Vec::new(),
             address_spans: Vec::new(),
             ids: BTreeMap::new(),
