@@ -46,3 +46,24 @@ fn an_override_is_reported_and_newer_directives_of_a_file_take_effect() {
     let finished = project.sim("run a.toml --set config.import-mode=yes");
     finished.assert(0, &["`import-mode` has no effect", "\"77\"", "\"20\""]);
 }
+
+#[test]
+fn debug_is_refused_only_if_its_directive_says_so() {
+    const REFUSAL: &str =
+        "ERR DEBUG command not allowed. If the enable-debug-command option is set";
+    let steps = "on 7000 debug sleep 0\nsegfault 7001, wait 1s\nexpect 7001 is stopped";
+    let project = Project::with(&[("a.txt", steps)]);
+    let remote = "--set cluster.addresses=[\"10.0.0.1:7000\",\"10.0.0.2:7001\",\"10.0.0.3:7002\"] \
+                  --set cluster.replicas-per-master=0";
+    for (options, is_refused) in [
+        ("--seed 1".to_owned(), false),
+        ("--set config.enable-debug-command=no".to_owned(), true),
+        ("--set config.enable-debug-command=yes".to_owned(), false),
+        ("--set config.enable-debug-command=local".to_owned(), false),
+        (format!("--set config.enable-debug-command=local {remote}"), true),
+        (format!("--set config.enable-debug-command=yes {remote}"), false),
+    ] {
+        let finished = project.sim(&format!("run a.txt --as redis-7.4 {options}"));
+        assert_eq!(finished.assert(0, &[]).stdout.contains(REFUSAL), is_refused, "{options}");
+    }
+}

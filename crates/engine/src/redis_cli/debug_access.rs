@@ -1,7 +1,8 @@
 //! The setting `enable-debug-command`, as it applies to the value check of `redis-cli --cluster`.
 //!
-//! Nodes always execute DEBUG, and real servers are started with it enabled, because scenarios use
-//! it to inject faults. The refusal that an operator would meet is therefore applied by the tool.
+//! Nodes execute DEBUG unless the setting is given, and real servers are started with it enabled,
+//! because scenarios use it to inject faults. The refusal that an operator would meet by default is
+//! therefore applied by the tool.
 
 use std::net::SocketAddr;
 
@@ -9,11 +10,6 @@ use sim_core::{Release, Since};
 use sim_node::config::Config;
 
 const PROTECTS_DEBUG: Since = Since::redis(7, 0);
-
-/// The error of a server that refuses DEBUG.
-pub(super) const DEBUG_REFUSED: &str = "ERR DEBUG command not allowed. If the enable-debug-command \
-    option is set to \"local\", you can run it from a local connection, otherwise you need to set \
-    this option in the configuration file, and then restart the server.";
 
 /// The clients from which a node's configuration accepts DEBUG.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 
 use super::load::text_of;
 use super::{CliRelease, ClusterManager, EarlyExit, Host, MemberIx};
-use crate::redis_cli::debug_access::DEBUG_REFUSED;
 use sim_core::{Args, Reply, Since, Slot, args};
+use sim_node::clients::command::DEBUG_REFUSED;
 use sim_store::keys::CLUSTER_HAS_DATABASES;
 
 const REPORTS_MOVE_ERRORS: Since = Since::redis(7, 0);

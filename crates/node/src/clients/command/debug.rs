@@ -1,5 +1,6 @@
 //! The DEBUG subcommands that tests and scenarios need.
 
+use crate::Node;
 use crate::clients::command::{
     CommandCall, CommandError, CommandOutcome, ControlResult, client_state,
 };
@@ -45,6 +46,22 @@ const LATER_NOT_MODELLED: &str = "asm-failpoint asm-trim-method client-enforce-r
     keymeta-aof-dump keysizes-hist-assert listpack mallctl-str mark-internal-client \
     pause-after-fork pause-cron protect-client quicklist quicklist-packed-threshold repl-pause \
     replicate reply-copy-avoidance replybuffer script set-allow-access-expired slotmigration";
+
+/// The error of a server that refuses DEBUG.
+pub const DEBUG_REFUSED: &str = "ERR DEBUG command not allowed. If the enable-debug-command option \
+    is set to \"local\", you can run it from a local connection, otherwise you need to set this \
+    option in the configuration file, and then restart the server.";
+
+/// Returns true if `enable-debug-command` rules DEBUG out. Unlike on a real server, its default
+/// does not, because scenarios inject faults with DEBUG.
+pub(super) fn is_disabled(node: &Node) -> bool {
+    match node.config.untyped.get("enable-debug-command").map(String::as_str) {
+        Some("no") => true,
+        // Clients have no address. Only those on the same machine can reach a loopback address.
+        Some("local") => !node.process.ip.is_loopback(),
+        _ => false,
+    }
+}
 
 /// Implements DEBUG. The subcommands that crash the server are handled here.
 pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {

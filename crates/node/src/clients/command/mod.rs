@@ -51,6 +51,8 @@ mod unknown;
 mod wait;
 mod wait_aof;
 
+pub use crate::clients::command::acl::password_hash;
+pub use crate::clients::command::debug::DEBUG_REFUSED;
 pub use crate::clients::command::dry_run::AdmissionCache;
 pub use crate::clients::command::lookup::{
     find_newer, has_valid_arity, is_modelled, is_query, is_unmodelled_newer, names, spec_of,
@@ -275,6 +277,9 @@ fn check(
     let release = node.config.version.release();
     if let Err(error) = unknown::check_arity(spec, args, release) {
         return Err(reject(node, client, Some(spec), error));
+    }
+    if spec.name == "debug" && debug::is_disabled(node) {
+        return Err(reject(node, client, Some(spec), CommandError::from_static(DEBUG_REFUSED)));
     }
     if let Err(error) = acl::check(node, client, spec, args, ctx) {
         return Err(reject(node, client, Some(spec), error));

@@ -284,7 +284,7 @@ fn genpass(call: &mut CommandCall<'_, '_>) -> CommandResult {
         let made = &mut call.node.clients.acl.genpass_count;
         *made += 1;
         let seed = format!("{} {} {made}", call.node.process.pid, call.ctx.now.0);
-        password += &user::hash(seed.as_bytes());
+        password += &user::password_hash(seed.as_bytes());
     }
     password.truncate(digits);
     Ok(Reply::bulk(password))

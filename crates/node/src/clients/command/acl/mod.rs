@@ -7,6 +7,7 @@ mod user;
 
 pub(super) use admin::acl;
 pub(crate) use log::DenialReason;
+pub use user::password_hash;
 
 use std::collections::BTreeMap;
 

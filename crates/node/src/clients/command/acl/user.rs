@@ -16,7 +16,8 @@ const OMITS_ALL_FLAGS: Since = Since::redis(7, 0);
 const DROPS_SANITIZE_FLAG: Since = Since::valkey(9, 1);
 
 /// Returns the SHA-256 hash of a password in hex.
-pub(super) fn hash(password: &[u8]) -> String {
+#[must_use]
+pub fn password_hash(password: &[u8]) -> String {
     let mut hash = String::new();
     for byte in Sha256::digest(password) {
         // Writing to a `String` cannot fail.
@@ -63,7 +64,7 @@ impl AclUser {
     pub(super) fn set_password(&mut self, password: &str) {
         self.nopass = password.is_empty();
         self.passwords =
-            if password.is_empty() { Vec::new() } else { vec![hash(password.as_bytes())] };
+            if password.is_empty() { Vec::new() } else { vec![password_hash(password.as_bytes())] };
     }
 
     pub(super) fn is_unrestricted(&self) -> bool {
@@ -71,7 +72,7 @@ impl AclUser {
     }
 
     pub(super) fn accepts_password(&self, password: &[u8]) -> bool {
-        self.is_enabled && (self.nopass || self.passwords.contains(&hash(password)))
+        self.is_enabled && (self.nopass || self.passwords.contains(&password_hash(password)))
     }
 
     /// Checks the user's command, key and channel permissions.
@@ -134,8 +135,8 @@ impl AclUser {
     /// Applies a modifier that changes a password, adds a selector or changes the root permissions.
     fn apply_access_modifier(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
         match word {
-            [b'>', password @ ..] => self.add_password(hash(password)),
-            [b'<', password @ ..] => self.remove_password(&hash(password))?,
+            [b'>', password @ ..] => self.add_password(password_hash(password)),
+            [b'<', password @ ..] => self.remove_password(&password_hash(password))?,
             [b'#', hex @ ..] => self.add_password(parse_hash(hex)?),
             [b'!', hex @ ..] => self.remove_password(&parse_hash(hex)?)?,
             [b'(', rules @ .., b')'] if HAS_SELECTORS.is_in(release) => {
