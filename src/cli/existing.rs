@@ -231,8 +231,9 @@ fn apply_settings(diagnosis: &mut Diagnosis, config: &ConfigFile, version: &str)
         "redis-conf = {name}\n[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = [\"wait 1s\"]\n"
     );
     let overrides = [version_key(version)];
-    let plan = sim_scenario::load_from("--config", scenario.as_bytes(), &overrides, config)
-        .map_err(CliError::InvalidScenario)?;
+    let plan =
+        sim_scenario::load_without_credentials("--config", scenario.as_bytes(), &overrides, config)
+            .map_err(CliError::InvalidScenario)?;
     config.print_diagnostics(&plan);
 
     let notes = config.notes.with_ignored_directives(&plan, diagnosis.cluster());

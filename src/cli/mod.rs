@@ -19,6 +19,7 @@ mod lesson;
 mod load;
 mod manual;
 mod markdown;
+mod masked_scenario;
 mod new;
 mod nodes;
 mod output;

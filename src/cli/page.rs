@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::cli::args::PageArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
 use crate::cli::load::{load_text, load_with_and_without, name, text};
+use crate::cli::masked_scenario::MaskedScenario;
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, ProgressSink};
@@ -72,9 +73,12 @@ fn load_runs(args: &PageArgs, real: Option<&RealServers>) -> CliResult<Vec<Loade
 
 /// Returns the name and plan of each run on the page.
 fn load_plans(args: &PageArgs, real: Option<&RealServers>) -> CliResult<Vec<(String, Plan)>> {
-    let load = |path: &Path, text: &[u8], overrides: &[String]| match real {
-        Some(real) => real.load_text(path, text, overrides),
-        None => load_text(path, text, overrides),
+    let load = |path: &Path, text: &[u8], overrides: &[String]| {
+        let MaskedScenario { text, overrides } = MaskedScenario::of(path, text, overrides)?;
+        match real {
+            Some(real) => real.load_text(path, &text, &overrides),
+            None => load_text(path, &text, &overrides),
+        }
     };
     let path = &args.scenario.file;
     let overrides = args.scenario.overrides();

@@ -58,7 +58,7 @@ pub use crate::file::{
 pub use crate::files::NodeFile;
 pub use crate::filters::{Filter, FilterOutput};
 pub use crate::hash_tag::hash_tag;
-pub use crate::imports::{FileSource, Files};
+pub use crate::imports::{FileSource, Files, PasswordMask};
 pub use crate::located::Located;
 pub use crate::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory, NodeLookupError};
 pub use crate::pasted::prompt::RedisPrompt;
@@ -72,7 +72,7 @@ use serde_json::Value;
 use toml::Spanned;
 
 use crate::diagnostic::{Diagnostic, Rejected, Topic};
-use crate::imports::Imports;
+use crate::imports::{CredentialUse, Imports};
 use crate::listing::ListedCluster;
 use crate::plan::Plan;
 use crate::tree::TreeTable;
@@ -121,7 +121,21 @@ pub fn load_from(
     if source.is_steps_only() {
         file.title.get_or_insert_with(|| Located::new(steps_only::title(overrides)));
     }
-    finish(file, source, errors, files)
+    finish(file, source, errors, Imports::new(files, CredentialUse::Apply))
+}
+
+/// Like [`load_from`], but skips the passwords of the redis.conf, which the caller must check.
+///
+/// # Errors
+/// Fails if the scenario or any of its files is invalid. All errors are returned together.
+pub fn load_without_credentials(
+    name: &str,
+    bytes: &[u8],
+    overrides: &[String],
+    files: &dyn FileSource,
+) -> Result<Plan, Box<Rejected>> {
+    let (file, source, errors) = read(name, bytes, overrides)?;
+    finish(file, source, errors, Imports::new(files, CredentialUse::Skip))
 }
 
 /// Validates the settings of a generated scenario, ignoring its steps. Use a
@@ -133,10 +147,16 @@ pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
     let no_files: Files<'_> =
         &|_| Err("external files are not available in this context".to_owned());
     file.script = Located::new(ScriptTable { steps: Vec::new(), ..file.script.value });
-    finish(file, Source::new("", String::new()), Vec::new(), &no_files)
+    finish(
+        file,
+        Source::new("", String::new()),
+        Vec::new(),
+        Imports::new(&no_files, CredentialUse::Apply),
+    )
 }
 
-/// Like [`load_from`], but takes the nodes from an existing cluster. The script may be empty.
+/// Like [`load_without_credentials`], but takes the nodes from an existing cluster. The script may
+/// be empty.
 ///
 /// # Errors
 /// Fails if the scenario or any of its files is invalid. All errors are returned together.
@@ -153,7 +173,7 @@ pub fn load_with_cluster(
     let table = file.cluster.get_or_insert_default();
     table.value.nodes = Some(Located { span: start..start + listing.len(), value: listing });
     file.script = Located::new(file.script.value);
-    finish(file, source, errors, files)
+    finish(file, source, errors, Imports::new(files, CredentialUse::Skip))
 }
 
 /// Reads the files that a parsed scenario refers to, and validates the result.
@@ -161,9 +181,8 @@ fn finish(
     mut file: ScenarioFile,
     mut source: Source,
     mut errors: Vec<Diagnostic>,
-    files: &dyn FileSource,
+    mut imports: Imports<'_>,
 ) -> Result<Plan, Box<Rejected>> {
-    let mut imports = Imports::new(files);
     let notes = imports.resolve(&mut file, &mut source, &mut errors);
 
     // Either result holds the source text, which must not reveal files outside the scenario's

@@ -94,6 +94,17 @@ impl Source {
         piece.toml.clone_from(&piece.text);
     }
 
+    /// Overwrites a span with asterisks. Offsets stay valid.
+    pub(super) fn conceal(&mut self, span: &ByteSpan) {
+        let Some(piece) = self.pieces.iter_mut().rfind(|piece| piece.start <= span.start) else {
+            return;
+        };
+        let range = span.start - piece.start..span.end - piece.start;
+        let asterisks = "*".repeat(range.len());
+        piece.text.replace_range(range.clone(), &asterisks);
+        piece.toml.replace_range(range, &asterisks);
+    }
+
     /// Returns the main file.
     #[must_use]
     pub fn file(&self) -> &SourcePart {

@@ -221,7 +221,7 @@ fn test_cases_embed_external_files_without_passwords() {
     let files = [
         ("a.toml", &*base),
         ("nodes.txt", LISTING),
-        ("redis.conf", "requirepass hunter2\nsave \"\"\ninclude more.conf\n"),
+        ("redis.conf", "requirepass hunter2\nmasterauth hunter2\nsave \"\"\ninclude more.conf\n"),
         ("more.conf", "cluster-node-timeout 60000\n"),
     ];
     let (code, text) = fuzz("embedded", &files, "a.toml --set config.hz=20 --show 1");

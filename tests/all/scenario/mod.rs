@@ -8,6 +8,7 @@ mod directives;
 mod docker;
 mod errors;
 mod faults;
+mod imported_passwords;
 mod interrupted_cli;
 mod laws;
 mod names;

@@ -40,6 +40,8 @@ pub struct WorkloadSettings {
     pub timeout: Span,
     /// The `WAIT` to send after each write, if any.
     pub wait: Option<WaitArgs>,
+    /// The password with which each connection authenticates, if any.
+    pub password: Option<String>,
 }
 
 /// The command that clients use for writes. Both commands return the number of writes applied to
@@ -130,6 +132,7 @@ impl WorkloadSettings {
             shard_interval: None,
             timeout: Span::millis(500),
             wait: None,
+            password: None,
         }
     }
 

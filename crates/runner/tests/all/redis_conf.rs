@@ -36,7 +36,8 @@ fn redis_conf_loads_unmodified() {
     let (config, notes) = configured(conf).unwrap_or_else(|error| panic!("{error}"));
     assert!(config.appendonly && config.port == 7_000);
     assert_eq!((config.node_timeout.0, config.save.len()), (3_000, 2));
-    let note = "redis.conf: not modelled: tls-port, latency-tracking, rename-command, requirepass";
+    let note = "redis.conf: not modelled: tls-port, latency-tracking, rename-command";
+    assert_eq!(config.get("requirepass").as_deref(), Some("secret"));
     assert_eq!(notes, [note]);
     assert_eq!(configured("save \"\"\n").unwrap().0.save, []);
 }
@@ -123,4 +124,25 @@ fn large_redis_conf_loads_in_linear_time() {
     let word = format!("{} yes\n", "long-".repeat(200_000));
     assert_eq!(configured(&saves).unwrap().0.save.len(), 30_000);
     assert!(notes(&(unknown + &word)).len() > 1_000_000);
+}
+
+#[test]
+fn acl_users_are_refused_unless_they_repeat_requirepass() {
+    let hash = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
+    for conf in [
+        "user default on nopass sanitize-payload ~* &* +@all\naclfile \"\"\n".to_owned(),
+        format!("user default on #{hash} ~* &* +@all\nrequirepass secret\n"),
+    ] {
+        assert_eq!(notes(&conf), "");
+    }
+    for conf in [
+        "user default on >secret ~* &* +@all\n",
+        "user default on nopass ~* &* +@all -flushall\n",
+        "user default on nopass ~* &* +@all\nrequirepass secret\n",
+        "user app on >secret ~* &* +@all\n",
+        "aclfile /etc/redis/users.acl\n",
+    ] {
+        let error = configured(conf).unwrap_err();
+        assert!(error.contains("is not modelled") && !error.contains("secret"), "{error}");
+    }
 }

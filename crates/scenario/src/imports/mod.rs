@@ -5,6 +5,7 @@
 //! may be untrusted, so the number and size of the files are limited, and messages never quote a
 //! file outside the scenario's directory.
 
+mod password_mask;
 mod redis_conf;
 
 use crate::diagnostic::{Diagnostic, Topic};
@@ -13,6 +14,7 @@ use crate::listing;
 use crate::located::Located;
 use crate::source::{ByteSpan, Source};
 use crate::text;
+pub use password_mask::PasswordMask;
 use sim_core::Version;
 
 /// The maximum number of files and directories that a scenario may read. Without a limit, a few
@@ -47,9 +49,22 @@ impl FileSource for Files<'_> {
     }
 }
 
+/// The treatment of the passwords and users in a redis.conf.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CredentialUse {
+    Apply,
+    /// The caller checks them itself, and its steps do not authenticate.
+    Skip,
+}
+
 /// Reads the files of one scenario.
 pub(super) struct Imports<'a> {
     files: &'a dyn FileSource,
+    credentials: CredentialUse,
+    /// The passwords in the files that have been read.
+    passwords: PasswordMask,
+    /// The span of each file's text in the source.
+    texts: Vec<ByteSpan>,
     reads: usize,
     bytes: usize,
     external_files: Vec<ExternalFile>,
@@ -78,8 +93,17 @@ fn cluster_version(file: &ScenarioFile) -> Option<Version> {
 }
 
 impl<'a> Imports<'a> {
-    pub(super) fn new(files: &'a dyn FileSource) -> Imports<'a> {
-        Imports { files, reads: 0, bytes: 0, external_files: Vec::new(), unrecognised: Vec::new() }
+    pub(super) fn new(files: &'a dyn FileSource, credentials: CredentialUse) -> Imports<'a> {
+        Imports {
+            files,
+            credentials,
+            passwords: PasswordMask::default(),
+            texts: Vec::new(),
+            reads: 0,
+            bytes: 0,
+            external_files: Vec::new(),
+            unrecognised: Vec::new(),
+        }
     }
 
     /// Replaces the file names in `file` with the contents of the files. Returns notes about
@@ -186,6 +210,7 @@ impl<'a> Imports<'a> {
 
         let start = source.add(name, text.clone());
         let span = start..start + text.len();
+        self.texts.push(span.clone());
 
         // Files outside the scenario's directory are never quoted, so record where to report their
         // errors instead.
@@ -214,6 +239,11 @@ impl<'a> Imports<'a> {
     /// Returns true once a read has been refused because of the limits.
     pub(super) fn is_exhausted(&self) -> bool {
         self.reads > READS_MAX || self.bytes > BYTES_MAX
+    }
+
+    /// Returns true if the span lies in an imported file, rather than in the scenario itself.
+    fn is_from_file(&self, span: &ByteSpan) -> bool {
+        self.texts.iter().any(|text| text.contains(&span.start))
     }
 
     /// Returns true if the span lies in a file outside the scenario's directory.

@@ -399,7 +399,7 @@ fn assemble(
     let (initial_cluster, masters) = formed.unzip();
     let error_count_after_nodes = reader.errors.len();
 
-    let workloads = workloads::read(file, &directory, &mut reader);
+    let workloads = workloads::read(file, &nodes, &directory, &mut reader);
     let has_all_workloads = has_all_keys && reader.errors.len() == error_count_after_nodes;
 
     let recording = recording::read(file.recording.as_ref(), &mut reader);

@@ -6,7 +6,7 @@ use crate::diagnostic::Diagnostic;
 use crate::file::{ScenarioFile, WorkloadTable};
 use crate::located::Located;
 use crate::node_directory::NodeDirectory;
-use crate::plan::{ValueReader, WorkloadPlan, span_of, value_or};
+use crate::plan::{NodePlan, ValueReader, WorkloadPlan, span_of, value_or};
 use crate::source::ByteSpan;
 use crate::units;
 use crate::words::{Word, node};
@@ -25,14 +25,20 @@ const WAIT_LIMIT: Span = Span::millis(100);
 /// Parses all workloads, and checks that their names and key prefixes are unique.
 pub(super) fn read(
     file: &ScenarioFile,
+    nodes: &[NodePlan],
     directory: &NodeDirectory,
     reader: &mut ValueReader<'_>,
 ) -> Vec<WorkloadPlan> {
+    // An application has one password for the whole cluster.
+    let mut passwords = nodes.iter().filter_map(|node| node.config.get("requirepass"));
+    let password = passwords.find(|password| !password.is_empty());
+
     let mut names = BTreeMap::new();
     let mut prefixes = BTreeMap::new();
     let mut workloads = Vec::new();
     for Located { value: table, .. } in &file.workload {
-        let settings = settings(table, directory, reader);
+        let mut settings = settings(table, directory, reader);
+        settings.password.clone_from(&password);
         let span = reader.inside_quotes(&table.name.span);
         let has_new_name = !names.contains_key(&settings.name);
         check_unique(&mut names, &settings.name, &span, "duplicate workload name", reader);

@@ -18,7 +18,7 @@ use crate::workload::shared::SharedClientState;
 use crate::workload::slot_map::{ClientSlotMap, Redirection};
 use crate::workload::transport::Transport;
 use crate::world::{ClientNo, WorkloadClient};
-use sim_core::{EventId, SmallRngStream, Span, Time};
+use sim_core::{EventId, SmallRngStream, Span, Time, args};
 
 #[derive(Debug, Clone)]
 pub(crate) struct VirtualClient {
@@ -68,6 +68,7 @@ struct ClientConnection {
 
 #[derive(Debug, Clone, Copy)]
 enum ExpectedReply {
+    Auth,
     Slots,
     Asking,
     /// The reply to a command. The fields are the command's pipeline position and a sequence number
@@ -431,7 +432,12 @@ impl VirtualClient {
         let owner = WorkloadClient { workload: shared.number, client: self.number, endpoint: to.0 };
         self.connections[index].get_or_insert_with(|| {
             let client = net.connect_for(owner, shared.settings.site, shared.endpoints.address(to));
-            ClientConnection { client, expected_replies: VecDeque::new() }
+            let mut expected_replies = VecDeque::new();
+            if let Some(password) = &shared.settings.password {
+                expected_replies.push_back(ExpectedReply::Auth);
+                net.send(client, Arc::new(args(["AUTH", password.as_str()])));
+            }
+            ClientConnection { client, expected_replies }
         })
     }
 
@@ -528,7 +534,7 @@ impl VirtualClient {
                 | ExpectedReply::Wait { position, sequence } => {
                     self.retry_or_fail(now, shared, position, sequence, failure);
                 }
-                ExpectedReply::Slots | ExpectedReply::Asking => {}
+                ExpectedReply::Auth | ExpectedReply::Slots | ExpectedReply::Asking => {}
             }
         }
     }

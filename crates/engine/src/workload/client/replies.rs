@@ -77,7 +77,8 @@ impl VirtualClient {
         reply: &Reply,
     ) {
         match awaited {
-            ExpectedReply::Asking => {}
+            // If AUTH fails, the next command reports that.
+            ExpectedReply::Auth | ExpectedReply::Asking => {}
             ExpectedReply::Slots => self.handle_slots_reply(net, shared, from, reply),
             ExpectedReply::Command { position, sequence } => {
                 self.handle_reply(net, shared, position, sequence, reply);

@@ -35,10 +35,6 @@ pub(super) const NODE_SPECIFIC: [&str; 24] = [
     "unixsocketperm",
 ];
 
-/// Authentication directives, which are ignored because simulated clients do not authenticate.
-pub(super) const CREDENTIALS: [&str; 5] =
-    ["masterauth", "masteruser", "primaryauth", "primaryuser", "requirepass"];
-
 /// Values of supported directives that are only valid in later versions.
 const NEWER_VERSION_VALUES: [(&str, &str); 5] = [
     ("loglevel", "nothing"),
@@ -55,14 +51,14 @@ pub(super) fn is_name(word: &str) -> bool {
 }
 
 /// Returns true if ignoring a directive, which may be followed by its value, cannot change how a
-/// cluster handles a fault. Passwords are checked separately.
+/// cluster handles a fault.
 pub(super) fn is_routine(directive: &str) -> bool {
     let name = directive.split(' ').next().unwrap_or_default();
     let support = match config::find(name) {
         Some(known) => Some(known.support),
         None => config::newer_directive(name).map(|newer| newer.support),
     };
-    CREDENTIALS.contains(&name) || name.starts_with("tls-") || support == Some(Support::Irrelevant)
+    name.starts_with("tls-") || support == Some(Support::Irrelevant)
 }
 
 /// Returns the known directive that `name` is probably a typo of.

@@ -2,8 +2,9 @@
 //!
 //! One node's file is applied to all nodes, so node-specific directives (addresses and file names)
 //! are dropped. Directives that are not modelled or belong to other versions are also dropped, with
-//! a note. Likely misspellings of known directives are errors.
+//! a note. Likely misspellings of known directives are errors, and so are ACL users.
 
+mod credentials;
 mod ignored;
 mod include;
 
@@ -11,8 +12,8 @@ use std::collections::BTreeSet;
 
 use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
-use crate::imports::Imports;
-use crate::imports::redis_conf::ignored::{CREDENTIALS, NODE_SPECIFIC};
+use crate::imports::redis_conf::ignored::NODE_SPECIFIC;
+use crate::imports::{CredentialUse, Imports};
 use crate::located::Located;
 use crate::source::{ByteSpan, Source};
 use crate::text::replacement_hint;
@@ -47,6 +48,7 @@ pub(super) fn read(
         imports,
         errors,
         directives: Vec::new(),
+        users: Vec::new(),
         save_index: None,
         not_modelled: Vec::new(),
         not_modelled_set: BTreeSet::new(),
@@ -56,6 +58,9 @@ pub(super) fn read(
         has_cycle: false,
     };
     reader.read(text);
+    for users in &reader.users {
+        reader.errors.extend(credentials::user_error(users, &reader.directives));
+    }
 
     let ConfReader { directives, not_modelled, unrecognised, mut notes, .. } = reader;
     if !not_modelled.is_empty() {
@@ -89,6 +94,8 @@ struct ConfReader<'a, 'f> {
     imports: &'a mut Imports<'f>,
     errors: &'a mut Vec<Diagnostic>,
     directives: Vec<Directive>,
+    /// The directives that create ACL users.
+    users: Vec<Directive>,
     /// The index of the directive that combines all `save` lines.
     save_index: Option<usize>,
     /// The ignored directives, in file order.
@@ -129,6 +136,7 @@ impl ConfReader<'_, '_> {
     /// Parses one line. `has_seen_save` tracks whether a `save` line has already been seen in the
     /// current file.
     fn read_line(&mut self, line: &str, span: ByteSpan, has_seen_save: &mut bool) {
+        self.conceal_secret(line, &span);
         let Some(words) = split_args(line.as_bytes()) else {
             let message = "unbalanced quotes in redis.conf";
             self.errors.push(Diagnostic::new(message, span, "in this directive"));
@@ -149,8 +157,17 @@ impl ConfReader<'_, '_> {
             return;
         }
 
-        // Validate the directive by applying it to a scratch configuration.
         let directive = located_directive(name, values.join(" "), span);
+        if let Some(name) = credentials::portable_name(&directive.name.value) {
+            return self.add_credential(name, directive);
+        }
+        if credentials::defines_users(&directive)
+            && self.imports.credentials == CredentialUse::Apply
+        {
+            return self.users.push(directive);
+        }
+
+        // Validate the directive by applying it to a scratch configuration.
         let result =
             Config::for_version(self.version).set(&directive.name.value, &directive.value.value);
         if let Err(error) = result {
@@ -159,12 +176,29 @@ impl ConfReader<'_, '_> {
             let is_first_in_file = !*has_seen_save;
             self.merge_save_points(directive, is_first_in_file);
             *has_seen_save = true;
-        } else if CREDENTIALS.contains(&directive.name.value.as_str()) {
-            // Simulated clients do not authenticate.
-            self.note_ignored(&directive.name.value, &directive.name.span);
         } else {
             self.directives.push(directive);
         }
+    }
+
+    /// Hides the arguments of a line with a password from the excerpts of errors and warnings.
+    fn conceal_secret(&mut self, line: &str, span: &ByteSpan) {
+        let Some((name, arguments)) = line.split_once([' ', '\t']) else { return };
+        if credentials::is_secret(&name.to_lowercase()) && self.imports.is_from_file(span) {
+            self.source.conceal(&(span.end - arguments.len()..span.end));
+        }
+    }
+
+    fn add_credential(&mut self, name: &'static str, mut directive: Directive) {
+        if self.imports.credentials == CredentialUse::Skip {
+            return;
+        }
+        if credentials::PASSWORDS.contains(&name) && self.imports.is_from_file(&directive.name.span)
+        {
+            self.imports.passwords.add(&directive.value.value);
+        }
+        name.clone_into(&mut directive.name.value);
+        self.directives.push(directive);
     }
 
     /// Merges a `save` line into the combined directive. Save points accumulate, but an empty value
@@ -192,9 +226,6 @@ impl ConfReader<'_, '_> {
         match error {
             ConfigError::Unknown(_) => self.handle_unknown(name, span),
             ConfigError::NotModelled(_) => self.note_ignored(name, span),
-            ConfigError::Value { .. } if CREDENTIALS.contains(&name) => {
-                self.note_ignored(name, span)
-            }
             ConfigError::Value { .. } if may_be_valid_later(name, value) => {
                 self.note_ignored(&format!("{name} {value}"), span);
             }
