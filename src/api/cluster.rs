@@ -1,5 +1,6 @@
 //! A simulated cluster that a Rust program drives.
 
+use sim_runner::warnings::RunPurpose;
 use std::cell::{Ref, RefCell};
 use std::fmt;
 use std::rc::Rc;
@@ -62,11 +63,12 @@ impl Cluster {
     /// state. Workloads and scheduled steps continue.
     ///
     /// # Errors
-    /// Returns an error if a step fails, or if the scenario has warnings and denies them.
+    /// Returns an error if a step fails, or if the scenario has warnings and sets
+    /// `test.deny-warnings = true`.
     pub fn from_plan(plan: &Plan) -> Result<Cluster> {
         let mut cluster = Cluster::new(plan.clone())?;
         cluster.run.run_script().map_err(|halt| error_with_cause(plan, halt))?;
-        check_warnings(plan, cluster.run.warnings())?;
+        check_warnings(plan, RunPurpose::Inspection, cluster.run.warnings())?;
         Ok(cluster)
     }
 
@@ -518,8 +520,8 @@ impl Cluster {
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let plan = self.run.plan();
-        let warnings = [plan.warnings(), self.run.warnings()].concat();
-        let lines = warnings.iter().map(|warning| one_line(&plan.source, warning));
+        let warnings = [plan.script_warnings(), self.run.warnings()].concat();
+        let lines = warnings.iter().map(|warning| one_line(&plan.source, &warning.diagnostic));
         [plan.notes.clone(), lines.collect(), plan.ignored_directives(), plan.retired_rules()]
             .concat()
     }

@@ -3,9 +3,9 @@
 use crate::api::error::{Error, ErrorKind, Result};
 use sim_analysis::report::cause;
 use sim_runner::report::{Width, snapshot};
-use sim_runner::warnings::{self, CollectOptions, ScenarioWarnings};
+use sim_runner::warnings::{self, CollectOptions, RunPurpose, ScenarioWarnings};
 use sim_runner::{Halt, Options};
-use sim_scenario::diagnostic::{Diagnostic, one_line};
+use sim_scenario::Warning;
 use sim_scenario::plan::Plan;
 
 /// Runs a scenario and returns its transcript, as `sim test` stores it in a snapshot.
@@ -13,8 +13,9 @@ use sim_scenario::plan::Plan;
 /// The scenario's keys `test.only`, `test.stable` and `test.deny-warnings` apply.
 ///
 /// # Errors
-/// Fails if a step fails, if the scenario has warnings and denies them, or if a phrase of
-/// `test.only` selects nothing. To inspect a run that is meant to fail, use [`run`](crate::run()).
+/// Fails if a step fails, if a phrase of `test.only` selects nothing, or if a warning shows that the
+/// script may not test what it says. With `test.deny-warnings = true` every warning is an error, and
+/// with `false` none is. To inspect a run that is meant to fail, use [`run`](crate::run()).
 pub fn transcript(plan: &Plan) -> Result<String> {
     let run = snapshot::capture(plan, |sink| {
         let (summary, found) = warnings::collect(sink, CollectOptions::default(), |sink| {
@@ -23,7 +24,7 @@ pub fn transcript(plan: &Plan) -> Result<String> {
         if let Some(failure) = summary.failure {
             return Err(error_with_cause(plan, Halt::Failed(summary.ending, failure)));
         }
-        check_warnings(plan, found.warnings)?;
+        check_warnings(plan, RunPurpose::Test, found.warnings)?;
         Ok(summary)
     })?;
 
@@ -51,15 +52,14 @@ pub(super) fn error_with_cause(plan: &Plan, halt: Halt) -> Error {
     Error::from_halt(halt, &plan.source).with_appended_lines(&format!("{cause}seed: {}", seed.0))
 }
 
-/// Fails if a plan denies warnings, and has some from loading or from its run.
-pub(super) fn check_warnings(plan: &Plan, of_run: Vec<Diagnostic>) -> Result {
+/// Fails if a plan has warnings that are denied, from loading or from its run.
+pub(super) fn check_warnings(plan: &Plan, purpose: RunPurpose, of_run: Vec<Warning>) -> Result {
     let mut warnings = ScenarioWarnings::for_model(plan);
     warnings.add_run(plan.header.seed, of_run);
-    let Some(message) = warnings.failure_message(plan, None) else { return Ok(()) };
+    let Some(denial) = warnings.denial(plan, purpose, None) else { return Ok(()) };
 
-    let mut error = Error::new(ErrorKind::ExpectationFailed, message);
-    for warning in warnings.all(plan) {
-        error = error.with_appended_lines(&one_line(&plan.source, &warning));
-    }
-    Err(error)
+    let mut lines = denial.warnings;
+    lines.extend(denial.hint.map(|hint| format!("hint: {hint}")));
+    let error = Error::new(ErrorKind::ExpectationFailed, denial.message);
+    Err(error.with_appended_lines(&lines.join("\n")))
 }

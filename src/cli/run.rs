@@ -19,7 +19,7 @@ use sim_runner::report::json::JsonLines;
 use sim_runner::report::stats::{RealStatsTable, StatsTable};
 use sim_runner::warnings::{self, CollectOptions, ScenarioWarnings};
 use sim_runner::{Ending, Finished, LiveLogs, Options, Silence, Sink, Stopwatch};
-use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::Warning;
 use sim_scenario::durations::human_readable;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{
@@ -213,7 +213,7 @@ fn execute<T>(
     out: &mut dyn io::Write,
     notes: &mut Vec<String>,
     run: impl FnOnce(&mut dyn Sink) -> T,
-) -> io::Result<(T, Vec<Diagnostic>)> {
+) -> io::Result<(T, Vec<Warning>)> {
     let progress = &Progress::for_run(plan, options.until);
     let out = progress.writer(out);
     if args.quiet {

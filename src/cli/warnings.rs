@@ -5,21 +5,26 @@ use std::io;
 use crate::cli::error::{ExitStatus, print_error};
 use crate::cli::input::print_once;
 use crate::cli::terminal::width;
-use sim_runner::warnings::ScenarioWarnings;
+use sim_runner::warnings::{Denial, RunPurpose, ScenarioWarnings};
 use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(super) struct WarningArgs {
-    /// Exit with 1 if a scenario has warnings, as with `deny-warnings = true` in `[test]`.
+    /// Exit with 1 if a scenario has any warning, as with `deny-warnings = true` in `[test]`.
     #[arg(long)]
     deny_warnings: bool,
 }
 
 impl WarningArgs {
-    /// Returns the message with which a scenario fails, if it has warnings and they are denied.
-    pub(super) fn denial_message(self, plan: &Plan, warnings: &ScenarioWarnings) -> Option<String> {
-        warnings.failure_message(plan, self.deny_warnings.then_some("--deny-warnings"))
+    /// Returns the failure of a scenario, if it has warnings that are denied.
+    pub(super) fn denial(
+        self,
+        plan: &Plan,
+        warnings: &ScenarioWarnings,
+        purpose: RunPurpose,
+    ) -> Option<Denial> {
+        warnings.denial(plan, purpose, self.deny_warnings.then_some("--deny-warnings"))
     }
 
     /// Prints the warnings, followed by an error if they are denied.
@@ -30,9 +35,11 @@ impl WarningArgs {
         err: &mut dyn io::Write,
     ) -> ExitStatus {
         print_warnings(plan, warnings);
-        let Some(message) = self.denial_message(plan, warnings) else { return ExitStatus::Success };
+        let Some(denial) = self.denial(plan, warnings, RunPurpose::Inspection) else {
+            return ExitStatus::Success;
+        };
         // If stderr is closed, the exit code still reports the failure.
-        let _ = print_error(err, &message, "");
+        let _ = print_error(err, &denial.message, "");
         ExitStatus::Failure
     }
 }

@@ -3,6 +3,7 @@
 //! Unlike a [session](crate::session), it has no external clients and is never replayed. It can
 //! therefore accept typed faults and every kind of step, including loops and input for redis-cli.
 
+use sim_scenario::Warning;
 use std::ops::ControlFlow;
 
 use crate::halt::{Halt, RunResult};
@@ -90,7 +91,7 @@ impl OpenRun {
 
     /// Returns the warnings that the run would have if its script ended now.
     #[must_use]
-    pub fn warnings(&self) -> Vec<Diagnostic> {
+    pub fn warnings(&self) -> Vec<Warning> {
         let run = self.run.as_ref().expect(IS_SUSPENDED);
         run.script.final_warnings(&self.plan, &WorldView(&run.simulation.world))
     }

@@ -3,6 +3,7 @@
 //! The runner emits records and a [`Sink`] consumes them. Records carry only what happened and
 //! when; formatting is left to the sink.
 
+use sim_scenario::Warning;
 use std::ops::ControlFlow;
 
 use crate::failed_step::FailedStep;
@@ -86,7 +87,7 @@ pub trait SinkHooks {
 
     /// Returns the list to which the run adds its warnings, such as an assertion that passed
     /// without evidence. Warnings are not records, so they never appear in a transcript.
-    fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
+    fn warnings(&mut self) -> Option<&mut Vec<Warning>> {
         None
     }
 

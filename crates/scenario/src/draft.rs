@@ -112,7 +112,7 @@ pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> 
          nodes = '''\n{}'''\n\n\
          [test] # `sim test` omits node IDs, times and counters\n\
          stable = true\n\
-         deny-warnings = true # fail if a step may not do what it seems to\n\n\
+         deny-warnings = true # fail for every kind of warning, also in `sim run`\n\n\
          [script] # shell commands, faults and assertions\n\
          auto-wait = true # the cluster settles after each fault or operation, unless a wait follows\n\
          steps = '''\n{steps}\n'''\n",

@@ -45,6 +45,7 @@ pub mod template;
 pub mod text;
 mod tree;
 pub mod units;
+mod warning;
 pub mod words;
 
 pub use crate::explicit_waits::with_explicit_waits;
@@ -66,6 +67,7 @@ pub use crate::pasted::tool::is_same_kubectl_command;
 pub use crate::relocate::{OptionOrigin, relocate};
 pub use crate::schema::schema;
 pub use crate::source::{ByteSpan, Source, SourceLocation, SourcePart};
+pub use crate::warning::{Warning, WarningKind};
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -71,8 +71,9 @@ impl Source {
     }
 
     /// Returns true if the main file consists only of steps.
+    #[doc(hidden)]
     #[must_use]
-    pub(crate) fn is_steps_only(&self) -> bool {
+    pub fn is_steps_only(&self) -> bool {
         self.is_steps_only
     }
 

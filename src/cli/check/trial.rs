@@ -1,6 +1,7 @@
 //! The silent run in which `sim check` looks for warnings. Its budget counts simulated work, so it
 //! stops at the same event on every machine.
 
+use sim_scenario::Warning;
 use std::cell::Cell;
 use std::ops::ControlFlow;
 
@@ -36,7 +37,7 @@ pub(super) enum EarlyStop {
 }
 
 /// Runs a plan on the model for at most `work_max` events, and returns its warnings.
-pub(super) fn run(plan: &Plan, work_max: u64) -> (Option<EarlyStop>, Vec<Diagnostic>) {
+pub(super) fn run(plan: &Plan, work_max: u64) -> (Option<EarlyStop>, Vec<Warning>) {
     if plan.nodes.len() > NODES_MAX {
         return (Some(EarlyStop::TooManyNodes), Vec::new());
     }

@@ -21,10 +21,9 @@ use crate::cli::warnings::WarningArgs;
 use sim_analysis::sweep::Seeds;
 use sim_core::Seed;
 use sim_runner::report::snapshot::{self, SnapshotRun};
-use sim_runner::warnings::{self, CollectOptions, ScenarioWarnings};
+use sim_runner::warnings::{self, CollectOptions, Denial, RunPurpose, ScenarioWarnings};
 use sim_runner::{FailedStepStats, Options, Stopwatch};
 use sim_scenario::diagnostic::{Rejected, render};
-use sim_scenario::escape::Escaped;
 use sim_scenario::plan::Plan;
 use sim_scenario::revision::{self, MODEL_REVISION};
 
@@ -122,7 +121,9 @@ impl<'a> ScenarioTest<'a> {
             name: self.name.clone(),
             snapshot: display_name(shared_file.unwrap_or(&self.snapshot.file)),
             revision_note: ready.and_then(ReadyCase::revision_note),
-            denial_note: ready.and_then(|ready| self.denial_note(ready, &outcome)),
+            denial: ready
+                .filter(|_| outcome.is_snapshot_failure())
+                .and_then(|ready| self.denial(ready)),
             outcome,
             warnings: ready.map_or(Vec::new(), |ready| ready.warnings().render(&ready.plan)),
             notes: ready.map(ReadyCase::notes).unwrap_or_default(),
@@ -130,13 +131,8 @@ impl<'a> ScenarioTest<'a> {
         }
     }
 
-    /// Returns a note if denied warnings would keep `--update` from fixing a failure.
-    fn denial_note(&self, ready: &ReadyCase, outcome: &CaseOutcome) -> Option<String> {
-        if !outcome.is_snapshot_failure() {
-            return None;
-        }
-        let denial = self.mode.warnings.denial_message(&ready.plan, &ready.warnings())?;
-        Some(format!("{}, so `--update` stores nothing yet.\n", Escaped(&denial)))
+    fn denial(&self, ready: &ReadyCase) -> Option<Denial> {
+        self.mode.warnings.denial(&ready.plan, &ready.warnings(), RunPurpose::Test)
     }
 
     /// Runs the case. `Err` is the outcome of a failure that ends the check early.
@@ -166,11 +162,7 @@ impl<'a> ScenarioTest<'a> {
                 Err(CaseOutcome::SeedMismatch { own_seed, expected: text.clone(), actual })
             })?;
         }
-        // `force` would store the snapshot again under the current revision.
-        let kept = ready.stored.as_ref().filter(|stored| {
-            is_same_output(&stored.text, &text) && self.mode.update != UpdateMode::Force
-        });
-        if let Err(denied) = self.check_warnings(ready, kept) {
+        if let Err(denied) = self.check_warnings(ready) {
             // Nothing is stored, but a difference is still shown.
             return Err(match &ready.stored {
                 Some(stored) if !is_same_output(&stored.text, &text) => {
@@ -187,7 +179,7 @@ impl<'a> ScenarioTest<'a> {
         let ReadyCase { plan, stored, .. } = ready;
         if !self.mode.uses_snapshot(plan) {
             seeds::check_each(seeds, |seed| self.output(ready, seed).map(drop))?;
-            self.check_warnings(ready, None)?;
+            self.check_warnings(ready)?;
             return Ok(CaseOutcome::ExitCodePassed);
         }
         let Some(stored) = stored else {
@@ -201,22 +193,13 @@ impl<'a> ScenarioTest<'a> {
             }
             Err(CaseOutcome::Mismatch { stored: stored.text.clone(), actual })
         })?;
-        self.check_warnings(ready, Some(stored))?;
+        self.check_warnings(ready)?;
         Ok(CaseOutcome::Passed)
     }
 
-    /// Fails if warnings are denied. `matching` is the stored snapshot, if the run reproduces it.
-    fn check_warnings(
-        &self,
-        ready: &ReadyCase,
-        matching: Option<&StoredSnapshot>,
-    ) -> Result<(), CaseOutcome> {
-        let warnings = ready.warnings();
-        if matching.is_some_and(|stored| !migrate::had_warnings(stored, &warnings)) {
-            return Ok(());
-        }
-        match self.mode.warnings.denial_message(&ready.plan, &warnings) {
-            Some(message) => Err(CaseOutcome::WarningsDenied(message)),
+    fn check_warnings(&self, ready: &ReadyCase) -> Result<(), CaseOutcome> {
+        match self.denial(ready) {
+            Some(denial) => Err(CaseOutcome::WarningsDenied(denial)),
             None => Ok(()),
         }
     }

@@ -1,5 +1,6 @@
 //! Explains a failed test, for the terminal and for JUnit reports.
 
+use sim_runner::warnings::Denial;
 use std::path::Path;
 
 use crate::cli::servers::{RealServers, replay_command};
@@ -62,7 +63,22 @@ pub(super) fn failure(result: &TestCaseResult, mode: TestMode<'_>) -> Option<Tes
         }
         _ => {}
     }
+    if let Some(denial) = &result.denial {
+        details += &format!("{}, so `--update` stores nothing yet.\n", Escaped(&denial.message));
+        details += &list_warnings(denial);
+    }
     Some(TestFailure { summary, details })
+}
+
+fn list_warnings(denial: &Denial) -> String {
+    let mut text = String::new();
+    for warning in &denial.warnings {
+        text += &format!("  {}\n", Escaped(warning));
+    }
+    if let Some(hint) = denial.hint {
+        text += &width().wrap_hanging("hint: ", hint);
+    }
+    text
 }
 
 /// Returns true for a failure that a correction of the model can cause.
@@ -99,7 +115,9 @@ fn describe(outcome: &CaseOutcome, snapshot: &str) -> Option<TestFailure> {
             format!("the run ended with exit code {}, expected {expected}", *actual as u8),
             error.as_ref().map_or(String::new(), |error| format!("{error}\n")),
         ),
-        CaseOutcome::WarningsDenied(message) => (Escaped(message).to_string(), String::new()),
+        CaseOutcome::WarningsDenied(denial) => {
+            (Escaped(&denial.message).to_string(), list_warnings(denial))
+        }
         CaseOutcome::Crashed(error) => ("a server crashed".to_owned(), error.clone()),
         CaseOutcome::SeedsFailed(failed) => {
             let TestFailure { summary, details } = describe(&failed.first, snapshot)?;

@@ -50,8 +50,7 @@ impl JunitOutcome {
         };
         let Some(failure) = failure(result, mode) else { return JunitOutcome::Passed(remark) };
 
-        let mut details = anstream::adapter::strip_str(&failure.details).to_string();
-        details.extend(result.denial_note.as_deref());
+        let details = anstream::adapter::strip_str(&failure.details).to_string();
         let summary = failure.summary;
         match result.status() {
             ExitStatus::Invalid => JunitOutcome::Error { summary, details },

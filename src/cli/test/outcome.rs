@@ -1,5 +1,6 @@
 //! The outcome of a test case.
 
+use sim_runner::warnings::Denial;
 use std::time::Duration;
 
 use crate::cli::error::{CliError, ExitStatus};
@@ -47,8 +48,8 @@ pub(super) enum CaseOutcome {
         actual: ExitStatus,
         error: Option<String>,
     },
-    /// The scenario has warnings, and they are denied. Holds the message.
-    WarningsDenied(String),
+    /// The scenario has warnings that are denied.
+    WarningsDenied(Denial),
     /// A real server crashed. Holds the rendered diagnostic.
     Crashed(String),
     /// The scenario or its snapshot could not be loaded. Holds the rendered error.
@@ -125,8 +126,8 @@ pub(super) struct TestCaseResult {
     pub(super) snapshot: String,
     /// An explanation if another revision of the model has stored the snapshot.
     pub(super) revision_note: Option<String>,
-    /// A line to print after a diff, if the scenario also has warnings that are denied.
-    pub(super) denial_note: Option<String>,
+    /// The denied warnings that keep `--update` from fixing a missing or different snapshot.
+    pub(super) denial: Option<Denial>,
     pub(super) outcome: CaseOutcome,
     /// The rendered warnings.
     pub(super) warnings: Vec<String>,

@@ -76,8 +76,7 @@ impl<'o> TestPrinter<'o> {
             if index == 0 {
                 self.print(format_args!("\nfailures:\n"));
             }
-            let note = result.denial_note.as_deref().unwrap_or_default();
-            self.print(format_args!("\n---- {} ----\n{details}{note}", Escaped(&result.name)));
+            self.print(format_args!("\n---- {} ----\n{details}", Escaped(&result.name)));
         }
     }
 

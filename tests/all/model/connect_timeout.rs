@@ -7,7 +7,8 @@ use redis_cluster_sim::{load, transcript};
 fn run(fault: &str, command: &str) -> String {
     let steps = [fault, command, "wait 1ms"];
     let text = format!(
-        "cluster = {{ masters = 3, formed = true, version = 'redis-7.4' }}\nscript.steps = {steps:?}"
+        "cluster = {{ masters = 3, formed = true, version = 'redis-7.4' }}\n\
+         test.ends-before-detection = true\nscript.steps = {steps:?}"
     );
     transcript(&load("a.toml", text.as_bytes(), &[]).unwrap()).unwrap()
 }

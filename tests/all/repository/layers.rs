@@ -60,7 +60,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["pod_options", "filters", "source"],
             &["table_hints"],
             &["diagnostic", "located", "node_directory"],
-            &["file", "template", "text", "tree"],
+            &["file", "template", "text", "tree", "warning"],
             &["schema", "schema_check", "words"],
             &["pasted"],
             &["condition", "step_lines"],

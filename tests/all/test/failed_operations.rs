@@ -72,7 +72,11 @@ fn remarks(operation: &str, next: &str, auto_wait: bool) -> Vec<String> {
     });
     assert!(summary.failure.is_none(), "{script}: {:?}", summary.failure);
     let mut remarks = found.notes;
-    let failures = found.warnings.into_iter().filter(|warning| warning.message.contains("failed"));
+    let failures = found
+        .warnings
+        .into_iter()
+        .map(|warning| warning.diagnostic)
+        .filter(|warning| warning.message.contains("failed"));
     remarks.extend(failures.map(|warning| warning.message));
     remarks
 }

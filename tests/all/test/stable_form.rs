@@ -132,6 +132,8 @@ fn filters_sessions_and_files_are_stable() {
         "> cluster nodes",
         "> cluster replicas {7000.id}",
     ]);
+    // The check above matches only the start of a timestamp.
+    project.write("a.toml", &(project.read("a.toml") + "test.deny-warnings = false"));
     let replicas = "1) \"7003 127.0.0.1:7003@17003 slave 7000 epoch=1 connected\"\n";
     assert_shared(&project, &["7003 7000 0\n7004 7001 0\n7005 7002 0\n", replicas]);
 }

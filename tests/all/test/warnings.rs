@@ -139,8 +139,9 @@ fn a_wait_that_ends_before_the_outage_is_reported_by_every_command() {
     let expected = project.sim("check a.toml").stderr;
     assert!(expected.contains("no node has marked 7002 as failed yet"), "{expected}");
 
-    for command in sample(2, ["run", "run -q", "test -u", "test --seeds 1..3"]) {
-        assert_eq!(project.sim(&format!("{command} a.toml")).assert(0, &[]).stderr, expected);
+    for (command, code) in [("run", 0), ("run -q", 0), ("test -u", 1), ("test -u --seeds 1..2", 1)]
+    {
+        assert_eq!(project.sim(&format!("{command} a.toml")).assert(code, &[]).stderr, expected);
         project.sim(&format!("{command} a.toml --deny-warnings")).assert(1, &["has 1 warning"]);
     }
 }

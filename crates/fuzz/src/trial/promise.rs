@@ -11,7 +11,7 @@ use sim_runner::{
     Ending, Finished, Options, Record, RecordEvent, Silence, Sink, SinkHooks, StepProgress,
     Summary, cancellation,
 };
-use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::Warning;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Operation, ProcessAction, Step, StepKind};
 
@@ -135,7 +135,7 @@ pub(crate) struct PromiseLog<'a> {
     plan: &'a Plan,
     pub(super) met_expectations: BTreeSet<String>,
     /// `None` if no promise reads a counter, because looking for warnings takes time.
-    warnings: Option<Vec<Diagnostic>>,
+    warnings: Option<Vec<Warning>>,
     /// Whether to fill in `workloads`, which takes an audit of all writes.
     should_audit: bool,
     pub(super) workloads: Vec<WorkloadSummary>,
@@ -168,8 +168,11 @@ impl<'a> PromiseLog<'a> {
             // The record of a step with placeholders has their values.
             let is_met = self.met_expectations.contains(&planned.text)
                 || (planned.has_runtime_placeholders && ending == Ending::Done);
-            let has_warning =
-                self.warnings.iter().flatten().any(|warning| warning.span == planned.span);
+            let has_warning = self
+                .warnings
+                .iter()
+                .flatten()
+                .any(|warning| warning.diagnostic.span == planned.span);
             if is_met && !(reads_counter(planned) && has_warning) {
                 passed.insert(planned.text.clone());
             }
@@ -212,7 +215,7 @@ impl SinkHooks for PromiseLog<'_> {
         }
     }
 
-    fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
+    fn warnings(&mut self) -> Option<&mut Vec<Warning>> {
         self.warnings.as_mut()
     }
 }

@@ -71,7 +71,7 @@ pub(crate) use terminals::AwaitedCli;
 pub(crate) use truth::Truth;
 pub(crate) use variables::{find_in_shard, resolve_in};
 pub(crate) use view::peers;
-pub(crate) use warnings::{RunNote, UNDETECTED_FAULT_WARNING};
+pub(crate) use warnings::RunNote;
 
 use crate::halt::{Halt, RunResult};
 use crate::record::{Ending, LogLine, RecordEvent, StepDuration, StepProgress};

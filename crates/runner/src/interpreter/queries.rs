@@ -1,5 +1,6 @@
 //! Steps that send commands and check their replies.
 
+use sim_scenario::WarningKind;
 use std::net::SocketAddr;
 
 use crate::halt::{Halt, RunResult};
@@ -279,6 +280,7 @@ impl dyn Backend<'_> + '_ {
         let mut members = self.plan().roster.members();
         let node = members.find(|&node| self.status(node) != ProcessStatus::Running)?;
         Some(PendingWarning {
+            kind: WarningKind::WeakCheck,
             message: "`on all` skips the nodes that are not running",
             label: format!("{} is {}", self.plan().name(node), status_name(self.status(node))),
             hint: "write `expect all running`, or list the nodes".to_owned(),
@@ -369,6 +371,7 @@ fn late_reply_warning(query: &ClientQuery, duration: Span) -> Option<PendingWarn
         return None;
     }
     Some(PendingWarning {
+        kind: WarningKind::WeakCheck,
         message: "this expectation does not hold now, only after a delay",
         label: format!("the reply took {}", human_readable(duration)),
         hint: "to accept the delay, write `wait until` instead of `expect`".to_owned(),

@@ -1,6 +1,7 @@
 //! Checks whether the replies to a query match the expected result. This code is shared by all
 //! backends.
 
+use sim_scenario::WarningKind;
 use std::cmp::Ordering;
 
 use crate::interpreter::error_match::{ErrorMatch, has_other_code, name_of_error};
@@ -49,6 +50,7 @@ fn partial_negation_warning(query: &ClientQuery, found: &str) -> PendingWarning 
         _ => "a step for each",
     };
     PendingWarning {
+        kind: WarningKind::WeakCheck,
         message: "`not` passes as soon as one of several replies fails the test",
         label: format!("decided by {found}"),
         hint: format!("to check every reply, write {for_every_reply}"),

@@ -6,6 +6,7 @@ use crate::interpreter::warnings::PendingWarning;
 use crate::record::{self, RecordEvent};
 use sim_core::Span;
 use sim_engine::{Counter, WorkloadSummary};
+use sim_scenario::WarningKind;
 use sim_scenario::condition::Comparison;
 use sim_scenario::durations::human_readable;
 use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
@@ -60,6 +61,7 @@ impl dyn Backend<'_> + '_ {
         };
         if !is_supported {
             self.script_mut().warn(Some(PendingWarning {
+                kind: WarningKind::WeakCheck,
                 message: "this expectation was skipped",
                 label: "this counter is not available on real servers".to_owned(),
                 hint: format!("write `expect workload {name} lost …`, or set `test.model-only`"),
@@ -164,6 +166,7 @@ fn empty_sample_warning(summary: &WorkloadSummary, counter: Counter) -> Option<P
     );
     if counts_losses && summary.unknown > 0 {
         return Some(PendingWarning {
+            kind: WarningKind::WeakCheck,
             message: "this check leaves out the writes whose owner is down or loading",
             label: format!("{} could not be checked", plural(summary.unknown as usize, "write")),
             hint: format!(
@@ -180,6 +183,7 @@ fn empty_sample_warning(summary: &WorkloadSummary, counter: Counter) -> Option<P
         return None;
     }
     Some(PendingWarning {
+        kind: WarningKind::WeakCheck,
         message: "this check passes because the workload has done nothing",
         label: "no write was acknowledged".to_owned(),
         hint: format!(

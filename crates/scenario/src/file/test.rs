@@ -20,10 +20,12 @@ pub struct TestTable {
     /// Omits the epochs from a stable snapshot. They depend on the seed once two masters have had
     /// the same config epoch. The default is false.
     pub(crate) omit_epochs: Option<Located<bool>>,
-    /// Fails the test if the scenario has a warning, like `--deny-warnings`. The default is false.
+    /// With true, every warning fails `sim test`, `sim run` and `sim check`, like
+    /// `--deny-warnings`. With false, none does. By default, only `sim test` fails, and only for a
+    /// warning that the script may not test what it says.
     pub(crate) deny_warnings: Option<Located<bool>>,
-    /// States that the script is meant to end before the cluster detects a fault, so that this
-    /// causes no warning. The default is false.
+    /// States that the script or a fault is meant to end before the cluster detects the fault, so
+    /// that this causes no warning. The default is false.
     pub(crate) ends_before_detection: Option<Located<bool>>,
     /// The directives that the model ignores, and its known differences from real servers, that
     /// cause no warning. For example: `["tcp-keepalive"]`.

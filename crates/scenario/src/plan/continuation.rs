@@ -5,6 +5,7 @@ use crate::file::{ScriptStep, ScriptTable};
 use crate::located::Located;
 use crate::plan::{Plan, PlannedStep, ValueReader, header, newer_commands, script, validate};
 use crate::step::Step;
+use crate::warning::WarningKind;
 use sim_core::Time;
 
 /// The latest time that any run can reach.
@@ -46,7 +47,7 @@ pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Di
     if !errors.is_empty() {
         return Err(errors);
     }
-    plan.parse_warnings.extend(warnings);
+    plan.parse_warnings.extend(WarningKind::Misparsed.warnings(warnings));
     Ok(steps)
 }
 

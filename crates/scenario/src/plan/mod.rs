@@ -51,6 +51,7 @@ use crate::node_directory::NodeDirectory;
 use crate::source::{ByteSpan, Source};
 use crate::step::{self, Command, ContainerRules, Step};
 use crate::units::InvalidValue;
+use crate::warning::{Warning, WarningKind};
 use crate::words::bad_value;
 use sim_core::{NodeId, Seed, Span, Time, Version, Wall};
 use sim_engine::{
@@ -129,7 +130,7 @@ pub struct Plan {
     pub approximations: Vec<String>,
     /// The warnings from parsing, which cannot be derived from the steps.
     #[doc(hidden)]
-    pub parse_warnings: Vec<Diagnostic>,
+    pub parse_warnings: Vec<Warning>,
 }
 
 /// The global settings of a scenario.
@@ -443,7 +444,7 @@ fn assemble(
     }
 
     errors.extend(newer_commands::check_support(&plan).errors);
-    plan.parse_warnings = warnings;
+    plan.parse_warnings = WarningKind::Misparsed.warnings(warnings);
     plan.approximations = approximations::notes(&plan, file);
     plan.inserted_steps = value_or(&file.script.value.inserted, 0) as usize;
     replication::check(&mut plan, file);

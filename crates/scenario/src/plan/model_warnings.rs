@@ -1,11 +1,12 @@
 //! Warnings about settings that have no effect on the model.
 
+use crate::warning::{Warning, WarningKind};
 use std::collections::BTreeSet;
 
 use crate::diagnostic::Diagnostic;
 use crate::plan::Plan;
 use crate::plan::newer_commands::sent_commands;
-use crate::plan::warnings::in_source_order;
+use crate::plan::warnings::{diagnostics, in_source_order};
 use crate::source::ByteSpan;
 use crate::step::{Command, Step};
 use sim_core::Rule;
@@ -23,7 +24,15 @@ impl Plan {
     /// retired version rules.
     #[must_use]
     pub fn model_warnings(&self) -> Vec<Diagnostic> {
-        in_source_order([self.directive_warnings(), self.rule_warnings()].concat())
+        diagnostics(self.setting_warnings())
+    }
+
+    /// Returns [`Plan::model_warnings`] with their kinds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn setting_warnings(&self) -> Vec<Warning> {
+        let ignored = [self.directive_warnings(), self.rule_warnings()].concat();
+        in_source_order(WarningKind::IgnoredSetting.warnings(ignored))
     }
 
     /// Returns a warning for each place that sets a directive which the model ignores, although it

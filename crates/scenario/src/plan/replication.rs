@@ -4,6 +4,7 @@ use crate::diagnostic::Diagnostic;
 use crate::file::ScenarioFile;
 use crate::plan::{Plan, span_of};
 use crate::source::ByteSpan;
+use crate::warning::WarningKind;
 use sim_engine::{NodeNo, StartState};
 
 const COLD_START_HINT: &str = "set `start = \"cold\"` in `[cluster]` if this is intended";
@@ -39,7 +40,7 @@ pub(super) fn check(plan: &mut Plan, file: &ScenarioFile) {
     }
 
     if plan.initial_cluster.is_some_and(|formation| formation.start == StartState::Converged) {
-        plan.parse_warnings.extend(problems);
+        plan.parse_warnings.extend(WarningKind::CannotSucceed.warnings(problems));
     } else {
         plan.notes.extend(problems.into_iter().map(|problem| problem.message));
     }

@@ -15,8 +15,8 @@ pub struct TestSettings {
     pub is_stable: bool,
     /// Whether a stable snapshot also omits the epochs.
     pub omits_epochs: bool,
-    /// Whether a warning fails the test.
-    pub(crate) denies_warnings: bool,
+    /// Whether every warning fails the test, or none. Without the key, its kind decides.
+    pub deny_warnings: Option<bool>,
     /// Whether the script may end before a fault is detected.
     pub ends_before_detection: bool,
     /// The ignored directives and the known differences that cause no warning.
@@ -65,7 +65,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         only: table.only.as_ref().map_or_else(Vec::new, |only| only.value.clone()),
         is_stable,
         omits_epochs: value_or(&table.omit_epochs, false),
-        denies_warnings: value_or(&table.deny_warnings, false),
+        deny_warnings: table.deny_warnings.as_ref().map(|key| key.value),
         ends_before_detection: value_or(&table.ends_before_detection, false),
         unmodelled: table.unmodelled.as_ref().map_or_else(Vec::new, |names| names.value.clone()),
         exit_code,

@@ -10,6 +10,7 @@ use crate::located::Located;
 use crate::plan::{Plan, PlannedStep, assemble};
 use crate::source::Source;
 use crate::step::{Command, ProcessAction, Step};
+use crate::warning::WarningKind;
 use sim_engine::NodeNo;
 
 const ASSUMED_FORMED_NOTE: &str = "assuming `formed = true`, because the script uses the nodes of `[cluster]` without starting them";
@@ -47,7 +48,7 @@ pub(super) fn infer(
         let span = cluster.value.masters.span.clone();
         let warning = Diagnostic::new(message, span, "these nodes do not form a cluster");
         let hint = "set `formed = true` for a running cluster, or `formed = false` for empty nodes";
-        plan.parse_warnings.push(warning.hint(hint));
+        plan.parse_warnings.push(WarningKind::CannotSucceed.warning(warning.hint(hint)));
     }
     (plan, errors)
 }

@@ -8,6 +8,7 @@ use crate::diagnostic::Diagnostic;
 use crate::plan::{Plan, PlannedStep, newer_commands};
 use crate::step::Step;
 use crate::step::phrases;
+use crate::warning::{Warning, WarningKind};
 use sim_core::SharedSort;
 
 #[warn(missing_docs)]
@@ -16,17 +17,26 @@ impl Plan {
     /// and to real servers.
     #[must_use]
     pub fn warnings(&self) -> Vec<Diagnostic> {
+        diagnostics(self.script_warnings())
+    }
+
+    /// Returns [`Plan::warnings`] with their kinds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn script_warnings(&self) -> Vec<Warning> {
+        let unsupported = newer_commands::check_support(self).warnings;
+
         let mut warnings = self.parse_warnings.clone();
-        warnings.extend(newer_commands::check_support(self).warnings);
-        warnings.extend(self.missing_password());
-        warnings.extend(self.master_promotion_warning());
+        warnings.extend(WarningKind::CannotSucceed.warnings(unsupported));
+        warnings.extend(WarningKind::CannotSucceed.warnings(self.missing_password()));
+        warnings.extend(WarningKind::WeakCheck.warnings(self.master_promotion_warning()));
         in_source_order(warnings)
     }
 
-    /// Returns true if the scenario sets `deny-warnings` in `[test]`.
+    /// Returns true if the scenario sets `deny-warnings = true` in `[test]`.
     #[must_use]
     pub fn denies_warnings(&self) -> bool {
-        self.test.denies_warnings
+        self.test.deny_warnings == Some(true)
     }
 
     /// Warns if the first check of a role expects the promotion of a node that starts as a master.
@@ -57,10 +67,17 @@ impl Plan {
 }
 
 /// Sorts warnings, and removes the duplicates that a loop causes.
-pub(super) fn in_source_order(mut warnings: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    warnings.shared_sort_by(|a, b| (a.span.start, &a.message).cmp(&(b.span.start, &b.message)));
+pub(super) fn in_source_order(mut warnings: Vec<Warning>) -> Vec<Warning> {
+    warnings.shared_sort_by(|a, b| {
+        let (a, b) = (&a.diagnostic, &b.diagnostic);
+        (a.span.start, &a.message).cmp(&(b.span.start, &b.message))
+    });
     warnings.dedup();
     warnings
+}
+
+pub(super) fn diagnostics(warnings: Vec<Warning>) -> Vec<Diagnostic> {
+    warnings.into_iter().map(|warning| warning.diagnostic).collect()
 }
 
 /// Returns true if the steps that follow a command start with `expect output contains`. An error

@@ -9,11 +9,7 @@ use crate::cli::test::snap_file::{StoredSnapshot, normalise};
 use sim_core::Version;
 use sim_engine::migrate_violation_messages;
 use sim_runner::report::snapshot::migrate_stable_form;
-use sim_runner::warnings::ScenarioWarnings;
 use sim_scenario::plan::Plan;
-
-/// The model revision that added the warning about a script that ends before a fault is detected.
-const ENDS_UNDETECTED_SINCE: u32 = 4;
 
 /// Returns the text of a snapshot as this release would store it.
 pub(super) fn current_text(stored: &StoredSnapshot, plan: &Plan) -> String {
@@ -32,15 +28,6 @@ fn reword_violation(text: &str) -> String {
     };
     let (transcript, error) = text.split_at(start);
     transcript.to_owned() + &migrate_violation_messages(error)
-}
-
-/// Returns true if the release that stored a snapshot also gave one of these warnings. Later
-/// warnings must not fail a snapshot that still matches.
-pub(super) fn had_warnings(stored: &StoredSnapshot, warnings: &ScenarioWarnings) -> bool {
-    if stored.revision.unwrap_or(0) < ENDS_UNDETECTED_SINCE {
-        return warnings.count() > warnings.undetected_fault_count();
-    }
-    warnings.count() > 0
 }
 
 /// Compares a snapshot with a run. Earlier releases ran all of Redis 6.2 as 6.2.3, and all of 7.2

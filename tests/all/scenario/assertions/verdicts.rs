@@ -40,25 +40,6 @@ fn every_entry_point_denies_the_same_warnings() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn a_snapshot_from_before_the_warning_passes_while_it_matches() {
-    let text = scenario("kill 7002; wait 5s; cluster info");
-    let project = Project::with(&[("a.toml", &format!("{text}ends-before-detection = true"))]);
-    project.sim("test a.toml --update").assert(0, &[]);
-    project.write("a.toml", &text);
-    project.sim("test a.toml").assert(1, &[ENDS_EARLY]);
-
-    let current = format!("revision: {}", sim_scenario::revision::MODEL_REVISION);
-    project.write(
-        "snapshots/a.snap",
-        &project.read("snapshots/a.snap").replace(&current, "revision: 3"),
-    );
-    project.sim("test a.toml").assert(0, &[ENDS_EARLY]);
-    project.write("a.toml", &text.replace("info", "nodes"));
-    project.sim("test a.toml --update").assert(1, &[ENDS_EARLY]);
-}
-
-#[test]
 fn a_cluster_collects_the_warnings_of_its_steps() {
     let mut cluster = Cluster::build(Seed(7)).start().unwrap();
     assert_eq!(cluster.warnings(), [""; 0]);

@@ -100,7 +100,7 @@ fn run_with_warnings(plan: &Plan) -> (Finished, Vec<Diagnostic>) {
     let (finished, found) = warnings::collect(&mut Silence, CollectOptions::default(), |sink| {
         sim_runner::run(plan, &Options::default(), sink)
     });
-    (finished, found.warnings)
+    (finished, found.warnings.into_iter().map(|warning| warning.diagnostic).collect())
 }
 
 /// Returns the warnings of a run, which must succeed.

@@ -7,6 +7,7 @@ use crate::failed_step::StepFailureCause;
 use crate::interpreter::ScriptState;
 use crate::interpreter::error_match::name_of_error;
 use crate::interpreter::outcomes::{CliCommandError, CliCommandOutcome, suggested_check};
+use sim_scenario::WarningKind;
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::query::ReplyCheck;
@@ -98,12 +99,12 @@ impl ScriptState {
 
     fn warn_about(&mut self, command: FailedCommandWarning) {
         self.outcomes.mark_as_warned(&command.warning.span);
-        self.warnings.add(command.warning);
+        self.warnings.add(WarningKind::UncheckedFailure.warning(command.warning));
     }
 
     /// Returns true if a failed command has been reported, which may explain later failures.
     pub(in crate::interpreter) fn has_reported_failure(&self) -> bool {
-        self.warnings.found.iter().any(|warning| warning.message == UNCHECKED_FAILURE)
+        self.warnings.found.iter().any(|warning| warning.kind == WarningKind::UncheckedFailure)
     }
 
     pub(super) fn end_command_batch(&mut self) {

@@ -5,6 +5,7 @@ use crate::interpreter::warnings::PendingWarning;
 use crate::interpreter::warnings::notes::RunNote;
 use sim_engine::{DeathKind, Fault};
 use sim_node::KnownDifference;
+use sim_scenario::WarningKind;
 use sim_scenario::plan::Plan;
 
 impl ScriptState {
@@ -32,9 +33,12 @@ impl ScriptState {
             return;
         }
 
-        // A step has only one warning, and this one puts the rest of the run in doubt.
-        self.warnings.found.retain(|warning| warning.span != self.span);
+        // A step in a loop keeps the differences of its last round.
+        self.warnings.found.retain(|warning| {
+            warning.kind != WarningKind::KnownDifference || warning.diagnostic.span != self.span
+        });
         self.warn(Some(PendingWarning {
+            kind: WarningKind::KnownDifference,
             message: "the model can differ from a real server from this step on",
             label: descriptions.join("; "),
             hint: hint(&names.join(" and ")),

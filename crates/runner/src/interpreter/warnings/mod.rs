@@ -1,5 +1,6 @@
 //! Warnings about assertions that pass without showing what their author probably meant.
 
+mod early_listings;
 mod failed_commands;
 mod fragments;
 mod known_differences;
@@ -11,6 +12,7 @@ mod undetected;
 
 use crate::interpreter::{Backend, ClusterView, ScriptState};
 use crate::record::Sink;
+use early_listings::EarlyListings;
 pub(super) use failed_commands::CommandOrigin;
 use failed_commands::FailedCommandWarning;
 pub(crate) use notes::RunNote;
@@ -20,13 +22,14 @@ use sim_core::Time;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step, quote_word};
+use sim_scenario::{Warning, WarningKind};
 use stale_roles::StaleRole;
-pub(crate) use undetected::UNDETECTED_FAULT_WARNING;
 use undetected::{EarlyCheck, LastAction};
 
 /// A warning that does not have its location yet.
 #[derive(Debug, Clone)]
 pub struct PendingWarning {
+    pub(super) kind: WarningKind,
     pub(super) message: &'static str,
     pub(super) label: String,
     /// Names the step to write instead.
@@ -46,6 +49,7 @@ impl PendingWarning {
                 return None;
             }
             return Some(PendingWarning {
+                kind: WarningKind::WeakCheck,
                 message: "this check matches any line of CLUSTER NODES",
                 label: format!("even a broken cluster lists `{expected}`"),
                 hint: "write `expect NODE is master` or `expect NODE sees PEER connected`"
@@ -56,6 +60,7 @@ impl PendingWarning {
         let mut words = reply.split(|c: char| !c.is_alphanumeric());
         let word = words.find(|word| word.eq_ignore_ascii_case(expected))?;
         Some(PendingWarning {
+            kind: WarningKind::WeakCheck,
             message: "this text is only absent because the search is case-sensitive",
             label: format!("the reply has `{word}`"),
             hint: format!("write `contains {word}`"),
@@ -65,6 +70,7 @@ impl PendingWarning {
     pub(super) fn fragment_match(reply: &str, expected: &str) -> Option<PendingWarning> {
         let word = fragments::enclosing_word(reply, expected)?;
         Some(PendingWarning {
+            kind: WarningKind::WeakCheck,
             message: "this text only matches part of a longer word or number",
             label: format!("found in `{word}`"),
             hint: format!(
@@ -78,6 +84,7 @@ impl PendingWarning {
     pub(super) fn wrong_node(cli: &RedisCli, expected: &str) -> PendingWarning {
         let command: Vec<_> = cli.command().iter().map(|word| quote_word(word)).collect();
         PendingWarning {
+            kind: WarningKind::WeakCheck,
             message: "this check passes as soon as one of the nodes prints the text",
             label: format!("`{}` got no such reply", cli.line),
             hint: format!(
@@ -90,6 +97,7 @@ impl PendingWarning {
 
     pub(super) fn error_reply(error: &str, better_check: &str) -> PendingWarning {
         PendingWarning {
+            kind: WarningKind::WeakCheck,
             message: "this check passes on an error that it does not name",
             label: format!("the command failed: {error}"),
             hint: format!("if you expect this error, write `{better_check}`"),
@@ -100,9 +108,10 @@ impl PendingWarning {
 #[derive(Default)]
 pub(super) struct Warnings {
     is_enabled: bool,
-    found: Vec<Diagnostic>,
+    found: Vec<Warning>,
     /// The checks that have passed before a fault was detected. A later check can justify them.
     early_checks: Vec<EarlyCheck>,
+    early_listings: EarlyListings,
     failed_commands: Vec<FailedCommandWarning>,
     stale_roles: Vec<StaleRole>,
     last_action: LastAction,
@@ -112,9 +121,9 @@ pub(super) struct Warnings {
 }
 
 impl Warnings {
-    fn add(&mut self, warning: Diagnostic) {
+    fn add(&mut self, warning: Warning) {
         // A step in a loop runs many times.
-        if self.is_enabled && self.found.iter().all(|other| other.span != warning.span) {
+        if self.is_enabled && !self.found.iter().any(|other| other.duplicates(&warning)) {
             self.found.push(warning);
         }
     }
@@ -135,11 +144,11 @@ impl ScriptState {
     }
 
     /// Returns all warnings of the run, assuming that the script ends now.
-    pub(crate) fn final_warnings(&self, plan: &Plan, view: &dyn ClusterView) -> Vec<Diagnostic> {
+    pub(crate) fn final_warnings(&self, plan: &Plan, view: &dyn ClusterView) -> Vec<Warning> {
         let mut warnings = self.warnings.found.clone();
         let stale_roles = self.warnings.stale_roles.iter().map(|check| check.warning.clone());
         for warning in self.undetected_faults(plan, view).into_iter().chain(stale_roles) {
-            if warnings.iter().all(|other| other.span != warning.span) {
+            if !warnings.iter().any(|other| other.duplicates(&warning)) {
                 warnings.push(warning);
             }
         }
@@ -153,8 +162,8 @@ impl ScriptState {
         }
     }
 
-    fn locate(&self, PendingWarning { message, label, hint }: PendingWarning) -> Diagnostic {
-        Diagnostic::new(message, self.span.clone(), label).hint(hint)
+    fn locate(&self, PendingWarning { kind, message, label, hint }: PendingWarning) -> Warning {
+        kind.warning(Diagnostic::new(message, self.span.clone(), label).hint(hint))
     }
 }
 
@@ -172,6 +181,7 @@ impl dyn Backend<'_> + '_ {
             return;
         }
         self.review_pod_exits();
+        self.review_listings(step);
         if let Some(action) = LastAction::of(step, self.now()) {
             self.script_mut().warnings.last_action = action;
         }

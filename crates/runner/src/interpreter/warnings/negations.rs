@@ -2,6 +2,7 @@
 
 use crate::interpreter::warnings::PendingWarning;
 use crate::interpreter::{ClusterView, WatchedCondition};
+use sim_scenario::WarningKind;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
 use sim_scenario::plan::Plan;
 
@@ -30,6 +31,7 @@ pub(super) fn review(
                 return None;
             }
             Some(PendingWarning {
+                kind: WarningKind::WeakCheck,
                 message,
                 label: watched.observed_state(view).description,
                 hint: hint.to_owned(),

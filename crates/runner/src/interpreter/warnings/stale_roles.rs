@@ -7,13 +7,13 @@ use crate::interpreter::warnings::PendingWarning;
 use crate::interpreter::{Backend, ClusterView};
 use sim_engine::NodeNo;
 use sim_scenario::condition::{Condition, PeerStatus};
-use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
+use sim_scenario::{Warning, WarningKind};
 
 pub(super) struct StaleRole {
     node: NodeNo,
-    pub(super) warning: Diagnostic,
+    pub(super) warning: Warning,
 }
 
 impl dyn Backend<'_> + '_ {
@@ -29,6 +29,7 @@ impl dyn Backend<'_> + '_ {
             let Some(successor) = successor(plan, &*self.view(), node) else { continue };
             let name = plan.name(node);
             let warning = self.script().locate(PendingWarning {
+                kind: WarningKind::EarlyCheck,
                 message: "this check passes on a role that is out of date",
                 label: format!(
                     "{name} has yet to learn that {} has replaced it",

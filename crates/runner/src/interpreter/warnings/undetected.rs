@@ -7,17 +7,14 @@ use crate::interpreter::queries::PERIOD;
 use crate::interpreter::victims::{Detection, UnreachableNode};
 use crate::interpreter::warnings::PendingWarning;
 use crate::interpreter::{Backend, ClusterView, ScriptState};
-use sim_core::{Time, args};
+use sim_core::{Span, Time, args};
 use sim_engine::{Counter, NodeNo};
 use sim_node::clients::command::is_query;
 use sim_scenario::condition::{ClusterInfoState, Condition, PeerStatus};
-use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, ProcessAction, Step, WorkloadAssertion};
-
-pub(crate) const UNDETECTED_FAULT_WARNING: &str =
-    "the script ends before the cluster has detected a fault";
+use sim_scenario::{Warning, WarningKind};
 
 /// An assertion that passed while `victim` was down or cut off, but not yet marked as FAIL.
 pub(super) struct EarlyCheck {
@@ -25,7 +22,7 @@ pub(super) struct EarlyCheck {
     /// True if no time had passed since the fault, so that the check says nothing about it.
     is_immediate: bool,
     owned_slots: bool,
-    warning: Diagnostic,
+    warning: Warning,
 }
 
 /// The last step that acted on the cluster, which is what the following assertions are about.
@@ -58,7 +55,7 @@ impl LastAction {
 
 /// The part of the cluster's state that an assertion reads.
 #[derive(Clone, Copy)]
-enum AssertedState {
+pub(super) enum AssertedState {
     /// `cluster_state:ok`, which a node can report until the victim is marked as FAIL.
     StateOk,
     /// Anything else that the failure of a master changes.
@@ -69,7 +66,7 @@ enum AssertedState {
 
 impl UnreachableNode {
     /// Returns true if detecting this failure has yet to affect the subject.
-    fn will_affect(&self, subject: AssertedState) -> bool {
+    pub(super) fn will_affect(&self, subject: AssertedState) -> bool {
         let is_unsuspected = self.detection == Detection::None;
         match subject {
             AssertedState::StateOk => self.owns_slots && self.detection != Detection::Fail,
@@ -98,6 +95,7 @@ impl UnreachableNode {
             hint += ", or write `wait until cluster recovers`";
         }
         PendingWarning {
+            kind: WarningKind::EarlyCheck,
             message: "this check passes before the cluster has detected a fault",
             label: self.describe(plan, view),
             hint,
@@ -173,11 +171,24 @@ impl AssertedState {
     }
 
     fn from_command(words: &[String]) -> Option<AssertedState> {
-        let [name, subcommand, ..] = words else { return None };
-        let shows_topology = name.eq_ignore_ascii_case("cluster")
-            && ["info", "nodes", "slots", "shards"].contains(&&*subcommand.to_ascii_lowercase());
-        shows_topology.then_some(AssertedState::Topology)
+        shows_topology(words).then_some(AssertedState::Topology)
     }
+}
+
+/// Returns true for a command whose reply changes when a master is marked as failed.
+pub(super) fn shows_topology(words: &[String]) -> bool {
+    let [name, subcommand, ..] = words else { return false };
+    name.eq_ignore_ascii_case("cluster")
+        && ["info", "nodes", "slots", "shards"].contains(&&*subcommand.to_ascii_lowercase())
+}
+
+pub(super) fn wait_after_fault_hint(node_timeout: Span) -> String {
+    format!(
+        "cluster-node-timeout is {}, so put `wait {}` after the fault. If this is intended, set \
+         `ends-before-detection = true` in `[test]`",
+        human_readable(node_timeout),
+        human_readable(node_timeout.times(3))
+    )
 }
 
 impl dyn Backend<'_> + '_ {
@@ -217,7 +228,7 @@ impl dyn Backend<'_> + '_ {
             let warning = script.locate(doubt);
             let is_immediate = script.warnings.last_action == LastAction::Fault(now);
             let checks = &mut script.warnings.early_checks;
-            checks.retain(|check| check.warning.span != warning.span);
+            checks.retain(|check| !check.warning.duplicates(&warning));
             checks.push(EarlyCheck {
                 victim: node.node,
                 is_immediate,
@@ -241,6 +252,7 @@ impl dyn Backend<'_> + '_ {
 
         let delay = human_readable(due.elapsed_since(self.now()));
         let warning = PendingWarning {
+            kind: WarningKind::EarlyCheck,
             message: "this wait ends before the scheduled fault begins",
             label: format!("already true, and `{}` is due in {delay}", fault.text),
             hint: format!("put `wait {delay}` before this step"),
@@ -265,7 +277,7 @@ impl EarlyCheck {
 
 impl ScriptState {
     /// Returns the warnings about undetected faults that apply if the script ends now.
-    pub(super) fn undetected_faults(&self, plan: &Plan, view: &dyn ClusterView) -> Vec<Diagnostic> {
+    pub(super) fn undetected_faults(&self, plan: &Plan, view: &dyn ClusterView) -> Vec<Warning> {
         if plan.test.ends_before_detection {
             return Vec::new();
         }
@@ -286,16 +298,11 @@ impl ScriptState {
         };
 
         let timeout = view.node_timeout(node.observer).unwrap_or_default();
-        let hint = format!(
-            "cluster-node-timeout is {}, so put `wait {}` after the fault. If this is intended, set \
-             `ends-before-detection = true` in `[test]`",
-            human_readable(timeout),
-            human_readable(timeout.times(3))
-        );
         vec![self.locate(PendingWarning {
-            message: UNDETECTED_FAULT_WARNING,
+            kind: WarningKind::UndetectedFault,
+            message: "the script ends before the cluster has detected a fault",
             label: node.describe(plan, view),
-            hint,
+            hint: wait_after_fault_hint(timeout),
         })]
     }
 }

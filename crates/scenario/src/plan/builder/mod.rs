@@ -8,6 +8,7 @@ use crate::plan::{Plan, PlannedStep, ValueReader, newer_commands, script, valida
 use crate::source::ByteSpan;
 use crate::step::{self, TimedStep};
 use crate::template::{self, TemplatePiece};
+use crate::warning::WarningKind;
 
 /// The source name that diagnostics show for a generated step.
 const GENERATED: &str = "the script";
@@ -105,7 +106,7 @@ impl ScriptBuilder {
 
         let ValueReader { errors, notes: all_notes, warnings, .. } = reader;
         *notes = all_notes;
-        parse_warnings.extend(warnings);
+        parse_warnings.extend(WarningKind::Misparsed.warnings(warnings));
         self.errors.extend(errors);
         self.gaps.extend(script.gaps.iter().map(|gap| earlier.len() + gap));
         for step in script.steps {
