@@ -11,7 +11,7 @@ use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::{RealServers, run_error};
 use crate::cli::terminal::width;
 use crate::cli::warnings::print_run_notes;
-use sim_analysis::report::{ViolationReport, cause};
+use sim_analysis::report::{ReportedLosses, ViolationReport, cause};
 use sim_core::Span;
 use sim_engine::Report;
 use sim_runner::report::Transcript;
@@ -35,9 +35,14 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
 
     let stopwatch = Stopwatch::start();
     let mut notes = Vec::new();
-    let (Finished { summary, report, .. }, run_warnings) =
+    let mut reported = ReportedLosses::default();
+    let (Finished { summary, report, world, .. }, run_warnings) =
         execute(args, &plan, &options, out, &mut notes, |sink| {
-            sim_runner::run(&plan, &options, sink)
+            // Without a transcript, the user sees no report of a workload.
+            if args.quiet {
+                return sim_runner::run_with_data_record(&plan, &options, sink);
+            }
+            sim_runner::run_with_data_record(&plan, &options, &mut reported.watch(sink))
         })?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;
@@ -55,6 +60,13 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     let status = report_violations(args, &plan, summary.ending, report, err);
     if args.stats {
         let _ = write!(err, "{}", StatsTable { summary: &summary, wall_time });
+    }
+
+    // The report of `--check` lists the losses itself.
+    if !args.check
+        && let Some(text) = reported.note(&plan, &world)
+    {
+        let _ = writeln!(err, "note: {text}");
     }
     Ok(status.max(warning_status))
 }

@@ -31,6 +31,7 @@ pub mod warnings;
 
 pub use crate::execution::{
     condition_holds, run, run_paced, run_sampled, run_until_violation, run_watched,
+    run_with_data_record,
 };
 pub use crate::failed_step::{FailedStep, FailedStepStats, StepFailureCause};
 pub use crate::finished::Finished;

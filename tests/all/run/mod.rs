@@ -6,6 +6,7 @@ pub mod data_loss;
 mod determinism;
 mod failure_causes;
 mod invariants;
+mod lost_keys;
 mod missing_waits;
 mod outcomes;
 mod recordings;

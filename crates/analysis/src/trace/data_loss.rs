@@ -28,7 +28,7 @@ pub(crate) fn problems(data: &DataRecord, names: &DisplayNames) -> Vec<String> {
     if lost > 0 {
         let is_explained = data.losses.iter().all(|group| group.event.is_some());
         let caveat = if is_explained { "" } else { "; the time and cause are unknown" };
-        sentences.push(format!("{} {} lost{caveat}", keys(lost), verb(lost, "was", "were")));
+        sentences.push(keys_lost(lost) + caveat);
     }
 
     let stranded = data.stranded.len();
@@ -363,6 +363,11 @@ pub fn describe_last_copy(event: LossEvent, names: &DisplayNames) -> String {
         DropCause::Reload => "discards it in DEBUG RELOAD".to_owned(),
     };
     format!("{} has the last copy, and {cause_text}", names.name(event.node))
+}
+
+/// Returns a clause such as "14 keys were lost".
+pub(crate) fn keys_lost(number: usize) -> String {
+    format!("{} {} lost", keys(number), verb(number, "was", "were"))
 }
 
 pub(super) fn keys(number: usize) -> String {

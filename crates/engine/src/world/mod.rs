@@ -408,6 +408,13 @@ impl<P: Program> World<P> {
         self.outbox.wants_writes = self.observers.subscription.commands;
     }
 
+    /// Starts the [record of data](crate::world::data) without an observer, which would make the
+    /// world create all of its links.
+    pub fn keep_data_record(&mut self) {
+        self.observers.ledger.get_or_insert_default();
+        self.outbox.key_log.is_enabled = true;
+    }
+
     /// Asks the observers again for the log level that they want.
     pub fn refresh_log_level(&mut self) {
         self.observers.refresh_log_level();

@@ -162,7 +162,7 @@ impl<P: Program> World<P> {
     pub fn data_record(&self) -> DataRecord {
         let mut record = DataRecord::default();
         let Some(ledger) = &self.observers.ledger else { return record };
-        record.losses.extend(ledger.losses.iter().filter(|group| !group.keys.is_empty()).cloned());
+        record.losses.extend(self.key_losses().cloned());
 
         // A live key is stranded if it has a copy, but none on a node that clients are sent to.
         let served = ServedKeys::new(self);
@@ -183,6 +183,13 @@ impl<P: Program> World<P> {
 
         record.evidence = if had_keys { DataEvidence::AllCopies } else { DataEvidence::NoKeys };
         record
+    }
+
+    /// Returns the losses of the [record of data](World::data_record), without its search of every
+    /// dataset for stranded keys.
+    pub fn key_losses(&self) -> impl Iterator<Item = &LostKeyGroup> {
+        let groups = self.observers.ledger.iter().flat_map(|ledger| &ledger.losses);
+        groups.filter(|group| !group.keys.is_empty())
     }
 
     /// Returns the last time at which a client deleted a key, or at which the key expired.
