@@ -134,3 +134,25 @@ fn an_outage_is_explained_by_the_missing_failover() {
         assert!(error.contains(&reason) && !error.contains("is not running"), "{error}");
     }
 }
+
+#[test]
+fn only_a_check_of_the_same_node_accepts_a_failover_that_timed_out() {
+    let before = ["let other = replica of 7001", "let same = replica of 7000"];
+    let line = "cut 7000 -> 7003 for 8s, on 7003 cluster failover, wait 20s";
+    for (check, is_reported) in [
+        ("expect {other} is replica", true),
+        ("expect 7004 is replica", true),
+        ("expect {same} is replica", false),
+        ("expect 7003 is replica", false),
+        ("let late = any master, expect {late} is master", true),
+    ] {
+        let text = format!(
+            "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
+             script.steps = {:?}",
+            [&before[..], &[line, check]].concat()
+        );
+        let found = report(&Project::with(&[("a.toml", &text)]), "run a.toml");
+        let note = "The manual failover of 7003 timed out";
+        assert_eq!(found.contains(note), is_reported, "{check}: {found}");
+    }
+}

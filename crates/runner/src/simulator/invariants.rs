@@ -10,7 +10,7 @@ use crate::options::Options;
 use crate::record::{Ending, RecordEvent};
 use crate::simulator::Runner;
 use sim_core::Span;
-use sim_engine::{Invariant, InvariantChecker, Report, Violation, World};
+use sim_engine::{Invariant, InvariantChecker, Report, Violation, ViolationKind, World};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::durations::human_readable;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -36,6 +36,15 @@ impl Runner<'_> {
         let failure = {
             let mut checker = checker.borrow_mut();
             let report = checker.report(&self.simulation.world, &self.simulation.workloads);
+
+            // The error of this step already reports such a failover.
+            for violation in report.violations() {
+                if violation.kind == ViolationKind::AcceptedFailoverMissing
+                    && find_violated(invariants, violation).is_some()
+                {
+                    self.script.settle_failovers(|node| violation.nodes.contains(&node));
+                }
+            }
             invariant_failure(report, invariants, self.plan, self.script.span.clone())
         };
         match failure {

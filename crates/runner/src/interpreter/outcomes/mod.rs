@@ -33,6 +33,15 @@ use sim_scenario::plan::PlannedStep;
 use sim_scenario::query::ReplyCheck;
 use sim_scenario::step::{Operation, RedisCli, Step, StepKind};
 
+/// The reason why a pod step has given up.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum StallReason {
+    /// The new pod does not become ready.
+    NeverReady,
+    /// The old pod is not evicted or replaced.
+    NeverDeleted,
+}
+
 #[derive(Default)]
 pub(super) struct Outcomes {
     is_enabled: bool,
@@ -41,6 +50,8 @@ pub(super) struct Outcomes {
     /// The offsets of the failed writes to each key.
     failed_writes: BTreeMap<String, Vec<usize>>,
     failovers: BTreeMap<NodeNo, PendingFailover>,
+    /// The manual failovers that have timed out, which a later step may still check.
+    expiries: Vec<(NodeNo, FailedStep)>,
     /// The likely cause of the last redis-cli's failure, if the backend knew one before it ran.
     backend_hint: Option<String>,
     /// The time of the last command that removed a node from a table.
@@ -100,6 +111,7 @@ impl ScriptState {
     /// Removes and returns the failures so far.
     pub(crate) fn take_failed_steps(&mut self) -> Vec<FailedStep> {
         self.outcomes.failed_writes.clear();
+        self.outcomes.expiries.clear();
         std::mem::take(&mut self.outcomes.failures).into_values().collect()
     }
 
@@ -152,6 +164,7 @@ impl dyn Backend<'_> + '_ {
             self.script_mut().outcomes.last_removal = Some(due);
         }
         self.poll_failovers();
+        self.record_role_check(step);
     }
 
     /// Records the commands of the redis-cli whose output `expect output` would read.
@@ -206,7 +219,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Records that the current pod step has given up. `text` is the event that reports it.
-    pub(super) fn record_stall(&mut self, text: &str) {
+    pub(super) fn record_stall(&mut self, reason: StallReason, text: &str) {
         let script = self.script();
         let span = script.span.clone();
         let Some(step) = self.plan().steps.iter().rfind(|step| step.span == span) else { return };
@@ -214,7 +227,10 @@ impl dyn Backend<'_> + '_ {
             return;
         }
 
-        let evidence = if text.contains(" does not ") { "does not become ready" } else { "is not" };
+        let evidence = match reason {
+            StallReason::NeverReady => "does not become ready",
+            StallReason::NeverDeleted => "is not",
+        };
         let failure = FailedStep {
             span,
             at: self.now(),

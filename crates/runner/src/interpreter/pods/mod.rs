@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::halt::RunResult;
+use crate::interpreter::outcomes::StallReason;
 use crate::interpreter::output_check::OutputSource;
 use crate::interpreter::variables::is_master_with_slots;
 use crate::interpreter::{ActionProgress, Backend, status_name};
@@ -408,7 +409,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     fn abandon_replacement(&mut self, pod: &PodReplacement, text: &str) -> RunResult {
-        self.report_pod(pod.node, PodChange::Stalled { remaining: pod.queue.len() + 1 }, text)
+        self.report_stalled_pod(pod.node, StallReason::NeverDeleted, pod.queue.len() + 1, text)
     }
 
     fn terminate_pod(&mut self, pod: &mut PodReplacement) {
@@ -569,7 +570,21 @@ impl dyn Backend<'_> + '_ {
         if pods.options.is_sequential {
             text += &format!(": the rollout has stalled with {} left", plural(remaining, "pod"));
         }
-        self.report_pod(pod.node, PodChange::Stalled { remaining }, &text)
+        self.report_stalled_pod(pod.node, StallReason::NeverReady, remaining, &text)
+    }
+
+    /// Like [`Self::report_pod`], for the event with which a step gives up.
+    fn report_stalled_pod(
+        &mut self,
+        node: NodeNo,
+        reason: StallReason,
+        remaining: usize,
+        text: &str,
+    ) -> RunResult {
+        let text = self.add_pod_output(node, text);
+        self.record_stall(reason, &text);
+        let change = PodChange::Stalled { remaining };
+        self.emit_from_timer(RecordEvent::Pod(PodEvent { node, change, text }))
     }
 
     fn pod_name(&self, node: NodeNo) -> String {
@@ -580,9 +595,6 @@ impl dyn Backend<'_> + '_ {
     /// Emits an event, and makes it visible to `expect output`.
     fn report_pod(&mut self, node: NodeNo, change: PodChange, text: &str) -> RunResult {
         let text = self.add_pod_output(node, text);
-        if matches!(change, PodChange::Stalled { .. }) {
-            self.record_stall(&text);
-        }
         self.emit_from_timer(RecordEvent::Pod(PodEvent { node, change, text }))
     }
 
