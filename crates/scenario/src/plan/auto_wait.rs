@@ -117,13 +117,7 @@ fn actions_of(steps: &[PlannedStep]) -> Vec<AutoWaitItem> {
         }
 
         items.push(AutoWaitItem { role: AutoWaitRole::Other, ..first });
-        for (line, typed) in cli.stdin.iter().enumerate() {
-            let kind = StepKind::of_command(&typed.words());
-            let role = match kind {
-                _ if typed.is_quit() => AutoWaitRole::NoEffect,
-                _ if kind.changes_cluster() => AutoWaitRole::Change(kind),
-                _ => AutoWaitRole::Other,
-            };
+        for (line, role) in session_roles(&cli.stdin).into_iter().enumerate() {
             let line = Some(line);
             items.push(AutoWaitItem {
                 step,
@@ -135,6 +129,43 @@ fn actions_of(steps: &[PlannedStep]) -> Vec<AutoWaitItem> {
         }
     }
     items
+}
+
+/// Returns the role of each line of a session. The commands of a transaction only take effect with
+/// its EXEC.
+fn session_roles(lines: &[InputLine]) -> Vec<AutoWaitRole> {
+    let mut roles = Vec::new();
+    let mut transaction: Option<Vec<StepKind>> = None;
+    for typed in lines {
+        let words = typed.words();
+        let name = words.first().map(|name| name.to_ascii_lowercase()).unwrap_or_default();
+        let kind = StepKind::of_command(&words);
+
+        let executed = match (name.as_str(), &mut transaction) {
+            ("multi", None) => {
+                transaction = Some(Vec::new());
+                None
+            }
+            ("exec", Some(_)) => transaction.take().into_iter().flatten().max(),
+            ("discard" | "reset", Some(_)) => {
+                transaction = None;
+                None
+            }
+            (_, Some(queued)) => {
+                if kind.changes_cluster() {
+                    queued.push(kind);
+                }
+                None
+            }
+            (_, None) => Some(kind),
+        };
+        roles.push(match executed {
+            _ if typed.is_quit() => AutoWaitRole::NoEffect,
+            Some(kind) if kind.changes_cluster() => AutoWaitRole::Change(kind),
+            _ => AutoWaitRole::Other,
+        });
+    }
+    roles
 }
 
 fn role_of(planned: &PlannedStep) -> AutoWaitRole {
@@ -351,6 +382,16 @@ mod tests {
         let [one, other] = [7000, 7001].map(|port| format!("on {port} cluster forget {{7005.id}}"));
         check(FORMED, &format!("kill 7005; *; {one}; cluster nodes; {other}; *; cluster nodes"));
         check(FORMED, &format!("{one}; *; kill 7005; *; {other}; *"));
+    }
+
+    #[test]
+    fn the_wait_for_a_transaction_follows_its_exec() {
+        let queued = "redis-cli -p 7000; > MULTI; > debug sleep 100; > set a 1";
+        check(FORMED, &format!("{queued}; > exec; *; cluster nodes"));
+        check(FORMED, &format!("{queued}; > EXEC; *; > ping; > save; *"));
+        check(FORMED, &format!("{queued}; > discard; > ping; > exec; cluster nodes"));
+        check(FORMED, &format!("{queued}; cluster nodes"));
+        check(FORMED, "redis-cli -p 7000; > save; *; > multi; > set a 1; > exec; cluster nodes");
     }
 
     #[test]
