@@ -515,3 +515,41 @@ fn refusal_is_not_attributed_to_an_unrelated_event() {
     assert!(ask(&plan, "7003 refused set").ends_with("because of min-replicas-to-write."));
     assert!(!ask(&plan, "7003 refused get").contains("because"));
 }
+
+#[test]
+fn a_manual_failover_that_times_out_is_about_the_current_master() {
+    let steps = [
+        "send 150 times via 7000 set k{n} v",
+        "redis-cli -p 7004 cluster replicate {7000.id}",
+        "wait 1s",
+        "failover 7004",
+        "wait 6s",
+    ];
+    let plan = plan("rdb-key-save-delay = 200000", &steps);
+    let reason = "timed out before it had caught up with 7000: it had not finished a sync";
+    for question in [
+        "why did the manual failover time out?",
+        "why did CLUSTER FAILOVER time out on 7004?",
+        "why did 7004's manual failover fail?",
+        "why didn't the manual failover complete?",
+        "why did the failover of 7000 expire?",
+    ] {
+        let answer = ask(&plan, question);
+        assert!(answer.starts_with("7004 ") && answer.contains(reason), "{question}\n{answer}");
+    }
+    for question in ["why did 7004 not take over?", "why was there no failover?"] {
+        let answer = ask(&plan, question);
+        assert!(answer.starts_with("7004, a replica of 7000,"), "{question}\n{answer}");
+        assert!(answer.contains(reason), "{question}\n{answer}");
+    }
+
+    let answer = ask(&plan, "why was 7001 not replaced?");
+    assert!(answer.starts_with("7004, a former replica of 7001,"), "{answer}");
+    assert!(answer.contains("it had become a replica of 7000"), "{answer}");
+}
+
+#[test]
+fn a_manual_failover_that_succeeds_has_no_timeout_to_explain() {
+    let question = "why did the manual failover time out?";
+    explains("", &["failover 7003", "wait 6s"], question, "no manual failover timed out");
+}

@@ -154,7 +154,7 @@ impl Explainer<'_> {
         if let Incident::Failover(node) = incident
             && let Some(master) = self.master_awaiting_failover(node, end)
         {
-            let (claim, obstacle) = self.explain_not_replaced(master, end);
+            let (claim, obstacle) = self.explain_not_replaced_by(master, node, end);
             return Ok(self.answer_from_blocker(claim, obstacle));
         }
 
@@ -179,12 +179,16 @@ impl Explainer<'_> {
                 Ok(self.answer_from_blocker(claim, self.explain_no_fail_flag(node, end)))
             }
             Incident::Failover(node) => {
-                let Some(master) = self.unreplaced_master(node, end) else {
+                // Without a failure of a master, the question is about a manual failover.
+                let failed_master = self.closest_to_failover(end).filter(|_| node.is_none());
+                let node = node.or(failed_master).or_else(|| self.first_expired_failover(end));
+                let asked_master = || node.map(|node| self.unreplaced_master(node, end));
+                let Some(master) = failed_master.or_else(asked_master) else {
                     return Err(not_in_run_error(
                         "no master was down, flagged or cut off from the other masters",
                     ));
                 };
-                let (claim, obstacle) = self.explain_not_replaced(master, end);
+                let (claim, obstacle) = self.explain_not_replaced_by(master, node, end);
                 Ok(self.answer_from_blocker(claim, obstacle))
             }
             Incident::SlotsLost(node) => {
@@ -244,22 +248,19 @@ impl Explainer<'_> {
         Some(episode.node)
     }
 
-    /// Selects the master that a "why no failover" question refers to.
-    ///
-    /// If `node` is a replica, its master is selected; otherwise, the node itself. If `node` is
-    /// `None`, the master that came closest to a failover is selected, or else one whose manual
-    /// failover timed out.
-    fn unreplaced_master(&self, node: Option<NodeNo>, end: usize) -> Option<NodeNo> {
-        if let Some(node) = node {
-            return Some(self.master_of(node, end).unwrap_or(node));
-        }
-        if let Some(master) = self.closest_to_failover(end) {
-            return Some(master);
-        }
+    /// Selects the master that a question about a missing failover of `node` refers to. That is the
+    /// node itself, unless it is a replica.
+    fn unreplaced_master(&self, node: NodeNo, end: usize) -> NodeNo {
+        // A replica that has moved is asked about its new master, if it had occasion to replace it.
+        let assigned = self.assigned_master(node, end);
+        let assigned = assigned.filter(|_| self.failover_obstacle(node, end).is_some());
+        assigned.or_else(|| self.master_of(node, end)).unwrap_or(node)
+    }
+
+    /// Returns the first replica whose manual failover timed out before event `end`.
+    fn first_expired_failover(&self, end: usize) -> Option<NodeNo> {
         self.trace.events[..end].iter().find_map(|event| match event.kind {
-            EventKind::Notice(replica, Notice::ManualFailoverExpired(_)) => {
-                self.master_of(replica, end)
-            }
+            EventKind::Notice(replica, Notice::ManualFailoverExpired(_)) => Some(replica),
             _ => None,
         })
     }

@@ -12,6 +12,7 @@ mod decisions;
 mod incident;
 mod loss;
 mod lost_keys;
+mod manual_failover;
 mod natural_language;
 mod no_failover;
 mod orphan;
@@ -167,6 +168,7 @@ pub fn answer(
         Question::Suspicion(node) => explainer.explain_pfail(*node, at),
         Question::EpochChange(node) => explainer.explain_epoch_change(*node, at),
         Question::SlowFailover(node) => explainer.explain_slow_failover(*node, at),
+        Question::ExpiredFailover(node) => explainer.explain_expired_failover(*node, at),
         Question::FailedSync(node) => explainer.explain_failed_sync(*node, at),
         Question::Recovery => explainer.explain_recovery(at),
     }

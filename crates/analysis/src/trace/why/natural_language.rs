@@ -27,7 +27,7 @@ const NEGATIONS: &str = "not no never nobody none nothing cannot can't cant coul
 /// Phrases that count as a negation, as in "failed to take over".
 const NEGATING_PHRASES: [&str; 4] = [" fail to ", " fails to ", " failed to ", " failing to "];
 /// The keywords for each topic.
-const TOPICS: [(QuestionTopic, &str); 18] = [
+const TOPICS: [(QuestionTopic, &str); 21] = [
     (
         QuestionTopic::Failure,
         "fail fails failed failing failure down die dies died dead crash crashed unreachable offline",
@@ -65,6 +65,15 @@ const TOPICS: [(QuestionTopic, &str); 18] = [
         "change changes changed increase increases increased bump bumps bumped higher",
     ),
     (QuestionTopic::Slowness, "long slow"),
+    (QuestionTopic::Manual, "manual manually planned"),
+    (
+        QuestionTopic::Timeout,
+        "timeout time-out times-out timed-out timing-out expire expires expired abort aborts aborted",
+    ),
+    (
+        QuestionTopic::Success,
+        "succeed succeeds succeeded complete completes completed finish finishes finished",
+    ),
     (QuestionTopic::Sync, "sync syncs synced syncing resync resyncs resynced replication"),
     (
         QuestionTopic::Recovery,
@@ -106,6 +115,9 @@ enum QuestionTopic {
     Slowness,
     Recovery,
     Sync,
+    Manual,
+    Timeout,
+    Success,
 }
 
 /// Parses a question in plain English.
@@ -200,6 +212,9 @@ fn parse_state_question(
 /// "failed to" become one word.
 fn normalised_words(text: &str) -> Vec<String> {
     let mut text = text.to_lowercase().replace('’', "'").replace(" over", "-over");
+    for verb in ["time", "times", "timed", "timing"] {
+        text = text.replace(&format!(" {verb} out"), &format!(" {verb}-out"));
+    }
     for phrase in NEGATING_PHRASES {
         text = text.replace(phrase, " not ");
     }
@@ -287,8 +302,13 @@ fn is_reserved(word: &str) -> bool {
 
     // These topics have nothing to do with a loss, so their words can be keys.
     let is_about_data = |(topic, _): &&(QuestionTopic, &str)| {
-        use QuestionTopic::{Change, Epoch, Recovery, Slowness, Suspicion, Sync};
-        !matches!(topic, Recovery | Suspicion | Epoch | Change | Slowness | Sync)
+        use QuestionTopic::{
+            Change, Epoch, Manual, Recovery, Slowness, Success, Suspicion, Sync, Timeout,
+        };
+        !matches!(
+            topic,
+            Recovery | Suspicion | Epoch | Change | Slowness | Sync | Manual | Timeout | Success
+        )
     };
     let keywords = TOPICS.iter().filter(is_about_data).map(|(_, keywords)| *keywords);
     keywords
@@ -304,7 +324,7 @@ fn build_question(
 ) -> Option<Question> {
     use QuestionTopic::{
         Cluster, Data, Failover, Failure, Loss, Master, Migration, Refusal, Replica, Service,
-        Slots, Sync,
+        Slots, Success, Sync,
     };
 
     let node = match *nodes {
@@ -312,6 +332,9 @@ fn build_question(
         [node] => Some(node),
         _ => return None,
     };
+    if is_about_expired_failover(topics, is_negated) {
+        return Some(Question::ExpiredFailover(node));
+    }
     if let Some(incident) = incident(node, topics) {
         return Some(if is_negated {
             Question::MissingIncident(incident)
@@ -327,8 +350,14 @@ fn build_question(
             Question::MissingIncident(Incident::Failover(None))
         }
 
+        (_, [Failover, Success] | [Cluster, Failover, Success]) if is_negated => {
+            Question::MissingIncident(Incident::Failover(node))
+        }
+
         // Failed syncs.
-        (_, [Sync] | [Replica, Sync] | [Sync, Service]) if is_negated => Question::FailedSync(node),
+        (_, [Sync] | [Replica, Sync] | [Sync, Service | Success]) if is_negated => {
+            Question::FailedSync(node)
+        }
         (_, [Sync, Failure] | [Replica, Sync, Failure] | [Sync, Replica, Failure])
             if !is_negated =>
         {
@@ -368,6 +397,22 @@ fn build_question(
         (None, [Loss] | [Loss, Data] | [Data, Loss]) if !is_negated => Question::LostWrite(None),
         _ => return None,
     })
+}
+
+/// Returns true for a failover that timed out, and for a manual one that did not succeed.
+fn is_about_expired_failover(topics: &[QuestionTopic], is_negated: bool) -> bool {
+    use QuestionTopic::{Cluster, Failover, Failure, Manual, Replica, Service, Success, Timeout};
+
+    let mut outcome = topics.to_vec();
+    outcome.retain(|topic| !matches!(topic, Cluster | Failover | Manual | Replica));
+    let is_manual = topics.contains(&Manual);
+    topics.contains(&Failover)
+        && match outcome[..] {
+            [Timeout] => !is_negated,
+            [Failure] => is_manual && !is_negated,
+            [] | [Service | Success] => is_manual && is_negated,
+            _ => false,
+        }
 }
 
 /// Returns the failure, failover or loss of slots that the topics describe.

@@ -8,7 +8,7 @@ use crate::trace::shard::{FailureEpisode, PhaseKind, TraceCursor};
 use crate::trace::why::Explainer;
 use sim_core::{NodeIx, Span};
 use sim_engine::NodeNo;
-use sim_node::{ManualFailoverStage, NodeRole, Notice};
+use sim_node::{NodeRole, Notice, SwitchCause};
 
 /// The reason why something did not happen.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl Explainer<'_> {
             return rival;
         }
         let latest = episodes.last().copied();
-        let manual = self.unfinished_manual_failover(replica, id, end).filter(|manual| {
+        let manual = self.unfinished_manual_failover(replica, end).filter(|manual| {
             manual.events.last().copied() > role_change.max(latest.map(|episode| episode.start))
         });
         if let Some(episode) = latest
@@ -120,18 +120,49 @@ impl Explainer<'_> {
 
     /// Explains why `master` had not been replaced. Returns the statement and its reason.
     pub(super) fn explain_not_replaced(&self, master: NodeNo, end: usize) -> (String, Blocker) {
+        self.explain_not_replaced_by(master, None, end)
+    }
+
+    /// Like [`Self::explain_not_replaced`], but is about `preferred` if that is one of the replicas.
+    pub(super) fn explain_not_replaced_by(
+        &self,
+        master: NodeNo,
+        preferred: Option<NodeNo>,
+        end: usize,
+    ) -> (String, Blocker) {
         let view = self.view_before(end);
         let id = view.node(master).id();
-        let mut replicas = Vec::from_iter(self.trace.plan.roster.members());
-        replicas.retain(|&node| {
-            let follows_now = id.is_some() && view.node(node).role() == NodeRole::Replica(id);
-            node != master && (follows_now || self.master_of(node, end) == Some(master))
-        });
+        let mut replicas = Vec::new();
+        let mut reassigned = Vec::new();
+        for node in self.trace.plan.roster.members().filter(|&node| node != master) {
+            if id.is_some() && view.node(node).role() == NodeRole::Replica(id) {
+                replicas.push(node);
+            } else if self.master_of(node, end) == Some(master) {
+                match self.assigned_master(node, end) {
+                    Some(_) => reassigned.push(node),
+                    None => replicas.push(node),
+                }
+            }
+        }
+
+        // The later attempts of a replica that has left are about another master.
+        let master_name = self.names.name(master);
+        let asked = preferred.filter(|node| reassigned.contains(node));
+        if let Some(former) = asked.or(reassigned.first().copied().filter(|_| replicas.is_empty()))
+            && let Some(old_id) = self.master_id_of(former, end)
+            && let Some(blocker) = self.explain_master_change(former, old_id, end)
+        {
+            let name = self.names.name(former);
+            return (
+                format!("{name}, a former replica of {master_name}, does not take over"),
+                blocker,
+            );
+        }
 
         // Prefer a replica that is running, since it has a chance to take over.
+        let asked = replicas.iter().find(|&&replica| Some(replica) == preferred);
         let running = replicas.iter().find(|&&replica| view.node(replica).is_responsive());
-        let master_name = self.names.name(master);
-        if let Some(&replica) = running.or(replicas.first())
+        if let Some(&replica) = asked.or(running).or(replicas.first())
             && let Some(blocker) = self.explain_no_failover(replica, end)
         {
             let relation = verb(replicas.len(), "the only replica", "a replica");
@@ -146,6 +177,17 @@ impl Explainer<'_> {
             format!("no replica replaces {master_name}"),
             Blocker::new("it has no replicas".to_owned(), events),
         )
+    }
+
+    /// Returns a replica's master before event `end`, if a command or replica migration has moved it
+    /// away from its first master. Following the winner of a failover does not count.
+    pub(super) fn assigned_master(&self, node: NodeNo, end: usize) -> Option<NodeNo> {
+        let mut notices = self.notices_of(node, end);
+        notices.find(|&(_, notice)| notice == Notice::MasterSwitched(SwitchCause::Reassigned))?;
+        let NodeRole::Replica(Some(id)) = self.view_before(end).node(node).role() else {
+            return None;
+        };
+        self.trace.node(id).filter(|&master| Some(master) != self.master_of(node, end))
     }
 
     /// Explains why a node had not been marked as FAIL.
@@ -465,12 +507,7 @@ impl Explainer<'_> {
     }
 
     /// Describes a replica's last manual failover, if it is still in progress or has timed out.
-    fn unfinished_manual_failover(
-        &self,
-        replica: NodeNo,
-        master: NodeIx,
-        end: usize,
-    ) -> Option<Blocker> {
+    fn unfinished_manual_failover(&self, replica: NodeNo, end: usize) -> Option<Blocker> {
         let (event, notice) = self.notices_of(replica, end).rfind(|(_, notice)| {
             matches!(notice, Notice::ManualFailover(_) | Notice::ManualFailoverExpired(_))
         })?;
@@ -488,12 +525,7 @@ impl Explainer<'_> {
             ));
         };
 
-        let master = self.name_of(master);
-        let before = match stage {
-            ManualFailoverStage::AwaitingOffset => format!("{master} replied"),
-            ManualFailoverStage::CatchingUp => format!("it had caught up with {master}"),
-            ManualFailoverStage::Election => "it had enough votes".to_owned(),
-        };
-        Some(Blocker::new(format!("its manual failover timed out before {before}"), vec![event]))
+        let progress = self.describe_manual_progress(replica, stage, event);
+        Some(Blocker::new(format!("its manual failover timed out {progress}"), vec![event]))
     }
 }

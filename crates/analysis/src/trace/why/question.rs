@@ -46,6 +46,8 @@ pub enum Question {
     EpochChange(Option<NodeNo>),
     /// Asks where the time of a failover went. The node is the winner or the old master.
     SlowFailover(Option<NodeNo>),
+    /// Asks why a manual failover timed out. The node is the replica or its master.
+    ExpiredFailover(Option<NodeNo>),
     /// Asks why the syncs of a replica fail.
     FailedSync(Option<NodeNo>),
     /// Asks what ended an outage.
@@ -79,6 +81,7 @@ impl Question {
             | Question::Suspicion(_)
             | Question::EpochChange(_)
             | Question::SlowFailover(_)
+            | Question::ExpiredFailover(_)
             | Question::FailedSync(_)
             | Question::Recovery => RecordingOptions::default(),
         }
