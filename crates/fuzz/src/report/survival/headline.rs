@@ -5,6 +5,7 @@ use crate::campaign::exposure::ExposureResults;
 use crate::campaign::verdict::CampaignStatus;
 use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::survival::{SurvivalFault, SurvivalFaultKind};
+use crate::report::abbreviated_list;
 use crate::report::exhaustive::join_with_or;
 use crate::report::harm::format_rounded;
 use crate::report::survival::bounds::replaced_steps;
@@ -50,9 +51,7 @@ impl SurvivalReport<'_> {
             CampaignStatus::Passed if is_exposed => {
                 "PASSED in steady state, but EXPOSED during the script".to_owned()
             }
-            CampaignStatus::HarmfulScript | CampaignStatus::Passed => {
-                format!("PASSED: {}", self.describe_pass())
-            }
+            CampaignStatus::HarmfulScript | CampaignStatus::Passed => self.pass_headline(),
             _ => return None,
         };
         Some([vec![verdict], self.caveats()].concat().join("; "))
@@ -115,6 +114,23 @@ impl SurvivalReport<'_> {
             return Some(format!("the cluster does not survive {fault}"));
         }
         Some(format!("{fault} breaks a promise"))
+    }
+
+    /// Leads with the harm that no promise covers, if there is any.
+    fn pass_headline(&self) -> String {
+        let pass = self.describe_pass();
+        let fatal = self.fatal_domains();
+        if !fatal.is_empty() {
+            return format!(
+                "STAYS DOWN after the loss of {}, but {pass}",
+                abbreviated_list(&fatal)
+            );
+        }
+        let restarts = self.cases_matching(|fault| fault.kind == SurvivalFaultKind::Restart);
+        if restarts.reverts_to_snapshot() {
+            return format!("LOSES WRITES if a master restarts at once, but {pass}");
+        }
+        format!("PASSED: {pass}")
     }
 
     fn describe_pass(&self) -> String {
