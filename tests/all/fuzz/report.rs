@@ -35,13 +35,12 @@ impl Results {
     fn new() -> Results {
         let count = HarmCount { cases: 1_000_000, max: 123_456_789, worst_seed: 987_654_321 };
         let kinds = [HarmKind::AllowedLoss, HarmKind::DualMasters, HarmKind::OngoingOutage];
-        let stats = CampaignStats {
-            case_count: 1_000_000,
-            property_cases: Invariant::PROPERTIES.into_iter().map(|it| (it, 1_000_000)).collect(),
-            exemptions: Exemption::ALL.into_iter().map(|it| (it, 1_000)).collect(),
-            harm: kinds.into_iter().map(|kind| (kind, count)).collect(),
-            ..CampaignStats::default()
-        };
+        let mut stats = CampaignStats::default();
+        stats.case_count = 1_000_000;
+        stats.property_cases =
+            Invariant::PROPERTIES.into_iter().map(|it| (it, 1_000_000)).collect();
+        stats.exemptions = Exemption::ALL.into_iter().map(|it| (it, 1_000)).collect();
+        stats.harm = kinds.into_iter().map(|kind| (kind, count)).collect();
         Results { tally: stats, findings: Vec::new(), file: found("restarted_master_is_empty") }
     }
 
