@@ -126,7 +126,7 @@ fn only_the_gate_fails_for_exposure() {
     let exposed = project(UNSAFE_ORDER, "redis-7.2");
     exposed.sim("fuzz a.toml --survive --runs 1").assert(
         0,
-        &["EXPOSED during the script; the cluster that it leaves survives", "`--survive=script`"],
+        &["EXPOSED for up to", "the cluster that it leaves survives", "`--survive=script`"],
     );
     exposed
         .sim("fuzz a.toml --profile partitions --seeds 0..3 --fail-on new")

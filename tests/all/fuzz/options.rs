@@ -69,7 +69,7 @@ fn runs_sets_the_number_of_seeds() {
 fn a_cluster_alone_is_fuzzed() {
     let project = project();
     let finished = project.sim(&format!("fuzz a.toml --survive --runs 1 {SHORT_TIMEOUT}"));
-    finished.assert(0, &["assuming `formed = true`", "PASSED"]);
+    finished.assert(0, &["assuming `formed = true`", "no promise is broken"]);
 
     project.write("b.toml", "cluster = { masters = 3, formed = false }");
     project.sim("fuzz b.toml --survive").assert(2, &["formed = true"]);

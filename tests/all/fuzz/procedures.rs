@@ -277,16 +277,14 @@ fn a_step_that_needs_one_winner_is_no_broken_promise() {
 #[ignore = "slow"]
 fn a_search_that_runs_out_of_time_says_so_and_resumes() {
     let project = script(&["restart 7003"]);
-    search(&project, " --out all").assert(0, &["a fault is fatal only for"]);
+    search(&project, " --out all").assert(0, &["EXPOSED for"]);
 
     // Leave only the faults during the script to do.
     let mut state: Value = serde_json::from_str(&project.read("all/campaign.json")).unwrap();
     state["tally"]["exposure"] = Value::Null;
     project.write("all/campaign.json", &state.to_string());
     search(&project, " --out all --for 1us").assert(0, &["the time ran out during the script"]);
-    search(&project, " --out all")
-        .assert(0, &["a fault is fatal only for"])
-        .assert_lacks("ran out");
+    search(&project, " --out all").assert(0, &["EXPOSED for"]).assert_lacks("ran out");
 }
 
 /// Either replica of 7000 can win. 7003 is on the host of another master, and 7006 is not.

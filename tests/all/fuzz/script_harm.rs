@@ -46,7 +46,7 @@ fn a_restart_that_wipes_a_shard_fails_although_the_script_writes_no_key() {
     assert!(project.read("junit.xml").contains("failures=\"2\""));
 
     search(&project, &format!("{CACHE} --fail-on promises")).assert(0, &["LOSES DATA"]);
-    search(&project, "").assert(0, &["loses no key"]).assert_lacks("automatic waits");
+    search(&project, "").assert(0, &["no key is lost"]).assert_lacks("automatic waits");
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn a_check_that_counts_keys_does_not_see_the_existing_ones() {
         "expect output contains '1 keys in 3 masters'",
         "at +10s restart 7000",
     ];
-    search(&script(&steps), "").assert(0, &["loses no key", "with a key in each shard"]);
+    search(&script(&steps), "").assert(0, &["no key is lost", "with a key in each shard"]);
     search(&script(&steps), &format!("{CACHE} --fail-on promises"))
         .assert(0, &["the keys of 1 shard"]);
 }
@@ -137,7 +137,7 @@ fn a_replica_with_the_old_password_is_named_with_its_remedy() {
     let project = script(&forgotten);
     let finished = search(&project, passwords);
     finished.assert(1, &["7003 does not sync after a restart"]).assert(1, &named);
-    explanation(&project, &finished, passwords).assert(0, &named[..1]);
+    explanation(&project, &finished, passwords).assert(1, &named[..1]);
 
     let restarted = script(&[&forgotten[..], &["restart 7003"]].concat());
     search(&restarted, passwords).assert(1, &named).assert_lacks("replicas-per-master");

@@ -51,7 +51,7 @@ fn an_outage_during_a_partial_cut_fails_only_if_its_shape_is_named() {
     let runs = extended("--runs 1", "");
     let survive = |project: &Project, args: &str| survive(project, &format!("{args} {runs}"));
     let reason = "reaches only 2 of 4 masters, and the quorum is 3";
-    let reported = [reason, "To fail for that, add `--shapes bridged`", "PASSED"];
+    let reported = [reason, "To fail for that, add `--shapes bridged`", "no promise is broken"];
     survive(&project, "").assert(0, &reported);
     survive(&project, "--shapes one-way").assert(0, &reported);
     survive(&project, "--shapes bridged").assert(1, &["FAILED: a bridged cut of", reason]);

@@ -458,14 +458,17 @@ fn a_released_search_of_failure_domains_reports_replays_and_resumes() {
     assert_eq!(project.sim(show).stdout, released);
 
     let search = "format13-survive/runbook.toml --survive=node --runs 1 --out format13-survive";
-    project.sim(&format!("fuzz {search}")).assert(0, &["EXPOSED during the script"]);
+    project.sim(&format!("fuzz {search}")).assert(0, &["a fault is fatal only for"]);
     assert_eq!(state(&project.path("format13-survive"))["case_texts"]["during-1-0"], released);
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_test_case_in_a_report_is_shown_from_its_stored_text() {
     let project = project_with(&["format13-survive"]);
-    let merged = project.sim("fuzz merge format13-survive --out all --format json");
+    let search = "format13-survive/runbook.toml --survive=node --runs 1 --out part";
+    project.sim(&format!("fuzz {search}")).assert(0, &[]);
+    let merged = project.sim("fuzz merge part --out all --format json");
     let summary: Value = serde_json::from_str(merged.stdout.lines().last().unwrap()).unwrap();
 
     let report = project.read("all/report.txt");

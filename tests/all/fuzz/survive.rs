@@ -44,7 +44,9 @@ fn a_zone_with_most_masters_is_named_and_replays() {
 #[ignore = "slow"]
 fn without_a_promise_the_cluster_must_recover() {
     let sound = project("masters = 3, replicas-per-master = 1", &[]);
-    sound.sim("fuzz a.toml --survive").assert(0, &["PASSED", "longest outage", "lost"]);
+    let harm = "LOSES WRITES if a master restarts at once, but no promise is broken";
+    sound.sim("fuzz a.toml --survive").assert(0, &[harm, "longest outage"]);
+    sound.sim("fuzz a.toml --survive --runs 1 --set config.appendonly=yes").assert(0, &["PASSED"]);
     sound.sim("fuzz a.toml --survive=zone").assert(2, &["not spread over several zones"]);
 
     for script in [

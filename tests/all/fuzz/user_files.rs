@@ -5,17 +5,15 @@ use std::fs;
 use crate::fuzz::stored::project_with;
 use crate::support::project::Project;
 
-const FINDING: &str =
-    "format13/findings/replicated-writes-survive-master-restarted-without-write-kill";
+const FINDING: &str = "hunt/findings/replicated-writes-survive-master-restarted-without-write-kill";
 /// Adds one test case, which changes the counts in the finding's scenario and in the reports.
-const EXTEND: &str = "fuzz --seeds 19..20 --out format13";
+const EXTEND: &str = "fuzz --seeds 19..20 --out hunt";
 const EDIT: &str = "# my edit\n";
 
 /// Returns a campaign with one finding, whose files this build has written.
 fn campaign() -> Project {
-    let project = project_with(&["format13"]);
-    fs::rename(project.path("format13"), project.path("released")).unwrap();
-    project.sim("fuzz merge released --out format13").assert(0, &["1 finding"]);
+    let project = Project::with(&[]);
+    project.sim("fuzz --seeds 19..19 --out hunt").assert(0, &["1 finding"]);
     project
 }
 
@@ -26,60 +24,65 @@ fn append_edit(project: &Project, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unchanged_files_are_replaced_without_a_warning() {
     let project = campaign();
-    project.sim(EXTEND).assert(0, &["Details: format13/report.txt"]).assert_lacks("your changes");
-    project.sim("fuzz report format13").assert(0, &[]).assert_lacks("your changes");
+    project.sim(EXTEND).assert(0, &["Details: hunt/report.txt"]).assert_lacks("your changes");
+    project.sim("fuzz report hunt").assert(0, &[]).assert_lacks("your changes");
 
     assert!(project.read(&format!("{FINDING}/scenario.toml")).contains("of 2 test cases"));
-    assert!(project.read("format13/report.txt").contains("2 test cases"));
+    assert!(project.read("hunt/report.txt").contains("2 test cases"));
     assert_eq!(fs::read_dir(project.path(FINDING)).unwrap().count(), 3);
-    assert!(!project.has("format13/report.old.txt") && !project.has("format13/campaign.old.json"));
+    assert!(!project.has("hunt/report.old.txt") && !project.has("hunt/campaign.old.json"));
 }
 
 #[test]
+#[ignore = "slow"]
 fn copied_and_edited_files_stay_where_they_are() {
     let project = campaign();
     let scenario = format!("{FINDING}/scenario.toml");
-    project.write("format13/findings/ticket-42/scenario.toml", &project.read(&scenario));
-    project.write("format13/findings/ticket-42/notes.md", EDIT);
-    let edited = [&scenario, "format13/report.txt", "format13/report.html"]
+    project.write("hunt/findings/ticket-42/scenario.toml", &project.read(&scenario));
+    project.write("hunt/findings/ticket-42/notes.md", EDIT);
+    let edited = [&scenario, "hunt/report.txt", "hunt/report.html"]
         .map(|name| (name, append_edit(&project, name)));
 
     let warning = "scenario.toml may contain your changes, so it was not replaced";
-    project.sim(EXTEND).assert(0, &[warning, "format13/report.new.txt"]);
-    for report in ["fuzz report format13", "fuzz report format13 -o ./format13/report.html"] {
-        assert_eq!(project.sim(report).assert(0, &[]).stdout, "format13/report.new.html\n");
+    project.sim(EXTEND).assert(0, &[warning, "hunt/report.new.txt"]);
+    for report in ["fuzz report hunt", "fuzz report hunt -o ./hunt/report.html"] {
+        assert_eq!(project.sim(report).assert(0, &[]).stdout, "hunt/report.new.html\n");
     }
 
     for (name, text) in edited {
         assert_eq!(project.read(name), text);
     }
-    assert_eq!(project.read("format13/findings/ticket-42/notes.md"), EDIT);
-    assert!(project.has("format13/findings/ticket-42/scenario.toml"));
+    assert_eq!(project.read("hunt/findings/ticket-42/notes.md"), EDIT);
+    assert!(project.has("hunt/findings/ticket-42/scenario.toml"));
     assert!(project.read(&format!("{FINDING}/scenario.new.toml")).contains("of 2 test cases"));
-    assert!(project.read("format13/report.new.txt").contains("scenario.new.toml"));
+    assert!(project.read("hunt/report.new.txt").contains("scenario.new.toml"));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_directory_without_a_record_loses_nothing() {
-    let project = project_with(&["format13"]);
-    project.write("format13/findings/ticket-42/scenario.toml", EDIT);
+    let project = campaign();
+    fs::remove_file(project.path("hunt/.checksums.json")).unwrap();
+    project.write("hunt/findings/ticket-42/scenario.toml", EDIT);
     let scenario = append_edit(&project, &format!("{FINDING}/scenario.toml"));
-    let report = append_edit(&project, "format13/report.txt");
+    let report = append_edit(&project, "hunt/report.txt");
 
-    project.sim(EXTEND).assert(0, &["is kept as format13/report.old.txt"]);
-    assert_eq!(project.read("format13/findings/ticket-42/scenario.toml"), EDIT);
+    project.sim(EXTEND).assert(0, &["is kept as hunt/report.old.txt"]);
+    assert_eq!(project.read("hunt/findings/ticket-42/scenario.toml"), EDIT);
     assert_eq!(project.read(&format!("{FINDING}/scenario.toml")), scenario);
-    assert_eq!(project.read("format13/report.old.txt"), report);
-    assert!(project.read("format13/report.txt").contains("2 test cases"));
-    assert!(!project.has("format13/campaign.old.json"));
+    assert_eq!(project.read("hunt/report.old.txt"), report);
+    assert!(project.read("hunt/report.txt").contains("2 test cases"));
+    assert!(!project.has("hunt/campaign.old.json"));
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unchanged_finding_is_recognised_without_a_record() {
     let project = campaign();
-    fs::remove_file(project.path("format13/.checksums.json")).unwrap();
+    fs::remove_file(project.path("hunt/.checksums.json")).unwrap();
     project.sim(EXTEND).assert(0, &[]).assert_lacks("not replaced");
     assert!(project.read(&format!("{FINDING}/scenario.toml")).contains("of 2 test cases"));
 }

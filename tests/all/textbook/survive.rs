@@ -142,7 +142,8 @@ fn the_headline_names_a_domain_that_the_cluster_needs() {
         let (headline, _) = screen.split_once(" expect").unwrap();
         if is_sound(search.layout) {
             assert!(
-                headline.starts_with("PASSED: no promise is broken by the loss or"),
+                headline
+                    .starts_with("LOSES WRITES if a master restarts at once, but no promise is"),
                 "{screen}"
             );
             continue;

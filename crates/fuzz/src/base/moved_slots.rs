@@ -1,14 +1,16 @@
 //! Collects the slots that an operator's commands move, assign or unassign.
 
-use sim_core::{Ids, SlotSet, Time};
+use std::collections::BTreeSet;
+
+use sim_core::{Ids, SlotSet};
 use sim_engine::{NodeNo, Observer, RecordPayload, Subscription, WorldRecord};
 use sim_node::{AdminCommand, Notice};
 
 #[derive(Default)]
 pub(super) struct MovedSlots {
     pub(super) slots: SlotSet,
-    /// The last ADDSLOTS or DELSLOTS. The node reports its slots in separate notices.
-    last_assignment: Option<(NodeNo, Time)>,
+    /// The nodes that have executed ADDSLOTS or DELSLOTS, and not reported the change yet.
+    assigning_nodes: BTreeSet<NodeNo>,
 }
 
 impl Observer for MovedSlots {
@@ -25,12 +27,13 @@ impl Observer for MovedSlots {
                 | AdminCommand::SetSlotNode(slot, _),
             ) => self.slots.insert(slot),
             Notice::AdminCommandReceived(AdminCommand::ChangeSlots) => {
-                self.last_assignment = Some((node, record.at));
+                self.assigning_nodes.insert(node);
             }
-            Notice::Slots { first, last, .. }
-                if self.last_assignment == Some((node, record.at)) =>
-            {
+            Notice::Slots { first, last, .. } if self.assigning_nodes.contains(&node) => {
                 self.slots.insert_run(first, last);
+            }
+            Notice::EndOfBatch => {
+                self.assigning_nodes.remove(&node);
             }
             Notice::SlotsImported { first, last, .. } => self.slots.insert_run(first, last),
             _ => {}

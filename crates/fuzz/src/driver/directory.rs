@@ -105,6 +105,7 @@ impl CampaignDir {
             state.script_lines = initial.script_lines;
             state.stats.exposure = None;
             state.stats.fault_free_runs = None;
+            state.stats.existing_keys = None;
         }
         for (saved_seeds, requested_seeds) in state.tried_seeds.iter_mut().zip(&initial.tried_seeds)
         {

@@ -54,7 +54,7 @@ impl KeyedScript {
         plan: &Plan,
         keys: ExistingKeys,
     ) -> Option<KeyedScript> {
-        let mut preamble = vec![Step::Note("# the keys that the cluster already has".to_owned())];
+        let mut preamble = vec![Step::Note("the keys that the cluster already has".to_owned())];
         let mut password = String::new();
         for key in &keys.0 {
             let required = plan.nodes[key.master.index()].config.get("requirepass");

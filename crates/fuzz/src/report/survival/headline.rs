@@ -72,14 +72,15 @@ impl SurvivalReport<'_> {
             let outage = self.script.describe_own_outage().map(|outage| format!(", and {outage}"));
             return loss + &outage.unwrap_or_default();
         }
-        if let Some(outage) = self.script.outage_headline() {
-            return outage;
-        }
 
         let harm = self.script.describe_own_harm().unwrap_or_default();
         if let Some(exposure) = self.script.exposure_after_script() {
             return format!("EXPOSED after the script: {exposure}; the script itself {harm}");
         }
+        if let Some(outage) = self.script.outage_headline() {
+            return outage;
+        }
+
         let exposure = self.script.exposure().filter(|exposure| exposure.case_count > 0);
         let Some(longest) = exposure.and_then(ExposureResults::longest_window) else {
             let is_complete = exposure.is_some_and(ExposureResults::is_complete);
