@@ -49,6 +49,7 @@ pub use crate::campaign::effects::RuleEffects;
 pub use crate::campaign::existing_keys::parse_keyed_case_id;
 pub use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
 pub use crate::campaign::failed_step::UncheckedFailure;
+pub use crate::campaign::impact::parse_example_id;
 pub use crate::campaign::procedure::FaultFreeRuns;
 pub use crate::campaign::script::{SCRIPT_SEED, script_failure};
 pub use crate::campaign::search::{first_finding, needs_defect};

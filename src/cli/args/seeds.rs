@@ -130,10 +130,11 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "KEY=VALUE", requires = "scenario", help_heading = TEST_CASES)]
     pub(in crate::cli) set: Vec<String>,
 
-    /// The profile used to generate test cases: `default`, `partitions`, or a file (see `sim man
-    /// fuzz-profiles`).
-    #[arg(long, value_name = "PROFILE", default_value = "default", help_heading = TEST_CASES)]
-    pub(in crate::cli) profile: String,
+    /// The faults to generate: `incidents` (machines and the network), `partitions` (only the network),
+    /// `default` (also an operator's commands), or a file (see `sim help fuzz-profiles`) [default:
+    /// incidents for a random search of a scenario, and otherwise default].
+    #[arg(long, value_name = "PROFILE", help_heading = TEST_CASES)]
+    pub(in crate::cli) profile: Option<String>,
 
     /// Print the test case of a seed, or the shrunk scenario of a finding, and exit. With `--out`,
     /// the campaign is read from that directory.
@@ -176,7 +177,7 @@ pub(in crate::cli) struct SearchArgs {
     pub(in crate::cli) seeds: Option<Seeds>,
 
     /// How long to search and shrink, for example `10m`. If neither `--for` nor `--seeds` is given, the first
-    /// 10,000 seeds are tested.
+    /// 10,000 seeds are tested; for a scenario 300, or 1,000 if it has a promise.
     #[arg(long = "for", value_name = "TIME", help_heading = BUDGET)]
     pub(in crate::cli) time: Option<String>,
 
@@ -402,6 +403,18 @@ pub(in crate::cli) enum SweepFormat {
     Json,
     /// An SVG plot with a curve for each distribution.
     Svg,
+}
+
+impl SearchArgs {
+    pub(in crate::cli) fn profile_name(&self) -> &str {
+        self.profile.as_deref().unwrap_or(self.default_profile_name())
+    }
+
+    /// An operator's commands would break a scenario's promises by themselves.
+    pub(in crate::cli) fn default_profile_name(&self) -> &'static str {
+        let is_random = self.schedules.survive.is_empty() && self.schedules.exhaustive.is_none();
+        if self.scenario.is_some() && is_random { "incidents" } else { "default" }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -104,7 +104,7 @@ fn survival_options(args: &SearchArgs) -> [(&'static str, bool); 2] {
 }
 
 fn has_profile(args: &SearchArgs) -> bool {
-    args.profile != "default"
+    args.profile.as_ref().is_some_and(|name| name != "default")
 }
 
 /// Prints a warning for each of `options` that was given.

@@ -46,6 +46,10 @@ use sim_scenario::units;
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 10_000;
+/// The same for the user's cluster, which needs fewer because it is the same in each. A promise gets
+/// more, because its counterexample can be rare.
+const SCENARIO_CASES: u64 = 300;
+const PROMISE_CASES: u64 = 1_000;
 /// The default number of test cases for `--with-each`, which reruns every test case once per rule.
 const RULE_EFFECT_CASES: u64 = 200;
 /// The shortest `--for` at which an optimised build is recommended.
@@ -205,9 +209,17 @@ fn limits(args: &SearchArgs, campaign: &Campaign) -> CliResult<Limits> {
     } else if time.is_some() {
         u64::MAX
     } else {
-        DEFAULT_CASES - 1
+        default_case_count(campaign) - 1
     };
     Ok(Limits { time, last_seed })
+}
+
+fn default_case_count(campaign: &Campaign) -> u64 {
+    match &campaign.base {
+        None => DEFAULT_CASES,
+        Some(base) if base.has_promises() => PROMISE_CASES,
+        Some(_) => SCENARIO_CASES,
+    }
 }
 
 fn parse_time_limit(text: &str) -> CliResult<Duration> {
@@ -360,19 +372,19 @@ fn declared_campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliRes
 
 /// Resolves `--profile`, which names a built-in profile or a file.
 fn load_profile(args: &SearchArgs) -> CliResult<Profile> {
-    if let Some(profile) = Profile::named(&args.profile) {
+    if let Some(profile) = Profile::named(args.profile_name()) {
         return Ok(profile);
     }
 
-    let Ok(bytes) = input::read(Path::new(&args.profile)) else {
+    let Ok(bytes) = input::read(Path::new(args.profile_name())) else {
         let names =
             Profile::BUILT_IN.map(|(name, description)| format!("`{name}` ({description})"));
         let message =
-            format!("`{}` is neither a built-in profile nor a readable file", args.profile);
+            format!("`{}` is neither a built-in profile nor a readable file", args.profile_name());
         let hint = format!("use {}, or the path of a profile file", names.join(", "));
         return Err(CliError::Usage { message, hint });
     };
-    Profile::read(&args.profile, &bytes).map_err(CliError::InvalidScenario)
+    Profile::read(args.profile_name(), &bytes).map_err(CliError::InvalidScenario)
 }
 
 /// Turns on AOF and the fixes for all known weaknesses. Explicit rule overrides take precedence.

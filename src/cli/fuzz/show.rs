@@ -13,7 +13,7 @@ use sim_fuzz::driver::{LAST_RELEASE_WITH_ALL_GENERATORS, RetiredCases, directory
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
 use sim_fuzz::{
     Campaign, FuzzedServer, GENERATOR_REVISION, Profile, SCRIPT_SEED, ScriptCaseId, ShrinkCache,
-    parse_keyed_case_id, script_failure,
+    parse_example_id, parse_keyed_case_id, script_failure,
 };
 use sim_scenario::escape::Escaped;
 
@@ -38,7 +38,7 @@ pub(super) fn run(
     Ok(ExitStatus::Success)
 }
 
-/// Returns the scenario for `id`, which is `SEED` for a test case, `SEED-HASH` for a finding,
+/// Returns the scenario for `id`, which is `SEED` for a test case, `SEED-HASH` for a finding, `SEED-KIND` for an example of harm,
 /// `during-SEED-NUMBER` for a fault during the script, or `keys-SEED` for the script with existing keys.
 fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
     if let Some(dir) = &args.out {
@@ -49,6 +49,12 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
         if let Some(text) = directory::stored_case(dir, id)? {
             return Ok(text);
         }
+    }
+
+    if let Some((kind, seed)) = parse_example_id(id) {
+        let ShownCampaign { campaign, .. } = ShownCampaign::load(args, None)?;
+        let file = jobs::pool(&args.jobs)?.install(|| campaign.example_scenario(kind, seed));
+        return Ok(replay::text(&file.ok_or_else(|| unknown_id_error(id, args))?));
     }
 
     if let Some(seed) = parse_keyed_case_id(id) {
@@ -242,8 +248,8 @@ pub(super) fn note_unsaved_input(args: &SearchArgs) {
     }
 
     let mut inputs = Vec::from_iter(args.scenario.as_deref());
-    if Profile::named(&args.profile).is_none() {
-        inputs.push(Path::new(&args.profile));
+    if Profile::named(args.profile_name()).is_none() {
+        inputs.push(Path::new(args.profile_name()));
     }
     if let Some(path) = inputs.into_iter().find(|path| is_stream(path)) {
         let name = load::name(path);
@@ -288,7 +294,7 @@ pub(super) fn base_args_for_dir(dir: &Path, campaign: &Campaign) -> Vec<String> 
 
 fn setting_args(args: &SearchArgs) -> Vec<String> {
     let mut options = vec![
-        ("--profile", Some(args.profile.clone()).filter(|name| name != "default")),
+        ("--profile", args.profile.clone().filter(|name| name != args.default_profile_name())),
         ("--as", args.version.clone()),
         ("--on-server", args.on_server.as_deref().map(text)),
         ("--without", args.without.clone()),

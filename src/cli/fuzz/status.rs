@@ -60,6 +60,9 @@ pub(super) fn activity(activity: &CampaignActivity) -> String {
         CampaignActivity::ShrinkingCounterexample => {
             "shrinking the first counterexample".to_owned()
         }
+        CampaignActivity::ShrinkingExamples(progress) => {
+            phase("shrinking examples and testing remedies", progress, "example")
+        }
         CampaignActivity::SearchingScript(progress) => {
             phase("during the script", progress, "fault")
         }
@@ -181,6 +184,7 @@ fn unfinished_work(work: UnfinishedWork) -> String {
         UnfinishedWork::Experiments(count) => {
             format!("the experiments on {} are unfinished", plural(count, "finding"))
         }
+        UnfinishedWork::Examples => "the examples have not all been shrunk".to_owned(),
         UnfinishedWork::Script => "the faults during the script have not all run".to_owned(),
         UnfinishedWork::Remedy => "the search for a remedy is unfinished".to_owned(),
         UnfinishedWork::Shrinking { uncovered: 0, .. } => {

@@ -12,6 +12,7 @@ pub mod exposure;
 mod first_new;
 mod gate;
 mod generation;
+mod impact;
 mod interruption;
 mod listings;
 mod new_findings;

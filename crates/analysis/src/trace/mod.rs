@@ -33,6 +33,7 @@ mod recorder;
 mod report_index;
 mod rescheduling;
 mod row;
+mod service_recorder;
 mod service_snapshot;
 pub mod service_text;
 mod shard;
@@ -62,6 +63,7 @@ pub use crate::trace::playback::{
 pub use crate::trace::quorum::Quorum;
 pub use crate::trace::rescheduling::Rescheduling;
 pub use crate::trace::row::Occupant;
+pub use crate::trace::service_recorder::ServiceRecorder;
 pub use crate::trace::service_snapshot::{ServiceSnapshot, ShardState};
 pub use crate::trace::shard::QuorumCount;
 pub use crate::trace::timeline::{

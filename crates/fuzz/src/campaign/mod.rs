@@ -9,6 +9,7 @@ pub(crate) mod existing_keys;
 pub(crate) mod exposure;
 pub(crate) mod failed_step;
 pub(crate) mod fault_free_harm;
+pub(crate) mod impact;
 pub(crate) mod procedure;
 pub(crate) mod restarts;
 pub(crate) mod script;
@@ -27,6 +28,7 @@ use rayon::prelude::*;
 
 use crate::base::BaseScenario;
 use crate::campaign::dedup::discard_if_cancelled;
+use crate::campaign::impact::ImpactStats;
 use crate::campaign::script::SCRIPT_SEED;
 use crate::campaign::stats::CampaignStats;
 use crate::causes::ViolationCause;
@@ -247,6 +249,8 @@ impl Campaign {
 
         let mut trial = if self.profile.is_survival() {
             self.run_single_fault(seed, &plan)
+        } else if self.measures_impact() {
+            trial::run_case_with_service(&plan)
         } else {
             trial::run_case_with_log(&plan)
         };
@@ -258,6 +262,10 @@ impl Campaign {
         stats.longest_fault_us =
             faults.filter_map(|planned| planned.duration).max().unwrap_or_default().0;
         self.record_outcome(seed, &plan, &trial, &mut stats);
+        if let Some(base) = self.base.as_ref().filter(|_| self.measures_impact()) {
+            let timeout_ms = base.timeout().as_millis();
+            stats.impact = Some(ImpactStats::of_case(seed, &plan, &trial, timeout_ms));
+        }
 
         let LoggedTrial { result, log, summary, .. } = trial;
         // A search must not vouch for a schedule that did not run to its end.

@@ -8,6 +8,7 @@ use crate::campaign::existing_keys::ExistingKeyResults;
 use crate::campaign::exposure::ExposureResults;
 use crate::campaign::failed_step::UncheckedFailure;
 use crate::campaign::fault_free_harm::FaultFreeLoss;
+use crate::campaign::impact::ImpactStats;
 use crate::campaign::procedure::FaultFreeRuns;
 pub use crate::causes::failing_cases::FailingCases;
 use crate::causes::triage::FailureIndex;
@@ -67,6 +68,9 @@ pub struct CampaignStats {
     pub exemptions: BTreeMap<Exemption, u64>,
     #[serde(default)]
     pub harm: BTreeMap<HarmKind, HarmCount>,
+    /// The harm to clients. Only a random or exhaustive search of the user's cluster has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) impact: Option<ImpactStats>,
     /// The error for each seed whose run was aborted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "incomplete")]
@@ -272,6 +276,10 @@ impl CampaignStats {
         self.dual_masters.add(other.dual_masters);
         for (&kind, &count) in &other.harm {
             self.count_harm(kind, count);
+        }
+
+        if let Some(impact) = &other.impact {
+            self.impact.get_or_insert_default().merge(impact);
         }
 
         self.failures.merge(&other.failures);

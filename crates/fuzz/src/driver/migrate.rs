@@ -23,7 +23,7 @@ use crate::campaign::{Campaign, Finding};
 use crate::causes::{self, ViolationCause};
 use crate::driver::state::CampaignState;
 use crate::exhaustive::{PartitionDuration, PartitionUnit, SearchBounds};
-use crate::faults::kind::FaultKindSet;
+use crate::faults::kind::{FaultKind, FaultKindSet};
 use crate::profile::{GENERATOR_REVISION, Profile};
 use crate::trial;
 use sim_core::Seed;
@@ -126,6 +126,21 @@ pub(super) fn generation(format: u32) -> u32 {
 /// The same command can now select another model with other rules. They are not compared, which is
 /// safe because none of the stored results is reused.
 pub(super) fn has_same_faults(stored: &Profile, requested: &Profile) -> bool {
+    if matches_stored(stored, requested) {
+        return true;
+    }
+    // Up to format 13, a scenario got the profile `default`, and not `incidents`.
+    let mut former_default = requested.clone();
+    for kind in FaultKind::all().filter(|kind| kind.needs_operator()) {
+        if requested.weight(kind) > 0 {
+            return false;
+        }
+        former_default.set_weight(kind, kind.default_weight());
+    }
+    matches_stored(stored, &former_default)
+}
+
+fn matches_stored(stored: &Profile, requested: &Profile) -> bool {
     let mut expected = requested.clone();
     expected.generator_revision = stored.generator_revision;
     expected.version = stored.version;

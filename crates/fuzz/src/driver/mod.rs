@@ -10,6 +10,7 @@ mod budget;
 pub mod directory;
 mod error;
 mod estimate;
+mod examples;
 mod experiments;
 mod format;
 mod migrate;

@@ -6,9 +6,11 @@ use std::collections::BTreeSet;
 use crate::campaign::Campaign;
 use crate::campaign::existing_keys::keyed_case_id;
 use crate::campaign::exposure::{ExposureResults, ScriptCaseId};
+use crate::campaign::impact::example_id;
 use crate::campaign::script::SCRIPT_SEED;
 use crate::driver::state::CampaignState;
 use crate::report::replay;
+use crate::trial::impact::ImpactKind;
 use sim_core::Seed;
 
 /// The number of aborted test cases whose seeds are listed.
@@ -33,6 +35,13 @@ impl CampaignState {
                 && let Some(file) = campaign.exposure_case(id)
             {
                 self.case_texts.insert(id.to_string(), replay::text(&file));
+            }
+        }
+        for kind in ImpactKind::ALL {
+            if let Some(example) =
+                self.stats.impact.as_ref().and_then(|impact| impact.example(kind))
+            {
+                self.case_texts.insert(example_id(kind, example.seed), example.scenario.clone());
             }
         }
         for seed in self.named_keyed_seeds() {

@@ -56,6 +56,7 @@ pub enum CampaignActivity {
     Searching(Arc<SearchProgress>),
     Shrinking(Arc<ShrinkPhase>),
     ShrinkingCounterexample,
+    ShrinkingExamples(Arc<PhaseProgress>),
     TestingRemedies(Arc<PhaseProgress>),
     SearchingScript(Arc<PhaseProgress>),
     RerunningFindings(Arc<PhaseProgress>),

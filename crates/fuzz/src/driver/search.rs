@@ -77,6 +77,8 @@ pub enum UnfinishedWork {
     /// The run of the script without faults.
     FaultFreeRuns,
     Remedy,
+    /// The examples of each kind of harm.
+    Examples,
     /// The faults during the script.
     Script,
     /// Failures are left to shrink, and `uncovered` of the distinct `violations` have no finding.

@@ -47,6 +47,8 @@ impl CampaignRun {
         // Leave at least a quarter of the time for shrinking.
         let remedy_limit = time_left(limit, watch).map(|left| left / 4 * 3);
         let unfinished_remedy = self.show_remedy(lacks_shards, remedy_limit, observer)?;
+        let examples_limit = time_left(limit, watch).map(|left| left / 2);
+        let unfinished_examples = self.find_examples(lacks_shards, examples_limit, observer);
         let left = time_left(limit, watch);
         let CampaignOutcome { mut findings, unfinished: unfinished_shrinking } =
             self.shrink_within(FailureScope::All, left.map(shrinking_share), left, observer)?;
@@ -56,6 +58,7 @@ impl CampaignRun {
         let mut unfinished = Vec::from_iter(self.remaining_script_run());
         unfinished.extend(unfinished_script);
         unfinished.extend(unfinished_remedy);
+        unfinished.extend(unfinished_examples);
         unfinished.extend(unfinished_shrinking);
         unfinished.extend(self.remaining_experiments(&findings, depth));
 
@@ -65,8 +68,8 @@ impl CampaignRun {
         Ok(outcome)
     }
 
-    /// Reports the findings that break a promise or are new. Without promises, it also reports
-    /// those that are worse than all so far.
+    /// Reports the findings that break a promise or are new. Without a scenario, it also
+    /// reports those that are worse than all so far.
     pub(super) fn report_early(
         &mut self,
         findings: &[Finding],
@@ -74,12 +77,11 @@ impl CampaignRun {
     ) -> CampaignResult<()> {
         let promise_violations =
             self.state.verdict(&self.campaign, self.fail_on).promise_violations;
-        let has_promises = self.campaign.base.iter().any(|base| base.has_promises());
         for finding in report::sort_by_urgency(findings, &promise_violations) {
             let breaks_promise = promise_violations.contains(&finding.signature);
             let is_repeat =
                 self.reported_findings.iter().any(|earlier| earlier.signature == finding.signature);
-            let is_worst = !has_promises
+            let is_worst = self.campaign.base.is_none()
                 && finding.harms_clients()
                 && self.reported_findings.iter().all(|earlier| earlier.harm() < finding.harm());
             if !is_repeat && (breaks_promise || finding.cause.is_new() || is_worst) {

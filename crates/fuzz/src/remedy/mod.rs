@@ -23,6 +23,7 @@ use crate::base::BaseScenario;
 use crate::campaign::stats::CampaignStats;
 use crate::campaign::{Campaign, Finding};
 use crate::exhaustive::ScheduleSpace;
+use crate::remedy::change::OperatorChange;
 use crate::remedy::counterexamples::Counterexample;
 use crate::trial;
 use crate::trial::PhaseProgress;
@@ -31,8 +32,8 @@ use sim_analysis::trace::Trace;
 use sim_core::{Seed, Span};
 use sim_runner::cancellation::CancellationToken;
 use sim_runner::{Options, Silence};
-use sim_scenario::ScenarioFile;
 use sim_scenario::plan::Plan;
+use sim_scenario::{Located, ScenarioFile, ScriptStep};
 
 /// The most failing test cases of the campaign with which a candidate is screened.
 const SCREENED_CASES: usize = 32;
@@ -175,6 +176,32 @@ impl Campaign {
         progress: &PhaseProgress,
     ) -> Option<PartialRemedy> {
         RemedySearch::new(self, std::slice::from_ref(finding), token)?.partial_remedy(progress)
+    }
+
+    /// Returns the smallest single change that ends the example of a kind of harm. The promise that fails
+    /// in `finding` is not the user's, and may be about the default workload.
+    pub(crate) fn remedy_for_example(
+        &self,
+        finding: &Finding,
+        token: &CancellationToken,
+    ) -> Option<Remedy> {
+        let mut file = self.base.as_ref()?.file().clone();
+        file.workload.clone_from(&finding.shrunk.file.workload);
+        let promise = ScriptStep::Line(finding.signature.promise()?.to_owned());
+        file.script.value.steps.push(Located::new(promise));
+        let mut profile = self.profile.clone();
+        profile.exhaustive = None;
+        let promised = Campaign { profile, base: Some(BaseScenario::of(file).ok()?) };
+
+        let mut search = RemedySearch::new(&promised, std::slice::from_ref(finding), token)?;
+        // A longer timeout would merely outlast the faults of this one schedule.
+        let timeout = search.base.timeout();
+        search.candidates.retain(|remedy| match remedy.0[..] {
+            [OperatorChange::NodeTimeout(changed)] => changed < timeout,
+            [_] => true,
+            _ => false,
+        });
+        Some(search.partial_remedy(&PhaseProgress::default())?.remedy)
     }
 
     fn fault_free_plan(&self) -> Option<Plan> {

@@ -2,12 +2,13 @@
 
 use textwrap::core::display_width;
 
+use crate::report::impact::ImpactReport;
 use crate::report::layout::{
     COLUMNS, escape_control_chars, wrap_and_split_words, wrap_with_indents,
 };
 use crate::report::ranking::{RankedResult, ResultClass, ranked_results, worst_findings};
 use crate::report::survival::{ScriptReport, SurvivalReport};
-use crate::report::{CampaignReport, entry, remedy, summary, totals};
+use crate::report::{CampaignReport, entry, own_cluster, remedy, summary, totals};
 
 /// Leaves one line for the throughput on stderr, and one for the shell's prompt.
 const LINES_MAX: usize = 22;
@@ -21,6 +22,9 @@ const COMMAND_LINES_MAX: usize = 2;
 pub(super) fn lines(report: &CampaignReport<'_>) -> Vec<String> {
     if let Some(lines) = SurvivalReport::of(report).and_then(|survival| survival.brief_lines()) {
         return lines;
+    }
+    if let Some(impact) = ImpactReport::of(report) {
+        return own_cluster::lines(report, &impact);
     }
     let mut lines = header_lines(report);
     let is_full = false;
@@ -60,18 +64,22 @@ fn header_lines(report: &CampaignReport<'_>) -> Vec<String> {
         report.promise_lines().iter().flat_map(|line| wrap_with_indents(line, "  ", "    ")),
     );
 
+    lines.extend(note_lines(report));
+    lines
+}
+
+pub(super) fn note_lines(report: &CampaignReport<'_>) -> Vec<String> {
     let mut notes: Vec<_> =
         report.context.notes.iter().flat_map(|note| wrap_and_split_words(note)).collect();
     if notes.len() > NOTE_LINES_MAX {
         notes.truncate(NOTE_LINES_MAX - 1);
         notes.push("  (continued in the full report)".to_owned());
     }
-    lines.extend(notes);
-    lines
+    notes
 }
 
 /// Returns the results in the order in which they get a place on the screen.
-fn results<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
+pub(super) fn results<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
     let promise_violations = &report.verdict.promise_violations;
     let mut worst = worst_findings(report.findings, promise_violations);
     worst.retain(|finding| {
@@ -104,6 +112,12 @@ fn footer_lines(report: &CampaignReport<'_>) -> Vec<String> {
         lines.extend(totals::untested_properties(report.stats));
     }
 
+    lines.extend(summary_lines(report));
+    lines
+}
+
+/// Returns the number of findings, and the way to the full report.
+pub(super) fn summary_lines(report: &CampaignReport<'_>) -> Vec<String> {
     let saved = report
         .context
         .details
@@ -114,6 +128,5 @@ fn footer_lines(report: &CampaignReport<'_>) -> Vec<String> {
         Some(_) => "report.txt in --out".to_owned(),
         None => "add --full or --out DIR".to_owned(),
     };
-    lines.extend(wrap_and_split_words(&format!("{}. Details: {details}", summary(report))));
-    lines
+    wrap_and_split_words(&format!("{}. Details: {details}", summary(report)))
 }

@@ -7,9 +7,10 @@ use crate::campaign::Finding;
 use crate::report::command::wider_search_lines;
 use crate::report::entry::operator_action_note;
 use crate::report::harm::{describe_harm, harm_sentence};
+use crate::report::impact::ImpactReport;
 use crate::report::origin::describe_origin;
 use crate::report::ranking::{RankedResult, ResultClass, heading, ranked_results};
-use crate::report::survival::{SurvivalReport, full_paragraphs};
+use crate::report::survival::{self, SurvivalReport};
 use crate::report::totals::{self, CoverageGaps};
 use crate::report::{CampaignReport, ReplayCommand, directory_name_in, remedy, replay, summary};
 use crate::trial::harm::HarmMetric;
@@ -59,11 +60,25 @@ pub(super) fn write(
     Ok(())
 }
 
+/// Returns the paragraphs that the full report adds to the findings.
+pub(super) fn full_paragraphs(report: &CampaignReport<'_>) -> Vec<Vec<String>> {
+    match ImpactReport::of(report) {
+        Some(impact) => impact.full_paragraphs(),
+        None => survival::full_paragraphs(report),
+    }
+}
+
 /// Returns the verdict, the promises, the notes and the number of findings.
 pub(super) fn header_lines(report: &CampaignReport<'_>) -> Vec<String> {
     let mut lines = vec![report.headline()];
     lines.extend(report.failed_step_lines());
     lines.extend(report.promise_lines().iter().map(|line| format!("  {line}")));
+    if let Some(impact) = ImpactReport::of(report) {
+        if !report.leads_with_impact() {
+            lines.push(impact.title());
+        }
+        lines.extend(impact.table());
+    }
     lines.extend_from_slice(&report.context.notes);
     if SurvivalReport::of(report).is_some() {
         lines.extend(wider_search_lines(report.base_args, usize::MAX));

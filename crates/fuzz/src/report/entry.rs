@@ -105,6 +105,13 @@ pub(super) fn steps(file: &ScenarioFile) -> Vec<String> {
     steps.iter().flat_map(|step| wrap_with_indents(step, "    ", "      ")).collect()
 }
 
+/// Returns the delayed steps, without the setup from the user's script.
+pub(super) fn generated_steps(file: &ScenarioFile) -> Vec<String> {
+    let generated = actions(file).into_iter().filter(|planned| planned.after.is_some());
+    let steps = generated.flat_map(|planned| planned.lines());
+    steps.flat_map(|step| wrap_with_indents(&step, "    ", "      ")).collect()
+}
+
 /// Returns only the fault that follows a procedure.
 pub(super) fn fault_after_procedure(file: &ScenarioFile) -> Vec<String> {
     let planned = actions(file);

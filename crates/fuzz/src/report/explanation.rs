@@ -9,7 +9,7 @@ use sim_analysis::report::{TimelineReport, WhyReport};
 use sim_analysis::trace::format::capitalize;
 use sim_analysis::trace::why::{self, ChainStep, Question, Subject};
 use sim_analysis::trace::{EventKind, RowContent, Timeline, Trace, summary};
-use sim_core::{SharedSort, Slot, Time};
+use sim_core::{SharedSort, Slot, Span, Time};
 use sim_engine::Counter;
 use sim_runner::{Options, Silence};
 use sim_scenario::ScenarioFile;
@@ -99,6 +99,30 @@ pub(super) fn longest_outage_reason(file: &ScenarioFile) -> Option<String> {
 
     let question = Question::Outage(slot_of_longest_outage(&trace));
     outage_reason(&trace, &why::answer(&trace, &question, None).ok()?)
+}
+
+/// Replays a test case, and states why its worst outage began.
+pub(crate) fn outage_cause(file: &ScenarioFile) -> Option<String> {
+    explain_outage(file, |_, answer| first_sentence(answer))
+}
+
+/// Replays a test case, and states why its last outage went on for `length` after the faults.
+pub(crate) fn lingering_outage_cause(file: &ScenarioFile, length: Span) -> Option<String> {
+    explain_outage(file, |trace, answer| {
+        summary::final_phase_remark(trace, length, &answer.names).or_else(|| first_sentence(answer))
+    })
+}
+
+fn explain_outage(
+    file: &ScenarioFile,
+    describe: impl Fn(&Trace<'_>, &why::Answer) -> Option<String>,
+) -> Option<String> {
+    let plan = trial::promise::without_checks(&trial::load(file).ok()?);
+    let question = Question::Outage(None);
+    let recording = question.recording_options();
+    let trace = Trace::with_options(&plan, &trial::early_exit_options(), &recording, &mut Silence);
+    trial::count_events(&trace.summary);
+    describe(&trace, &why::answer(&trace, &question, None).ok()?)
 }
 
 /// Replays a test case, and gives the reason why it breaks a promise.

@@ -18,6 +18,7 @@ use crate::report::survival::{ScriptReport, SurvivalReport};
 use crate::trial;
 
 use crate::report::explanation::ViolationExplanation;
+use crate::report::impact::ImpactReport;
 use crate::report::ranking::{RankedResult, ResultClass, ranked_results};
 use crate::report::totals::CoverageGaps;
 use crate::report::{
@@ -108,6 +109,7 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
         "verdict": verdict(report.status()),
         "failing_cases": (stats.failed_cases > 0 || stats.violations.is_empty()).then_some(stats.failed_cases),
         "promises": promises(report),
+        "impact": ImpactReport::of(report).map(|impact| impact.record()),
         "domains": SurvivalReport::of(report).map(|survival| survival.domain_records()),
         "partial_cuts": SurvivalReport::of(report).map(|survival| survival.partial_cut_records()),
         "during_script": ScriptReport::of(report).and_then(|script| script.exposure_record()),

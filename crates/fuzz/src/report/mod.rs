@@ -12,10 +12,13 @@ pub mod entry;
 pub mod exhaustive;
 mod explanation;
 mod harm;
+mod impact;
+mod impact_chart;
 pub mod json;
 mod layout;
 mod origin;
 mod outage_reason;
+mod own_cluster;
 pub mod page;
 mod ranking;
 pub mod remedy;
@@ -30,7 +33,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use command::{ReplayCommand, finding_id};
-pub(crate) use explanation::reason_for_promise;
+pub(crate) use explanation::{lingering_outage_cause, outage_cause, reason_for_promise};
 pub(crate) use ranking::{sort_by_urgency, worst_findings};
 pub use replay_cache::ReplayCache;
 

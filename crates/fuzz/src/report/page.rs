@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use crate::campaign::stats::CampaignStats;
+use crate::report::impact::ImpactReport;
 use crate::report::ranking::{RankedResult, heading, ranked_results};
 use crate::report::replay::{self, FindingFiles};
-use crate::report::survival::full_paragraphs;
-use crate::report::{CampaignReport, details, remedy};
+use crate::report::{CampaignReport, details, impact_chart, remedy};
 use sim_runner::report::XmlEscaped;
 use sim_scenario::units::plural;
 
@@ -17,7 +17,7 @@ summary { cursor: pointer; padding: .4rem 0; }
 pre { overflow-x: auto; padding: .75rem; border: 1px solid; border-radius: .3rem; font-size: .85rem; }
 svg { width: 100%; height: auto; }
 polyline { fill: none; stroke: currentColor; stroke-width: 2; }
-text { fill: currentColor; font-size: 12px; }
+text, rect { fill: currentColor; font-size: 12px; }
 ";
 
 /// Renders the page of a campaign.
@@ -42,7 +42,10 @@ pub fn render(report: &CampaignReport<'_>) -> String {
         );
     }
 
-    for paragraph in full_paragraphs(report) {
+    if let Some(impact) = ImpactReport::of(report) {
+        out.push_str(&impact_chart::render(&impact));
+    }
+    for paragraph in details::full_paragraphs(report) {
         let _ = writeln!(out, "<pre tabindex=\"0\">{}</pre>", XmlEscaped(&paragraph.join("\n")));
     }
 

@@ -8,6 +8,7 @@ use crate::campaign::script::ScriptResult;
 use crate::campaign::stats::PromiseCount;
 use crate::campaign::verdict::{CampaignStatus, PromiseResult};
 use crate::faults::kind::{FaultKind, FaultSource};
+use crate::report::impact::ImpactReport;
 use crate::report::layout::{COLUMNS, wrap_with_indents};
 use crate::report::survival::{ScriptReport, SurvivalReport, numbered_step};
 use crate::report::{CampaignReport, comma_separated, entry};
@@ -96,13 +97,23 @@ impl CampaignReport<'_> {
         if let Some(headline) = ScriptReport::stored(self).and_then(|script| script.headline()) {
             return headline;
         }
-        let headline = self.bare_headline();
+        let headline = match ImpactReport::of(self) {
+            Some(impact) if self.leads_with_impact() => impact.title(),
+            _ => self.bare_headline(),
+        };
         let base = self.campaign.and_then(|campaign| campaign.base.as_ref());
         let is_untouched = base.is_some_and(BaseScenario::has_untested_operation);
         if is_untouched && self.status() == CampaignStatus::Passed {
             return format!("{headline}; no fault met the script's operations");
         }
         headline
+    }
+
+    /// Returns true if a search of the user's cluster has neither failed nor had a promise to pass.
+    pub(super) fn leads_with_impact(&self) -> bool {
+        ImpactReport::of(self).is_some()
+            && self.status() == CampaignStatus::Passed
+            && !self.verdict.promises.iter().any(PromiseResult::is_fuzzed)
     }
 
     fn bare_headline(&self) -> String {
@@ -144,7 +155,10 @@ impl CampaignReport<'_> {
             CampaignStatus::UnshrunkViolation => {
                 "UNDECIDED: not all failures were shrunk".to_owned()
             }
-            CampaignStatus::Passed if !self.verdict.fail_on.counts_invariants() => {
+            CampaignStatus::Passed
+                if !self.verdict.fail_on.counts_invariants()
+                    || ImpactReport::of(self).is_some() =>
+            {
                 return format!("PASSED: no promise is broken in {cases}");
             }
             CampaignStatus::Passed if self.stats.violations.is_empty() => {

@@ -185,6 +185,19 @@ pub(crate) fn shrink_while(
     (search.case.file(), search.candidates_tried)
 }
 
+/// Removes and simplifies the faults of `file` while a predicate holds. The cluster, its clients and
+/// all other steps stay.
+pub(crate) fn shrink_faults(
+    file: &ScenarioFile,
+    accepts: &(dyn Fn(&ScenarioFile) -> bool + Sync),
+) -> ScenarioFile {
+    let Some(case) = ParsedCase::new(file) else { return file.clone() };
+    let goal = PredicateGoal { scope: ShrinkScope::Faults, accepts };
+    let mut search = ShrinkSearch::new(case, (), goal);
+    search.simplify_faults();
+    search.case.file()
+}
+
 /// Returns a copy of `file` that is named after `target`, and expects only its invariant to hold.
 pub(crate) fn focused_on(file: &ScenarioFile, target: &Signature) -> ScenarioFile {
     let Some(mut case) = ParsedCase::new(file) else { return file.clone() };

@@ -89,28 +89,6 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
         (self.case.steps.len() < case.steps.len()).then(|| self.case.clone())
     }
 
-    /// Removes the needless nodes from each fault, and writes its paths in their shortest form.
-    /// Returns true if a node was removed.
-    pub(super) fn remove_fault_nodes(&mut self) -> bool {
-        let mut is_smaller = false;
-        for index in 0..ending::start(&self.case) {
-            while self.remove_nodes_at(index) {
-                is_smaller = true;
-            }
-        }
-        self.accept_first(vec![targets::with_short_paths(&self.case)]);
-        is_smaller
-    }
-
-    fn remove_nodes_at(&mut self, index: usize) -> bool {
-        let mut is_smaller = false;
-        for removed in targets::removable_groups(&self.case, index) {
-            let candidate = targets::without_nodes(&self.case, index, &removed);
-            is_smaller |= self.accept_first(Vec::from_iter(candidate));
-        }
-        is_smaller
-    }
-
     fn may_change_cluster(&self) -> bool {
         self.goal.target.promise().is_none()
     }
@@ -150,6 +128,13 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
 }
 
 impl ShrinkSearch<PredicateGoal<'_>> {
+    pub(super) fn simplify_faults(&mut self) {
+        self.drop_steps(1);
+        self.remove_idle_time();
+        self.accept_first(times::rounded_candidates(&self.case, ending::start(&self.case)));
+        self.remove_fault_nodes();
+    }
+
     /// Runs each pass once, starting with those that make later candidates cheaper, and checks at
     /// most `budget` candidates. The result may not be minimal.
     pub(super) fn simplify_within_budget(&mut self, budget: usize) {
@@ -187,6 +172,28 @@ impl<G: ShrinkCondition> ShrinkSearch<G> {
             seen_candidates,
             budget: usize::MAX,
         }
+    }
+
+    /// Removes the needless nodes from each fault, and writes its paths in their shortest form.
+    /// Returns true if a node was removed.
+    pub(super) fn remove_fault_nodes(&mut self) -> bool {
+        let mut is_smaller = false;
+        for index in 0..ending::start(&self.case) {
+            while self.remove_nodes_at(index) {
+                is_smaller = true;
+            }
+        }
+        self.accept_first(vec![targets::with_short_paths(&self.case)]);
+        is_smaller
+    }
+
+    fn remove_nodes_at(&mut self, index: usize) -> bool {
+        let mut is_smaller = false;
+        for removed in targets::removable_groups(&self.case, index) {
+            let candidate = targets::without_nodes(&self.case, index, &removed);
+            is_smaller |= self.accept_first(Vec::from_iter(candidate));
+        }
+        is_smaller
     }
 
     fn remove_idle_time(&mut self) {

@@ -7,6 +7,7 @@ pub(crate) mod coverage;
 pub(crate) mod experiment;
 pub(crate) mod find_first;
 pub(crate) mod harm;
+pub(crate) mod impact;
 pub(crate) mod legacy;
 pub(crate) mod names;
 mod progress;
@@ -20,12 +21,13 @@ pub(crate) mod statistics;
 pub use crate::trial::coverage::{BlindSpots, CoveragePoint};
 pub use crate::trial::experiment::{Experiment, PairedFailures};
 pub use crate::trial::harm::{CaseHarm, HarmCount, HarmKind};
+pub use crate::trial::impact::ImpactKind;
 pub use crate::trial::progress::PhaseProgress;
 pub use crate::trial::promise::broken_promises;
 pub use crate::trial::server_evidence::ServerEvidence;
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -35,11 +37,14 @@ use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::replicas::UnsyncedReplica;
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
+use sim_analysis::trace::ServiceRecorder;
 use sim_core::{Ids, Time};
 use sim_engine::{
-    Invariant, Observer, RecordPayload, Report, Subscription, WorkloadSummary, WorldRecord,
+    Downtime, Invariant, NodeNo, Observer, RecordPayload, Report, Subscription, WorkloadSummary,
+    WorldRecord,
 };
-use sim_runner::{Ending, Finished, Options, Summary, cancellation};
+use sim_runner::interpreter::ClusterView;
+use sim_runner::{Ending, Finished, Options, Summary, WorldView, cancellation};
 use sim_scenario::ScenarioFile;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
@@ -85,6 +90,12 @@ pub(crate) struct LoggedTrial {
     /// The time at which the last delayed step is due. In a search of failure domains, that is the
     /// time of the fault.
     pub(crate) schedule_start: Option<Time>,
+    /// The time at which the script reached its first delayed step.
+    pub(crate) setup_end: Option<Time>,
+    /// The downtime on the majority side. It is empty unless the run has recorded the service.
+    pub(crate) majority_downtime: Downtime,
+    /// Whether a path is impaired at the end, or a node is down that was running after the setup.
+    pub(crate) has_lasting_fault: bool,
     /// The time at which a fault last began or ended.
     pub(crate) last_fault_at: Time,
     /// Whether a redis-cli has not finished by the end. Only a search of failure domains sets this.
@@ -148,6 +159,14 @@ pub(crate) fn run_case_with_log(plan: &Plan) -> LoggedTrial {
         return run(plan, &early_exit_options());
     }
     check_all_promises(plan, run)
+}
+
+/// Like [`run_case_with_log`], but also records the service as a timeline does.
+pub(crate) fn run_case_with_service(plan: &Plan) -> LoggedTrial {
+    if !has_promises(plan) {
+        return run_and_record_service(plan, &early_exit_options());
+    }
+    check_all_promises(plan, run_and_record_service)
 }
 
 /// Like [`run_case_with_log`], but also audits the workloads.
@@ -268,6 +287,8 @@ struct TrialObserver {
     coverage: CoverageCounter,
     log: EventLog,
     last_fault_at: Time,
+    /// The nodes that have exited and not started again.
+    stopped_at: BTreeMap<NodeNo, Time>,
 }
 
 impl Observer for TrialObserver {
@@ -278,8 +299,15 @@ impl Observer for TrialObserver {
     fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.coverage.record(record, ids);
         self.log.record(record, ids);
-        if let RecordPayload::Fault(_) = record.payload {
-            self.last_fault_at = record.at;
+        match record.payload {
+            RecordPayload::Fault(_) => self.last_fault_at = record.at,
+            RecordPayload::Exited { node, .. } => {
+                self.stopped_at.insert(node, record.at);
+            }
+            RecordPayload::Started { node, .. } => {
+                self.stopped_at.remove(&node);
+            }
+            _ => {}
         }
     }
 }
@@ -301,12 +329,42 @@ fn run_with(plan: &Plan, options: &Options, mut promises: PromiseLog<'_>) -> Log
     build_logged_trial(finished, observer.take(), promises)
 }
 
+fn run_and_record_service(plan: &Plan, options: &Options) -> LoggedTrial {
+    let observers = ObserversWithService(TrialObserver::default(), ServiceRecorder::new(plan));
+    let shared = Rc::new(RefCell::new(observers));
+    let mut promises = PromiseLog::new(plan);
+    let finished =
+        sim_runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&shared))));
+    count_events(&finished.summary);
+
+    // The world still holds the other reference.
+    let unused = ObserversWithService(TrialObserver::default(), ServiceRecorder::new(plan));
+    let ObserversWithService(observer, service) = shared.replace(unused);
+    let majority_downtime = service.finish(plan, &finished).majority_history().downtime();
+    LoggedTrial { majority_downtime, ..build_logged_trial(finished, observer, promises) }
+}
+
+struct ObserversWithService(TrialObserver, ServiceRecorder);
+
+impl Observer for ObserversWithService {
+    fn subscription(&self) -> Subscription {
+        self.0.subscription().union(self.1.subscription())
+    }
+
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
+        self.0.record(record, ids);
+        self.1.record(record, ids);
+    }
+}
+
 fn build_logged_trial(
     finished: Finished,
     observer: TrialObserver,
     promises: PromiseLog<'_>,
 ) -> LoggedTrial {
-    let TrialObserver { coverage, log, last_fault_at } = observer;
+    let TrialObserver { coverage, log, last_fault_at, stopped_at } = observer;
+    let has_lasting_fault = stopped_at.values().any(|&at| Some(at) >= promises.setup_end)
+        || WorldView(&finished.world).paths().impaired().next().is_some();
     let report = finished.report.unwrap_or_default();
     let violations = report.violations().map(Signature::of).collect();
     let ending = finished.summary.ending;
@@ -323,6 +381,9 @@ fn build_logged_trial(
         log,
         workloads: promises.workloads,
         schedule_start: promises.schedule_start,
+        setup_end: promises.setup_end,
+        majority_downtime: Downtime::default(),
+        has_lasting_fault,
         last_fault_at,
         has_cli_hang: false,
         unsynced_replica: UnsyncedReplica::first_in(&finished.world),

@@ -139,6 +139,7 @@ pub(crate) struct PromiseLog<'a> {
     /// Whether to fill in `workloads`, which takes an audit of all writes.
     should_audit: bool,
     pub(super) workloads: Vec<WorkloadSummary>,
+    pub(super) setup_end: Option<Time>,
     pub(super) schedule_start: Option<Time>,
 }
 
@@ -151,6 +152,7 @@ impl<'a> PromiseLog<'a> {
             warnings,
             should_audit: false,
             workloads: Vec::new(),
+            setup_end: None,
             schedule_start: None,
         }
     }
@@ -211,6 +213,7 @@ impl SinkHooks for PromiseLog<'_> {
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         if let (StepProgress::Started(_), Some(delay)) = (progress, step.after) {
+            self.setup_end.get_or_insert(at);
             self.schedule_start = Some(at + delay);
         }
     }

@@ -115,7 +115,7 @@ fn search_stages<'a>(
 }
 
 fn is_customised(args: &SearchArgs) -> bool {
-    args.scenario.is_some() || args.profile != "default"
+    args.scenario.is_some() || args.profile_name() != "default"
 }
 
 fn seeds(args: &SearchArgs) -> RangeInclusive<u64> {

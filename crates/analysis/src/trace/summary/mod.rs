@@ -14,8 +14,8 @@ mod sentences;
 mod service;
 mod suspicions;
 
-pub use remarks::longest_phase_remark;
 pub(crate) use remarks::{detection_remark, remarks};
+pub use remarks::{final_phase_remark, longest_phase_remark};
 
 use crate::trace::format::DisplayNames;
 use crate::trace::operations::ClusterChange;

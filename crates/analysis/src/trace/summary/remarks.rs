@@ -16,14 +16,27 @@ use sim_node::{DownReason, UnavailableCause};
 /// Returns a sentence on the longest phase of the outage at a time, if the protocol causes that.
 #[must_use]
 pub fn longest_phase_remark(trace: &Trace<'_>, at: Time, names: &DisplayNames) -> Option<String> {
-    let phase =
-        Outage::at(trace, at)?.rounded_phases().into_iter().max_by_key(OutagePhase::length)?;
+    let phases = Outage::at(trace, at)?.rounded_phases();
+    phase_remark("The longest phase", &phases.into_iter().max_by_key(OutagePhase::length)?, names)
+}
+
+/// Returns a sentence on the phase that takes most of the last `length` of the run's last outage.
+#[must_use]
+pub fn final_phase_remark(trace: &Trace<'_>, length: Span, names: &DisplayNames) -> Option<String> {
+    let outage = Outage::all(trace).pop()?;
+    let start = Time(outage.to.0.saturating_sub(length.0));
+    let phases = outage.rounded_phases().into_iter();
+    let longest = phases.max_by_key(|phase| phase.to.since(phase.from.max(start)))?;
+    phase_remark("The decisive phase", &longest, names)
+}
+
+fn phase_remark(subject: &str, phase: &OutagePhase, names: &DisplayNames) -> Option<String> {
     if matches!(phase.kind, PhaseKind::Obstacle(_) | PhaseKind::Unexplained) {
         return None;
     }
     let name = phase.kind.name();
     Some(format!(
-        "The longest phase is `{name}` ({}): {}.",
+        "{subject} is `{name}` ({}): {}.",
         format_duration(phase.length()),
         phase.kind.reason(names)
     ))

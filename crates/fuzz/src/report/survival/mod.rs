@@ -33,7 +33,7 @@ pub(super) struct SurvivalReport<'a> {
     script: ScriptReport<'a>,
 }
 
-/// Returns the paragraphs that the full report adds to the findings.
+/// Returns the paragraphs that a search of failure domains adds to the full report.
 pub(super) fn full_paragraphs(report: &CampaignReport<'_>) -> Vec<Vec<String>> {
     if let Some(stored) = ScriptReport::stored(report) {
         let is_full = true;

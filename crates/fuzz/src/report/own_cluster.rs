@@ -1,0 +1,120 @@
+//! The default report of a random or exhaustive search of the user's cluster. A failure comes first,
+//! then the harm to clients, and last the findings that concern Redis itself.
+
+use crate::campaign::verdict::CampaignStatus;
+use crate::report::brief::{note_lines, results, summary_lines};
+use crate::report::impact::ImpactReport;
+use crate::report::layout::{COLUMNS, wrap_and_split_words, wrap_with_indents};
+use crate::report::ranking::ResultClass;
+use crate::report::{CampaignReport, entry, remedy};
+use sim_scenario::units::plural;
+
+const LINES_MAX: usize = 30;
+/// The room for the counterexample and its remedy, if they were printed before the report.
+const COUNTEREXAMPLE_LINES: usize = 14;
+/// With more promises than this, those that have held are only counted.
+const LISTED_PROMISES_MAX: usize = 3;
+
+/// Returns the lines of the report. Examples and further failures are left out unless they fit.
+pub(super) fn lines(report: &CampaignReport<'_>, impact: &ImpactReport<'_>) -> Vec<String> {
+    let mut verdict = wrap_and_split_words(&report.headline());
+    verdict.extend(report.failed_step_lines());
+    let mut table = Vec::new();
+    if !report.leads_with_impact() {
+        verdict.extend(promise_lines(report));
+        table.push(String::new());
+        table.extend(wrap_and_split_words(&impact.title()));
+    }
+    table.extend(impact.table());
+
+    let mut remedy = Vec::new();
+    if let Some(found) = report.remedy {
+        remedy.push(String::new());
+        remedy.extend(remedy::brief_lines(found));
+    }
+    let summary = summary_lines(report);
+
+    // The bounds qualify a verdict. Without one, they give way to the examples.
+    let notes = note_lines(report);
+    let mut fixed = verdict.len() + remedy.len() + table.len() + 1 + summary.len();
+    if report.counterexample.is_some() {
+        fixed += COUNTEREXAMPLE_LINES;
+    }
+    let needs_notes = !report.leads_with_impact() || impact.is_exhaustive();
+    if needs_notes {
+        fixed += notes.len();
+    }
+
+    let mut room = LINES_MAX.saturating_sub(fixed);
+    let failures =
+        fitting_entries(report, failures(report), report.counterexample.is_none(), &mut room);
+    let examples = fitting_entries(report, impact.examples().collect(), false, &mut room);
+    let mut lines = [verdict, failures, remedy, table, examples, vec![String::new()]].concat();
+    if needs_notes || notes.len() <= room {
+        lines.extend(notes);
+    }
+    lines.extend(summary);
+    lines
+}
+
+fn promise_lines(report: &CampaignReport<'_>) -> Vec<String> {
+    let promises = &report.verdict.promises;
+    let mut lines = Vec::new();
+    let mut others = 0;
+    for result in promises {
+        if promises.len() <= LISTED_PROMISES_MAX || result.is_broken() || result.is_untested() {
+            lines.push(format!("{}: {}", result.step(), report.promise_summary(result)));
+        } else {
+            others += 1;
+        }
+    }
+    if lines.len() > LISTED_PROMISES_MAX {
+        let omitted = lines.split_off(LISTED_PROMISES_MAX - 1).len();
+        lines.push(format!("and {omitted} more that failed or could not be checked"));
+    }
+    if others > 0 {
+        lines.push(format!("{} held wherever checked", plural(others, "`expect` step")));
+    }
+    lines.iter().flat_map(|line| wrap_with_indents(line, "  ", "    ")).collect()
+}
+
+/// Returns the results that have failed the search, each with its ID.
+fn failures(report: &CampaignReport<'_>) -> Vec<(Vec<String>, String)> {
+    let mut results = results(report);
+    match report.status() {
+        CampaignStatus::BrokenPromise => {
+            results.retain(|result| result.class == ResultClass::FailedPromise)
+        }
+        CampaignStatus::NewFinding(_) | CampaignStatus::Violation(_) => {}
+        _ => results.clear(),
+    }
+    results.iter().map(|result| (entry::description(result, report.replays), result.id())).collect()
+}
+
+/// Returns the entries that fit into `room`, with their replay commands, and reduces `room`.
+/// Commands after the first are abbreviated if that makes room for another entry.
+fn fitting_entries(
+    report: &CampaignReport<'_>,
+    entries: Vec<(Vec<String>, String)>,
+    needs_first: bool,
+    room: &mut usize,
+) -> Vec<String> {
+    let command = |id: &str| report.context.replay.lines(id, COLUMNS);
+    let full_length: usize =
+        entries.iter().map(|(text, id)| 1 + text.len() + command(id).len()).sum();
+    let is_tight = full_length > *room;
+
+    let mut lines = Vec::new();
+    for (index, (text, id)) in entries.into_iter().enumerate() {
+        let mut command = command(&id);
+        if is_tight && index > 0 && command.len() > 1 {
+            command = vec![format!("  sim fuzz ... --show {id}")];
+        }
+        let entry = [vec![String::new()], text, command].concat();
+        if entry.len() <= *room || (index == 0 && needs_first) {
+            *room = room.saturating_sub(entry.len());
+            lines.extend(entry);
+        }
+    }
+    lines
+}

@@ -1,0 +1,87 @@
+//! Measures what a fault schedule does to clients, from the records that `sim timeline` uses.
+
+use serde::{Deserialize, Serialize};
+
+use crate::trial::{self, LoggedTrial};
+use sim_core::{Span, Time};
+use sim_engine::LONG_STALL;
+use sim_scenario::plan::Plan;
+
+/// The size of an outage that is still going on when the cluster has stopped changing.
+pub(crate) const ENDLESS: u64 = u64::MAX;
+/// The resolution of an outage's size, which keeps the histogram of a long campaign small.
+const RESOLUTION_MS: u64 = 100;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ImpactKind {
+    /// The size is the number of acknowledged writes that the workloads have lost.
+    LostWrites,
+    /// The size is the length of the longest outage, in milliseconds.
+    Outage,
+    /// Some slots are down more than a node timeout after all faults have ended. The size is the time
+    /// from that end to the end of the last outage, in milliseconds.
+    LingeringOutage,
+}
+
+impl ImpactKind {
+    pub(crate) const ALL: [ImpactKind; 3] =
+        [ImpactKind::LostWrites, ImpactKind::Outage, ImpactKind::LingeringOutage];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            ImpactKind::LostWrites => "lost-writes",
+            ImpactKind::Outage => "outage",
+            ImpactKind::LingeringOutage => "lingering-outage",
+        }
+    }
+
+    /// Returns the size of this harm in a run of `plan`, if the run has it.
+    pub(crate) fn size_in(self, plan: &Plan) -> Option<u64> {
+        if self == ImpactKind::LostWrites {
+            return lost_writes(&trial::run_case_with_log(plan));
+        }
+        let trial = trial::run_case_with_service(plan);
+        measure(plan, &trial).into_iter().find(|&(kind, _)| kind == self).map(|(_, size)| size)
+    }
+}
+
+/// Returns each kind of harm in a run of `plan` that has recorded the service, with its size.
+pub(crate) fn measure(plan: &Plan, trial: &LoggedTrial) -> Vec<(ImpactKind, u64)> {
+    let mut impacts = Vec::new();
+    if let Some(lost) = lost_writes(trial) {
+        impacts.push((ImpactKind::LostWrites, lost));
+    }
+
+    // The setup steps may have had outages of their own.
+    let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.span());
+    let timeout = timeouts.max().unwrap_or_default();
+    let downtime = &trial.majority_downtime;
+    let mut outages = downtime.intervals();
+    let start = trial.setup_end.unwrap_or(Time::ZERO);
+    outages.retain(|&(from, to)| to > start && to.since(from) >= LONG_STALL);
+    let Some(&(_, last_end)) = outages.last() else { return impacts };
+
+    let size = |length: Span| {
+        if downtime.is_ongoing() {
+            return ENDLESS;
+        }
+        length.as_millis() / RESOLUTION_MS * RESOLUTION_MS
+    };
+    let longest = outages.iter().map(|&(from, to)| to.since(from)).max().unwrap_or_default();
+    impacts.push((ImpactKind::Outage, size(longest)));
+
+    // A filter for messages expires without a record.
+    let ends =
+        plan.steps.iter().filter_map(|planned| Some(start + planned.after? + planned.duration?));
+    let faults_end = ends.fold(trial.last_fault_at, Time::max);
+    let is_lingering = downtime.is_ongoing() || last_end > faults_end + timeout;
+    if is_lingering && !trial.has_lasting_fault {
+        impacts.push((ImpactKind::LingeringOutage, size(last_end.since(faults_end))));
+    }
+    impacts
+}
+
+fn lost_writes(trial: &LoggedTrial) -> Option<u64> {
+    Some(trial.result.report.harm().lost_writes).filter(|&lost| lost > 0)
+}
