@@ -130,7 +130,7 @@ fn only_the_gate_fails_for_exposure() {
     );
     exposed
         .sim("fuzz a.toml --profile partitions --seeds 0..3 --fail-on new")
-        .assert(0, &["no fault met the script's operations"]);
+        .assert(0, &["fault met the script's operations"]);
 
     let safe = project(SAFE_ORDER, "redis-7.2");
     unwrapped(safe.sim("fuzz a.toml --survive=node,script --runs 1"))

@@ -88,6 +88,14 @@ fn each_example_replays_and_fails_its_promise() {
 
 #[test]
 #[ignore = "slow"]
+fn an_example_keeps_the_operations_of_the_setup() {
+    let project = project("script.steps = ['on 7003 cluster failover', 'wait 3s']");
+    let example = &impact(&project, "--seeds 0..7")["outage"]["example"];
+    assert!(example["scenario"].as_str().unwrap().contains("7003 cluster failover"), "{example}");
+}
+
+#[test]
+#[ignore = "slow"]
 fn shards_add_up_to_the_same_counts_and_examples() {
     let project = project("");
     for shard in 0..2 {

@@ -8,7 +8,7 @@ use rayon::prelude::*;
 use crate::campaign::impact::ImpactExample;
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
-use crate::report::{lingering_outage_cause, outage_cause, reason_for_promise};
+use crate::report::{lingering_outage_cause, loss_cause, outage_cause};
 use crate::trial::impact::{ENDLESS, ImpactKind};
 use crate::trial::{self, PhaseProgress};
 use sim_core::{Seed, Span};
@@ -62,7 +62,7 @@ impl CampaignRun {
         let file = trial::parse(&example.scenario)?;
         example.reason = match kind {
             ImpactKind::LostWrites => {
-                example.promise.as_ref().and_then(|promise| reason_for_promise(&file, promise))
+                example.promise.as_ref().and_then(|promise| loss_cause(&file, promise))
             }
             ImpactKind::Outage => outage_cause(&file),
             ImpactKind::LingeringOutage if example.size == ENDLESS => outage_cause(&file),

@@ -6,9 +6,10 @@ use crate::base::promises::concerns_availability;
 use crate::shrink::ShrunkCase;
 use crate::{Signature, trial};
 use sim_analysis::report::{TimelineReport, WhyReport};
-use sim_analysis::trace::format::capitalize;
+use sim_analysis::trace::format::{DisplayNames, capitalize};
+use sim_analysis::trace::formatter::sentence;
 use sim_analysis::trace::why::{self, ChainStep, Question, Subject};
-use sim_analysis::trace::{EventKind, RowContent, Timeline, Trace, summary};
+use sim_analysis::trace::{EventKind, RowContent, Timeline, Trace, data_loss, summary};
 use sim_core::{SharedSort, Slot, Span, Time};
 use sim_engine::Counter;
 use sim_runner::{Options, Silence};
@@ -99,6 +100,18 @@ pub(super) fn longest_outage_reason(file: &ScenarioFile) -> Option<String> {
 
     let question = Question::Outage(slot_of_longest_outage(&trace));
     outage_reason(&trace, &why::answer(&trace, &question, None).ok()?)
+}
+
+/// Replays a test case, and states why it loses the first write that `promise` counts.
+pub(crate) fn loss_cause(file: &ScenarioFile, promise: &str) -> Option<String> {
+    if let Some(reason) = ViolationExplanation::of(file, &Signature::of_promise(promise)).reason {
+        return Some(reason);
+    }
+    let plan = trial::promise::without_checks(&trial::load(file).ok()?);
+    let trace = Trace::of(&plan, &trial::early_exit_options(), &mut Silence);
+    trial::count_events(&trace.summary);
+    let names = DisplayNames::with_prefix(&plan.roster);
+    Some(sentence(&data_loss::first_loss(&trace, &names)?.1, &names))
 }
 
 /// Replays a test case, and states why its worst outage began.

@@ -146,8 +146,11 @@ impl<'a> ImpactReport<'a> {
             sentences.push(format!("`{promise}` fails{}.", remedy.unwrap_or_default()));
         }
 
-        let mut lines = vec![format!("This schedule {title}:")];
-        lines.extend(trial::parse(&example.scenario).iter().flat_map(entry::generated_steps));
+        let steps = trial::parse(&example.scenario).map(|file| entry::generated_steps(&file));
+        let mut lines = match steps.filter(|steps| !steps.is_empty()) {
+            Some(steps) => [vec![format!("This schedule {title}:")], steps].concat(),
+            None => vec![format!("Without any fault, the scenario {title}:")],
+        };
         lines.extend(wrap_with_indents(&sentences.join(" "), "  ", "  "));
         lines
     }

@@ -33,7 +33,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use command::{ReplayCommand, finding_id};
-pub(crate) use explanation::{lingering_outage_cause, outage_cause, reason_for_promise};
+pub(crate) use explanation::{
+    lingering_outage_cause, loss_cause, outage_cause, reason_for_promise,
+};
 pub(crate) use ranking::{sort_by_urgency, worst_findings};
 pub use replay_cache::ReplayCache;
 

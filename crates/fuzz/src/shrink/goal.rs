@@ -134,6 +134,8 @@ pub(crate) enum ShrinkScope {
     Schedule,
     /// Only faults are removed.
     Faults,
+    /// Only the generated steps change, which are all delayed. The user's setup may have faults too.
+    GeneratedFaults,
 }
 
 impl ShrinkScope {
@@ -169,6 +171,7 @@ impl ShrinkCondition for PredicateGoal<'_> {
             ShrinkScope::Script => false,
             ShrinkScope::Schedule => matches!(step.step(), Some(Step::Wait(_))),
             ShrinkScope::Faults => step.entry.as_ref().and_then(FaultKind::of_entry).is_none(),
+            ShrinkScope::GeneratedFaults => step.delay().is_none(),
         };
         candidate.steps.iter().filter(is_required).count()
             == current.steps.iter().filter(is_required).count()

@@ -192,7 +192,7 @@ pub(crate) fn shrink_faults(
     accepts: &(dyn Fn(&ScenarioFile) -> bool + Sync),
 ) -> ScenarioFile {
     let Some(case) = ParsedCase::new(file) else { return file.clone() };
-    let goal = PredicateGoal { scope: ShrinkScope::Faults, accepts };
+    let goal = PredicateGoal { scope: ShrinkScope::GeneratedFaults, accepts };
     let mut search = ShrinkSearch::new(case, (), goal);
     search.simplify_faults();
     search.case.file()
