@@ -97,6 +97,15 @@ fn a_new_node_need_not_serve_without_a_master_that_it_has_never_reached() {
 
 #[test]
 #[ignore = "slow"]
+fn a_node_that_drops_an_owner_behind_a_cut_link_is_known() {
+    let steps = &["cut 7000 <-> 7005", "redis-cli -p 7005 cluster failover", "wait 60s"];
+    let case = Case { steps, invariant: "cluster-state-recovers", ..BASE };
+    case.assert_violated();
+    case.assert_cause("demotion-unassigns-slots");
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_time_for_a_failover_counts_from_the_copy() {
     let late_copy = Case {
         seed: 4912,

@@ -230,16 +230,37 @@ pub enum Exemption {
     UnassignedSlot,
     /// `removed-node`
     RemovedNode,
+    /// `unreachable-master`
+    UnreachableMaster,
+    /// `unknown-peer`
+    UnknownPeer,
+    /// `degraded-master`
+    DegradedMaster,
+    /// `deleted-key`
+    DeletedKey,
+    /// `unsteady-clock`
+    UnsteadyClock,
+    /// `omitted-slots`
+    OmittedSlots,
+    /// `blocked-process`
+    BlockedProcess,
 }
 
 impl Exemption {
     /// All exemptions, in declaration order.
-    pub const ALL: [Exemption; 5] = [
+    pub const ALL: [Exemption; 12] = [
         Exemption::UnreplicatedWrite,
         Exemption::NoCopy,
         Exemption::OpenSlot,
         Exemption::UnassignedSlot,
         Exemption::RemovedNode,
+        Exemption::UnreachableMaster,
+        Exemption::UnknownPeer,
+        Exemption::DegradedMaster,
+        Exemption::DeletedKey,
+        Exemption::UnsteadyClock,
+        Exemption::OmittedSlots,
+        Exemption::BlockedProcess,
     ];
 
     /// Returns the name that reports use.
@@ -251,6 +272,13 @@ impl Exemption {
             Exemption::OpenSlot => "open-slot",
             Exemption::UnassignedSlot => "unassigned-slot",
             Exemption::RemovedNode => "removed-node",
+            Exemption::UnreachableMaster => "unreachable-master",
+            Exemption::UnknownPeer => "unknown-peer",
+            Exemption::DegradedMaster => "degraded-master",
+            Exemption::DeletedKey => "deleted-key",
+            Exemption::UnsteadyClock => "unsteady-clock",
+            Exemption::OmittedSlots => "omitted-slots",
+            Exemption::BlockedProcess => "blocked-process",
         }
     }
 
@@ -270,6 +298,27 @@ impl Exemption {
             }
             Exemption::RemovedNode => {
                 "peers may disagree about a node ID that was forgotten, reset or erased"
+            }
+            Exemption::UnreachableMaster => {
+                "a node need not learn which slots and replicas a master has while it is cut off from it"
+            }
+            Exemption::UnknownPeer => {
+                "a node need not agree with a peer that it does not know, nor detect its failure"
+            }
+            Exemption::DegradedMaster => {
+                "a master with a slow link, a slow disk or a drifting clock may be replaced repeatedly"
+            }
+            Exemption::DeletedKey => {
+                "a write may be missing if a client deleted or flushed its key"
+            }
+            Exemption::UnsteadyClock => {
+                "a delay may end early on a node that was paused, or whose clock jumped or drifted"
+            }
+            Exemption::OmittedSlots => {
+                "later versions ignore the epoch of an owner whose last message may have lacked the slots"
+            }
+            Exemption::BlockedProcess => {
+                "deadlines start again once a blocked process continues, as after a slow MIGRATE"
             }
         }
     }

@@ -20,6 +20,11 @@ impl<T: Default> PerNode<T> {
         &mut self.0[node.index()]
     }
 
+    /// Returns the entry of a node, unless the table has not grown to include it.
+    pub(super) fn find(&self, node: NodeNo) -> Option<&T> {
+        self.0.get(node.index())
+    }
+
     pub(super) fn get(&self, node: NodeNo) -> T
     where
         T: Copy,

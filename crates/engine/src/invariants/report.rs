@@ -217,8 +217,9 @@ impl Report {
         }
     }
 
-    /// Adds the violations of `other`, but not its counts.
-    pub(super) fn add_violations_of(&mut self, other: Report) {
+    /// Adds the violations and the exemptions of `other`, but not its counts.
+    pub(super) fn add_verdicts_of(&mut self, mut other: Report) {
+        self.exemptions.append(&mut other.exemptions);
         for violation in other.violations {
             self.push(violation);
         }
@@ -235,14 +236,13 @@ impl Report {
         self.skipped.append(&mut other.skipped);
         self.unobservable.append(&mut other.unobservable);
         self.is_sampled |= other.is_sampled;
-        self.exemptions.append(&mut other.exemptions);
         self.writes.add(&other.writes);
         self.harm = self.harm.max(other.harm);
         self.service = other.service.take().or(self.service.take());
         self.shards = other.shards.take().or(self.shards.take());
         self.outages.append(&mut other.outages);
         self.lost_writes.append(&mut other.lost_writes);
-        self.add_violations_of(other);
+        self.add_verdicts_of(other);
     }
 
     /// Adds the downtime of a run that ends at `end`.
@@ -304,9 +304,13 @@ impl Report {
         self.undecided.insert(invariant);
     }
 
-    /// Removes the violations that occurred at or after `time`.
-    pub(super) fn retract_violations_since(&mut self, time: Time) {
+    /// Replaces the violations that occurred at or after `time` with an exemption.
+    pub(super) fn retract_violations_since(&mut self, time: Time, exemption: Exemption) {
+        let count = self.violations.len();
         self.violations.retain(|violation| violation.at < time);
+        if self.violations.len() < count {
+            self.exempt(exemption);
+        }
     }
 
     /// Returns the first violation of each kind.
@@ -314,7 +318,7 @@ impl Report {
         self.violations.iter()
     }
 
-    /// Returns the exemptions that applied in the final state of the run.
+    /// Returns the exemptions that applied at any time in the run.
     pub fn exemptions(&self) -> impl Iterator<Item = Exemption> {
         self.exemptions.iter().copied()
     }

@@ -1,7 +1,7 @@
 //! Tests of correct behaviour that resembles a violation, and of the preconditions of checks.
 
 use sim_core::Seed;
-use sim_engine::Invariant;
+use sim_engine::{Exemption, Invariant, Report};
 use sim_fuzz::{Campaign, Profile, trial};
 
 use super::check_invariants;
@@ -79,4 +79,57 @@ fn run_does_not_end_early_on_a_disagreement_that_heals() {
     let campaign = Campaign { profile: Profile::default(), base: None };
     let plan = trial::load(&campaign.generate_case(Seed(70_203))).unwrap();
     assert_eq!(trial::run_case(&plan).violations, trial::run_case_to_end(&plan).violations);
+}
+
+#[test]
+fn a_blocked_master_does_not_serve() {
+    // 7002 is replaced while its MIGRATE waits for a target that it cannot reach.
+    let migration = [
+        "set foo bar",
+        "redis-cli -p 7000 cluster setslot 12182 importing {7002.id}",
+        "redis-cli -p 7002 cluster setslot 12182 migrating {7000.id}",
+        "cut 7000 <-> 7002",
+        "after 1s redis-cli -p 7002 migrate 127.0.0.1 7000 foo 0 60000",
+        "wait 15s",
+    ];
+    for ending in ["wait 1ms", "kill 7002", "pause 7002", "kill 7005"] {
+        let report = check_invariants(&three_shards(1, "", &[&migration[..], &[ending]].concat()));
+        assert_eq!(ids(&report, Invariant::SingleOwner), [""; 0], "{ending}");
+        assert!(report.exemptions().any(|it| it == Exemption::BlockedProcess), "{ending}");
+    }
+}
+
+#[test]
+fn a_stall_does_not_excuse_an_earlier_overlap() {
+    let steps = [
+        "set foo bar",
+        "partition 7002 | rest",
+        "wait 15s",
+        "after 1ms redis-cli -p 7002 migrate 127.0.0.1 7000 foo 0 60000",
+        "wait 5s",
+    ];
+    let report = check_invariants(&three_shards(1, "defects = ['minorities-serve']", &steps));
+    assert!(ids(&report, Invariant::SingleOwner).contains(&"both-sides-serve"), "{report:?}");
+}
+
+#[test]
+fn only_a_node_that_never_knew_an_owner_may_stay_down() {
+    let invariant = Invariant::ClusterStateRecovers;
+    let is_exempt =
+        |report: &Report| report.exemptions().any(|it| it == Exemption::UnreachableMaster);
+
+    let join =
+        ["start 7012", "cut 7002 <-> 7012", "on 7012 cluster meet 127.0.0.1 7001", "wait 20s"];
+    let report = check_invariants(&three_shards(0, "[[node]]\nport = 7012", &join));
+    assert_eq!(ids(&report, invariant), [""; 0]);
+    assert!(is_exempt(&report));
+
+    // 7000 unassigns the slots of 7002, and cannot hear the claim of its successor.
+    let failover = ["cut 7000 <-> 7005", "redis-cli -p 7005 cluster failover", "wait 20s"];
+    for (rules, expected) in
+        [("", &["down-slots-unassigned"][..]), ("rules = ['+transfer-slots-on-demotion']", &[])]
+    {
+        let report = check_invariants(&three_shards(1, rules, &failover));
+        assert_eq!(ids(&report, invariant), expected, "{rules}");
+    }
 }

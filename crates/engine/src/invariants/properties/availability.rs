@@ -137,19 +137,24 @@ fn check_state(core: &HealthyCore<'_>, member: Member<'_>, deadline: Time, repor
 
     let (kind, witness) = explain_down_state(view, &failing_runs);
     if kind == ViolationKind::DownWithUnassignedSlots && cannot_learn_missing_slots(core, member) {
+        report.exempt(Exemption::UnreachableMaster);
         return;
     }
     report.add_for_slot(kind, state_deadline(core, node, deadline), vec![node], witness);
 }
 
-/// Returns true if a member is cut off from the owner of a slot that it sees as unassigned. Only the
-/// owner announces a slot (§5.8).
+/// Returns true if a member has never had an owner for its unassigned slots, and is cut off from the
+/// owner of some of them. Only the owner announces a slot (§5.8).
 fn cannot_learn_missing_slots(core: &HealthyCore<'_>, member: Member<'_>) -> bool {
     let is_cut_off = |owner| {
         let owner = core.state.view.named(owner);
         owner.is_some_and(|owner| !core.state.faults.is_connected(member.node, owner))
     };
-    gaps(member.view.slots()).into_iter().any(|gap| core.is_owned_by(gap, is_cut_off))
+    let gaps = gaps(member.view.slots());
+    if gaps.iter().any(|&gap| core.state.known_slots.has_known_owner(member.node, gap)) {
+        return false;
+    }
+    gaps.into_iter().any(|gap| core.is_owned_by(gap, is_cut_off))
 }
 
 /// Returns the reason why a node is down, and a slot that shows it. `failing` lists the ranges

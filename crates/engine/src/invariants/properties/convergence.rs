@@ -49,6 +49,7 @@ fn check_slots(
                 && lists_master
                 && core.is_owned_by(slots, |owner| !core.contains(owner))
             {
+                report.exempt(Exemption::UnreachableMaster);
                 continue;
             }
             if core.state.ownership.assigned().owner(mismatch.first).is_none() {
@@ -120,6 +121,8 @@ fn check_peers(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {
             };
             if !is_role_correct {
                 report.add_outcome(ViolationKind::RolesDiffer, deadline, vec![node, peer.node]);
+            } else if listed_role != view.role() {
+                report.exempt(Exemption::UnreachableMaster);
             }
             if peer.view.suspects(id) {
                 report.add_outcome(ViolationKind::LiveNodeInPfail, deadline, vec![node, peer.node]);
@@ -199,6 +202,7 @@ pub(super) fn check_failure_detection(core: &HealthyCore<'_>, deadline: Time, re
         }
         // Only nodes that know a peer can report it, so the quorum must know it.
         if !core.members().all(|member| member.view.knows(peer)) {
+            report.exempt(Exemption::UnknownPeer);
             continue;
         }
         // Redis stops pinging an ID once another one answers at its address, which harms no client

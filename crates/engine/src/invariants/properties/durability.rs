@@ -52,7 +52,9 @@ pub(super) fn check(
             // A write that is missing because its key was deleted is not a violation.
             let was_deleted =
                 deleted_at(&loss.key).is_some_and(|at| is_explained_by_deletion(loss, event, at));
-            if !was_deleted {
+            if was_deleted {
+                report.exempt(Exemption::DeletedKey);
+            } else {
                 check_loss(loss, event, holder, log, state, &mut report);
             }
         }
@@ -91,7 +93,9 @@ fn check_loss(
             _ => vec![node],
         };
         report.add_outcome(kind, event.at, nodes);
-    } else if !matches!(event.cause, WriteLossCause::Flush(_)) {
+    } else if matches!(event.cause, WriteLossCause::Flush(_)) {
+        report.exempt(Exemption::DeletedKey);
+    } else {
         report.exempt(Exemption::UnreplicatedWrite);
     }
 

@@ -8,7 +8,7 @@ use crate::invariants::per_node::PerNode;
 use crate::invariants::properties::core::HealthyCore;
 use crate::invariants::properties::recovery_bound;
 use crate::invariants::state::{ObservedState, ShardNo};
-use crate::invariants::{Invariant, Report};
+use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
 use sim_core::{NodeIx, Time};
@@ -251,6 +251,7 @@ impl FailoverLog {
         let Promotion { at, winner, old_master, .. } = *promotion;
         // A degraded master may time out at any moment.
         if old_master.is_some_and(|old| state.faults.is_degraded(old)) {
+            report.exempt(Exemption::DegradedMaster);
             return;
         }
 

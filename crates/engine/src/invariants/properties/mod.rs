@@ -13,17 +13,19 @@ mod replicas;
 pub(super) mod replication;
 mod service;
 
+use std::collections::BTreeMap;
+
 use crate::invariants::properties::core::HealthyCore;
 use crate::invariants::properties::durability::DeletionTimes;
 use crate::invariants::properties::failovers::FailoverLog;
 use crate::invariants::properties::service::SlotAvailability;
 use crate::invariants::state::ObservedState;
-use crate::invariants::{Invariant, Report};
+use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::network::graph::Paths;
 use crate::service::ServiceLog;
 use crate::workload::AuditedWrites;
-use crate::world::observe::RecordPayload;
+use crate::world::observe::{Fault, RecordPayload, ServiceUpdate};
 use sim_core::{Span, Time};
 use sim_node::config::Config;
 use sim_node::{Coverage, Notice};
@@ -72,6 +74,8 @@ pub struct PropertyChecker {
     last_peer_added_at: Time,
     /// The earliest time of the next availability check, or `None` if the current state is judged.
     next_availability_check: Option<Time>,
+    /// The time since which each blocked process has been blocked.
+    blocked_since: BTreeMap<NodeNo, Time>,
     /// The results that do not depend on the current state.
     history: Report,
 }
@@ -97,6 +101,7 @@ impl PropertyChecker {
             last_flag_change: now,
             last_peer_added_at: now,
             next_availability_check: Some(now),
+            blocked_since: BTreeMap::new(),
             history: Report::default(),
         }
     }
@@ -104,14 +109,12 @@ impl PropertyChecker {
     /// Processes a record. Each batch of a node's notices must end with [`Notice::EndOfBatch`].
     pub fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
         self.service_log.apply(at, payload);
+        self.track_stalls(at, payload);
         if let RecordPayload::Service(..) = payload {
             return;
         }
 
         // Judge the state that has lasted until now, before the record changes it.
-        if let RecordPayload::Notice { node, notice: Notice::Stalled(stall) } = *payload {
-            self.handle_stall(at, node, stall.span());
-        }
         self.check_availability_before(at);
         let is_disturbance = self.state.faults.is_disturbance(payload);
         if is_disturbance {
@@ -142,13 +145,13 @@ impl PropertyChecker {
 
             let mut report = self.run(availability::check, deadline);
             self.next_availability_check = report.defer_after(deadline);
-            self.history.add_violations_of(report);
+            self.history.add_verdicts_of(report);
 
             let detection = self.detection_deadline().max(deadline);
             let mut undetected = self.run(convergence::check_failure_detection, detection);
             let due = [self.next_availability_check, undetected.defer_after(deadline)];
             self.next_availability_check = due.into_iter().flatten().min();
-            self.history.add_violations_of(undetected);
+            self.history.add_verdicts_of(undetected);
         }
     }
 
@@ -169,7 +172,12 @@ impl PropertyChecker {
             Notice::NodeAdded(_) => self.last_peer_added_at = at,
             Notice::DebugSleep(span) => {
                 self.quiet_since = self.quiet_since.max(at + span);
-                self.service.reset_overlap_timers(node, at + span);
+                self.service.reset_overlap_timers(
+                    node,
+                    at..at + span,
+                    &self.state,
+                    &mut self.history,
+                );
             }
             // These events test an invariant even if the final state shows no trace of them.
             Notice::Fail { .. } => self.history.checked(Invariant::FailureDetection),
@@ -181,13 +189,42 @@ impl PropertyChecker {
         }
     }
 
+    /// Notes when a process is blocked, and handles the end of its stall.
+    fn track_stalls(&mut self, at: Time, payload: &RecordPayload<'_>) {
+        match *payload {
+            RecordPayload::Service(node, ServiceUpdate::Blocked) => {
+                self.blocked_since.entry(node).or_insert(at);
+            }
+            RecordPayload::Service(node, ServiceUpdate::Unblocked)
+            | RecordPayload::Started { node, .. } => {
+                self.blocked_since.remove(&node);
+            }
+            RecordPayload::Notice { node, notice: Notice::Stalled(stall) } => {
+                self.handle_stall(at, node, stall.span());
+            }
+            // A process that is stopped while it is blocked does not report its stall.
+            RecordPayload::Exited { node, .. }
+            | RecordPayload::Crashed { node }
+            | RecordPayload::Fault(&Fault::Pause(node)) => self.end_stall(at, node),
+            _ => {}
+        }
+    }
+
+    /// Treats the stall of a process as ending at `at`, if it is blocked.
+    fn end_stall(&mut self, at: Time, node: NodeNo) {
+        let Some(since) = self.blocked_since.remove(&node) else { return };
+        if self.state.view.node(node).is_responsive() {
+            self.handle_stall(at, node, at.since(since));
+        }
+    }
+
     /// Handles a process that was blocked, for example in MIGRATE. It could not serve clients, but
     /// reports this only afterwards, so the violations during the stall are retracted.
     fn handle_stall(&mut self, at: Time, node: NodeNo, stall: Span) {
         let began = Time(at.0.saturating_sub(stall.0));
         if stall > MAX_CRON_INTERVAL && self.state.faults.has_steady_clock(node, began) {
-            self.history.retract_violations_since(began);
-            self.service.reset_overlap_timers(node, at);
+            self.history.retract_violations_since(began, Exemption::BlockedProcess);
+            self.service.reset_overlap_timers(node, began..at, &self.state, &mut self.history);
             self.quiet_since = self.quiet_since.max(at);
         }
     }
@@ -198,7 +235,7 @@ impl PropertyChecker {
             if deadline <= at {
                 let mut report = self.run(check, deadline);
                 report.defer_after(at);
-                self.history.add_violations_of(report);
+                self.history.add_verdicts_of(report);
             }
         }
         self.quiet_since = self.quiet_since.max(at);
@@ -336,6 +373,15 @@ impl PropertyChecker {
         deleted_at: DeletionTimes<'_>,
         is_stalled: bool,
     ) -> Report {
+        // A stall that has not ended yet excuses the same violations as one that ends now.
+        if is_stalled && !self.blocked_since.is_empty() {
+            let mut unblocked = self.clone();
+            for &node in self.blocked_since.keys() {
+                unblocked.end_stall(now, node);
+            }
+            return unblocked.report_unless_stalled(now, audits, deleted_at, is_stalled);
+        }
+
         let (state_report, is_pending) = self.check_state(now, is_stalled);
         let mut durability_report =
             durability::check(audits, deleted_at, &self.failovers, &self.state);

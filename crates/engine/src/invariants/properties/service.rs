@@ -2,12 +2,13 @@
 //! service that clients get, see [`crate::service`].
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::core::HealthyCore;
 use crate::invariants::properties::handover_bound;
 use crate::invariants::state::ObservedState;
-use crate::invariants::{Invariant, Report};
+use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use sim_core::{NodeIx, Owners, Slot, Span, Time, majority};
 
@@ -96,9 +97,11 @@ impl SlotAvailability {
                 ranges[index + 1..].iter().take_while(|next| next.first <= range.last);
             for rival in overlapping {
                 if !state.are_mutual_peers(range.node, rival.node) {
+                    report.exempt(Exemption::UnknownPeer);
                     continue;
                 }
                 if state.operator.is_range_migrating(rival.first, rival.last.min(range.last)) {
+                    report.exempt(Exemption::OpenSlot);
                     continue;
                 }
 
@@ -134,11 +137,20 @@ impl SlotAvailability {
         run.is_some_and(|run| run.first <= first && last <= run.last)
     }
 
-    /// Resets the single owner deadline for a master that was blocked until `at`.
-    pub(super) fn reset_overlap_timers(&mut self, node: NodeNo, at: Time) {
+    /// Resets the single owner deadline for a master that is blocked during `stall`. A deadline
+    /// that it has missed before then is reported.
+    pub(super) fn reset_overlap_timers(
+        &mut self,
+        node: NodeNo,
+        stall: Range<Time>,
+        state: &ObservedState,
+        report: &mut Report,
+    ) {
         for (&(master, rival), overlap) in &mut self.overlaps {
             if master == node || rival == node {
-                overlap.since = at;
+                report_if_overdue((master, rival), *overlap, stall.start, state, report);
+                report.exempt(Exemption::BlockedProcess);
+                overlap.since = stall.end;
             }
         }
     }

@@ -4,7 +4,7 @@ use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
 use crate::invariants::safety::reports::ReportHistory;
-use crate::invariants::{Invariant, Report};
+use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
 use sim_core::{NodeIx, Rule, Span, Time, majority};
@@ -163,8 +163,13 @@ impl FailureChecks {
             let Some(since) = since else { continue };
             // The node's clock may drift by up to 1 %, and it counts whole milliseconds.
             let shortest_wait = Span(delay.span().0 / 100 * 98);
-            if resumed < since + shortest_wait && ctx.state.faults.has_steady_clock(node, since) {
+            if resumed >= since + shortest_wait {
+                continue;
+            }
+            if ctx.state.faults.has_steady_clock(node, since) {
                 report.add_violation(kind, ctx.record, vec![node]);
+            } else {
+                report.exempt(Exemption::UnsteadyClock);
             }
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
-use crate::invariants::{Invariant, Report};
+use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
 use sim_core::{NodeIx, Rule, Span, Time};
@@ -73,7 +73,7 @@ impl MembershipChecks {
         let is_handshake = !is_start && (was_introduced || repeats_meet);
         if let Some(forgotten_at) = forgotten_at
             && !is_handshake
-            && let Some(kind) = self.blacklist_violation(ctx, node, forgotten_at)
+            && let Some(kind) = self.blacklist_violation(ctx, report, node, forgotten_at)
         {
             report.add_violation(kind, ctx.record, both_nodes.clone());
         }
@@ -93,13 +93,18 @@ impl MembershipChecks {
     fn blacklist_violation(
         &self,
         ctx: &EventContext<'_>,
+        report: &mut Report,
         node: NodeNo,
         forgotten_at: Time,
     ) -> Option<ViolationKind> {
         // Allow a margin of 2 %, because the blacklist counts whole seconds.
         let ban = ctx.view(node).timing().blacklist().span();
         let expiry = forgotten_at + Span(ban.0 / 100 * 98);
-        if ctx.record.at >= expiry || !ctx.state.faults.has_steady_clock(node, forgotten_at) {
+        if ctx.record.at >= expiry {
+            return None;
+        }
+        if !ctx.state.faults.has_steady_clock(node, forgotten_at) {
+            report.exempt(Exemption::UnsteadyClock);
             return None;
         }
 

@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
-use crate::invariants::{Invariant, Report};
+use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
 use crate::world::{ProcessStatus, World};
@@ -128,6 +128,9 @@ fn check_claim(
             || ctx.state.ownership.claim(old_owner).is_some_and(|claim| claim.was_resized)
             || slots.0.up_to(slots.1).all(|slot| ctx.state.operator.is_partly_assigned(slot));
         if may_have_omitted_slots {
+            if view.config_epoch_of(new_owner) <= view.config_epoch_of(old_owner) {
+                report.exempt(Exemption::OmittedSlots);
+            }
             return;
         }
     }

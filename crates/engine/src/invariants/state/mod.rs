@@ -1,6 +1,7 @@
 //! The global state of a run, which all checks share.
 
 mod faults;
+mod known_slots;
 mod operator;
 mod ownership;
 mod trigger;
@@ -8,6 +9,7 @@ mod trigger;
 pub(super) use ownership::ShardNo;
 
 use crate::invariants::state::faults::ActiveFaults;
+use crate::invariants::state::known_slots::KnownSlots;
 use crate::invariants::state::operator::OperatorActions;
 use crate::invariants::state::ownership::Ownership;
 use crate::invariants::state::trigger::{NoticeTrigger, NoticeTriggers};
@@ -26,6 +28,7 @@ pub(super) struct ObservedState {
     pub(super) faults: ActiveFaults,
     pub(super) ownership: Ownership,
     pub(super) operator: OperatorActions,
+    pub(super) known_slots: KnownSlots,
     /// The cause of the last record, if it was a notice.
     pub(super) trigger: NoticeTrigger,
     triggers: NoticeTriggers,
@@ -41,6 +44,7 @@ impl ObservedState {
             faults: ActiveFaults::new(paths),
             ownership: Ownership::new(configs),
             operator: OperatorActions::default(),
+            known_slots: KnownSlots::default(),
             trigger: NoticeTrigger::default(),
             triggers: NoticeTriggers::default(),
         }
@@ -52,6 +56,7 @@ impl ObservedState {
         self.trigger = self.triggers.of(payload);
         self.faults.apply(at, payload);
         self.operator.apply(payload, &self.view);
+        self.known_slots.apply(payload, self.trigger);
         self.ownership.apply(at, payload, self.trigger, &self.view)
     }
 
