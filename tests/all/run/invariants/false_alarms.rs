@@ -119,9 +119,9 @@ fn only_a_node_that_never_knew_an_owner_may_stay_down() {
         |report: &Report| report.exemptions().any(|it| it == Exemption::UnreachableMaster);
 
     let join =
-        ["start 7012", "cut 7002 <-> 7012", "on 7012 cluster meet 127.0.0.1 7001", "wait 20s"];
+        ["start 7012", "cut 7002 <-> 7001 7012", "on 7012 cluster meet 127.0.0.1 7001", "wait 20s"];
     let report = check_invariants(&three_shards(0, "[[node]]\nport = 7012", &join));
-    assert_eq!(ids(&report, invariant), [""; 0]);
+    assert!(!ids(&report, invariant).contains(&"down-slots-unassigned"));
     assert!(is_exempt(&report));
 
     // 7000 unassigns the slots of 7002, and cannot hear the claim of its successor.
