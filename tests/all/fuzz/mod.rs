@@ -1,5 +1,6 @@
 //! Tests that fuzzing results depend only on the seeds, and that findings can be replayed.
 
+mod bounds;
 mod campaigns;
 pub mod catalogue;
 mod causes;

@@ -267,7 +267,8 @@ impl Campaign {
             stats.incomplete_cases.insert(seed.0, failure.message);
         }
 
-        for signature in injected::likely_injected_violations(&plan, &result.violations) {
+        let insight = self.profile.insight;
+        for signature in injected::likely_injected_violations(&plan, &result.violations, insight) {
             stats.needing_overrides.entry(signature.clone()).or_default().record_case(kinds, seed);
         }
         for signature in result.violations {

@@ -35,7 +35,7 @@ impl Campaign {
         let file = self.generate_case(seed);
         let plan = trial::load(&file).ok()?;
         let Some(other_version) = self.other_version(&plan) else {
-            return shrink::shrink_and_classify(&file, target, Effort::Campaign);
+            return self.shrink_file(&file, target);
         };
 
         // Prefer a reproducer that needs no upgrade.
@@ -44,7 +44,7 @@ impl Campaign {
         }
 
         // The shrunk test case usually reproduces more reliably, so compare the versions again.
-        let with_upgrade = shrink::shrink_and_classify(&file, target, Effort::Campaign)?;
+        let with_upgrade = self.shrink_file(&file, target)?;
         if let Some(shrunk) = self.shrink_without_upgrade(&with_upgrade.file, target) {
             return Some(shrunk);
         }
@@ -59,11 +59,11 @@ impl Campaign {
         file: &ScenarioFile,
         target: &Signature,
     ) -> Option<ShrunkCase> {
-        shrink::shrink_and_classify(
-            &pinned_to_version(file, self.version()),
-            target,
-            Effort::Campaign,
-        )
+        self.shrink_file(&pinned_to_version(file, self.version()), target)
+    }
+
+    fn shrink_file(&self, file: &ScenarioFile, target: &Signature) -> Option<ShrunkCase> {
+        shrink::shrink_and_classify_with(file, target, Effort::Campaign, self.profile.insight)
     }
 
     /// Removes the violations that the test case for `seed` triggers on the other version of its

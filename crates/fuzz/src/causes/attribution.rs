@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::causes::injected::InjectedBugs;
+use crate::causes::bounds::retain_within_bounds;
+use crate::causes::injected::{InjectedBugs, Insight};
 use crate::causes::known::{KnownIssue, known_fix_reverts, with_fixes};
 use crate::causes::triage::FailureClass;
 use crate::causes::{FixEffect, ViolationCause};
@@ -61,8 +62,13 @@ pub(super) struct ConfirmedCause {
 
 /// Names a violation, and runs only the experiments that decide whether it is new.
 pub(crate) fn classify(plan: &Plan, target: &Signature) -> ViolationCause {
+    classify_with(plan, target, Insight::KnowsBugs)
+}
+
+/// Like [`classify`], but only considers the planted bugs that `insight` reveals.
+pub(crate) fn classify_with(plan: &Plan, target: &Signature, insight: Insight) -> ViolationCause {
     let Some(run) = FailingRun::find(plan, target) else { return ViolationCause::Unknown };
-    match run.defect_role() {
+    match run.defect_role(insight) {
         DefectRole::Required(confirmed) => return confirmed.cause,
         DefectRole::Undecided => return ViolationCause::Unknown,
         DefectRole::NotRequired => {}
@@ -109,14 +115,19 @@ impl<'a> FailingRun<'a> {
             return None;
         }
         let nearby = FailureClass::of_run(&plan, target, &result.report, &log).triggers;
-        let suspects = KnownIssue::suspects(&plan, target, &nearby);
+        let mut suspects = KnownIssue::suspects(&plan, target, &nearby);
 
         let until = target.find_in(&result.report).map(|violation| violation.at);
         let in_any_shard = &[];
         let anywhere = log.triggers(plan.nodes.len(), until, in_any_shard);
         let mut other_shard_suspects = KnownIssue::suspects(&plan, target, &anywhere);
         other_shard_suspects.retain(|issue| !suspects.contains(issue));
-        let partial_matches = KnownIssue::partial_matches(&plan, target, &anywhere);
+        let mut partial_matches = KnownIssue::partial_matches(&plan, target, &anywhere);
+        retain_within_bounds(
+            [&mut suspects, &mut other_shard_suspects, &mut partial_matches],
+            &plan,
+            target.find_in(&result.report),
+        );
 
         let experiment = Experiment::new(plan, target);
         Some(FailingRun { experiment, suspects, other_shard_suspects, partial_matches })
@@ -195,12 +206,12 @@ impl<'a> FailingRun<'a> {
         Some(TestedChange::of(&self.experiment, &fixed, failures))
     }
 
-    pub(super) fn defect_role(&self) -> DefectRole {
+    pub(super) fn defect_role(&self, insight: Insight) -> DefectRole {
         let Experiment { plan, target, .. } = &self.experiment;
         let experiment = Experiment::with_seeds(plan.clone(), target, DEFECT_SEEDS_MAX);
 
         let mut role = DefectRole::NotRequired;
-        for bugs in InjectedBugs::of(plan).into_iter().flat_map(InjectedBugs::subsets) {
+        for bugs in insight.bugs_in(plan).into_iter().flat_map(InjectedBugs::subsets) {
             let control = bugs.removed_from(plan);
             if trial::violates(&control, target) {
                 continue;

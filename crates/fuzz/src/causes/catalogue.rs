@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::causes::bounds::{Bound, refutable_variants};
 use crate::trial::change::RuleChange;
 use crate::trigger::Triggers;
 use sim_engine::Invariant;
@@ -49,7 +50,7 @@ pub struct RootCause {
     /// A URL in upstream's manual, or the path of a file that explains the cause.
     #[serde(rename = "see")]
     pub reference: Option<String>,
-    #[serde(default, rename = "variant")]
+    #[serde(default, rename = "variant", deserialize_with = "refutable_variants")]
     pub(crate) variants: Vec<CauseVariant>,
     /// The built-in scenarios that reproduce the cause, by file stem.
     #[serde(default, rename = "scenario")]
@@ -115,6 +116,9 @@ pub(crate) struct CauseVariant {
     /// The invariants and properties that the variant can violate.
     pub(crate) violates: Vec<Invariant>,
     pub(crate) fix: Option<RuleChange>,
+    /// The limits to the variant's harm, which are required if it has no fix.
+    #[serde(default)]
+    pub(super) bounds: Vec<Bound>,
 }
 
 /// Describes a scenario that reproduces a cause, and how to turn it into a probe for real servers.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::causes::attribution::{ConfirmedCause, DefectRole, FailingRun};
+use crate::causes::injected::Insight;
 use crate::causes::known::KnownIssue;
 use crate::causes::{FixEffect, TestedChange, ViolationCause};
 use crate::trial;
@@ -72,7 +73,7 @@ impl ExperimentResults {
             results.versions = failures_by_version(file, experiment);
         }
 
-        let mut confirmed = match run.defect_role() {
+        let mut confirmed = match run.defect_role(Insight::KnowsBugs) {
             DefectRole::Required(confirmed) => Some(confirmed),
             DefectRole::Undecided => {
                 return Some(ExperimentResults { replay_needs_defect: true, ..results });

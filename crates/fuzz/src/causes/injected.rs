@@ -12,6 +12,24 @@ use sim_scenario::plan::Plan;
 /// The number of other seeds with which a failing test case is screened.
 const SCREENING_SEEDS: u64 = 3;
 
+/// Selects whether a search may use its knowledge of the planted bugs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Insight {
+    KnowsBugs,
+    /// The search treats them like bugs that nobody has found yet, and cannot remove them.
+    Blind,
+}
+
+impl Insight {
+    /// Returns the planted bugs that the search knows of, if there are any.
+    pub(crate) fn bugs_in(self, plan: &Plan) -> Option<InjectedBugs> {
+        match self {
+            Insight::KnowsBugs => InjectedBugs::of(plan),
+            Insight::Blind => None,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct InjectedBugs {
     pub(crate) defects: Vec<Defect>,
@@ -21,7 +39,7 @@ pub(crate) struct InjectedBugs {
 
 impl InjectedBugs {
     /// Returns `None` if `plan` has none.
-    pub(crate) fn of(plan: &Plan) -> Option<InjectedBugs> {
+    fn of(plan: &Plan) -> Option<InjectedBugs> {
         let mut defects = Defect::ALL.to_vec();
         defects.retain(|&defect| plan.nodes.iter().any(|node| node.config.defects.has(defect)));
 
@@ -76,8 +94,9 @@ impl InjectedBugs {
 pub(crate) fn likely_injected_violations<'a>(
     plan: &Plan,
     broken: &'a BTreeSet<Signature>,
+    insight: Insight,
 ) -> Vec<&'a Signature> {
-    let Some(bugs) = InjectedBugs::of(plan) else { return Vec::new() };
+    let Some(bugs) = insight.bugs_in(plan) else { return Vec::new() };
     let own = plan.header.seed.0;
 
     // A violation may occur once without the bugs, for another reason.

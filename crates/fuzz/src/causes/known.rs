@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use crate::causes::bounds::Bound;
 use crate::causes::catalogue::{CauseVariant, RootCause, RootCauseKind};
 use crate::trial::change::{RuleChange, with_changes};
 use crate::trial::signature::{Signature, property};
@@ -57,6 +58,10 @@ impl KnownIssue {
     #[must_use]
     pub fn cause(&self) -> &'static RootCause {
         self.cause
+    }
+
+    pub(super) fn bounds(&self) -> &[Bound] {
+        &self.variant.bounds
     }
 
     /// Returns the text that identifies the weakness in a stored campaign.

@@ -5,6 +5,7 @@
 //! [`ExperimentResults`] holds the counts.
 
 mod attribution;
+mod bounds;
 pub(crate) mod catalogue;
 mod evidence;
 pub(crate) mod failing_cases;
@@ -16,7 +17,7 @@ pub(crate) mod triage;
 
 use std::fmt;
 
-pub(crate) use crate::causes::attribution::{TestedChange, classify};
+pub(crate) use crate::causes::attribution::{TestedChange, classify, classify_with};
 pub use crate::causes::evidence::{EvidenceDepth, ExperimentResults};
 pub use crate::causes::fix_effect::{FixEffect, fix_effect};
 use crate::causes::known::KnownIssue;

@@ -7,6 +7,7 @@ pub use settings::RandomisedSetting;
 
 use std::sync::Arc;
 
+use crate::causes::injected::Insight;
 use crate::exhaustive::ScheduleSpace;
 use crate::exhaustive::survival::SurvivalSearch;
 use crate::faults::kind::{FaultKind, FaultSource};
@@ -58,6 +59,8 @@ pub struct Profile {
     pub(crate) has_explicit_faults: bool,
     /// See [`Profile::without_pruning`]. This is not part of a profile file.
     pub(crate) prunes_search: bool,
+    /// See [`Profile::blind_to_defects`]. This is not part of a profile file.
+    pub(crate) insight: Insight,
     /// The server settings to randomise.
     pub settings: Vec<RandomisedSetting>,
     /// The defects to inject into all nodes.
@@ -98,6 +101,7 @@ impl Default for Profile {
             generator_revision: GENERATOR_REVISION,
             has_explicit_faults: false,
             prunes_search: true,
+            insight: Insight::KnowsBugs,
             settings: vec![
                 RandomisedSetting::new(
                     "cluster-require-full-coverage",
@@ -163,6 +167,13 @@ impl Profile {
     #[must_use]
     pub fn without_pruning(self) -> Profile {
         Profile { prunes_search: false, ..self }
+    }
+
+    /// Returns a profile whose campaign selects, shrinks and classifies its failures without using
+    /// its knowledge of the defects and rule overrides. It measures how well unknown bugs are found.
+    #[must_use]
+    pub fn blind_to_defects(self) -> Profile {
+        Profile { insight: Insight::Blind, ..self }
     }
 
     /// Returns the kinds that the user has named, all of which a campaign must inject.

@@ -27,7 +27,7 @@ mod times;
 
 pub(crate) use goal::ShrinkScope;
 
-use crate::causes::injected::InjectedBugs;
+use crate::causes::injected::{InjectedBugs, Insight};
 use crate::causes::{self, ViolationCause, ViolationOrigin};
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::goal::{PredicateGoal, RunLength, ShrinkGoal};
@@ -85,17 +85,27 @@ pub fn shrink_and_classify(
     target: &Signature,
     effort: Effort,
 ) -> Option<ShrunkCase> {
+    shrink_and_classify_with(file, target, effort, Insight::KnowsBugs)
+}
+
+/// Like [`shrink_and_classify`], but only considers the planted bugs that `insight` reveals.
+pub(crate) fn shrink_and_classify_with(
+    file: &ScenarioFile,
+    target: &Signature,
+    effort: Effort,
+    insight: Insight,
+) -> Option<ShrunkCase> {
     // A violation that needs a planted bug would often shrink to a more common one that does not.
     let mut file = file.clone();
-    if let Some(bugs) = InjectedBugs::of(&trial::load(&file).ok()?)
-        && let Some(shrunk) = minimise(&file, target, effort, Some(&bugs))
+    if let Some(bugs) = insight.bugs_in(&trial::load(&file).ok()?)
+        && let Some(shrunk) = minimise(&file, target, effort, insight, Some(&bugs))
     {
         if shrunk.cause.is_injected() {
             return Some(shrunk);
         }
         file = shrunk.file;
     }
-    minimise(&file, target, effort, None)
+    minimise(&file, target, effort, insight, None)
 }
 
 /// Shrinks `file` while it violates `target`, and does not without the `required` bugs.
@@ -103,6 +113,7 @@ fn minimise(
     file: &ScenarioFile,
     target: &Signature,
     effort: Effort,
+    insight: Insight,
     required: Option<&InjectedBugs>,
 ) -> Option<ShrunkCase> {
     let original = ParsedCase::new(file)?;
@@ -129,7 +140,7 @@ fn minimise(
                 None if required.is_some() => return None,
                 None => break,
             };
-            if let Some(shrunk) = run_passes(search, target, effort) {
+            if let Some(shrunk) = run_passes(search, target, effort, insight) {
                 return Some(shrunk);
             }
         }
@@ -142,6 +153,7 @@ fn run_passes(
     mut search: ShrinkSearch<ShrinkGoal<'_>>,
     target: &Signature,
     effort: Effort,
+    insight: Insight,
 ) -> Option<ShrunkCase> {
     search.remove_unneeded_parts();
     search.simplify_in_bulk();
@@ -159,7 +171,7 @@ fn run_passes(
     }
     narrow_to_invariant(&mut case, target);
 
-    let cause = causes::classify(&case.plan()?, target);
+    let cause = causes::classify_with(&case.plan()?, target, insight);
     let candidates_tried = search.candidates_tried;
     Some(ShrunkCase {
         file: case.file(),

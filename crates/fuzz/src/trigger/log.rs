@@ -19,6 +19,11 @@ impl EventLog {
         self.records.push(at, what);
     }
 
+    /// Visits all records in order.
+    pub(crate) fn replay(&self, visit: &mut dyn FnMut(Time, &RecordPayload<'_>)) {
+        self.records.replay(None, visit);
+    }
+
     /// Returns the triggers that occurred in a cluster of `size` nodes, up to and including
     /// `until`. A trigger that is local to a shard counts only if one of `nodes` has belonged to
     /// that shard, or if `nodes` is empty.
