@@ -67,10 +67,11 @@ pub(crate) fn classify(plan: &Plan, target: &Signature) -> ViolationCause {
         DefectRole::Undecided => return ViolationCause::Unknown,
         DefectRole::NotRequired => {}
     }
-    if let Some(issue) = run.closest_suspect(|_| true) {
+    if let Some(issue) = run.closest_unrefuted_suspect(|_| true) {
         return ViolationCause::KnownIssue(issue);
     }
-    run.confirmed_issue().map_or(ViolationCause::Unknown, |confirmed| confirmed.cause)
+    let confirmed = run.confirmed_suspect().or_else(|| run.confirmed_without_suspect());
+    confirmed.map_or(ViolationCause::Unknown, |confirmed| confirmed.cause)
 }
 
 /// The part that a test case's planted bugs have in its violation.
@@ -121,13 +122,13 @@ impl<'a> FailingRun<'a> {
         Some(FailingRun { experiment, suspects, other_shard_suspects, partial_matches })
     }
 
-    /// Returns the known weakness, or the side effect of their fixes, that an experiment confirms.
-    pub(super) fn confirmed_issue(&self) -> Option<ConfirmedCause> {
-        if !self.suspects.is_empty() {
-            return self
-                .confirm_single_issue(&self.suspects)
-                .or_else(|| self.confirm_combined_issues());
-        }
+    /// Returns the suspects that an experiment confirms.
+    pub(super) fn confirmed_suspect(&self) -> Option<ConfirmedCause> {
+        self.confirm_single_issue(&self.suspects).or_else(|| self.confirm_combined_issues())
+    }
+
+    /// Returns another weakness, or a side effect of the known fixes, that an experiment confirms.
+    pub(super) fn confirmed_without_suspect(&self) -> Option<ConfirmedCause> {
         self.confirm_single_issue(&self.other_shard_suspects)
             .or_else(|| self.confirm_side_effect())
             .or_else(|| self.confirmed_partial_match())
@@ -143,12 +144,33 @@ impl<'a> FailingRun<'a> {
         })
     }
 
-    /// Returns the weakness that the run resembles most. One whose fix ends the violation in this
-    /// run comes first, if `is_credible` accepts the fixed test case.
-    pub(super) fn closest_suspect(
+    /// Returns the weakness that the run resembles most, or `None` if experiments refute them all.
+    /// `is_credible` only selects among the suspects, so it cannot make a finding new or known.
+    pub(super) fn closest_unrefuted_suspect(
         &self,
         is_credible: impl Fn(&Plan) -> bool,
     ) -> Option<&'static KnownIssue> {
+        // No experiment can refute a weakness without a fix, or a violation that hardly recurs.
+        if self.suspects.is_empty()
+            || self.suspects.iter().any(|issue| issue.fix.is_none())
+            || self.experiment.measure_recurrence().is_too_rare()
+        {
+            return self.closest_suspect(is_credible);
+        }
+        self.suspects.iter().copied().find(|issue| !self.is_refuted(issue))
+    }
+
+    /// Returns true if the fix for `issue` leaves the violation in the replay, or with many of the
+    /// fresh seeds.
+    fn is_refuted(&self, issue: &KnownIssue) -> bool {
+        let Experiment { plan, target, .. } = &self.experiment;
+        let Some(fixed) = issue.fix.and_then(|fix| with_change(plan, fix)) else { return false };
+        trial::violates(&fixed, target) || self.experiment.compare(&fixed).leaves_many_failures()
+    }
+
+    /// Returns the weakness that the run resembles most. One whose fix ends the violation in this
+    /// run comes first, if `is_credible` accepts the fixed test case.
+    fn closest_suspect(&self, is_credible: impl Fn(&Plan) -> bool) -> Option<&'static KnownIssue> {
         if let [only] = self.suspects[..] {
             return Some(only);
         }
@@ -310,7 +332,7 @@ mod tests {
         let plan = sim_scenario::load("a.toml", &text, &[]).unwrap();
         let target = trial::first_failure(&plan).unwrap();
         let mut run = FailingRun::find(&plan, &target).unwrap();
-        let listed = run.confirmed_issue().unwrap().cause;
+        let listed = run.confirmed_suspect().unwrap().cause;
 
         // Without its trigger, the entry would match only by its invariants.
         let suspects = std::mem::take(&mut run.suspects);

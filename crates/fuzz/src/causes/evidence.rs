@@ -35,7 +35,8 @@ pub struct ExperimentResults {
     /// True if the finding's own seed is the only evidence that it needs a planted bug.
     #[serde(rename = "replay_needs_planted_bug")]
     pub(crate) replay_needs_defect: bool,
-    /// The effect of removing `cause`.
+    /// The effect of removing `cause`. If that is unknown, the effect of the fix for the first weakness
+    /// that the finding resembles.
     pub(crate) change: Option<TestedChange>,
 
     pub(crate) versions: Vec<(String, FailureCount)>,
@@ -76,9 +77,20 @@ impl ExperimentResults {
             DefectRole::Undecided => {
                 return Some(ExperimentResults { replay_needs_defect: true, ..results });
             }
-            DefectRole::NotRequired => run.confirmed_issue(),
+            DefectRole::NotRequired => run.confirmed_suspect(),
         };
-        if runs_everything && confirmed.is_none() && run.suspects.is_empty() {
+        if confirmed.is_none() {
+            let ends_all_failures = |fixed: &_| experiment.compare(fixed).changed == 0;
+            if let Some(issue) = run.closest_unrefuted_suspect(ends_all_failures) {
+                results.cause = ViolationCause::KnownIssue(issue);
+                if !recurrence.is_too_rare() {
+                    results.change = run.test_fix(issue);
+                }
+                return Some(results);
+            }
+            confirmed = run.confirmed_without_suspect();
+        }
+        if runs_everything && confirmed.is_none() {
             confirmed = run.find_fixing_rule();
         }
         if let Some(ConfirmedCause { cause, change }) = confirmed {
@@ -96,13 +108,8 @@ impl ExperimentResults {
             });
         }
 
-        let is_unrefuted = |fixed: &_| experiment.compare(fixed).changed == 0;
-        if let Some(issue) = run.closest_suspect(is_unrefuted) {
-            results.cause = ViolationCause::KnownIssue(issue);
-            if !recurrence.is_too_rare() {
-                results.change = run.test_fix(issue);
-            }
-        }
+        // Every suspect is refuted, so the finding is new.
+        results.change = run.suspects.first().and_then(|issue| run.test_fix(issue));
         Some(results)
     }
 
@@ -117,8 +124,17 @@ impl ExperimentResults {
 
     /// Returns true if the violation recurs with the fix for the weakness that it resembles.
     pub(crate) fn is_refuted(&self) -> bool {
-        let recurs = self.change.as_ref().is_some_and(|change| change.effect == FixEffect::Recurs);
-        recurs && !self.is_confirmed
+        let Some(change) = self.change.as_ref().filter(|_| !self.is_confirmed) else {
+            return false;
+        };
+        if self.cause == ViolationCause::Unknown {
+            return true;
+        }
+
+        // Older campaigns stored the refuted weakness as the cause. Without a failing fresh seed,
+        // only the replay can have recurred.
+        let fails_in_replay = change.effect == FixEffect::Recurs && change.failures.changed == 0;
+        fails_in_replay || change.failures.leaves_many_failures()
     }
 
     pub(crate) fn similar_issues(&self) -> impl Iterator<Item = &'static KnownIssue> {

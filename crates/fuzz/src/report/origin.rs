@@ -10,6 +10,8 @@ use crate::trial::experiment::{FailureCount, PairedFailures};
 pub(super) fn brief_origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     let mut results = replays.evidence(finding);
 
+    let refutation = results.as_ref().and_then(describe_refutation);
+
     // The counts for a fix that does not help are left to the full report.
     if let Some(unconfirmed) = results.as_mut().filter(|results| !results.is_confirmed) {
         unconfirmed.change = None;
@@ -24,6 +26,8 @@ pub(super) fn brief_origin(finding: &Finding, replays: &ReplayCache) -> Vec<Stri
         sentences.push(format!("{} {}.", cause_prefix(finding, replays), ids.join(" and ")));
     } else if results.is_none() || matches!(finding.cause, ViolationCause::SideEffect(_)) {
         sentences.extend(required_change(&finding.cause));
+    } else if replays.is_new(finding) {
+        sentences.extend(refutation);
     }
     sentences
 }
@@ -48,6 +52,7 @@ pub(super) fn describe_origin(finding: &Finding, replays: &ReplayCache) -> Vec<S
     if let Some(reason) = outage_reason::describe_finding(finding, replays) {
         lines.push(reason);
     } else if matches!(finding.cause, ViolationCause::FixedByRule(_) | ViolationCause::Unknown) {
+        lines.extend(results.as_ref().and_then(describe_refutation));
         lines.push("New: it is not attributed to a known weakness.".to_owned());
     }
     lines.extend(required_change(&finding.cause));
@@ -72,6 +77,15 @@ pub(super) fn is_confirmed(finding: &Finding, replays: &ReplayCache) -> bool {
 
 fn cause_prefix(finding: &Finding, replays: &ReplayCache) -> &'static str {
     if is_confirmed(finding, replays) { "The cause is" } else { "Resembles" }
+}
+
+/// Names the weakness that a new finding resembles, although an experiment has ruled it out.
+fn describe_refutation(results: &ExperimentResults) -> Option<String> {
+    if !results.is_refuted() {
+        return None;
+    }
+    let issue = results.similar_issues().next()?;
+    Some(format!("It has the trigger of `{}`, but recurs with that fix.", issue.cause().id))
 }
 
 /// Names the defect or the rule override without which the violation does not occur.

@@ -6,9 +6,9 @@ use std::sync::{Mutex, PoisonError};
 use crate::Signature;
 use crate::base::promises::concerns_availability;
 use crate::campaign::{Campaign, FailingCase, Finding};
-use crate::causes::ExperimentResults;
 use crate::causes::known::KnownIssue;
 use crate::causes::layout::PlacementProblem;
+use crate::causes::{ExperimentResults, ViolationCause};
 use crate::trial;
 use crate::trial::replay_result::ReplayResult;
 use sim_core::Seed;
@@ -67,16 +67,14 @@ impl ReplayCache {
         self.placement_problem(finding).is_some() || self.has_stale_clients(finding)
     }
 
-    /// Returns the known weaknesses that the report may name for a finding. It must not name one that
-    /// an experiment has refuted, or an unconfirmed one if the failure needs no bug.
+    /// Returns the known weaknesses that the report may name for a finding. It must not name an
+    /// unconfirmed one if the failure needs no bug.
     pub(super) fn known_issues<'a>(&self, finding: &'a Finding) -> &'a [&'static KnownIssue] {
         let issues = finding.cause.known_issues();
-        let results = self.evidence(finding);
-        if issues.is_empty() || results.as_ref().is_some_and(|results| results.is_confirmed) {
+        if issues.is_empty() || self.evidence(finding).is_some_and(|results| results.is_confirmed) {
             return issues;
         }
-        let is_refuted = results.is_some_and(|results| results.is_refuted());
-        if is_refuted || self.is_explained(finding) { &[] } else { issues }
+        if self.is_explained(finding) { &[] } else { issues }
     }
 
     /// Returns true if a finding needs a bug, but matches no known weakness.
@@ -85,7 +83,11 @@ impl ReplayCache {
     }
 
     /// Caches a finding's experiment results, and updates its cause from them.
-    pub(crate) fn attach_evidence(&self, finding: &mut Finding, results: ExperimentResults) {
+    pub(crate) fn attach_evidence(&self, finding: &mut Finding, mut results: ExperimentResults) {
+        if results.is_refuted() {
+            results.cause = ViolationCause::Unknown;
+        }
+
         // A finding on a real server was named by comparing it with the model.
         if finding.shrunk.server_evidence.is_none() {
             finding.cause = results.cause.clone();

@@ -150,7 +150,7 @@ impl CampaignReport<'_> {
             CampaignStatus::Passed if self.stats.violations.is_empty() => {
                 return format!("PASSED: {}", self.violations());
             }
-            CampaignStatus::Passed if self.findings.is_empty() || self.has_refuted_finding() => {
+            CampaignStatus::Passed if self.findings.is_empty() => {
                 return format!("PASSED: no new finding in {cases}");
             }
             CampaignStatus::Passed => {
@@ -158,12 +158,6 @@ impl CampaignReport<'_> {
             }
         };
         format!("{verdict}; {}", self.violations())
-    }
-
-    fn has_refuted_finding(&self) -> bool {
-        let mut evidence =
-            self.findings.iter().filter_map(|finding| self.replays.evidence(finding));
-        evidence.any(|evidence| evidence.is_refuted())
     }
 
     /// Counts the test cases that have a violation.

@@ -56,11 +56,16 @@ impl PairedFailures {
     /// Returns true if the change removes most failures, and chance cannot explain that.
     #[must_use]
     pub fn is_improvement(self) -> bool {
-        self.changed * REDUCTION_MIN <= self.unchanged && self.p_value() <= ALPHA
+        !self.leaves_many_failures() && self.p_value() <= ALPHA
+    }
+
+    /// Returns true if too many failures remain for the change to count as a fix.
+    pub(crate) fn leaves_many_failures(self) -> bool {
+        self.changed * REDUCTION_MIN > self.unchanged
     }
 
     fn is_decided(self) -> bool {
-        let is_futile = self.changed >= 3 && self.changed * REDUCTION_MIN > self.unchanged;
+        let is_futile = self.changed >= 3 && self.leaves_many_failures();
         is_futile || self.is_improvement()
     }
 
