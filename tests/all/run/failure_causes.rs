@@ -22,6 +22,17 @@ fn an_acknowledgement_precedes_the_fault_of_the_next_step() {
 }
 
 #[test]
+fn a_failed_check_of_the_output_quotes_the_line_with_its_field() {
+    let error_for =
+        |text| error_of("5s", &format!("on 7000 cluster info; expect output contains {text}"));
+    let error = error_for("cluster_state:fail");
+    assert!(error.contains("lines, including: cluster_state:ok"), "{error}");
+
+    let error = error_for("no_such_field:1");
+    assert!(error.contains("lines, ending with: "), "{error}");
+}
+
+#[test]
 fn a_failed_assertion_states_its_cause() {
     const NO_QUORUM: &str = "because only 1 of 3 masters flags";
     let cases = [

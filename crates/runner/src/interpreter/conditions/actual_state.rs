@@ -272,7 +272,8 @@ fn describe_state(reason: &Option<ClusterDownReason>, several: bool) -> String {
     }
 }
 
-/// Quotes the output line that contains `text`. Falls back to the last line if there is no match.
+/// Quotes the output line that contains `text`. If there is none, quotes the line with the same
+/// field, as in `cluster_state:fail`, or else the last line.
 fn describe_output(output: CheckedOutput<'_>, text: &str) -> String {
     let lines: Vec<&str> = output.text.trim_end().lines().collect();
     match (output.search(text), lines.iter().find(|line| line.contains(text))) {
@@ -284,6 +285,14 @@ fn describe_output(output: CheckedOutput<'_>, text: &str) -> String {
             return format!("the command failed: {error}");
         }
         _ => {}
+    }
+
+    let field = text.find([':', '=']).map(|separator| &text[..=separator]);
+    let same_field = field.and_then(|field| lines.iter().find(|line| line.starts_with(field)));
+    if let Some(line) = same_field
+        && lines.len() > 1
+    {
+        return format!("the output has {} lines, including: {line}", lines.len());
     }
     match lines.as_slice() {
         [] => "there was no output".to_owned(),
