@@ -53,12 +53,7 @@ impl RuleChange {
     /// Returns true if a release that the nodes of `plan` run, or are upgraded to, lacks this change.
     /// Rule overrides are not taken into account.
     pub(crate) fn is_missing_from_release(self, plan: &Plan) -> bool {
-        let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
-            Step::Upgrade(_, version) => Some(version),
-            _ => None,
-        });
-        let mut versions = plan.nodes.iter().map(|node| node.config.version).chain(upgrades);
-        versions.any(|version| self.rule.is_in(version.release()) != self.enabled)
+        versions_in(plan).any(|version| self.rule.is_in(version.release()) != self.enabled)
     }
 
     /// Returns the names of the versions that already include this change.
@@ -120,12 +115,19 @@ pub(crate) fn with_changes(plan: &Plan, changes: impl Iterator<Item = RuleChange
 pub(crate) fn changes_between(plan: &Plan, changed: &Plan) -> Vec<RuleChange> {
     let mut changes: Vec<RuleChange> = RuleChange::all().collect();
     changes.retain(|&RuleChange { rule, enabled }| {
-        let mut nodes = plan.nodes.iter().zip(&changed.nodes);
-        nodes.any(|(old, new)| {
-            old.config.version.has(rule) != enabled && new.config.version.has(rule) == enabled
-        })
+        let mut versions = versions_in(plan).zip(versions_in(changed));
+        versions.any(|(old, new)| old.has(rule) != enabled && new.has(rule) == enabled)
     });
     changes
+}
+
+/// Returns the version of each node, followed by the target of each upgrade.
+fn versions_in(plan: &Plan) -> impl Iterator<Item = Version> {
+    let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
+        Step::Upgrade(_, version) => Some(version),
+        _ => None,
+    });
+    plan.nodes.iter().map(|node| node.config.version).chain(upgrades)
 }
 
 /// Applies `change` in place. Returns true if the plan was modified.
@@ -153,6 +155,15 @@ serde_by_name!(RuleChange, RuleChange::named);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_change_that_only_affects_an_upgrade_is_listed() {
+        let text = "cluster = { masters = 3, formed = true }
+                    script.steps = ['upgrade 7000 to valkey-9.1']";
+        let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap();
+        let change = RuleChange::named("-repoint-on-master-demotion").unwrap();
+        assert_eq!(changes_between(&plan, &with_change(&plan, change).unwrap()), [change]);
+    }
 
     #[test]
     fn enabling_a_rule_disables_its_rival() {
