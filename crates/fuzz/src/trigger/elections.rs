@@ -6,7 +6,10 @@ use crate::trigger::IssueTrigger as Trigger;
 use crate::trigger::history::{DetectorContext, UnsyncedReason};
 use sim_core::{NodeIx, Span, Time};
 use sim_engine::{Fault, NodeNo, RecordPayload};
-use sim_node::{AdminCommand, Epoch, FailEvidence, NodeRole, Notice, PromotionBasis, VoteDenial};
+use sim_node::{
+    AdminCommand, Epoch, FailEvidence, ManualFailoverStage, NodeRole, Notice, PromotionBasis,
+    VoteDenial,
+};
 
 /// How long a manual failover stays in progress (§8.5).
 const MANUAL_FAILOVER_TIMEOUT: Span = Span::secs(5);
@@ -42,6 +45,10 @@ struct NodeElectionState {
     missed_sibling_offset: bool,
     /// The latest CLUSTER FAILOVER that the node accepted.
     failover_command: Option<(AdminCommand, Time)>,
+    /// True if the master did not list this replica as its own at the latest CLUSTER FAILOVER.
+    was_unknown_to_master: bool,
+    /// True if the master has restarted since it paused writes for the latest CLUSTER FAILOVER.
+    has_master_lost_pause: bool,
     has_paused_writes: bool,
     /// The latest reason why this replica could not start an election, until it syncs or wins.
     data_too_old_reason: Option<Trigger>,
@@ -80,6 +87,11 @@ impl ElectionHistory {
     ) {
         match *event {
             RecordPayload::Started { node, .. } => {
+                if self.nodes[node.index()].has_paused_writes {
+                    for replica in cluster.siblings(node) {
+                        self.nodes[replica.index()].has_master_lost_pause = true;
+                    }
+                }
                 self.nodes[node.index()] = NodeElectionState::default();
 
                 let predecessor_still_acts = cluster
@@ -96,9 +108,7 @@ impl ElectionHistory {
                     cluster.fire(Trigger::EpochUnannounced, node);
                 }
             }
-            RecordPayload::Fault(&Fault::Resume(node)) if cluster.is_replaced(node) => {
-                cluster.fire(Trigger::ReplacedWhilePaused, node);
-            }
+            RecordPayload::Fault(&Fault::Resume(node)) => on_resume(cluster, node),
             _ => {}
         }
     }
@@ -148,6 +158,11 @@ impl ElectionHistory {
             ) => {
                 self.on_failover_command(cluster, node, command);
             }
+            Notice::ManualFailoverExpired(ManualFailoverStage::AwaitingOffset)
+                if state.was_unknown_to_master =>
+            {
+                cluster.fire(Trigger::FailoverRequestIgnored, node);
+            }
 
             // The node as a voter or an observer.
             Notice::Vote { epoch, to } => self.on_vote(cluster, node, to, epoch),
@@ -196,6 +211,8 @@ impl ElectionHistory {
     ) {
         let state = &mut self.nodes[node.index()];
         state.failover_command = Some((command, cluster.now));
+        state.was_unknown_to_master = is_unknown_to_master(cluster, node);
+        state.has_master_lost_pause = false;
         if state.is_within_retry_time(cluster, node) {
             cluster.fire(Trigger::SecondElection, node);
         }
@@ -264,6 +281,9 @@ impl ElectionHistory {
             let state = &self.nodes[node.index()];
             if let Some(trigger) = state.data_too_old_reason {
                 cluster.fire(trigger, node);
+                if cluster.follows_failed_empty_master(node) {
+                    cluster.fire(Trigger::EmptyShardDataTooOld, node);
+                }
                 // One lost request only delays a failover. If the voters were out of reach for
                 // several elections, it is the age of the data that keeps the shard down.
                 if state.partitioned_elections > 1 {
@@ -446,6 +466,11 @@ impl ElectionHistory {
 
         if let Some(trigger) = unsynced_promotion_trigger(cluster, node) {
             cluster.fire(trigger, node);
+            if trigger == Trigger::UnsyncedPromotionAfterDemotion
+                && !has_synced_rival(cluster, node)
+            {
+                cluster.fire(Trigger::UnsyncedPromotionWithoutRival, node);
+            }
         }
         if let Some(old_master) = cluster.view.named(replaced)
             && has_stale_epoch_of(cluster, node, old_master)
@@ -477,6 +502,8 @@ impl ElectionHistory {
                 if !has_yielded && view.marks_failed(replaced) {
                     // The command never reached the master, which leaves an ordinary election.
                     self.on_automatic_failover(cluster, node, replaced);
+                } else if state.has_master_lost_pause {
+                    cluster.fire(Trigger::PauseLostInRestart, node);
                 } else if !view.master_link() {
                     cluster.fire(Trigger::FailoverWithoutLink, node);
                 }
@@ -502,12 +529,13 @@ impl ElectionHistory {
         if state.rank > 0 {
             cluster.fire(Trigger::LowerRankWins, node);
         }
-        if old_master_keeps_replica(cluster, replaced, node) {
+
+        let Some(old_master) = cluster.view.named(replaced) else { return };
+        if old_master_keeps_replica(cluster, old_master, node, |peer| cluster.is_up(peer)) {
             cluster.fire(Trigger::LiveMasterReplaced, node);
         }
 
         // Only the masters' reports count, so a cut to another replica justifies no failover.
-        let Some(old_master) = cluster.view.named(replaced) else { return };
         if cluster.reaches_owners_and_observer(old_master, node) {
             self.spurious_failovers += 1;
             if self.spurious_failovers >= REPEATED_FAILOVERS_MIN {
@@ -562,16 +590,38 @@ fn has_stale_epoch_of(cluster: &DetectorContext, peer: NodeNo, master: NodeNo) -
     peer_view.knows(id) && peer_view.config_epoch_of(id) < master_view.config_epoch()
 }
 
-/// Returns true if the master that `winner` has replaced can go on replicating to another node.
-fn old_master_keeps_replica(cluster: &DetectorContext, replaced: NodeIx, winner: NodeNo) -> bool {
-    let Some(old_master) = cluster.view.named(replaced) else { return false };
+/// Examines the end of a pause, during which `node` or its master may have been replaced.
+fn on_resume(cluster: &mut DetectorContext, node: NodeNo) {
+    if cluster.is_replaced(node) {
+        cluster.fire(Trigger::ReplacedWhilePaused, node);
+    }
+
+    // A pause only postpones the replication between the old master and its other replicas.
+    let master = cluster.master_of(node).and_then(|id| cluster.view.named(id)).unwrap_or(node);
+    let Some(winner) = cluster.node(master).successor else { return };
+    let is_up = |peer| peer == node || cluster.is_up(peer);
+    if old_master_keeps_replica(cluster, master, winner, is_up) {
+        cluster.fire(Trigger::LiveMasterReplaced, node);
+    }
+}
+
+/// Returns true if `old_master`, which `winner` has replaced, can go on replicating to another node.
+fn old_master_keeps_replica(
+    cluster: &DetectorContext,
+    old_master: NodeNo,
+    winner: NodeNo,
+    is_up: impl Fn(NodeNo) -> bool,
+) -> bool {
+    if !is_up(old_master) {
+        return false;
+    }
+
+    let old_id = cluster.view.node(old_master).id();
     for sibling in cluster.siblings(winner) {
         // A sibling that does not hear of the election reconnects to the old master once it can.
-        let may_reconnect =
-            cluster.is_up(old_master) && cluster.is_up(sibling) && cluster.are_cut(winner, sibling);
-        if cluster.master_of(sibling) == Some(replaced)
-            && (may_reconnect || cluster.are_connected(old_master, sibling))
-        {
+        let can_replicate =
+            !cluster.are_cut(old_master, sibling) || cluster.are_cut(winner, sibling);
+        if cluster.master_of(sibling) == old_id && is_up(sibling) && can_replicate {
             return true;
         }
     }
@@ -579,8 +629,24 @@ fn old_master_keeps_replica(cluster: &DetectorContext, replaced: NodeIx, winner:
     // The old master's own predecessor can still rejoin as its replica.
     cluster.all_nodes().any(|predecessor| {
         cluster.node(predecessor).successor == Some(old_master)
-            && cluster.are_connected(old_master, predecessor)
+            && is_up(predecessor)
+            && !cluster.are_cut(old_master, predecessor)
             && cluster.are_cut(winner, predecessor)
+    })
+}
+
+/// Returns true if the master of `replica` is running, but does not list it as its own replica.
+fn is_unknown_to_master(cluster: &DetectorContext, replica: NodeNo) -> bool {
+    let view = cluster.view.node(replica);
+    let master = cluster.master_of(replica).and_then(|id| cluster.view.named(id));
+    let (Some(id), Some(master)) = (view.id(), master) else { return false };
+    cluster.is_up(master) && cluster.view.node(master).role_of(id) != view.role()
+}
+
+/// Returns true if `winner` reaches another replica of its shard that has synced with its master.
+fn has_synced_rival(cluster: &DetectorContext, winner: NodeNo) -> bool {
+    cluster.siblings(winner).into_iter().any(|sibling| {
+        cluster.node(sibling).unsynced_reason.is_none() && cluster.are_connected(winner, sibling)
     })
 }
 
@@ -625,6 +691,7 @@ fn unsynced_promotion_trigger(cluster: &DetectorContext, replica: NodeNo) -> Opt
         UnsyncedReason::Demoted => Some(Trigger::UnsyncedPromotionAfterDemotion),
         UnsyncedReason::ReplicateCommand => Some(Trigger::UnsyncedPromotionAfterReplicate),
         UnsyncedReason::Migrated => Some(Trigger::UnsyncedPromotionAfterMigration),
+        UnsyncedReason::FollowedStaleChain => Some(Trigger::UnsyncedPromotionAfterStaleChain),
         UnsyncedReason::FollowedNewMaster => None,
     }
 }

@@ -8,7 +8,7 @@ use crate::trigger::slots::MigrationHistory;
 use crate::trigger::{IssueTrigger, Triggers};
 use sim_core::{NodeIx, Span, Time};
 use sim_engine::{Fault, NodeNo, Path, Paths, RecordPayload, Site, View};
-use sim_node::{AdminCommand, NodeRole, Notice};
+use sim_node::{AdminCommand, NodeRole, Notice, SwitchCause};
 
 /// The reason why a replica has not synced with its current master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,6 +18,8 @@ pub(super) enum UnsyncedReason {
     /// It executed CLUSTER REPLICATE.
     ReplicateCommand,
     Migrated,
+    /// It followed the master of its master into another shard, but that chain no longer existed.
+    FollowedStaleChain,
     /// It followed a new master of its own accord, usually after a failover.
     FollowedNewMaster,
 }
@@ -30,6 +32,8 @@ pub(super) struct NodeHistory {
     pub(super) unsynced_reason: Option<UnsyncedReason>,
     /// The cause of the role change that the node is about to publish.
     pending_unsynced_reason: Option<UnsyncedReason>,
+    /// True if the role change that the node is about to publish flattens a chain of replicas.
+    is_flattening_chain: bool,
     /// The node that has taken over from this one, while this one still acts as a master.
     pub(super) successor: Option<NodeNo>,
     /// The shards that the node has belonged to, ending with the current one. A shard is named
@@ -103,6 +107,9 @@ impl ClusterHistory {
         cluster.now = until.unwrap_or(cluster.now);
         self.elections.finish(cluster);
         self.members.finish(cluster);
+        if until.is_none() {
+            self.members.check_earlier_restarts(cluster);
+        }
         let is_affected = |shard: NodeNo| {
             nodes.is_empty() || nodes.iter().any(|&node| cluster.node(node).shards.contains(&shard))
         };
@@ -140,6 +147,9 @@ impl DetectorContext {
             IssueTrigger::UnsyncedPromotionAfterDemotion,
             IssueTrigger::UnsyncedPromotionAfterReplicate,
             IssueTrigger::UnsyncedPromotionAfterMigration,
+            IssueTrigger::UnsyncedPromotionAfterStaleChain,
+            IssueTrigger::UnsyncedPromotionWithoutRival,
+            IssueTrigger::RestartAfterFail,
         ] {
             self.retract(trigger, node);
         }
@@ -184,6 +194,13 @@ impl DetectorContext {
             NodeRole::Replica(master) => master,
             NodeRole::Master | NodeRole::Unknown => None,
         }
+    }
+
+    /// Returns true if `node` follows a master that, in its view, has failed and has no slots.
+    pub(super) fn follows_failed_empty_master(&self, node: NodeNo) -> bool {
+        let view = self.view.node(node);
+        self.master_of(node)
+            .is_some_and(|master| view.marks_failed(master) && !view.owns_slots(master))
     }
 
     /// Returns true if `node` owns slots in its own view.
@@ -289,6 +306,9 @@ impl DetectorContext {
             Notice::AdminCommandSucceeded(AdminCommand::Replicate) => {
                 history.pending_unsynced_reason = Some(UnsyncedReason::ReplicateCommand);
             }
+            Notice::MasterSwitched(cause) => {
+                history.is_flattening_chain = cause == SwitchCause::SubReplica;
+            }
             Notice::Promoted { old_master, .. } => {
                 if let Some(old) = self.view.named(old_master)
                     && !self.is_replica(old)
@@ -305,15 +325,31 @@ impl DetectorContext {
         }
     }
 
+    /// Returns true if `node` is switching to `new_master` as a sub-replica, although neither it nor
+    /// its current master belongs to that shard.
+    fn follows_stale_chain(&self, node: NodeNo, new_master: NodeNo) -> bool {
+        let Some(old_master) = self.master_of(node).and_then(|id| self.view.named(id)) else {
+            return false;
+        };
+        let new_shard = self.shard(new_master);
+        self.node(node).is_flattening_chain
+            && self.shard(node) != new_shard
+            && self.shard(old_master) != new_shard
+    }
+
     /// Records that `node` has become a replica of `master`.
     fn record_new_master(&mut self, node: NodeNo, master: Option<NodeNo>) {
         let was_master = self.view.node(node).role() == NodeRole::Master;
+        let is_stale_chain = master.is_some_and(|master| self.follows_stale_chain(node, master));
         let history = &mut self.nodes[node.index()];
         history.successor = None;
+        history.is_flattening_chain = false;
 
         // Keep the most specific reason why the node has to sync.
         if history.pending_unsynced_reason.is_some() {
             history.unsynced_reason = history.pending_unsynced_reason.take();
+        } else if is_stale_chain {
+            history.unsynced_reason = Some(UnsyncedReason::FollowedStaleChain);
         } else if was_master {
             history.unsynced_reason = Some(UnsyncedReason::Demoted);
         } else if history.unsynced_reason.is_none() {

@@ -6,7 +6,7 @@ use crate::trigger::IssueTrigger as Trigger;
 use crate::trigger::history::DetectorContext;
 use crate::trigger::quorum::{
     flags_as_failing, has_wrong_master_set, is_down_without_failover, keeps_stale_fail,
-    master_count, serves_with_wrong_quorum,
+    lacks_quorum_of_outdated_set, master_count, serves_with_wrong_quorum,
 };
 use sim_core::{NodeIx, Owners, Span, Time, majority};
 use sim_engine::{Fault, NodeNo, RecordPayload};
@@ -31,6 +31,8 @@ struct MemberState {
     was_promoted: bool,
     was_powered_off: bool,
     has_changed_address: bool,
+    /// True if CLUSTER REPLICATE has taken away the node's last replica.
+    has_lost_replica_to_command: bool,
     former_ids: BTreeSet<NodeIx>,
     /// The time at which the node removed each peer that an administrator wanted forgotten.
     forgotten_at: BTreeMap<NodeIx, Time>,
@@ -191,6 +193,15 @@ impl MemberHistory {
                     cluster.fire_cluster_wide(Trigger::OwnerForgotten);
                 }
             }
+            Notice::AdminCommandSucceeded(AdminCommand::Replicate) => {
+                // The view still has the previous master.
+                if let Some(id) = cluster.master_of(node)
+                    && let Some(master) = cluster.view.named(id)
+                    && replica_count(cluster, id) == 1
+                {
+                    self.nodes[master.index()].has_lost_replica_to_command = true;
+                }
+            }
             Notice::Promoted { .. } => self.on_promotion(cluster, node),
             Notice::ReplicaMigrated { from, .. } => {
                 let reaches_old_master = view.master_link()
@@ -287,6 +298,21 @@ impl MemberHistory {
         }
     }
 
+    /// Checks for a master that has restarted at any time, and has no replica whose full resync would
+    /// show a loss. This is for a promise, which only fails long after the loss.
+    pub(super) fn check_earlier_restarts(&self, cluster: &mut DetectorContext) {
+        for owner in cluster.slot_owners() {
+            let Some(id) = cluster.view.node(owner).id() else { continue };
+            let has_replica =
+                cluster.responsive_nodes().any(|peer| cluster.master_of(peer) == Some(id));
+            let has_restarted_as_master =
+                cluster.node(owner).is_restarted && !self.nodes[owner.index()].was_promoted;
+            if has_restarted_as_master && !has_replica {
+                cluster.fire(Trigger::RestartLosesData, owner);
+            }
+        }
+    }
+
     /// Checks for PFAIL and FAIL flags that are missing or stale at the end of the run.
     fn check_final_failure_flags(&self, cluster: &mut DetectorContext, node: NodeNo) {
         let state = &self.nodes[node.index()];
@@ -298,6 +324,15 @@ impl MemberHistory {
                 Trigger::MissedFailWithoutSlots
             };
             cluster.fire_cluster_wide(trigger);
+
+            let is_reachable =
+                cluster.view.named(failed).is_some_and(|peer| cluster.are_connected(node, peer));
+            if cluster.master_of(node) == Some(failed)
+                && is_reachable
+                && is_in_minority(cluster, failed)
+            {
+                cluster.fire(Trigger::ReplicaMissesFail, node);
+            }
         }
         let view = cluster.view.node(node);
         if state
@@ -344,15 +379,15 @@ impl MemberHistory {
         }
     }
 
-    /// Checks for a replica of a failed, empty master, and for a master that has just restarted.
+    /// Checks for a replica that cannot sync with its master, and for a master that has just restarted.
     fn check_final_role(&self, cluster: &mut DetectorContext, node: NodeNo) {
         // The master may have lost its slots, or gained this replica, after it failed.
-        let view = cluster.view.node(node);
-        if let Some(master) = cluster.master_of(node)
-            && view.marks_failed(master)
-            && !view.owns_slots(master)
-        {
+        if cluster.follows_failed_empty_master(node) {
             cluster.fire(Trigger::EmptyMasterFails, node);
+        }
+        if cluster.view.node(node).sync_failure().is_some_and(|reason| !reason.is_authentication())
+        {
+            cluster.fire(Trigger::RdbUnreadable, node);
         }
 
         let state = &self.nodes[node.index()];
@@ -378,6 +413,13 @@ impl MemberHistory {
         if !has_replica {
             cluster.fire_cluster_wide(Trigger::OrphanedMaster);
         }
+        if self.nodes[owner.index()].has_lost_replica_to_command && replica_count(cluster, id) == 0
+        {
+            cluster.fire(Trigger::LastReplicaReassigned, owner);
+        }
+        if lacks_quorum_of_outdated_set(cluster, owner) {
+            cluster.fire_cluster_wide(Trigger::OutdatedQuorumTooLarge);
+        }
 
         for &forgotten in self.nodes[owner.index()].forgotten_at.keys() {
             let Some(peer) = cluster.view.named(forgotten) else { continue };
@@ -402,8 +444,7 @@ impl MemberHistory {
         }
 
         if is_master && cluster.node(node).is_restarted {
-            cluster.fire(Trigger::MasterRestarts, node);
-            cluster.drop_promotion_triggers(node);
+            on_master_restart(cluster, node);
         }
     }
 
@@ -536,6 +577,41 @@ impl MemberHistory {
             }
         }
     }
+}
+
+/// Examines a node that has restarted as a master.
+fn on_master_restart(cluster: &mut DetectorContext, master: NodeNo) {
+    cluster.fire(Trigger::MasterRestarts, master);
+    let view = cluster.view.node(master);
+    let Some(id) = view.id() else { return };
+
+    // The shard's data is with the successor, so its promotion can still explain a loss.
+    if cluster.is_replaced(master) {
+        let is_claimed = |slot| {
+            let mut peers = cluster.responsive_nodes().filter(|&peer| peer != master);
+            peers.any(|peer| {
+                let peer_view = cluster.view.node(peer);
+                peer_view.slots().owner(slot) == peer_view.id()
+            })
+        };
+        if view.slots().runs().iter().any(|run| run.owner == id && !is_claimed(run.first)) {
+            cluster.fire(Trigger::RestartWithoutSuccessor, master);
+        }
+        return;
+    }
+
+    cluster.drop_promotion_triggers(master);
+    let is_marked_failed = cluster.responsive_nodes().any(|peer| {
+        cluster.master_of(peer) == Some(id) && cluster.view.node(peer).marks_failed(id)
+    });
+    if is_marked_failed {
+        cluster.fire(Trigger::RestartAfterFail, master);
+    }
+}
+
+/// Returns the number of nodes that follow `master`, including those that are down.
+fn replica_count(cluster: &DetectorContext, master: NodeIx) -> usize {
+    cluster.all_nodes().filter(|&node| cluster.master_of(node) == Some(master)).count()
 }
 
 /// Returns true if `master` has slots, and is cut off from a majority of the masters that have any.

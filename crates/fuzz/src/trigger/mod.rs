@@ -78,6 +78,11 @@ pub(crate) enum IssueTrigger {
     PausedMasterDemoted,
     /// A manual failover completes while the replication link is down.
     FailoverWithoutLink,
+    /// A manual failover times out, and the master did not list the replica as its own when the
+    /// replica accepted the command.
+    FailoverRequestIgnored,
+    /// A manual failover completes although the master has restarted since it paused writes.
+    PauseLostInRestart,
     /// A replica that has not synced since it started is promoted.
     #[serde(rename = "promoted-since-start")]
     UnsyncedPromotionAfterStart,
@@ -90,6 +95,14 @@ pub(crate) enum IssueTrigger {
     /// A replica is promoted after replica migration, before it has synced with the new master.
     #[serde(rename = "promoted-since-migration")]
     UnsyncedPromotionAfterMigration,
+    /// A replica is promoted before its first sync in a shard that it has joined as a sub-replica,
+    /// although its previous master did not belong to that shard.
+    #[serde(rename = "promoted-since-stale-chain")]
+    UnsyncedPromotionAfterStaleChain,
+    /// A former master is promoted before it has synced with its successor, and no synced replica
+    /// could have competed.
+    #[serde(rename = "promoted-unsynced-without-rival")]
+    UnsyncedPromotionWithoutRival,
     /// A former master that has not synced with its successor finds its data too old.
     DemotedDataTooOld,
     /// A replica that has not synced with its current master finds its data too old.
@@ -162,8 +175,14 @@ pub(crate) enum IssueTrigger {
     FollowsReplica,
     /// A replica follows a failed master that has no slots.
     EmptyMasterFails,
+    /// A replica still follows a failed master that has no slots, and finds its data too old.
+    EmptyShardDataTooOld,
     /// A master with slots has no running replica.
     OrphanedMaster,
+    /// A master with slots still has no replica after CLUSTER REPLICATE has taken away its last one.
+    LastReplicaReassigned,
+    /// A replica is still unable to load the RDB format of its master.
+    RdbUnreadable,
     /// A replica migrates away from a master that is dead or unreachable.
     #[serde(rename = "leaves-dead-master")]
     ReplicaLeavesDeadMaster,
@@ -171,7 +190,12 @@ pub(crate) enum IssueTrigger {
     #[serde(rename = "syncs-from-stranger")]
     SyncsFromWrongNode,
     /// A master has just restarted, or a replica does a full resync because its master restarted.
+    /// For a promise, an earlier restart of a master without replicas also counts.
     RestartLosesData,
+    /// A master restarts after a replica has marked it as FAIL, but before any replica is elected.
+    RestartAfterFail,
+    /// A replaced master restarts with its old slots while no running master has taken them over.
+    RestartWithoutSuccessor,
     /// A node restarts as a master.
     MasterRestarts,
     /// A node restarts with older slots, an older epoch or a peer that it had forgotten.
@@ -199,6 +223,8 @@ pub(crate) enum IssueTrigger {
     HealthyNodeMarkedFail,
     /// A node computes a majority from an outdated set of masters during or just after a partition.
     OutdatedMasterSet,
+    /// A master reaches a majority of the masters, but not of the outdated set that it still counts.
+    OutdatedQuorumTooLarge,
     /// A master is cut off from too many masters to serve, but from too few to be marked as FAIL.
     PartialPartition,
     /// A node keeps a FAIL flag on a master that it is cut off from, after its peers have cleared
@@ -220,6 +246,9 @@ pub(crate) enum IssueTrigger {
     MissedFailWithoutSlots,
     /// A replica clears the FAIL flag of its master, which is cut off from a majority of masters.
     ReplicaClearsFail,
+    /// A replica has missed the FAIL message about its master, which it can still reach although a
+    /// majority of masters cannot.
+    ReplicaMissesFail,
     /// A master takes a slot that it is importing, without a command, from a node that still claims it.
     StaleImportCompletes,
     /// A node adds the ID that it had before a reset as a peer, at its own address.

@@ -83,6 +83,16 @@ pub(super) fn serves_with_wrong_quorum(cluster: &DetectorContext, node: NodeNo) 
         && has_wrong_master_set(cluster, node)
 }
 
+/// Returns true if `node` reaches a majority of the masters, but a partition has left it counting
+/// so many others that it has no quorum.
+pub(super) fn lacks_quorum_of_outdated_set(cluster: &DetectorContext, node: NodeNo) -> bool {
+    let owners = cluster.slot_owners();
+    let reachable = owners.iter().filter(|&&owner| cluster.are_connected(node, owner)).count();
+    reachable >= majority(owners.len())
+        && reachable < majority(counted_masters(cluster, node).len())
+        && has_wrong_master_set(cluster, node)
+}
+
 /// Returns true if `node` is cut off from a master, and counts different masters than that master.
 pub(super) fn has_wrong_master_set(cluster: &DetectorContext, node: NodeNo) -> bool {
     let counted = counted_masters(cluster, node);
