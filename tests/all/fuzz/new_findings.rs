@@ -314,3 +314,56 @@ fn a_manual_failover_is_not_blamed_for_the_restart_before_it() {
     };
     case.assert_holds();
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_refuted_finding_is_new_in_every_form_of_the_report() {
+    // The catalogue has no variant for this violation, and the clock plays no part in it.
+    let case = Case {
+        cluster: "masters = 3, replicas-per-master = 1, version = 'valkey-9.1'",
+        settings: "config.cluster-allow-replica-migration = false\n\
+                   config.repl-diskless-sync-delay = 0\nnode = [{ port = 7006 }]",
+        steps: &[
+            "clock 7004 +1s",
+            "kill 7000",
+            "wait 6s",
+            "start 7006",
+            "on 7006 cluster meet 127.0.0.1 7001",
+            "wait 4s",
+            "on 7006 cluster replicate {7003.id}",
+            "wait 4s",
+            "kill 7003",
+            "wait 6s",
+            "start 7000",
+            "wait 60s",
+        ],
+        invariant: "convergence",
+        ..BASE
+    };
+    let fuzz = |form| case.sim(&format!("fuzz a.toml --seeds 0..0 --fail-on promises {form}"));
+    let refutation = "It has the trigger of `clock-jumps`, but recurs with that fix.";
+    for form in ["", "--full", "--out campaign"] {
+        fuzz(form).assert(1, &[refutation, "1 finding: 1 new, 0 known"]).assert_lacks("Resembles");
+    }
+    fuzz("--format json").assert(1, &[r#""new":true"#, r#""new":1"#, r#""known":[]"#]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_wrong_reply_is_attributed_like_the_harm_that_it_shows() {
+    let fuzz = |faults: &str| {
+        let text = format!(
+            "cluster = {{ masters = 3, formed = true }}\nconfig.cluster-node-timeout = 3000\n\
+             script.strict = false\nscript.steps = ['set foo bar', {faults}, 'wait 20s', \
+             'redis-cli -c -p 7000 get foo', 'expect output contains bar']"
+        );
+        let project = Project::with(&[("a.toml", &text)]);
+        unwrapped(project.sim("fuzz a.toml --seeds 0..0 --fail-on promises"))
+    };
+    let restart = "'segfault 7002 for 1s'";
+    let cause = "`quick-restart-loses-data`";
+    fuzz(restart).assert(1, &[cause, "0 new"]);
+
+    // Here the read fails because the cluster is down. The restart is in another shard.
+    fuzz("'segfault 7001 for 1s', 'wait 5s', 'kill 7002'").assert(1, &[]).assert_lacks(cause);
+}

@@ -11,7 +11,7 @@ use crate::trial::change::{
 };
 use crate::trial::experiment::{Experiment, PairedFailures, SEEDS_MAX};
 use crate::trial::find_first::find_first;
-use crate::trial::signature::{Signature, property};
+use crate::trial::signature::{Signature, property, property_in_run};
 use crate::trial::{self, LoggedTrial};
 use sim_core::SharedSort;
 use sim_engine::Invariant;
@@ -109,14 +109,15 @@ impl<'a> FailingRun<'a> {
             return None;
         }
         let nearby = FailureClass::of_run(&plan, target, &result.report, &log).triggers;
-        let suspects = KnownIssue::suspects(&plan, target, &nearby);
+        let property = property_in_run(&plan, target, &result.report);
+        let suspects = KnownIssue::suspects(&plan, target, property, &nearby);
 
         let until = target.find_in(&result.report).map(|violation| violation.at);
         let in_any_shard = &[];
         let anywhere = log.triggers(plan.nodes.len(), until, in_any_shard);
-        let mut other_shard_suspects = KnownIssue::suspects(&plan, target, &anywhere);
+        let mut other_shard_suspects = KnownIssue::suspects(&plan, target, property, &anywhere);
         other_shard_suspects.retain(|issue| !suspects.contains(issue));
-        let partial_matches = KnownIssue::partial_matches(&plan, target, &anywhere);
+        let partial_matches = KnownIssue::partial_matches(&plan, target, property, &anywhere);
 
         let experiment = Experiment::new(plan, target);
         Some(FailingRun { experiment, suspects, other_shard_suspects, partial_matches })
@@ -326,6 +327,23 @@ mod tests {
 
     #[test]
     #[ignore = "slow"]
+    fn only_a_suspect_whose_fix_does_not_help_is_refuted() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let text = std::fs::read(root.join("scenarios/found/takeover_is_undone.toml")).unwrap();
+        let plan = sim_scenario::load("a.toml", &text, &[]).unwrap();
+        let target = trial::first_failure(&plan).unwrap();
+        let mut run = FailingRun::find(&plan, &target).unwrap();
+
+        let cause = KnownIssue::from_key("replica-loads-master-epoch").unwrap();
+        let unrelated = KnownIssue::from_key("clock-jumps").unwrap();
+        run.suspects = vec![unrelated, cause];
+        assert_eq!(run.closest_unrefuted_suspect(|_| true), Some(cause));
+        run.suspects = vec![unrelated];
+        assert_eq!(run.closest_unrefuted_suspect(|_| true), None);
+    }
+
+    #[test]
+    #[ignore = "slow"]
     fn a_fix_names_a_violation_that_its_entry_does_not_describe() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let text = std::fs::read(root.join("scenarios/found/takeover_is_undone.toml")).unwrap();
@@ -336,7 +354,12 @@ mod tests {
 
         // Without its trigger, the entry would match only by its invariants.
         let suspects = std::mem::take(&mut run.suspects);
-        run.partial_matches = KnownIssue::partial_matches(&plan, &target, &Triggers::default());
+        run.partial_matches = KnownIssue::partial_matches(
+            &plan,
+            &target,
+            property(&plan, &target),
+            &Triggers::default(),
+        );
         assert!(run.partial_matches.contains(&suspects[0]));
         assert_eq!(run.confirmed_partial_match().unwrap().cause, listed);
 

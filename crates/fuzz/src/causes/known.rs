@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use crate::causes::catalogue::{CauseVariant, RootCause, RootCauseKind};
 use crate::trial::change::{RuleChange, with_changes};
-use crate::trial::signature::{Signature, property};
+use crate::trial::signature::Signature;
 use crate::trigger::Triggers;
 use sim_core::{SharedSort, Version};
 use sim_engine::Invariant;
@@ -94,16 +94,16 @@ impl KnownIssue {
         ALL.iter().filter_map(|issue| issue.fix)
     }
 
-    /// Returns the weaknesses that may have caused `signature` in a run of `plan` in which
-    /// `triggers` occurred, in priority order.
+    /// Returns the weaknesses that may have caused `signature`, which belongs to `property`, in a run
+    /// of `plan` in which `triggers` occurred. They are in priority order.
     ///
     /// A weakness that the release has fixed is left out, so that a regression counts as new.
     pub(crate) fn suspects(
         plan: &Plan,
         signature: &Signature,
+        property: Option<Invariant>,
         triggers: &Triggers,
     ) -> Vec<&'static KnownIssue> {
-        let property = property(plan, signature);
         let is_suspect = |issue: &&KnownIssue| {
             !issue.triggers.is_disjoint(triggers)
                 && issue.can_cause(signature, property)
@@ -117,9 +117,9 @@ impl KnownIssue {
     pub(crate) fn partial_matches(
         plan: &Plan,
         signature: &Signature,
+        property: Option<Invariant>,
         triggers: &Triggers,
     ) -> Vec<&'static KnownIssue> {
-        let property = property(plan, signature);
         let is_triggered = |issue: &KnownIssue| !issue.triggers.is_disjoint(triggers);
         // A timing rule can only make a violation rarer.
         let is_testable =

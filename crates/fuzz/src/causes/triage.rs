@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::causes::failing_cases::FailingCases;
 use crate::causes::known::KnownIssue;
 use crate::faults::kind::FaultKindSet;
-use crate::trial::signature::{Signature, property};
+use crate::trial::signature::{Signature, property_in_run};
 use crate::trigger::{EventLog, Triggers};
 use sim_core::Seed;
 use sim_engine::{Invariant, Report};
@@ -32,7 +32,7 @@ impl FailureClass {
         log: &EventLog,
     ) -> FailureClass {
         let violation = signature.find_in(report);
-        let property = property(plan, signature);
+        let property = property_in_run(plan, signature, report);
 
         // Look for triggers in the shards of the nodes that the violation names. If those nodes
         // merely observe the problem, it may be in any shard, which an empty list stands for.
@@ -46,7 +46,7 @@ impl FailureClass {
         let mut triggers = log.triggers(plan.nodes.len(), until, nodes);
 
         // Keep only the triggers of weaknesses that can cause this violation.
-        let suspects = KnownIssue::suspects(plan, signature, &triggers);
+        let suspects = KnownIssue::suspects(plan, signature, property, &triggers);
         triggers
             .retain(|trigger| suspects.iter().any(|suspect| suspect.triggers.contains(trigger)));
 

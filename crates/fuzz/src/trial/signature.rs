@@ -8,9 +8,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::trial::legacy;
 use sim_engine::{Counter, Invariant, Report, Violation, ViolationKind};
+use sim_node::clients::command;
 use sim_scenario::condition::Condition;
-use sim_scenario::plan::Plan;
-use sim_scenario::step::Step;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::{Command, Step};
 
 const CRASH_PREFIX: &str = "the server crashed: ";
 
@@ -177,7 +178,14 @@ impl<'de> Deserialize<'de> for Signature {
 /// Returns the end-to-end property that a violation or a user's promise in `plan` concerns.
 pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> {
     let Some(promise) = signature.promise() else { return signature.property() };
-    match &plan.steps.iter().find(|step| step.text == promise)?.step {
+
+    // The same `expect output` can follow a setup command, and later a query.
+    let index = plan.steps.iter().rposition(|step| step.text == promise)?;
+    match &plan.steps[index].step {
+        Step::ExpectReply(query) => reply_property(&Vec::from_iter(query.command_at(0))),
+        Step::Expect(condition) if condition.reads_output() => {
+            reply_property(&last_command(&plan.steps[..index])?)
+        }
         Step::ExpectWorkload(_, assertion) => match assertion.counter {
             Counter::Kept
             | Counter::Lost
@@ -200,6 +208,52 @@ pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> 
         },
         _ => None,
     }
+}
+
+/// Like [`property`], but for a violation in the run that `report` describes. A read fails if its key
+/// is lost, but also if nobody serves the key.
+pub(crate) fn property_in_run(
+    plan: &Plan,
+    signature: &Signature,
+    report: &Report,
+) -> Option<Invariant> {
+    let property = property(plan, signature);
+    let is_reply = |planned: &PlannedStep| {
+        let checks_reply = matches!(planned.step, Step::ExpectReply(_))
+            || planned.step.condition().is_some_and(Condition::reads_output);
+        checks_reply && signature.promise() == Some(&planned.text)
+    };
+    if property.is_some() && report.harm().is_down && plan.steps.iter().any(is_reply) {
+        return Some(Invariant::Availability);
+    }
+    property
+}
+
+/// Returns the Redis command whose reply ends the output of `steps`.
+fn last_command(steps: &[PlannedStep]) -> Option<Vec<String>> {
+    let latest = steps.iter().rfind(|planned| matches!(planned.step, Step::Command(_)))?;
+    let Step::Command(Command::RedisCli(cli)) = &latest.step else { return None };
+    if cli.is_session() {
+        return Some(cli.stdin.last()?.text.split_whitespace().map(str::to_owned).collect());
+    }
+    Some(cli.command().to_vec())
+}
+
+/// Returns the property that a check of the reply to a command concerns.
+fn reply_property(words: &[String]) -> Option<Invariant> {
+    let args = Vec::from_iter(words.iter().map(|word| word.to_ascii_lowercase().into_bytes()));
+    if args == [&b"cluster"[..], b"info"] {
+        return Some(Invariant::Availability);
+    }
+    if args == [b"dbsize"] {
+        return Some(Invariant::Durability);
+    }
+
+    let has_key = command::spec_of(&args)?.keys.first != 0;
+    if !has_key {
+        return None;
+    }
+    Some(if command::is_query(&args) { Invariant::Durability } else { Invariant::Availability })
 }
 
 #[cfg(test)]
@@ -234,6 +288,30 @@ mod tests {
         let stored = toml::Value::try_from(&promise).unwrap();
         assert_eq!(stored.as_str(), Some("promise: expect on 7000 get a = \"b: c\""));
         assert_eq!(stored.try_into::<Signature>().unwrap(), promise);
+    }
+
+    #[test]
+    fn a_check_of_a_reply_has_the_property_of_its_command() {
+        use Invariant::{Availability, Durability};
+
+        let output = "expect output contains 'x'";
+        for (steps, expected) in [
+            (&["redis-cli -c -p 7000 get foo", output][..], Some(Durability)),
+            (&["redis-cli -c -p 7000", "> set foo x", "> GET foo", output], Some(Durability)),
+            (&["set foo x", output, "get foo", output], Some(Durability)),
+            (&["expect get foo = x"], Some(Durability)),
+            (&["expect on 7000 dbsize = 1"], Some(Durability)),
+            (&["expect set foo x = OK"], Some(Availability)),
+            (&["redis-cli -p 7000 cluster info", output], Some(Availability)),
+            (&["get foo", "redis-cli -p 7000 config get save", output], None),
+            (&["get foo", "cat 7000/redis.log", output], None),
+        ] {
+            let text =
+                format!("cluster = {{ masters = 3, formed = true }}\nscript.steps = {steps:?}");
+            let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap();
+            let promise = Signature::of_promise(steps.last().unwrap());
+            assert_eq!(property(&plan, &promise), expected, "{steps:?}");
+        }
     }
 
     #[test]
