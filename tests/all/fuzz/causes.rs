@@ -104,7 +104,6 @@ const CAUSES: &[(&str, &str)] = &[
     ("replaced_master_restarts_after_force", "forced-failover"),
     ("replica_misses_the_failure_of_its_master", "replica-misses-fail"),
     ("replicate_names_a_replaced_master", "empty-master-not-replaced"),
-    ("restart_after_a_lost_election", "restart-after-failed-election"),
     ("restarted_master_is_cut_off", "replaced-master-restarts"),
     ("restarted_replica_is_too_old", "unsynced-replica-never-takes-over"),
     ("rival_in_a_planned_failover", "winner-votes-for-rival"),

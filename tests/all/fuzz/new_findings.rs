@@ -367,3 +367,28 @@ fn a_wrong_reply_is_attributed_like_the_harm_that_it_shows() {
     // Here the read fails because the cluster is down. The restart is in another shard.
     fuzz("'segfault 7001 for 1s', 'wait 5s', 'kill 7002'").assert(1, &[]).assert_lacks(cause);
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_restart_after_a_lost_election_is_known_although_its_fix_does_not_help() {
+    // The replicas of 7004 cannot win an election without 7002, so it returns empty.
+    let case = Case {
+        seed: 4283,
+        timeout_ms: 1_000,
+        cluster: "masters = 3, replicas-per-master = 2, version = 'redis-8.10'",
+        settings: WRITERS,
+        steps: &[
+            "after 1s redis-cli -p 7007 cluster failover",
+            "after 2s redis-cli -p 7004 cluster failover",
+            "after 3s power-off 7004 for 3s",
+            "after 5s kill 7002 for 4s",
+            "after 6s cut 7004 -> 7001",
+            "wait 9s",
+            "stop workload writers",
+            "wait 10s",
+        ],
+        invariant: "durability",
+    };
+    case.sim("fuzz a.toml --seeds 0..0 --fail-on promises")
+        .assert(1, &["Resembles `quick-restart-loses-data`", "0 new"]);
+}
