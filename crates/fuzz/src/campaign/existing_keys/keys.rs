@@ -124,7 +124,8 @@ mod tests {
     #[test]
     fn a_slot_has_only_the_keys_that_migrate_names() {
         let migrate = "on 7002 migrate 127.0.0.1 7000 '' 0 5000 keys foo";
-        let moved = |steps| Vec::from_iter(keys(steps, &["foo"]).into_iter().filter(|key| key.1));
+        let moved =
+            |steps: &[&str]| Vec::from_iter(keys(steps, &["foo"]).into_iter().filter(|key| key.1));
         assert_eq!(moved(&[migrate]), [("foo".to_owned(), true)]);
         assert_eq!(moved(&["lpush foo a", migrate]), []);
     }
