@@ -81,6 +81,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("lost_slot_comes_back", "replica-keeps-lost-keys"),
     ("manual_failover_is_never_heard", "stale-replica-offsets"),
     ("master_ignores_a_failover", "failover-request-ignored"),
+    ("master_is_cut_off_from_a_successor", "master-misses-a-failover"),
     ("master_is_upgraded_first", "master-upgraded-before-replica"),
     ("master_moves_behind_a_cut", "replica-keeps-old-address"),
     ("master_restarts_during_its_pause", "pause-lost-in-restart"),

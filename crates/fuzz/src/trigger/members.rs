@@ -6,7 +6,7 @@ use crate::trigger::IssueTrigger as Trigger;
 use crate::trigger::history::DetectorContext;
 use crate::trigger::quorum::{
     flags_as_failing, has_wrong_master_set, is_down_without_failover, keeps_stale_fail,
-    lacks_quorum_of_outdated_set, master_count, serves_with_wrong_quorum,
+    lacks_quorum_of_outdated_set, master_count, misses_successor, serves_with_wrong_quorum,
 };
 use sim_core::{NodeIx, Owners, Span, Time, majority};
 use sim_engine::{Fault, NodeNo, RecordPayload};
@@ -349,6 +349,9 @@ impl MemberHistory {
         }
         if is_down_without_failover(cluster, node) {
             cluster.fire(Trigger::PartialPartition, node);
+        }
+        if misses_successor(cluster, node) {
+            cluster.fire(Trigger::SuccessorUnreachable, node);
         }
         if keeps_stale_fail(cluster, node) {
             cluster.fire(Trigger::FailNotCleared, node);

@@ -227,6 +227,8 @@ pub(crate) enum IssueTrigger {
     OutdatedQuorumTooLarge,
     /// A master is cut off from too many masters to serve, but from too few to be marked as FAIL.
     PartialPartition,
+    /// A master stays down because it is cut off from the successor of a master that it has marked as FAIL.
+    SuccessorUnreachable,
     /// A node keeps a FAIL flag on a master that it is cut off from, after its peers have cleared
     /// theirs.
     FailNotCleared,

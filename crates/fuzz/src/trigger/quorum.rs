@@ -42,6 +42,25 @@ pub(super) fn is_down_without_failover(cluster: &DetectorContext, node: NodeNo) 
     reachable < quorum && reporters < quorum
 }
 
+/// Returns true if `node` is a master that is down because it assigns slots to a failed master, and
+/// is cut off from their new owner.
+pub(super) fn misses_successor(cluster: &DetectorContext, node: NodeNo) -> bool {
+    let view = cluster.view.node(node);
+    if view.state_ok() || !cluster.claims_slots(node) {
+        return false;
+    }
+
+    let mut failed_runs = view.slots().runs().iter().filter(|run| view.marks_failed(run.owner));
+    failed_runs.any(|run| {
+        cluster.slot_owners().into_iter().any(|owner| {
+            let owner_view = cluster.view.node(owner);
+            let is_successor = owner_view.id() != Some(run.owner)
+                && owner_view.slots().owner(run.first) == owner_view.id();
+            is_successor && cluster.are_cut(node, owner)
+        })
+    })
+}
+
 /// Returns true if `observer` flags `subject` as PFAIL or FAIL.
 pub(super) fn flags_as_failing(
     cluster: &DetectorContext,
