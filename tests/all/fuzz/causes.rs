@@ -121,6 +121,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("vote_from_before_a_restart", "late-vote-counted"),
     ("vote_is_sent_unsaved", "new: unknown"),
     ("voter_misses_a_failure", "voter-misses-fail"),
+    ("winner_is_forgotten", "election-winner-forgotten"),
     ("winner_restarts_and_votes", "winner-votes-for-rival"),
     ("wiped_master_rejoins", "newcomer-undercounts-masters"),
     ("wiped_node_in_a_partial_partition", "partial-partition"),

@@ -402,7 +402,7 @@ impl MemberHistory {
     }
 
     /// Records a trigger if the master `owner`, whose ID is `id`, ends up without a reachable
-    /// replica, or has forgotten a dead master that still owns slots.
+    /// replica, or has forgotten a master that still owns slots.
     fn check_final_owner(
         &self,
         cluster: &mut DetectorContext,
@@ -426,8 +426,13 @@ impl MemberHistory {
 
         for &forgotten in self.nodes[owner.index()].forgotten_at.keys() {
             let Some(peer) = cluster.view.named(forgotten) else { continue };
-            if owners.contains(&peer) && !cluster.is_up(peer) {
+            if !owners.contains(&peer) {
+                continue;
+            }
+            if !cluster.is_up(peer) {
                 cluster.fire(Trigger::DeadOwnerForgotten, peer);
+            } else if self.nodes[peer.index()].was_promoted {
+                cluster.fire(Trigger::WinnerForgotten, peer);
             }
         }
     }

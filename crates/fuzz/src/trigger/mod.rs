@@ -243,6 +243,8 @@ pub(crate) enum IssueTrigger {
     OneSidedMembership,
     /// A running master has forgotten a master that is down and has not been replaced.
     DeadOwnerForgotten,
+    /// A running master has forgotten a running master that has taken over slots.
+    WinnerForgotten,
     /// A node has not marked a node without slots as FAIL, after missing the broadcast or losing the flag in
     /// a restart.
     MissedFailWithoutSlots,
