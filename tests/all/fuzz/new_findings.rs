@@ -97,6 +97,15 @@ fn a_new_node_need_not_serve_without_a_master_that_it_has_never_reached() {
 
 #[test]
 #[ignore = "slow"]
+fn a_node_that_drops_an_owner_behind_a_cut_link_is_known() {
+    let steps = &["cut 7000 <-> 7005", "redis-cli -p 7005 cluster failover", "wait 60s"];
+    let case = Case { steps, invariant: "cluster-state-recovers", ..BASE };
+    case.assert_violated();
+    case.assert_cause("demotion-unassigns-slots");
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_time_for_a_failover_counts_from_the_copy() {
     let late_copy = Case {
         seed: 4912,
@@ -313,4 +322,82 @@ fn a_manual_failover_is_not_blamed_for_the_restart_before_it() {
         ..BASE
     };
     case.assert_holds();
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_refuted_finding_is_new_in_every_form_of_the_report() {
+    // The catalogue has no variant for this violation, and the clock plays no part in it.
+    let case = Case {
+        cluster: "masters = 3, replicas-per-master = 1, version = 'valkey-9.1'",
+        settings: "config.cluster-allow-replica-migration = false\n\
+                   config.repl-diskless-sync-delay = 0\nnode = [{ port = 7006 }]",
+        steps: &[
+            "clock 7004 +1s",
+            "kill 7000",
+            "wait 6s",
+            "start 7006",
+            "on 7006 cluster meet 127.0.0.1 7001",
+            "wait 4s",
+            "on 7006 cluster replicate {7003.id}",
+            "wait 4s",
+            "kill 7003",
+            "wait 6s",
+            "start 7000",
+            "wait 60s",
+        ],
+        invariant: "convergence",
+        ..BASE
+    };
+    let fuzz = |form| case.sim(&format!("fuzz a.toml --seeds 0..0 --fail-on promises {form}"));
+    let refutation = "It has the trigger of `clock-jumps`, but recurs with that fix.";
+    for form in ["", "--full", "--out campaign"] {
+        fuzz(form).assert(1, &[refutation, "1 finding: 1 new, 0 known"]).assert_lacks("Resembles");
+    }
+    fuzz("--format json").assert(1, &[r#""new":true"#, r#""new":1"#, r#""known":[]"#]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_wrong_reply_is_attributed_like_the_harm_that_it_shows() {
+    let fuzz = |faults: &str| {
+        let text = format!(
+            "cluster = {{ masters = 3, formed = true }}\nconfig.cluster-node-timeout = 3000\n\
+             script.strict = false\nscript.steps = ['set foo bar', {faults}, 'wait 20s', \
+             'redis-cli -c -p 7000 get foo', 'expect output contains bar']"
+        );
+        let project = Project::with(&[("a.toml", &text)]);
+        unwrapped(project.sim("fuzz a.toml --seeds 0..0 --fail-on promises"))
+    };
+    let restart = "'segfault 7002 for 1s'";
+    let cause = "`quick-restart-loses-data`";
+    fuzz(restart).assert(1, &[cause, "0 new"]);
+
+    // Here the read fails because the cluster is down. The restart is in another shard.
+    fuzz("'segfault 7001 for 1s', 'wait 5s', 'kill 7002'").assert(1, &[]).assert_lacks(cause);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_restart_after_a_lost_election_is_known_although_its_fix_does_not_help() {
+    // The replicas of 7004 cannot win an election without 7002, so it returns empty.
+    let case = Case {
+        seed: 4283,
+        timeout_ms: 1_000,
+        cluster: "masters = 3, replicas-per-master = 2, version = 'redis-8.10'",
+        settings: WRITERS,
+        steps: &[
+            "after 1s redis-cli -p 7007 cluster failover",
+            "after 2s redis-cli -p 7004 cluster failover",
+            "after 3s power-off 7004 for 3s",
+            "after 5s kill 7002 for 4s",
+            "after 6s cut 7004 -> 7001",
+            "wait 9s",
+            "stop workload writers",
+            "wait 10s",
+        ],
+        invariant: "durability",
+    };
+    case.sim("fuzz a.toml --seeds 0..0 --fail-on promises")
+        .assert(1, &["Resembles `quick-restart-loses-data`", "0 new"]);
 }

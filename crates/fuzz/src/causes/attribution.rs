@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::causes::injected::InjectedBugs;
+use crate::causes::bounds::retain_within_bounds;
+use crate::causes::injected::{InjectedBugs, Insight};
 use crate::causes::known::{KnownIssue, known_fix_reverts, with_fixes};
 use crate::causes::triage::FailureClass;
 use crate::causes::{FixEffect, ViolationCause};
@@ -11,7 +12,7 @@ use crate::trial::change::{
 };
 use crate::trial::experiment::{Experiment, PairedFailures, SEEDS_MAX};
 use crate::trial::find_first::find_first;
-use crate::trial::signature::{Signature, property};
+use crate::trial::signature::{Signature, property, property_in_run};
 use crate::trial::{self, LoggedTrial};
 use sim_core::SharedSort;
 use sim_engine::Invariant;
@@ -61,16 +62,22 @@ pub(super) struct ConfirmedCause {
 
 /// Names a violation, and runs only the experiments that decide whether it is new.
 pub(crate) fn classify(plan: &Plan, target: &Signature) -> ViolationCause {
+    classify_with(plan, target, Insight::KnowsBugs)
+}
+
+/// Like [`classify`], but only considers the planted bugs that `insight` reveals.
+pub(crate) fn classify_with(plan: &Plan, target: &Signature, insight: Insight) -> ViolationCause {
     let Some(run) = FailingRun::find(plan, target) else { return ViolationCause::Unknown };
-    match run.defect_role() {
+    match run.defect_role(insight) {
         DefectRole::Required(confirmed) => return confirmed.cause,
         DefectRole::Undecided => return ViolationCause::Unknown,
         DefectRole::NotRequired => {}
     }
-    if let Some(issue) = run.closest_suspect(|_| true) {
+    if let Some(issue) = run.closest_unrefuted_suspect(|_| true) {
         return ViolationCause::KnownIssue(issue);
     }
-    run.confirmed_issue().map_or(ViolationCause::Unknown, |confirmed| confirmed.cause)
+    let confirmed = run.confirmed_suspect().or_else(|| run.confirmed_without_suspect());
+    confirmed.map_or(ViolationCause::Unknown, |confirmed| confirmed.cause)
 }
 
 /// The part that a test case's planted bugs have in its violation.
@@ -108,26 +115,32 @@ impl<'a> FailingRun<'a> {
             return None;
         }
         let nearby = FailureClass::of_run(&plan, target, &result.report, &log).triggers;
-        let suspects = KnownIssue::suspects(&plan, target, &nearby);
+        let property = property_in_run(&plan, target, &result.report);
+        let mut suspects = KnownIssue::suspects(&plan, target, property, &nearby);
 
         let until = target.find_in(&result.report).map(|violation| violation.at);
         let in_any_shard = &[];
         let anywhere = log.triggers(plan.nodes.len(), until, in_any_shard);
-        let mut other_shard_suspects = KnownIssue::suspects(&plan, target, &anywhere);
+        let mut other_shard_suspects = KnownIssue::suspects(&plan, target, property, &anywhere);
         other_shard_suspects.retain(|issue| !suspects.contains(issue));
-        let partial_matches = KnownIssue::partial_matches(&plan, target, &anywhere);
+        let mut partial_matches = KnownIssue::partial_matches(&plan, target, property, &anywhere);
+        retain_within_bounds(
+            [&mut suspects, &mut other_shard_suspects, &mut partial_matches],
+            &plan,
+            target.find_in(&result.report),
+        );
 
         let experiment = Experiment::new(plan, target);
         Some(FailingRun { experiment, suspects, other_shard_suspects, partial_matches })
     }
 
-    /// Returns the known weakness, or the side effect of their fixes, that an experiment confirms.
-    pub(super) fn confirmed_issue(&self) -> Option<ConfirmedCause> {
-        if !self.suspects.is_empty() {
-            return self
-                .confirm_single_issue(&self.suspects)
-                .or_else(|| self.confirm_combined_issues());
-        }
+    /// Returns the suspects that an experiment confirms.
+    pub(super) fn confirmed_suspect(&self) -> Option<ConfirmedCause> {
+        self.confirm_single_issue(&self.suspects).or_else(|| self.confirm_combined_issues())
+    }
+
+    /// Returns another weakness, or a side effect of the known fixes, that an experiment confirms.
+    pub(super) fn confirmed_without_suspect(&self) -> Option<ConfirmedCause> {
         self.confirm_single_issue(&self.other_shard_suspects)
             .or_else(|| self.confirm_side_effect())
             .or_else(|| self.confirmed_partial_match())
@@ -143,12 +156,33 @@ impl<'a> FailingRun<'a> {
         })
     }
 
-    /// Returns the weakness that the run resembles most. One whose fix ends the violation in this
-    /// run comes first, if `is_credible` accepts the fixed test case.
-    pub(super) fn closest_suspect(
+    /// Returns the weakness that the run resembles most, or `None` if experiments refute them all.
+    /// `is_credible` only selects among the suspects, so it cannot make a finding new or known.
+    pub(super) fn closest_unrefuted_suspect(
         &self,
         is_credible: impl Fn(&Plan) -> bool,
     ) -> Option<&'static KnownIssue> {
+        // No experiment can refute a weakness without a fix, or a violation that hardly recurs.
+        if self.suspects.is_empty()
+            || self.suspects.iter().any(|issue| issue.fix.is_none())
+            || self.experiment.measure_recurrence().is_too_rare()
+        {
+            return self.closest_suspect(is_credible);
+        }
+        self.suspects.iter().copied().find(|issue| !self.is_refuted(issue))
+    }
+
+    /// Returns true if the fix for `issue` leaves the violation in the replay, or with many of the
+    /// fresh seeds.
+    fn is_refuted(&self, issue: &KnownIssue) -> bool {
+        let Experiment { plan, target, .. } = &self.experiment;
+        let Some(fixed) = issue.fix.and_then(|fix| with_change(plan, fix)) else { return false };
+        trial::violates(&fixed, target) || self.experiment.compare(&fixed).leaves_many_failures()
+    }
+
+    /// Returns the weakness that the run resembles most. One whose fix ends the violation in this
+    /// run comes first, if `is_credible` accepts the fixed test case.
+    fn closest_suspect(&self, is_credible: impl Fn(&Plan) -> bool) -> Option<&'static KnownIssue> {
         if let [only] = self.suspects[..] {
             return Some(only);
         }
@@ -173,12 +207,12 @@ impl<'a> FailingRun<'a> {
         Some(TestedChange::of(&self.experiment, &fixed, failures))
     }
 
-    pub(super) fn defect_role(&self) -> DefectRole {
+    pub(super) fn defect_role(&self, insight: Insight) -> DefectRole {
         let Experiment { plan, target, .. } = &self.experiment;
         let experiment = Experiment::with_seeds(plan.clone(), target, DEFECT_SEEDS_MAX);
 
         let mut role = DefectRole::NotRequired;
-        for bugs in InjectedBugs::of(plan).into_iter().flat_map(InjectedBugs::subsets) {
+        for bugs in insight.bugs_in(plan).into_iter().flat_map(InjectedBugs::subsets) {
             let control = bugs.removed_from(plan);
             if trial::violates(&control, target) {
                 continue;
@@ -304,17 +338,39 @@ mod tests {
 
     #[test]
     #[ignore = "slow"]
+    fn only_a_suspect_whose_fix_does_not_help_is_refuted() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let text = std::fs::read(root.join("scenarios/found/takeover_is_undone.toml")).unwrap();
+        let plan = sim_scenario::load("a.toml", &text, &[]).unwrap();
+        let target = trial::first_failure(&plan).unwrap();
+        let mut run = FailingRun::find(&plan, &target).unwrap();
+
+        let cause = KnownIssue::from_key("replica-loads-master-epoch").unwrap();
+        let unrelated = KnownIssue::from_key("clock-jumps").unwrap();
+        run.suspects = vec![unrelated, cause];
+        assert_eq!(run.closest_unrefuted_suspect(|_| true), Some(cause));
+        run.suspects = vec![unrelated];
+        assert_eq!(run.closest_unrefuted_suspect(|_| true), None);
+    }
+
+    #[test]
+    #[ignore = "slow"]
     fn a_fix_names_a_violation_that_its_entry_does_not_describe() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let text = std::fs::read(root.join("scenarios/found/takeover_is_undone.toml")).unwrap();
         let plan = sim_scenario::load("a.toml", &text, &[]).unwrap();
         let target = trial::first_failure(&plan).unwrap();
         let mut run = FailingRun::find(&plan, &target).unwrap();
-        let listed = run.confirmed_issue().unwrap().cause;
+        let listed = run.confirmed_suspect().unwrap().cause;
 
         // Without its trigger, the entry would match only by its invariants.
         let suspects = std::mem::take(&mut run.suspects);
-        run.partial_matches = KnownIssue::partial_matches(&plan, &target, &Triggers::default());
+        run.partial_matches = KnownIssue::partial_matches(
+            &plan,
+            &target,
+            property(&plan, &target),
+            &Triggers::default(),
+        );
         assert!(run.partial_matches.contains(&suspects[0]));
         assert_eq!(run.confirmed_partial_match().unwrap().cause, listed);
 
