@@ -71,8 +71,10 @@ pub use crate::persistence::append_only::WRITE_BACK_AGE;
 pub use crate::process::dataset::DatasetState;
 pub use crate::process::{Boot, Disk, HostProperties, Termination};
 pub use crate::replication::Replication;
+pub use crate::replication::background_writes::WriteRate;
 pub use crate::replication::downstream::Replica;
 pub use crate::replication::history::ReplicationHistory;
+pub use crate::replication::output_buffer::ExceededLimit;
 pub use crate::replication::upstream::{HandshakeStep, MasterLinkState};
 pub use crate::table::peer::Peer;
 pub use crate::table::reports::FailReport;
@@ -350,7 +352,11 @@ impl Node {
         }
         command::cron(self, ctx);
         if self.run_with_period(REPLICATION_CRON_PERIOD) {
+            self.feed_background_writes(ctx);
             self.replication_cron(ctx);
+        } else if self.has_frequent_background_writes() {
+            self.feed_background_writes(ctx);
+            self.enforce_output_limits(ctx);
         }
         if self.in_cluster_mode() && self.run_with_period(CLUSTER_CRON_PERIOD) {
             self.with_bus(ctx, Bus::cluster_cron);

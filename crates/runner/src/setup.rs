@@ -4,12 +4,19 @@ use std::net::SocketAddr;
 
 use sim_core::Seed;
 use sim_engine::{InitialTopology, NodeNo, NodeSetup, Setup, WorkloadDriver};
-use sim_node::Disk;
+use sim_node::{Disk, HostProperties};
 use sim_scenario::plan::{NodePlan, Plan};
 
 /// Returns the world setup for running `plan` with `seed`.
 pub fn of(plan: &Plan, seed: Seed) -> Setup {
-    let nodes = plan.nodes.iter().map(|node| node_setup(plan, node)).collect();
+    let mut nodes: Vec<NodeSetup> = plan.nodes.iter().map(|node| node_setup(plan, node)).collect();
+    for shard in &plan.masters {
+        let dataset = plan.nodes[shard.node.index()].data.dataset(&shard.slots);
+        for member in shard.members() {
+            nodes[member.index()].dataset.clone_from(&dataset);
+        }
+    }
+
     let initial_topology = plan.initial_cluster.map(|planned| InitialTopology {
         masters: plan.masters.clone(),
         absent: plan.absent(),
@@ -38,7 +45,8 @@ fn node_setup(plan: &Plan, node: &NodePlan) -> NodeSetup {
         id: node.id,
         pids: node.pids.clone(),
         disk: Disk { nodes_conf: node.nodes_conf.as_deref().map(Into::into), ..Disk::default() },
-        host: plan.header.host.clone(),
+        dataset: None,
+        host: HostProperties { writes: node.data.write_rate(), ..plan.header.host.clone() },
         clock_offset: node.clock_offset,
     }
 }

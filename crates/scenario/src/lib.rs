@@ -52,8 +52,8 @@ pub use crate::explicit_waits::with_explicit_waits;
 pub use crate::file::lesson::LessonTable;
 pub use crate::file::test::TestTable;
 pub use crate::file::{
-    ClusterTable, Directive, Directives, DiskTable, HostTable, NetworkTable, NodeNames, NodeTable,
-    NodesConfValue, RepeatTable, ScenarioFile, ScriptStep, ScriptTable, SessionTable,
+    ClusterTable, DataTable, Directive, Directives, DiskTable, HostTable, NetworkTable, NodeNames,
+    NodeTable, NodesConfValue, RepeatTable, ScenarioFile, ScriptStep, ScriptTable, SessionTable,
     WorkloadTable,
 };
 pub use crate::files::NodeFile;

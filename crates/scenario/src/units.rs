@@ -340,6 +340,42 @@ pub fn plural(count: usize, what: &str) -> String {
 }
 
 /// Splits `text` into its leading number and its unit.
+/// Parses a number of bytes. The units are those of redis.conf, so `k`, `m` and `g` are powers of
+/// 1000, and `kb`, `mb` and `gb` are powers of 1024, as are Kubernetes's `Ki`, `Mi` and `Gi`.
+pub(crate) fn bytes(text: &str) -> Result<u64, InvalidValue> {
+    const THOUSANDTHS: u64 = 1_000;
+
+    let (number, unit) = split_unit(text);
+    if !is_decimal(number) {
+        return invalid_with_hint(
+            "not a number of bytes",
+            "write a number and a unit, such as `20gb`",
+        );
+    }
+    let unit = unit.trim_start();
+    let scale: u64 = match unit.to_ascii_lowercase().as_str() {
+        "" | "b" => 1,
+        "k" => 1_000,
+        "kb" | "ki" | "kib" => 1 << 10,
+        "m" => 1_000_000,
+        "mb" | "mi" | "mib" => 1 << 20,
+        "g" => 1_000_000_000,
+        "gb" | "gi" | "gib" => 1 << 30,
+        _ => return invalid_with_hint(format!("unknown unit `{unit}`"), "use one of: kb, mb, gb"),
+    };
+
+    let bytes = scaled(number, THOUSANDTHS).ok().and_then(|amount| amount.checked_mul(scale));
+    match bytes {
+        Some(bytes) => Ok(bytes / THOUSANDTHS),
+        None => invalid("too large, or more than three decimals"),
+    }
+}
+
+/// Parses a number of [`bytes`], which may end in `/s`.
+pub(crate) fn bytes_per_second(text: &str) -> Result<u64, InvalidValue> {
+    bytes(text.strip_suffix("/s").unwrap_or(text))
+}
+
 fn split_unit(text: &str) -> (&str, &str) {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     text.split_at(end)

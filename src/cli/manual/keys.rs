@@ -5,7 +5,8 @@ use serde_json::Value;
 use crate::cli::markdown::PageBlock;
 
 /// The page of each table that `docs/scenario.md` does not describe.
-const PAGES: [(&[&str], &str); 5] = [
+const PAGES: [(&[&str], &str); 6] = [
+    (&["data"], "data"),
     (&["script"], "steps"),
     (&["test"], "snapshots"),
     (&["lesson"], "lesson-format"),

@@ -78,6 +78,7 @@ const PARTS: [(&str, &[Page]); 11] = [
             "conditions",
             "runbooks",
             "workloads",
+            "data",
             "guides/resharding",
             "guides/large-cluster",
             "tables/environment",

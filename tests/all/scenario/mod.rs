@@ -4,6 +4,7 @@ mod addressing;
 pub mod assertions;
 pub mod auto_wait;
 mod containers;
+mod data;
 mod directives;
 mod docker;
 mod errors;

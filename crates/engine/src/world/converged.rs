@@ -35,12 +35,35 @@ impl<P: Program> World<P> {
             self.open_bus_links(node, topology, &members);
         }
 
-        // In a converged cluster, every node knows the replication offsets of its peers.
+        // A snapshot records the replication position, which exists only once there is a replica.
+        let with_data = self.install_datasets(&present_members);
         let offsets = self.attach_replicas(topology, &members);
+        for node in with_data {
+            self.write_snapshot(node);
+        }
+
+        // In a converged cluster, every node knows the replication offsets of its peers.
         for &node in &present_members {
             self.with_program(node, |program, _| program.init_offsets(&offsets));
             self.call_and_execute(node, |program, ctx| program.publish_initial_admission(ctx));
         }
+    }
+
+    /// Moves the data of each node from its setup into its process. Returns the nodes that have any.
+    fn install_datasets(&mut self, nodes: &[NodeNo]) -> Vec<NodeNo> {
+        let mut with_data = Vec::new();
+        for &node in nodes {
+            if let Some(keys) = self.machines[node.index()].setup.dataset.take() {
+                self.with_program(node, |program, _| program.init_keys(keys));
+                with_data.push(node);
+            }
+        }
+        with_data
+    }
+
+    /// Gives a running node with save points a current RDB file, in no time.
+    pub fn write_snapshot(&mut self, node: NodeNo) {
+        self.with_program(node, |program, ctx| program.init_snapshot(ctx));
     }
 
     fn is_listening(&self, node: NodeNo) -> bool {

@@ -3,7 +3,7 @@
 use sim_core::text::FileText;
 use sim_core::{SmallRngStream, Span, Time, Wall};
 use sim_node::{Disk, Termination, WRITE_BACK_AGE};
-use sim_store::keys::Keyspace;
+use sim_store::keys::{Ballast, Keyspace};
 
 /// The distribution of an operation's duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -169,6 +169,13 @@ impl VirtualDisk {
     pub(crate) fn write_keys(&mut self, selected: Option<Keyspace>, unselected: Option<Keyspace>) {
         self.files.keys = selected;
         self.files.unused_file_keys = unselected;
+    }
+
+    /// Sets the ballast of the data files that exist.
+    pub(crate) fn set_ballast(&mut self, ballast: Ballast) {
+        for keys in self.files.keys.iter_mut().chain(&mut self.files.unused_file_keys) {
+            keys.ballast = ballast;
+        }
     }
 
     /// Selects the other data file, because `appendonly` has changed in the config file.

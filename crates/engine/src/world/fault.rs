@@ -267,13 +267,6 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Sets the extra time that a node takes to load a dataset, from its next start on.
-    pub fn set_load_time(&mut self, node: NodeNo, time: Span) {
-        if let Some(machine) = self.machines.get_mut(node.index()) {
-            machine.setup.host.load_time = time;
-        }
-    }
-
     /// Applies a fault.
     ///
     /// # Errors

@@ -46,6 +46,13 @@ pub struct InitialMaster {
     pub replicas: Vec<NodeNo>,
 }
 
+impl InitialMaster {
+    /// Returns the master, followed by its replicas.
+    pub fn members(&self) -> impl Iterator<Item = NodeNo> {
+        std::iter::once(self.node).chain(self.replicas.iter().copied())
+    }
+}
+
 /// Converts a range to a slot set. The range can be out of bounds if there are more masters than
 /// slots, in which case the set is empty.
 fn slots(range: RangeInclusive<i32>) -> SlotSet {
@@ -93,9 +100,7 @@ impl InitialTopology {
 
     /// Returns all masters and replicas.
     pub(crate) fn members(&self) -> impl Iterator<Item = NodeNo> {
-        self.masters
-            .iter()
-            .flat_map(|master| std::iter::once(master.node).chain(master.replicas.iter().copied()))
+        self.masters.iter().flat_map(InitialMaster::members)
     }
 
     /// Returns true if a member is running at the start.
@@ -121,7 +126,14 @@ impl InitialTopology {
 
         let shared = Arc::new(cluster);
         for node in self.members() {
-            nodes[node.index()].disk.formed = Some(Arc::clone(&shared));
+            let setup = &mut nodes[node.index()];
+            setup.disk.formed = Some(Arc::clone(&shared));
+
+            // Only a process that is already running has its data in memory.
+            let loads_data = self.start == StartState::Cold || !self.is_present(node);
+            if loads_data && setup.dataset.is_some() {
+                setup.disk.keys = setup.dataset.take();
+            }
         }
     }
 

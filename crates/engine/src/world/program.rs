@@ -8,8 +8,9 @@ use sim_core::{RngPurpose, RngStream, Span, Wall};
 use sim_node::config::Config;
 use sim_node::{
     Boot, Capabilities, Ctx, DatasetState, Input, LinkEnd, LinkId, Node, PeerIx, Termination,
+    WriteRate,
 };
-use sim_store::keys::{Dump, Keyspace, MemoryUsage};
+use sim_store::keys::{Ballast, Dump, Keyspace, MemoryUsage};
 
 /// A server process, modelled as a state machine with no I/O of its own.
 pub trait Program: Sized {
@@ -48,6 +49,15 @@ pub trait Program: Sized {
     fn fsyncs_per_config_save(&self) -> u64 {
         1
     }
+
+    /// See [`Node::init_keys`].
+    fn init_keys(&mut self, _keys: Keyspace) {}
+
+    /// See [`Node::init_snapshot`].
+    fn init_snapshot(&mut self, _ctx: &Ctx<'_>) {}
+
+    /// See [`Node::set_data`].
+    fn set_data(&mut self, _ballast: Ballast, _writes: WriteRate) {}
 
     /// Attaches an already synchronised replica to this master, and returns the dataset that the
     /// replica should load.
@@ -155,6 +165,18 @@ impl Program for Node {
 
     fn fsyncs_per_config_save(&self) -> u64 {
         Node::fsyncs_per_config_save(self)
+    }
+
+    fn init_keys(&mut self, keys: Keyspace) {
+        Node::init_keys(self, keys);
+    }
+
+    fn init_snapshot(&mut self, ctx: &Ctx<'_>) {
+        Node::init_snapshot(self, ctx);
+    }
+
+    fn set_data(&mut self, ballast: Ballast, writes: WriteRate) {
+        Node::set_data(self, ballast, writes);
     }
 
     fn init_replica(

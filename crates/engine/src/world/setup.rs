@@ -8,6 +8,7 @@ use crate::world::initial_topology::InitialTopology;
 use sim_core::{Endpoint, NodeId, Seed, Span, Wall};
 use sim_node::config::Config;
 use sim_node::{DEFAULT_MEMORY_BUDGET, Disk, HostProperties};
+use sim_store::keys::Keyspace;
 
 /// The complete initial state of a run.
 #[derive(Debug, Clone)]
@@ -47,6 +48,8 @@ pub struct NodeSetup {
     pub pids: Vec<u32>,
     /// The initial contents of the disk.
     pub disk: Disk,
+    /// The data of the node's shard, if the node is a member of a preformed cluster.
+    pub dataset: Option<Keyspace>,
     pub host: HostProperties,
     /// The clock's offset from true time, in microseconds.
     pub clock_offset: i64,
@@ -98,6 +101,7 @@ impl NodeSetup {
             id: None,
             pids: Vec::new(),
             disk: Disk::default(),
+            dataset: None,
             host: HostProperties::default(),
             clock_offset: 0,
         }

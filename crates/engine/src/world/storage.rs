@@ -7,8 +7,8 @@ use crate::world::machine::BusyState;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, World};
 use sim_core::{NodeId, RngPurpose, SmallRngStream, Span};
-use sim_node::Termination;
-use sim_store::keys::Keyspace;
+use sim_node::{Termination, WriteRate};
+use sim_store::keys::{Ballast, Keyspace};
 
 /// The state of a slow disk fault.
 #[derive(Debug, Clone, Copy)]
@@ -54,6 +54,16 @@ impl<P: Program> World<P> {
             running.program.set_slow_fsync(latency);
         }
         Ok(())
+    }
+
+    /// Sets a node's write rate, and the size of the data that it has in memory and on disk.
+    pub fn set_data(&mut self, node: NodeNo, ballast: Ballast, writes: WriteRate) {
+        let Some(machine) = self.machines.get_mut(node.index()) else { return };
+        machine.setup.host.writes = writes;
+        match &mut machine.running {
+            Some(running) => running.program.set_data(ballast, writes),
+            None => machine.disk.set_ballast(ballast),
+        }
     }
 
     /// Returns the distribution of `fsync` durations on a node.

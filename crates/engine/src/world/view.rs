@@ -326,6 +326,7 @@ impl NodeView {
             | Notice::SlotMigration { .. }
             | Notice::SlotsImported { .. }
             | Notice::Loaded
+            | Notice::OutputLimitExceeded { .. }
             | Notice::Serving
             | Notice::Flushed
             | Notice::ClaimChanged

@@ -25,6 +25,8 @@ pub(crate) struct ServerCounters {
     pub(crate) sync_partial: u64,
     /// Partial resync requests denied.
     pub(crate) sync_refused: u64,
+    /// Replicas that were disconnected because of `client-output-buffer-limit`.
+    pub(crate) output_limit_disconnections: u64,
     /// A moving average of the fraction of sampled keys that had expired, in parts per million.
     pub(crate) expired_stale_ratio: u64,
     pub(crate) traffic: Traffic,

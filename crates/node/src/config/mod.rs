@@ -8,6 +8,7 @@
 //! from which the warnings about ignored directives are derived. Scenario files and `CONFIG SET`
 //! both go through [`Config::set`].
 
+mod buffers;
 mod change;
 mod databases;
 mod directive;

@@ -193,7 +193,7 @@ const LISTED: &[NewerDirective] = newer_directive! {
     }
     Since::redis(8, 0) => {
         "cluster-compatibility-sample-ratio" = "0" => Irrelevant,
-        "replica-full-sync-buffer-limit" = "0" => BUFFERS,
+        "replica-full-sync-buffer-limit" = "0" => Modelled,
     }
     Since::redis(8, 2) => {
         "vset-force-single-threaded-execution" = "no" => Irrelevant,

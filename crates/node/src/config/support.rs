@@ -19,7 +19,9 @@ pub enum Support {
 
 pub(super) const CLIENT_EVICTION: Support = Ignored("clients are never evicted");
 pub(super) const BUFFERS: Support =
-    Ignored("buffers have no size limit, so no connection is closed for exceeding one");
+    Ignored("this buffer has no size limit, so no connection is closed for exceeding it");
+pub(super) const OUTPUT_BUFFERS: Support =
+    Ignored("only the limit for replicas takes effect, so no client is closed for exceeding one");
 pub(super) const KEEPALIVE: Support = Ignored("a server never sends keepalive probes");
 pub(super) const LATENCY: Support = Ignored("latency events are never recorded");
 pub(super) const LOG_LIMITS: Support = Ignored("this log has the default limits");
@@ -86,11 +88,13 @@ fn is_simulated(name: &str, value: &str, default: &str) -> bool {
     match name.to_ascii_lowercase().as_str() {
         "auto-aof-rewrite-percentage" | "tcp-keepalive" | "tracking-table-max-keys" => value == "0",
         "client-output-buffer-limit" => {
-            // Each class must have either its default limits or none.
+            // Each class of clients must have either its default limits or none.
             let limits: Vec<&str> = value.split(' ').collect();
             let defaults: Vec<&str> = default.split(' ').collect();
             let mut classes = limits.chunks(4).zip(defaults.chunks(4));
-            classes.all(|(limit, default)| limit == default || matches!(limit, [_, "0", "0", _]))
+            classes.all(|(limit, default)| {
+                limit == default || matches!(limit, ["slave", ..] | [_, "0", "0", _])
+            })
         }
         _ => false,
     }
@@ -148,7 +152,8 @@ mod tests {
             ("client-output-buffer-limit", "pubsub 0 0 0", false),
             ("maxmemory-clients", "10%", true),
             ("client-output-buffer-limit", "replica 256mb 64mb 60", false),
-            ("client-output-buffer-limit", "replica 1mb 0 0", true),
+            ("client-output-buffer-limit", "replica 1mb 0 0", false),
+            ("client-output-buffer-limit", "pubsub 1mb 0 0", true),
             ("cluster-ping-interval", "100", true),
             ("shutdown-timeout", "1", false),
             ("io-threads", "4", false),

@@ -10,7 +10,7 @@ use crate::config::setting::{
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
     ACL, ANNOUNCEMENTS, AOF_REWRITES, AOF_SYNC, AOF_TAIL, BUFFERS, EXPIRY, KEEPALIVE, LATENCY,
-    LOG_LIMITS, SCRIPT_EFFECTS, TCP_OPTIONS, TRACKING,
+    LOG_LIMITS, OUTPUT_BUFFERS, SCRIPT_EFFECTS, TCP_OPTIONS, TRACKING,
 };
 use crate::config::{Config, DisklessLoad, Mode};
 use sim_core::text::Level;
@@ -193,7 +193,7 @@ const SAVE: ConfigDirective = custom(
 /// The `client-output-buffer-limit` directive. Client classes that are missing from a new value
 /// keep their current limits.
 const OUTPUT_LIMITS: ConfigDirective = ConfigDirective {
-    support: BUFFERS,
+    support: OUTPUT_BUFFERS,
     ..custom(
         "client-output-buffer-limit",
         SettingKind::OutputLimits,
@@ -207,7 +207,7 @@ const OUTPUT_LIMITS: ConfigDirective = ConfigDirective {
     )
 };
 
-fn output_limits(config: &Config) -> String {
+pub(super) fn output_limits(config: &Config) -> String {
     match config.untyped.get("client-output-buffer-limit") {
         Some(limits) => limits.clone(),
         None => "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60".to_owned(),

@@ -9,7 +9,10 @@
 //!
 //! Notices are emitted only if an observer is attached.
 
+use std::net::IpAddr;
+
 use crate::config::Config;
+use crate::replication::output_buffer::ExceededLimit;
 use crate::wire::packet::Epoch;
 use sim_core::text::number;
 use sim_core::{GroupIx, Millis, NodeId, NodeIx, Slot, Span, Timing, Version};
@@ -138,6 +141,9 @@ pub enum Notice {
     },
     /// The dataset was replaced with the master's in a full resync (A.9).
     Loaded,
+    /// This master disconnected the replica that listens at this address, because its output buffer
+    /// exceeded a limit.
+    OutputLimitExceeded { ip: IpAddr, port: u16, limit: ExceededLimit },
     /// The process finished loading and now accepts commands.
     Serving,
     /// All keys were flushed.

@@ -12,8 +12,8 @@ use crate::persistence::loading::key_delay;
 use crate::persistence::storage::{AOF_IS_MULTI_PART, dump_summary};
 use sim_core::text::{Level, Role};
 use sim_core::{ByRelease, Since, Span};
+use sim_store::keys::Dump;
 use sim_store::keys::rdb::RdbFormat;
-use sim_store::keys::{Dump, transfer_time};
 
 pub(super) const LOGS_DUMP_SUMMARY: Since = Since::redis(8, 4);
 const STREAM_TARGET: ByRelease<&str> = ByRelease(
@@ -114,7 +114,7 @@ impl Node {
         let (min_startup, max_startup) =
             if is_rewrite { REWRITE_BASE_COST } else { SAVE_BASE_COST };
         let startup_time = self.process.loop_rng.span(min_startup, max_startup);
-        let mut write_time = transfer_time(dump.file_size())
+        let mut write_time = dump.ballast.time_to_save(dump.file_size())
             + key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
         if is_rewrite && self.process.slow_fsync > Span::ZERO {
             write_time = write_time + self.process.slow_fsync;

@@ -18,7 +18,7 @@ use sim_store::keys::{Dump, Keyspace};
 /// An append-only file that receives no writes.
 #[derive(Debug, Clone)]
 pub(super) struct ClosedAof {
-    keys: Keyspace,
+    pub(super) keys: Keyspace,
     /// This matters only on a disk that has ignored the final fsync.
     sync_state: AofSyncState,
 }

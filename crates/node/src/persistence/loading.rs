@@ -18,7 +18,6 @@ use sim_core::text::number::percentage;
 use sim_core::{ByRelease, Since, Span, Wall};
 use sim_store::keys::{
     Dump, DumpOffset, Footprint, Keyspace, MIN_SCHEDULED_DURATION, USED_MEM_AT_CREATION,
-    transfer_time,
 };
 
 const SERVES_DURING_SWAP: Since = Since::redis(7, 0);
@@ -29,8 +28,6 @@ const EXPIRED_COUNTS_TEXT: ByRelease<&str> = ByRelease(
     "keys expired: 0",
     &[(Since::valkey(9, 1), "keys expired: 0, all fields expired hashes: 0")],
 );
-/// The interval at which events are handled during a host's extra load time.
-const POLL_INTERVAL: Span = Span::millis(100);
 
 /// A dataset load in progress.
 #[derive(Debug, Clone)]
@@ -38,8 +35,6 @@ pub(crate) struct Loading {
     dump: Arc<Dump>,
     /// The number of parts loaded so far.
     parts_loaded: usize,
-    /// The remainder of the host's extra load time, which passes before the first part.
-    delay: Span,
     source: LoadSource,
     purpose: LoadPurpose,
     /// True if the transfer ends with an EOF mark, so that its length is not known in advance.
@@ -113,25 +108,27 @@ impl Loading {
     pub(crate) fn info(&self, now: i64) -> String {
         let loaded = self.progress().bytes;
         let total = if self.has_eof_mark { 0 } else { self.dump.file_size() };
+        let used_mem = USED_MEM_AT_CREATION + self.dump.ballast.bytes;
 
         // The size of a streamed RDB is unknown, so Redis estimates it from the master's memory
         // use. If the estimate proves too low, the load is reported as almost complete.
         let (percent, remaining) = if total > 0 {
             (percentage(loaded, total), total - loaded)
-        } else if loaded < USED_MEM_AT_CREATION {
-            (percentage(loaded, USED_MEM_AT_CREATION), USED_MEM_AT_CREATION - loaded)
+        } else if loaded < used_mem {
+            (percentage(loaded, used_mem), used_mem - loaded)
         } else {
             ("99.99".to_owned(), 1)
         };
 
         let started = self.started.secs();
-        let elapsed = now - started;
-        let eta = if elapsed == 0 { 1 } else { elapsed * remaining as i64 / (loaded as i64 + 1) };
+        let elapsed = i128::from(now - started);
+        let eta =
+            if elapsed == 0 { 1 } else { elapsed * i128::from(remaining) / i128::from(loaded + 1) };
 
         format!(
             "loading_start_time:{started}\r\n\
              loading_total_bytes:{total}\r\n\
-             loading_rdb_used_mem:{USED_MEM_AT_CREATION}\r\n\
+             loading_rdb_used_mem:{used_mem}\r\n\
              loading_loaded_bytes:{loaded}\r\n\
              loading_loaded_perc:{percent}\r\n\
              loading_eta_seconds:{eta}\r\n"
@@ -170,7 +167,7 @@ impl Node {
 
     /// Starts loading the dataset found on disk.
     pub(crate) fn load_at_startup(&mut self, ctx: &mut Ctx<'_>, dump: Arc<Dump>) {
-        if dump.part_ends().len() > 1 || self.process.host.load_time > Span::ZERO {
+        if dump.part_count() > 1 {
             // Clients can connect during the load.
             self.process.is_listening_early = true;
             ctx.out.effects.push(Effect::Listen);
@@ -199,7 +196,7 @@ impl Node {
             Some(arrived) => LoadSource::Connection { arrived, is_lost: false, reading: false },
             None => LoadSource::File,
         };
-        self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
+        self.log_rdb_metadata(ctx, &dump.keys);
         self.begin_loading(ctx, dump, source, LoadPurpose::FullResync { link, position });
 
         // Clients only notice a load that takes more than one step.
@@ -235,11 +232,9 @@ impl Node {
         }
         previous_keys.end_journal();
 
-        let is_empty_resync = purpose != LoadPurpose::Startup && dump.keys.total_len() == 0;
         self.loading = Some(Loading {
             dump,
             parts_loaded: 0,
-            delay: if is_empty_resync { Span::ZERO } else { self.process.host.load_time },
             source,
             purpose,
             has_eof_mark: self.replication.upstream.has_eof_mark(),
@@ -254,14 +249,6 @@ impl Node {
     /// Loads the next part of the dataset, or waits for it to arrive.
     fn load_next_part(&mut self, ctx: &mut Ctx<'_>) {
         let Some(loading) = &mut self.loading else { return };
-
-        // The host's extra load time passes first, in slices between which events are handled.
-        if loading.delay > Span::ZERO {
-            let slice = loading.delay.min(POLL_INTERVAL);
-            loading.delay = Span(loading.delay.0 - slice.0);
-            ctx.out.effects.push(Effect::BlockOnLoad(slice));
-            return;
-        }
 
         // A diskless load that has used up the received parts blocks on the socket.
         if let LoadSource::Connection { arrived, is_lost, reading } = &mut loading.source
@@ -290,8 +277,10 @@ impl Node {
 
         let size = loading.dump.part_size(part);
         let mut duration = key_delay(size.keys, self.config.key_load_delay);
-        if loading.source == LoadSource::File {
-            duration = duration + transfer_time(size.bytes);
+        // Keys are parsed as fast as they arrive, but ballast has its own speed.
+        let ballast = loading.dump.ballast;
+        if loading.source == LoadSource::File || !ballast.is_empty() {
+            duration = duration + ballast.time_to_load(size.bytes);
         }
 
         if !loading.dump.is_last(part) {
@@ -422,7 +411,7 @@ impl Node {
                     LoadSource::File => Some(loading.dump.as_ref()),
                     LoadSource::Connection { .. } => None,
                 };
-                self.finish_full_resync(ctx, link, position, file);
+                self.finish_full_resync(ctx, link, position, file, &loading.deferred_events);
                 self.process_deferred(ctx, link, loading.deferred_events);
             }
         }

@@ -125,6 +125,8 @@ impl Node {
                 plan.needs_recheck = true;
             }
 
+            Input::ReplMessage(_, ReplMessage::Command(StreamCommand::Background(_))) => {}
+
             // Anything else forces a full cron run.
             _ => {
                 plan.next_full_run = 0;
@@ -169,6 +171,7 @@ impl Node {
             && (self.config.idle_timeout == 0 || self.clients.is_empty())
             && self.slot_migration.is_idle()
             && self.is_storage_idle()
+            && !self.has_frequent_background_writes()
             && (self.bus.is_master() || self.is_idle_replica())
     }
 

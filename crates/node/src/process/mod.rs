@@ -18,6 +18,7 @@ use std::sync::Arc;
 use crate::bus::FormedCluster;
 use crate::config::Config;
 use crate::process::idle_cron::IdleCron;
+use crate::replication::background_writes::WriteRate;
 use sim_core::text::FileText;
 use sim_core::{Millis, NodeId, RngPurpose, RngStream, Seed, Span};
 use sim_store::keys::Keyspace;
@@ -58,7 +59,7 @@ pub struct Disk {
     pub ignores_syncs: bool,
 }
 
-/// Host properties that show up in the startup log (§13.3).
+/// The environment of a server. Most of it only shows up in the startup log (§13.3).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostProperties {
     /// The open file limit. Only set if the server has to raise it at startup.
@@ -69,8 +70,8 @@ pub struct HostProperties {
     pub first_pid: u32,
     /// True if `vm.overcommit_memory` is 0, which makes Redis log a warning.
     pub overcommit_warning: bool,
-    /// The extra time that loading a dataset takes. This stands in for a large dataset.
-    pub load_time: Span,
+    /// The writes that the server receives while it is a master with slots.
+    pub writes: WriteRate,
 }
 
 impl Default for HostProperties {
@@ -80,7 +81,7 @@ impl Default for HostProperties {
             somaxconn: 4_096,
             first_pid: 2_000,
             overcommit_warning: true,
-            load_time: Span::ZERO,
+            writes: WriteRate::default(),
         }
     }
 }

@@ -40,7 +40,7 @@ impl Node {
         }
     }
 
-    fn line_of_replica(&self, replica: &Replica) -> ClientLine<'_> {
+    pub(super) fn line_of_replica(&self, replica: &Replica) -> ClientLine<'_> {
         ClientLine {
             link: replica.link,
             kind: PeerKind::Replica,

@@ -24,6 +24,7 @@ impl Node {
         self.ping_replicas(ctx);
         self.keep_waiting_replicas_alive(ctx);
         self.drop_timed_out_replicas(ctx);
+        self.enforce_output_limits(ctx);
         self.free_idle_backlog(ctx);
         self.start_pending_save(ctx);
         self.load_download(ctx);

@@ -15,6 +15,7 @@ use crate::clients::command::{
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::Replication;
 use crate::replication::history::FullResyncReason;
+use crate::replication::output_buffer::OutputBuffer;
 use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::{ReplMessage, ReplicationPosition, StreamCommand, Write};
 use sim_core::{Args, NodeIx, Release, Since, Slot};
@@ -53,8 +54,7 @@ pub struct Replica {
     pub(crate) fsynced_offset: u64,
     /// The Unix time of the last acknowledgement, in seconds.
     pub(crate) ack_time: i64,
-    /// Stream commands buffered until the replica has received the RDB.
-    pub(crate) buffered: Vec<StreamCommand>,
+    pub(crate) output: OutputBuffer,
     /// The RDB transfer in progress, if any.
     pub(super) transfer: Option<DataSetTransfer>,
     /// The Unix time of the sync request, in seconds.
@@ -122,7 +122,7 @@ impl Replica {
             ack_offset: 0,
             fsynced_offset: 0,
             ack_time: unix_now,
-            buffered: Vec::new(),
+            output: OutputBuffer::default(),
             transfer: None,
             requested_at: unix_now,
         }
@@ -346,6 +346,10 @@ impl Node {
 
     fn replica_acknowledged(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
         self.record_ack(link, offset);
+        let unix_now = self.unix_now();
+        if let Some(replica) = self.replication.replica_mut(link) {
+            replica.output.record_read(offset, unix_now);
+        }
         self.finish_diskless_sync(ctx, link);
     }
 
@@ -400,6 +404,7 @@ impl Node {
         );
 
         replica.stage = ReplicaStage::Online;
+        replica.output.record_read(replica_offset, self.unix_now());
         self.replication.replicas.push(replica);
         self.count_good_replicas();
     }
@@ -533,18 +538,9 @@ impl Node {
             self.replication.last_feed_time = self.unix_now();
         }
 
+        let end = self.replication.history.offset;
         for replica in &mut self.replication.replicas {
-            match replica.stage {
-                // The replica's snapshot has not been taken yet, so it will include this command.
-                ReplicaStage::WaitSave => {}
-                ReplicaStage::Saving(_) | ReplicaStage::SendBulk(_) | ReplicaStage::WaitAck => {
-                    replica.buffered.push(command.clone());
-                }
-                ReplicaStage::Online => {
-                    let message = ReplMessage::Command(command.clone());
-                    replica.send(ctx, message);
-                }
-            }
+            replica.stream(ctx, &command, end);
         }
     }
 

@@ -7,10 +7,11 @@ use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
+use crate::replication::output_buffer::OutputBuffer;
 use crate::wire::replication::{ReplMessage, ReplicationPosition, StreamCommand};
 use sim_core::{ByRelease, Since};
 use sim_store::keys::rdb::RdbFormat;
-use sim_store::keys::{Dump, MIN_SCHEDULED_DURATION, transfer_time};
+use sim_store::keys::{Dump, MIN_SCHEDULED_DURATION};
 
 /// A replica with offset 0 counts as empty, so the master does not wait for its periodic PING.
 const PINGS_AT_OFFSET_ZERO: Since = Since::valkey(9, 1);
@@ -52,7 +53,7 @@ impl Node {
     }
 
     /// Offers a separate RDB channel to the newest replica. The second connection appears only in
-    /// the log. The RDB is actually sent on the main link, before the replication stream.
+    /// the log. The parts of the RDB actually share the main link with the replication stream.
     fn offer_rdb_channel(&mut self, ctx: &mut Ctx<'_>) {
         let Some(replica) = self.replication.replicas.last() else { return };
         let release = self.config.version.release();
@@ -104,8 +105,9 @@ impl Node {
         };
 
         // The new replica also needs the commands that have been buffered since the fork.
-        self.replication.replicas[newest].buffered = sibling.buffered.clone();
+        let output = sibling.output.clone();
         self.announce_full_resync(ctx, newest, position);
+        self.replication.replicas[newest].output = output;
         notice!(self, ctx, "Waiting for end of BGSAVE for SYNC");
     }
 
@@ -225,8 +227,10 @@ impl Node {
         index: usize,
         position: ReplicationPosition,
     ) {
+        let output = OutputBuffer::from_snapshot(position.offset, self.replica_buffer_capacity());
         let replica = &mut self.replication.replicas[index];
         debug_assert_eq!(replica.stage, ReplicaStage::WaitSave, "the sync has already started");
+        replica.output = output;
         replica.stage = ReplicaStage::Saving(position);
         self.replication.history.select_pending = true;
         replica.send(ctx, ReplMessage::FullResync(position));
@@ -262,7 +266,7 @@ impl Node {
     fn send_part(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let replica = &mut self.replication.replicas[index];
         let Some(DataSetTransfer { dump, part }) = &replica.transfer else { return };
-        let duration = transfer_time(dump.part_size(*part).bytes);
+        let duration = dump.ballast.time_to_send(dump.part_size(*part).bytes);
         if duration < MIN_SCHEDULED_DURATION {
             return self.part_sent(ctx, index);
         }
@@ -297,7 +301,7 @@ impl Node {
     pub(super) fn put_online(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let unix_now = self.unix_now();
         let replica = &mut self.replication.replicas[index];
-        for command in std::mem::take(&mut replica.buffered) {
+        for command in std::mem::take(&mut replica.output.held) {
             replica.send(ctx, ReplMessage::Command(command));
         }
         debug_assert_ne!(replica.stage, ReplicaStage::Online, "the sync has already ended");

@@ -9,13 +9,15 @@
 //!   handshake, `transfer` and `download` for receiving the RDB, `follow` for the stream, and
 //!   `rejection` for the commands that the replica's release lacks.
 //! - Master side: [`downstream`] serves replicas, with `full` and `stream` for disk-based and
-//!   diskless full resyncs, and `snapshot` for clients that only want an RDB.
+//!   diskless full resyncs, `snapshot` for clients that only want an RDB, [`output_buffer`] for the
+//!   stream that a replica has yet to read, and [`background_writes`] for the load of other clients.
 //! - [`cron`] runs the once-a-second tasks.
 //!
 //! A replica forwards its master's stream unchanged, so a whole chain of replicas shares one
 //! [`history`].
 
 mod apply;
+pub(crate) mod background_writes;
 mod backlog;
 mod client_list;
 mod cron;
@@ -26,6 +28,7 @@ mod full;
 mod handshake;
 pub(crate) mod history;
 mod info;
+pub(crate) mod output_buffer;
 mod pending_replicas;
 mod rejection;
 mod snapshot;
@@ -51,8 +54,8 @@ use crate::replication::history::ReplicationHistory;
 use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::stream::DisklessSync;
 use crate::replication::upstream::MasterLinkState;
-use crate::wire::replication::ReplicationPosition;
-use sim_core::{Endpoint, RngStream};
+use crate::wire::replication::{ReplicationPosition, StreamCommand};
+use sim_core::{Endpoint, Millis, RngStream};
 use sim_store::keys::{Footprint, MemoryUsage};
 
 /// A node's replication state.
@@ -86,6 +89,10 @@ pub struct Replication {
     download: Option<FinishedDownload>,
     /// The Unix time, in seconds, of the last command that was added to the stream.
     pub(crate) last_feed_time: i64,
+    /// The time up to which background writes have been accounted for.
+    last_background_write: Option<Millis>,
+    /// The stream that has arrived during the transfer of an RDB on its own channel.
+    early_stream: Vec<StreamCommand>,
     /// The diskless sync in progress, if any.
     streaming: Option<DisklessSync>,
     /// The Unix time, in seconds, at which the link to the master was lost. It is 0 if the link was
@@ -129,6 +136,8 @@ impl Replication {
             transfer_count: 0,
             download: None,
             last_feed_time: 0,
+            last_background_write: None,
+            early_stream: Vec::new(),
             streaming: None,
             down_since: 0,
             no_replicas_since: 0,
@@ -230,7 +239,8 @@ impl Replication {
 impl Footprint for Replication {
     fn add_usage_to(&self, usage: &mut MemoryUsage) {
         usage.add_all(&self.history.backlog);
-        usage.add_all(self.replicas.iter().flat_map(|replica| &replica.buffered));
+        usage.add_all(self.replicas.iter().flat_map(|replica| &replica.output.held));
+        usage.add_all(&self.early_stream);
         self.incoming.add_usage_to(usage);
     }
 }

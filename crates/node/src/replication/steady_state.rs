@@ -92,6 +92,7 @@ impl Node {
         if let Some(replica) = self.replication.replicas.last_mut() {
             replica.stage = ReplicaStage::Online;
             replica.ack_offset = self.replication.history.offset;
+            replica.output.record_read(replica.ack_offset, replica.ack_time);
         }
         self.count_good_replicas();
         Some(Arc::new(dump))

@@ -2,7 +2,7 @@
 //! forwarded to the replicas while a child writes it (A.9).
 //!
 //! The length is not known in advance, so the RDB ends with an EOF mark. After the mark, the master
-//! sends nothing until it receives an ACK from the replica.
+//! sends nothing until it receives an ACK from the replica, unless the RDB has its own channel.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::persistence::loading::key_delay;
 use crate::replication::downstream::ReplicaStage;
 use crate::wire::replication::ReplMessage;
 use sim_core::{ByRelease, Since, Span};
-use sim_store::keys::{Dump, DumpOffset, transfer_time};
+use sim_store::keys::{Dump, DumpOffset};
 
 const ACK_REPLICA_TERM: ByRelease<&str> = ByRelease("slave", &[(Since::redis(7, 2), "replica")]);
 
@@ -40,12 +40,12 @@ impl Node {
     /// Starts a diskless transfer. `starts_in` is the time that the child takes to start.
     pub(crate) fn begin_stream(&mut self, ctx: &mut Ctx<'_>, starts_in: Span) {
         let Some(dump) = self.streamed_dump() else { return };
-        let duration = starts_in + self.write_duration(dump.first_block());
+        let duration = starts_in + self.write_duration(&dump, dump.first_block());
         self.schedule_stream_write(ctx, None, duration);
     }
 
     /// Returns the RDB that a running child is streaming to replicas.
-    fn streamed_dump(&self) -> Option<Arc<Dump>> {
+    pub(super) fn streamed_dump(&self) -> Option<Arc<Dump>> {
         let child = self.server.storage.child.as_ref()?;
         if child.task != ChildTask::Stream || !child.is_running() {
             return None;
@@ -53,8 +53,8 @@ impl Node {
         child.dump.clone()
     }
 
-    fn write_duration(&self, size: DumpOffset) -> Span {
-        key_delay(size.keys, self.config.rdb_key_save_delay) + transfer_time(size.bytes)
+    fn write_duration(&self, dump: &Dump, size: DumpOffset) -> Span {
+        key_delay(size.keys, self.config.rdb_key_save_delay) + dump.ballast.time_to_save(size.bytes)
     }
 
     fn schedule_stream_write(&mut self, ctx: &mut Ctx<'_>, part: Option<usize>, duration: Span) {
@@ -90,8 +90,7 @@ impl Node {
         }
 
         let next_part = written_part.map_or(0, |part| part + 1);
-        let part_count = dump.part_ends().len();
-        if next_part < part_count {
+        if next_part < dump.part_count() {
             self.write_part(ctx, &dump, next_part);
         } else {
             self.end_diskless_transfer(ctx, recipients.len());
@@ -106,7 +105,7 @@ impl Node {
             size.bytes -= written.bytes;
             size.keys -= written.keys;
         }
-        self.schedule_stream_write(ctx, Some(part), self.write_duration(size));
+        self.schedule_stream_write(ctx, Some(part), self.write_duration(dump, size));
     }
 
     fn end_diskless_transfer(&mut self, ctx: &mut Ctx<'_>, replicas: usize) {

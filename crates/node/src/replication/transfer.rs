@@ -8,9 +8,10 @@ use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
 use crate::effect::notice::SyncFailure;
 use crate::effect::{Ctx, LinkId, Notice};
+use crate::persistence::loading::DeferredLinkEvent;
 use crate::persistence::storage::CLEANING_LOG_LINE;
 use crate::replication::upstream::MasterLinkState;
-use crate::wire::replication::{ReplMessage, ReplicationPosition};
+use crate::wire::replication::{ReplMessage, ReplicationPosition, StreamCommand};
 use sim_core::{ByRelease, Since};
 use sim_store::keys::Dump;
 use sim_store::keys::rdb::LoadError;
@@ -92,6 +93,7 @@ impl Node {
                     }
                 }
             }
+            ReplMessage::Command(command) => self.replication.early_stream.push(command),
             _ => {}
         }
     }
@@ -164,7 +166,7 @@ impl Node {
     pub(super) fn loads_from_connection(&self) -> bool {
         match self.config.repl_diskless_load {
             DisklessLoad::Disabled => false,
-            DisklessLoad::OnEmptyDb => self.keys.total_len() == 0,
+            DisklessLoad::OnEmptyDb => self.keys.total_len() == 0 && self.keys.ballast.is_empty(),
             DisklessLoad::SwapDb => true,
         }
     }
@@ -239,14 +241,16 @@ impl Node {
     }
 
     /// Completes a full resync once the RDB has been loaded. `file` is the RDB, unless it was loaded
-    /// directly from the socket.
+    /// directly from the socket. The caller processes `unread` afterwards.
     pub(crate) fn finish_full_resync(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
         position: ReplicationPosition,
         file: Option<&Dump>,
+        unread: &[DeferredLinkEvent],
     ) {
+        let early_stream = std::mem::take(&mut self.replication.early_stream);
         ctx.out.notice(Notice::Loaded);
         self.delete_received_file(ctx);
         if self.replication.upstream.link() != Some(link) {
@@ -260,14 +264,7 @@ impl Node {
 
         self.log_sync(ctx, format_args!("Finished with success"));
         if had_rdb_channel {
-            // The simulator buffers the stream on the master, so the replica's buffer is always
-            // empty.
-            for text in [
-                "Starting to stream replication buffer into the db (0 bytes).",
-                "Successfully streamed replication buffer into the db (0 bytes in total)",
-            ] {
-                self.log_sync(ctx, format_args!("{text}"));
-            }
+            self.log_buffered_stream(ctx, &early_stream, unread);
         }
 
         // The master sends nothing after the EOF mark until it receives an ACK.
@@ -278,6 +275,34 @@ impl Node {
         if self.config.appendonly {
             self.restart_aof_after_sync(ctx, file);
         }
+        for command in early_stream {
+            self.follow_stream(ctx, link, command);
+        }
+    }
+
+    /// Logs the size of the stream that has arrived during the transfer and during the load.
+    fn log_buffered_stream(
+        &self,
+        ctx: &mut Ctx<'_>,
+        early_stream: &[StreamCommand],
+        unread: &[DeferredLinkEvent],
+    ) {
+        let mut bytes: u64 = early_stream.iter().map(StreamCommand::wire_bytes).sum();
+        for event in unread {
+            if let DeferredLinkEvent::Message(ReplMessage::Command(command)) = event {
+                bytes += command.wire_bytes();
+            }
+        }
+        self.log_sync(
+            ctx,
+            format_args!("Starting to stream replication buffer into the db ({bytes} bytes)."),
+        );
+        self.log_sync(
+            ctx,
+            format_args!(
+                "Successfully streamed replication buffer into the db ({bytes} bytes in total)"
+            ),
+        );
     }
 
     fn restart_aof_after_sync(&mut self, ctx: &mut Ctx<'_>, file: Option<&Dump>) {

@@ -50,7 +50,7 @@ pub enum MasterLinkState {
         size: Option<u64>,
         /// The number of bytes received so far.
         bytes_read: u64,
-        /// True if the transfer uses an RDB channel, which only affects the log.
+        /// True if the transfer uses an RDB channel, so that the stream arrives in the meantime.
         has_rdb_channel: bool,
     },
     /// The replica is in sync and applies the replication stream.
@@ -270,6 +270,7 @@ impl Node {
         let master = self.master_term().upper;
         notice!(self, ctx, "{verb} to {master} {}:{}{suffix}", to.ip_text(), to.port);
 
+        self.replication.early_stream.clear();
         let link = ctx.out.new_link();
         ctx.out.effects.push(Effect::ReplConnect { link, to });
         self.replication.upstream = MasterLinkState::Connecting { link, last_io: self.unix_now() };

@@ -13,7 +13,7 @@ use crate::slot_migration::job::JobState;
 use crate::wire::migration::{KeyBatch, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
 use sim_core::{Args, Slot, SlotSet, Span, args};
-use sim_store::keys::{Dump, StoredValue, Value, rdb, transfer_time};
+use sim_store::keys::{Dump, StoredValue, Value, rdb};
 
 /// The maximum size of one batch of keys, in bytes. A batch is also limited to `BATCH_TIME`.
 const BATCH_BYTES: u64 = 1 << 20;
@@ -71,7 +71,9 @@ impl Node {
         starts_in: Span,
     ) {
         let batch = next_batch(dump, first, key_delay(1, delay));
-        let duration = starts_in + key_delay(batch.count, delay) + transfer_time(batch.bytes);
+        let duration = starts_in
+            + key_delay(batch.count, delay)
+            + batch.dump.ballast.time_to_save(batch.bytes);
 
         // Redis flushes each key before it sleeps. A batch of several keys is too coarse for that.
         let is_flushed = batch.count == 1

@@ -72,6 +72,8 @@ pub enum StreamCommand {
     /// `REPLCONF GETACK *`, which requests an immediate acknowledgement.
     GetAck,
     Write(Write),
+    /// This many bytes of writes that change none of the simulated keys.
+    Background(u64),
 }
 
 /// A propagated write command, with its encoded length and slot cached.
@@ -236,6 +238,7 @@ impl StreamCommand {
             StreamCommand::Select => 23,
             StreamCommand::GetAck => 37,
             StreamCommand::Write(write) => write.wire_bytes,
+            StreamCommand::Background(bytes) => *bytes,
         }
     }
 }

@@ -11,7 +11,7 @@ use sim_engine::{
     ProcessStatus, Transport, WorkloadSummary,
 };
 use sim_scenario::NodeFile;
-use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::plan::{Plan, PlannedStep, ShardData};
 use sim_scenario::query::ClientQuery;
 use sim_scenario::step::{RedisCli, Step};
 
@@ -173,9 +173,9 @@ pub trait Backend<'p> {
     fn is_shutting_down(&self, _node: NodeNo) -> bool {
         false
     }
-    /// Makes a node's next process take this much longer to load a dataset. Backends that cannot
-    /// do so refuse the `loading` option before the run.
-    fn set_load_time(&mut self, _node: NodeNo, _time: Span) {}
+    /// Changes the size and the write rate of a node's data. Backends that cannot do so refuse the
+    /// `loading` option before the run.
+    fn set_data(&mut self, _node: NodeNo, _data: ShardData) {}
     /// Returns a stopped node's nodes.conf. Backends that cannot edit this file refuse the pod
     /// options that need it before the run.
     fn read_nodes_conf(&self, _node: NodeNo) -> Option<String> {

@@ -165,7 +165,8 @@ impl dyn Backend<'_> + '_ {
         let node_timeouts = self.plan().roster.all().filter_map(|node| view.node_timeout(node));
         let failover = node_timeouts.max().unwrap_or_default().times(MIN_NODE_TIMEOUTS);
         let round_trips = self.script().faults.longest_delay().times(MIN_NETWORK_DELAYS);
-        STEP_TIMEOUT.max(failover).max(round_trips)
+        let restart_times = self.plan().roster.all().map(|node| self.restart_time(node));
+        STEP_TIMEOUT.max(failover).max(round_trips) + restart_times.max().unwrap_or_default()
     }
 
     /// Adds a description of the awaited event to the error of a step whose deadline has expired.

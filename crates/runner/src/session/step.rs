@@ -251,9 +251,10 @@ impl LiveSession<'_> {
             &mut step.step
             && limit.is_none()
         {
-            *limit = Some(STEP_TIMEOUT);
+            let timeout = STEP_TIMEOUT + Span::secs(plan.restart_time().as_millis() / 1_000);
+            *limit = Some(timeout);
             // Add the timeout to the recorded line, so that a replay times out at the same moment.
-            step.text.push_str(&format!(" within {}", human_readable(STEP_TIMEOUT)));
+            step.text.push_str(&format!(" within {}", human_readable(timeout)));
         }
 
         let lines = step.lines();

@@ -17,7 +17,7 @@ use sim_engine::{
     ProcessStatus, Transport, WorkloadSummary,
 };
 use sim_scenario::NodeFile;
-use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::plan::{Plan, PlannedStep, ShardData};
 use sim_scenario::query::ClientQuery;
 use sim_scenario::step::{RedisCli, Step};
 
@@ -223,8 +223,8 @@ impl<'a> Backend<'a> for Runner<'a> {
         self.simulation.is_stopping(node)
     }
 
-    fn set_load_time(&mut self, node: NodeNo, time: Span) {
-        self.simulation.world.set_load_time(node, time);
+    fn set_data(&mut self, node: NodeNo, data: ShardData) {
+        self.simulation.world.set_data(node, data.ballast, data.write_rate());
     }
 
     fn read_nodes_conf(&self, node: NodeNo) -> Option<String> {

@@ -39,7 +39,8 @@ pub struct ScenarioFile {
     #[serde(serialize_with = "date")]
     #[schemars(extend("pattern" = DATE))]
     pub start: Option<Located<String>>,
-    /// The virtual time limit of the run, for example `2h`. Default: `1h`.
+    /// The virtual time limit of the run, for example `2h`. Default: `1h`, plus the time that
+    /// restarts need for their data.
     pub limit: Option<Located<String>>,
     /// The memory limit for the data of all nodes combined, for example `4gb`. Default: `1536mb`.
     pub memory_budget: Option<Located<String>>,
@@ -51,6 +52,8 @@ pub struct ScenarioFile {
     /// redis.conf directives for all nodes.
     #[serde(default, skip_serializing_if = "Directives::is_empty")]
     pub config: Directives,
+    /// The size and the write rate of each shard.
+    pub data: Option<Located<DataTable>>,
     /// Network settings.
     pub network: Option<NetworkTable>,
     /// Disk settings.
@@ -105,6 +108,21 @@ fn date<S: Serializer>(date: &Option<Located<String>>, to: S) -> Result<S::Ok, S
         Ok(date) if date.to_string() == *text => date.serialize(to),
         _ => text.serialize(to),
     }
+}
+
+/// The size and the write rate of a shard. The simulator spends their time, but holds no such data.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct DataTable {
+    /// The `used_memory` of a shard's master, for example `20gb`. Default: `0`.
+    pub size: Option<Located<String>>,
+    /// The bytes that a master replicates per second, for example `500kb`. Default: `0` without a
+    /// size, or else `100kb`, which then overflows no output buffer.
+    pub writes: Option<Located<String>>,
+    /// The bytes of `size` that a server saves per second. Default: `100mb`.
+    pub save_speed: Option<Located<String>>,
+    /// The bytes of `size` that a server loads per second. Default: `100mb`.
+    pub load_speed: Option<Located<String>>,
 }
 
 /// Network settings.
@@ -272,6 +290,8 @@ pub struct NodeTable {
     /// redis.conf directives for this node only.
     #[serde(default, skip_serializing_if = "Directives::is_empty")]
     pub config: Directives,
+    /// The data of this node's shard, as far as it differs from `[data]`.
+    pub data: Option<Located<DataTable>>,
     /// The contents of an existing nodes.conf, or true for a file that lists only this node.
     pub nodes_conf: Option<Located<NodesConfValue>>,
     /// The offset of the node's clock, for example `-20ms`.

@@ -6,7 +6,6 @@ use crate::diagnostic::Diagnostic;
 use crate::file::{DiskTable, ScenarioFile};
 use crate::plan::{Header, ValueReader, value_or};
 use crate::units::{self, InvalidValue, SpanRange};
-use sim_core::text::number::parse_bytes;
 use sim_core::{Seed, Span, Wall};
 use sim_engine::{DiskConfig, NetworkConfig};
 use sim_node::{DEFAULT_MEMORY_BUDGET, HostProperties};
@@ -88,10 +87,8 @@ fn limit(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Span {
 }
 
 fn size(text: &str) -> Result<u64, InvalidValue> {
-    let bytes = parse_bytes(text).and_then(|bytes| u64::try_from(bytes).ok());
-    bytes.filter(|bytes| (1 << 20..=1 << 40).contains(bytes)).ok_or_else(|| InvalidValue {
-        problem: "must be between `1mb` and `1024gb`".to_owned(),
-        hint: None,
+    units::bytes(text).ok().filter(|bytes| (1 << 20..=1 << 40).contains(bytes)).ok_or_else(|| {
+        InvalidValue { problem: "must be between `1mb` and `1024gb`".to_owned(), hint: None }
     })
 }
 

@@ -7,6 +7,7 @@ mod approximations;
 pub mod auto_wait;
 mod builder;
 pub mod continuation;
+mod data;
 pub mod defects;
 pub(crate) mod directive;
 mod header;
@@ -29,6 +30,7 @@ mod warnings;
 mod workloads;
 
 pub use crate::plan::builder::{ExtraStep, ScriptBuilder};
+pub use crate::plan::data::ShardData;
 pub use crate::plan::directive::bad_directive;
 pub use crate::plan::header::LIMIT;
 pub use crate::plan::lesson::{Check, Goal, Lesson, LessonStatistic, QuizQuestion};
@@ -164,6 +166,8 @@ pub struct Header {
 pub struct NodePlan {
     pub address: SocketAddr,
     pub config: Config,
+    /// The data of the node's shard.
+    pub data: ShardData,
     /// The node ID, or `None` for a random one.
     pub id: Option<NodeId>,
     /// The process IDs to use each time the node starts, in order.
@@ -392,8 +396,7 @@ fn assemble(
     let has_all_keys = errors.is_empty();
     let mut reader = ValueReader { errors, ..ValueReader::new(&source) };
     let header = header::read(file, &mut reader);
-    // After an error, the time limit may not be the intended one, so do not enforce it.
-    let limit = if reader.errors.is_empty() { header.limit } else { header::LIMIT_MAX };
+    let is_header_valid = reader.errors.is_empty();
 
     let nodes::Nodes { roster: mut directory, nodes, formed, is_complete: has_all_nodes } =
         nodes::read(file, &header, &mut reader);
@@ -435,7 +438,12 @@ fn assemble(
         parse_warnings: Vec::new(),
     };
 
+    if file.limit.is_none() {
+        plan.header.limit = plan.default_limit();
+    }
     if has_all_nodes {
+        // After an error, the time limit may not be the intended one, so do not enforce it.
+        let limit = if is_header_valid { plan.header.limit } else { header::LIMIT_MAX };
         errors.extend(validate::check(&plan, &script.gaps, limit, has_all_workloads));
     } else {
         // Some node definitions are invalid, so "unknown node" errors could be spurious.
@@ -482,6 +490,9 @@ fn model_keys(file: &ScenarioFile) -> Vec<Located<&'static str>> {
     let mut keys = Vec::new();
     if let Some(recording) = &file.recording {
         keys.push(Located { value: "recording", span: recording.span.clone() });
+    }
+    for data in file.node.iter().map(|node| &node.value.data).chain([&file.data]).flatten() {
+        keys.push(Located { value: "data", span: data.span.clone() });
     }
     for node in &file.node {
         if let Some(Located { value: true, span }) = &node.value.real {
@@ -544,10 +555,7 @@ impl Plan {
     #[must_use]
     pub fn absent(&self) -> Vec<NodeNo> {
         let running = self.initial_cluster.map_or(0, InitialCluster::nodes);
-        let members = self
-            .masters
-            .iter()
-            .flat_map(|master| std::iter::once(master.node).chain(master.replicas.iter().copied()));
+        let members = self.masters.iter().flat_map(InitialMaster::members);
         members.filter(|node| u64::from(node.0) >= running).collect()
     }
 }

@@ -37,6 +37,7 @@ pub fn preflight(plan: &Plan, servers: &Servers) -> Result<(), Vec<Diagnostic>> 
     for key in &plan.model_keys {
         let label = match key.value {
             "real" => "this key is for `sim serve`; with `--server`, all nodes are real",
+            "data" => "a real server has only the data that the script writes",
             "recording" => "a recorded session can only be replayed on simulated nodes",
             _ => "this key changes the model; to change a real server, patch its source",
         };

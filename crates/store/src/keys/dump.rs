@@ -1,8 +1,9 @@
 //! RDB snapshots, as saved to disk or sent to a replica in a full resync (A.9).
 //!
 //! A snapshot is written, transferred and loaded in parts. While loading, the server pauses after
-//! each part to process pending events.
+//! each part to process pending events. The parts of any [ballast](Ballast) come before the keys.
 
+use crate::keys::ballast::Ballast;
 use crate::keys::keyspace::{Keyspace, StoredValue};
 use crate::keys::rdb;
 use sim_core::{NodeId, NodeIx, Slot, SlotSet, Span};
@@ -14,7 +15,12 @@ pub struct Dump {
     pub keys: Keyspace,
     /// The master's migrating and importing slots, if the file includes them.
     pub open_slots: OpenSlots,
-    part_ends: Vec<DumpOffset>,
+    /// The ballast at the time of the snapshot, which also determines how long the parts take.
+    pub ballast: Ballast,
+    /// The number of leading parts that contain only ballast.
+    ballast_parts: usize,
+    /// The end of each later part.
+    key_part_ends: Vec<DumpOffset>,
 }
 
 /// The migrating and importing slots that a master sends with a snapshot.
@@ -48,8 +54,6 @@ const BLOCK_BYTES: u64 = 16 << 10;
 /// The size of a snapshot part. While loading, the server handles client requests between parts
 /// (`loading-process-events-interval-bytes`).
 const PART_BYTES: u64 = 2 << 20;
-/// The throughput for writing, sending or loading an RDB file, in bytes per microsecond.
-const BYTES_PER_MICRO: u64 = 100;
 /// Operations that take less time than this complete immediately, without scheduling an event.
 pub const MIN_SCHEDULED_DURATION: Span = Span::millis(1);
 
@@ -65,20 +69,21 @@ const REPLICATION_BYTES: u64 = 81;
 /// The size of the expiry opcode and its timestamp.
 const EXPIRY_BYTES: u64 = 9;
 
-/// Returns the time it takes to write, send or load `bytes` of an RDB file.
-pub const fn transfer_time(bytes: u64) -> Span {
-    Span::micros(bytes / BYTES_PER_MICRO)
-}
-
 impl Dump {
     #[must_use]
     pub fn new(keys: Keyspace) -> Dump {
-        let head = EMPTY_BYTES + replication_bytes(&keys) + head_bytes(&keys);
-        let part_ends = split_into_parts(&keys, head);
-        Dump { keys, open_slots: OpenSlots::default(), part_ends }
+        let ballast = keys.ballast;
+        let head = EMPTY_BYTES + replication_bytes(&keys) + head_bytes(&keys) + ballast.bytes;
+        Dump {
+            ballast,
+            ballast_parts: (ballast.bytes / ballast.part_bytes()) as usize,
+            key_part_ends: split_into_parts(&keys, head),
+            keys,
+            open_slots: OpenSlots::default(),
+        }
     }
 
-    /// Serialises the snapshot in RDB format.
+    /// Serialises the keys in RDB format.
     #[must_use]
     pub fn to_rdb(&self) -> Vec<u8> {
         rdb::file(&self.keys)
@@ -96,10 +101,9 @@ impl Dump {
         self.file_size() - replication_bytes(&self.keys)
     }
 
-    /// Returns the end offset of each part. The last offset is the end of the file.
     #[must_use]
-    pub fn part_ends(&self) -> &[DumpOffset] {
-        &self.part_ends
+    pub fn part_count(&self) -> usize {
+        self.ballast_parts + self.key_part_ends.len()
     }
 
     /// Returns the end offset of the first block that the child process writes, or the end of the
@@ -118,27 +122,29 @@ impl Dump {
     }
 
     fn end(&self) -> DumpOffset {
-        self.part_ends.last().copied().unwrap_or(DumpOffset { bytes: EMPTY_BYTES, keys: 0 })
+        self.key_part_ends.last().copied().unwrap_or(DumpOffset { bytes: EMPTY_BYTES, keys: 0 })
     }
 
     /// Returns the start offset of a part.
     #[must_use]
     pub fn part_start(&self, part: usize) -> DumpOffset {
-        let before = part.checked_sub(1).and_then(|before| self.part_ends.get(before));
-        before.copied().unwrap_or(DumpOffset { bytes: 0, keys: 0 })
+        if part <= self.ballast_parts {
+            return DumpOffset { bytes: part as u64 * self.ballast.part_bytes(), keys: 0 };
+        }
+        self.key_part_ends[part - self.ballast_parts - 1]
     }
 
     /// Returns the number of bytes and keys in a part.
     #[must_use]
     pub fn part_size(&self, part: usize) -> DumpOffset {
         let start = self.part_start(part);
-        let end = self.part_ends[part];
+        let end = self.part_start(part + 1);
         DumpOffset { bytes: end.bytes - start.bytes, keys: end.keys - start.keys }
     }
 
     #[must_use]
     pub fn is_last(&self, part: usize) -> bool {
-        part + 1 == self.part_ends.len()
+        part + 1 == self.part_count()
     }
 }
 
@@ -212,6 +218,21 @@ mod tests {
     fn an_empty_data_set_has_175_bytes_a9() {
         assert_eq!(Dump::new(at(0)).file_size(), 175);
         assert_eq!(Dump::new(at(541)).file_size(), 176);
+    }
+
+    #[test]
+    fn ballast_comes_first_in_parts_of_100_ms() {
+        let mut keys = at(0);
+        keys.insert(b"key", Value::String(b"v".to_vec()));
+        let bare = Dump::new(keys.clone());
+        keys.ballast = Ballast { bytes: 2_500_000, save_speed: 10_000_000, load_speed: 20_000_000 };
+        let dump = Dump::new(keys);
+
+        assert_eq!(dump.file_size(), bare.file_size() + 2_500_000);
+        let parts: Vec<_> = (0..dump.part_count()).map(|part| dump.part_size(part)).collect();
+        let full = DumpOffset { bytes: 1_000_000, keys: 0 };
+        assert_eq!(parts, [full, full, DumpOffset { bytes: 500_000 + bare.file_size(), keys: 1 }]);
+        assert_eq!(dump.ballast.time_to_save(full.bytes), Span::millis(100));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! nodes.
 
 pub mod allocated;
+mod ballast;
 mod chunked_vec;
 pub mod digest;
 mod dump;
@@ -25,9 +26,9 @@ pub(crate) mod stream;
 pub(crate) mod stream_group;
 pub(crate) mod value;
 
+pub use crate::keys::ballast::Ballast;
 pub use crate::keys::dump::{
     Dump, DumpOffset, MIN_SCHEDULED_DURATION, OpenSlots, SlotImport, USED_MEM_AT_CREATION,
-    transfer_time,
 };
 pub use crate::keys::footprint::{ELEMENT_BYTES, Footprint, MemoryUsage};
 pub use crate::keys::hash::{Fields, Hash};

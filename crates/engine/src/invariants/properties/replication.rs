@@ -61,7 +61,13 @@ impl ReplicaState {
             return ReplicaState::WrongAddress;
         }
         if !replica.replication.upstream.is_connected() {
-            return ReplicaState::without_link(&replica.config, &master.config);
+            return match ReplicaState::without_link(&replica.config, &master.config) {
+                // The replica may have to wait for the transfer to another one.
+                ReplicaState::LinkDown(delay) => {
+                    ReplicaState::LinkDown(delay + master.keys.ballast.restart_time())
+                }
+                state => state,
+            };
         }
 
         // The data is only comparable at the same offset.

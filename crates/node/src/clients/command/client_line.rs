@@ -102,7 +102,7 @@ impl ClientLine<'_> {
 
     /// Formats the line, including only the fields that exist in `release`. Byte counts are always
     /// zero.
-    pub(super) fn describe(&self, now: i64, release: Release) -> String {
+    pub(crate) fn describe(&self, now: i64, release: Release) -> String {
         // A replication link has no client state, and is shown with the default values.
         let default_state = Client::default();
         let client = self.client.unwrap_or(&default_state);

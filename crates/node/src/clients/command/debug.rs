@@ -222,7 +222,7 @@ fn load_append_only_file(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::not_modelled("debug loadaof without an append-only file"));
     }
     node.touch_watched_keys();
-    node.begin_append_only_file(ctx);
+    node.begin_append_only_file(ctx, node.keys.ballast);
     node.server.storage.dirty = 0;
     node.log(ctx, Level::Warning, format_args!("Append Only File loaded by DEBUG LOADAOF"));
     Ok(Reply::ok())

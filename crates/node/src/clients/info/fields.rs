@@ -230,6 +230,9 @@ fn numeric_value(node: &Node, name: &str) -> usize {
         "watching_clients" => {
             clients.iter().filter(|(_, client)| !client.watched.is_empty()).count()
         }
+        "client_output_buffer_limit_disconnections" => {
+            node.server.stats.output_limit_disconnections as usize
+        }
         "evicted_scripts" => clients.scripts.evicted as usize,
         "total_watched_keys" => clients.watched_keys().len(),
         "pubsubshard_channels" => clients.subscriptions.shard_channels.len(),

@@ -17,7 +17,7 @@ use crate::persistence::files::ClosedAof;
 use crate::persistence::loading::key_delay;
 use sim_core::{ByRelease, Millis, Rule, Since, Slot, Span, args};
 use sim_store::keys::rdb::{LoadError, RdbFormat};
-use sim_store::keys::{Dump, Keyspace, transfer_time};
+use sim_store::keys::{Ballast, Dump, Keyspace, USED_MEM_AT_CREATION};
 
 const LOGS_CLEANING: Since = Since::valkey(9, 0);
 const VERSION_LABEL: ByRelease<&str> = ByRelease("version", &[(Since::VALKEY, "Valkey version")]);
@@ -30,6 +30,7 @@ const FATAL_LOAD_ERROR: ByRelease<&str> = ByRelease(
 pub(crate) const LUA_IS_A_MODULE: Since = Since::valkey(9, 1);
 /// A foreground save is charged for the size of its file only from this many bytes, or 10 ms.
 const MIN_TIMED_SAVE_BYTES: u64 = 1_000_000;
+const MEGABYTE: u64 = 1 << 20;
 
 /// A node's persistence state.
 #[derive(Debug, Clone, Default)]
@@ -185,12 +186,12 @@ impl Node {
             // The ID is not recorded, so the offset only affects the rank in an election.
             self.replication.history.offset = dump.keys.aof_offset;
         }
-        self.begin_append_only_file(ctx);
+        self.begin_append_only_file(ctx, dump.ballast);
     }
 
     fn open_rdb_at_start(&mut self, ctx: &mut Ctx<'_>, dump: &Arc<Dump>) {
         self.log_start_of_load(ctx);
-        self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
+        self.log_rdb_metadata(ctx, &dump.keys);
         self.server.storage.rdb_file = Some(Arc::clone(dump));
     }
 
@@ -201,7 +202,7 @@ impl Node {
     }
 
     /// Logs the start of loading the append-only file.
-    pub(crate) fn begin_append_only_file(&self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn begin_append_only_file(&self, ctx: &mut Ctx<'_>, ballast: Ballast) {
         self.log_start_of_load(ctx);
 
         // The RDB preamble is present only after a rewrite.
@@ -210,7 +211,7 @@ impl Node {
             return;
         }
         notice!(self, ctx, "Reading RDB preamble from AOF file...");
-        self.log_rdb_metadata(ctx, rewritten_at, aof_base);
+        self.log_rdb_header(ctx, rewritten_at, aof_base, ballast);
         notice!(self, ctx, "RDB has an AOF tail");
         notice!(self, ctx, "Reading the remaining AOF tail...");
     }
@@ -240,18 +241,30 @@ impl Node {
     }
 
     /// Logs the metadata of an RDB file that is being loaded.
-    pub(crate) fn log_rdb_metadata(
+    pub(crate) fn log_rdb_metadata(&self, ctx: &mut Ctx<'_>, file: &Keyspace) {
+        self.log_rdb_header(ctx, file.saved_at, file.format, file.ballast);
+    }
+
+    fn log_rdb_header(
         &self,
         ctx: &mut Ctx<'_>,
         saved_at: Option<i64>,
         format: Option<RdbFormat>,
+        ballast: Ballast,
     ) {
         let age = saved_at.map_or(0, |saved_at| (ctx.now.secs() - saved_at).max(0));
         let version = format.map_or(self.config.version.release(), |format| format.release);
         let label = VERSION_LABEL.get(self.config.version.release());
         notice!(self, ctx, "Loading RDB produced by {label} {version}");
         notice!(self, ctx, "RDB age {age} seconds");
-        notice!(self, ctx, "RDB memory usage when created 2.58 Mb");
+        let hundredths = (100 * (USED_MEM_AT_CREATION + ballast.bytes) + MEGABYTE / 2) / MEGABYTE;
+        notice!(
+            self,
+            ctx,
+            "RDB memory usage when created {}.{:02} Mb",
+            hundredths / 100,
+            hundredths % 100
+        );
     }
 
     /// Replaces the keys with those in the RDB file (`DEBUG RELOAD`). Returns false if there is no
@@ -260,7 +273,7 @@ impl Node {
         self.end_jobs_for_reload(ctx);
         self.drop_dataset(ctx, DropCause::Reload);
         let Some(file) = self.server.storage.rdb_file.clone() else { return false };
-        self.log_rdb_metadata(ctx, file.keys.saved_at, file.keys.format);
+        self.log_rdb_metadata(ctx, &file.keys);
         self.load_imports(ctx, &file.keys.imports);
         self.keys = file.keys.after_load();
         self.keys.end_journal();
@@ -308,8 +321,8 @@ impl Node {
     /// Blocks the process for the time that it takes to write `dump` in the foreground.
     fn block_for_save(&self, ctx: &mut Ctx<'_>, dump: &Dump) {
         let mut save_time = key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
-        if dump.file_size() >= MIN_TIMED_SAVE_BYTES {
-            save_time = save_time + transfer_time(dump.file_size());
+        if dump.file_size() >= MIN_TIMED_SAVE_BYTES || !dump.ballast.is_empty() {
+            save_time = save_time + dump.ballast.time_to_save(dump.file_size());
         }
         if save_time > Span::ZERO {
             ctx.out.effects.push(Effect::Sleep(save_time));

@@ -30,7 +30,7 @@ const MIN_GRACE: Span = Span::secs(2);
 /// The time until the controller learns that a container is running.
 const STATUS_DELAY: Span = Span::secs(1);
 /// Kubernetes waits for readiness forever. A run waits this many node timeouts, which allows for a
-/// failed election, but at least [`MIN_STALL_TIMEOUT`].
+/// failed election, but at least [`MIN_STALL_TIMEOUT`]. It also waits for the data.
 const STALL_NODE_TIMEOUTS: u64 = 8;
 const MIN_STALL_TIMEOUT: Span = Span::secs(60);
 /// The interval at which `kubectl drain` retries a refused eviction.
@@ -47,6 +47,8 @@ pub(super) struct PodHistory {
     replaced: Vec<(NodeNo, SocketAddr)>,
     /// The pods that have never passed their probe.
     stalled: Vec<(NodeNo, Readiness)>,
+    /// The `loading` option that has last set the size of the data.
+    loading: Span,
 }
 
 impl PodHistory {
@@ -66,6 +68,8 @@ pub(super) struct PodReplacement {
     phase: ReplacementPhase,
     /// The end of the grace period, or of the wait for this pod or others to become ready.
     deadline: Time,
+    /// True until a probe finds that the new server is not loading.
+    may_be_in_first_load: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -118,6 +122,7 @@ impl dyn Backend<'_> + '_ {
             return Ok(ActionProgress::Done(Some(reason)));
         }
 
+        self.apply_loading_time(pods.options.loading);
         let now = self.now();
         if pods.options.is_sequential {
             self.replace_sequentially(step, &nodes, now)?;
@@ -127,6 +132,24 @@ impl dyn Backend<'_> + '_ {
             }
         }
         Ok(ActionProgress::AwaitsPods)
+    }
+
+    /// Gives every shard the size that takes `loading` to load, unless an earlier step has done so.
+    fn apply_loading_time(&mut self, loading: Span) {
+        if loading == Span::ZERO || loading == self.script().pods.loading {
+            return;
+        }
+        self.script_mut().pods.loading = loading;
+        for node in self.plan().roster.all() {
+            self.set_data(node, self.plan().nodes[node.index()].data.loading_for(loading));
+        }
+    }
+
+    /// Returns the longest time that a node's data adds to its restart.
+    pub(super) fn restart_time(&self, node: NodeNo) -> Span {
+        let data = self.plan().nodes[node.index()].data;
+        let resized = data.loading_for(self.script().pods.loading);
+        data.ballast.restart_time().max(resized.ballast.restart_time())
     }
 
     /// Returns false for a node that has never run, such as one that is declared for a later scale-up.
@@ -166,6 +189,7 @@ impl dyn Backend<'_> + '_ {
             step_start,
             phase: ReplacementPhase::Deleting,
             deadline,
+            may_be_in_first_load: true,
         };
         self.advance_replacement(step, pod)
     }
@@ -307,6 +331,11 @@ impl dyn Backend<'_> + '_ {
         let now = self.now();
         let options = &pod_step.options;
         if let Err(reason) = self.probe_readiness(pod.node, options.readiness) {
+            // Only the first load is certain to end. A resync can loop.
+            pod.may_be_in_first_load &= self.view().is_loading(pod.node);
+            if pod.may_be_in_first_load {
+                pod.deadline = pod.deadline + options.probe_period;
+            }
             if now >= pod.deadline {
                 return self.report_stall(pod_step, &pod, &reason);
             }
@@ -351,8 +380,7 @@ impl dyn Backend<'_> + '_ {
 
     /// Starts the wait for a new pod's readiness, and returns the time until the first probe.
     fn begin_probing(&mut self, pod: &mut PodReplacement, options: &PodOptions) -> Span {
-        // A replica may load twice: its own files, and then its master's dataset.
-        let startup = options.loading.times(2) + options.probe_delay + options.probe_period;
+        let startup = options.probe_delay + options.probe_period;
         pod.deadline = self.now() + startup + self.stall_timeout(pod.node);
         pod.phase = ReplacementPhase::Probing(None);
 
@@ -366,7 +394,7 @@ impl dyn Backend<'_> + '_ {
 
     fn stall_timeout(&self, node: NodeNo) -> Span {
         let timeout = self.view().node_timeout(node).unwrap_or_default();
-        timeout.times(STALL_NODE_TIMEOUTS).max(MIN_STALL_TIMEOUT)
+        timeout.times(STALL_NODE_TIMEOUTS).max(MIN_STALL_TIMEOUT) + self.restart_time(node)
     }
 
     fn postpone_deletion(
@@ -487,7 +515,6 @@ impl dyn Backend<'_> + '_ {
             self.rewrite_addresses(node);
         }
 
-        self.set_load_time(node, options.loading);
         let _ = self.apply(&Fault::Start(node));
         self.script_mut().timers.cancel_restart(node);
         let text = format!("starts at {}{volume_note}", self.view().address(node));

@@ -13,13 +13,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::file::{ClusterTable, Directive, Directives, NodeTable, NodesConfValue, ScenarioFile};
+use crate::file::{
+    ClusterTable, DataTable, Directive, Directives, NodeTable, NodesConfValue, ScenarioFile,
+};
 use crate::located::Located;
 use crate::node_directory::{DEFAULT_IP, GroupKind, NodeDirectory};
 use crate::plan::directive::bad_directive;
 use crate::plan::{
-    Header, InitialCluster, NodePlan, ServerChoice, ValueReader, defects, header, span_of, start,
-    value_or, versions,
+    Header, InitialCluster, NodePlan, ServerChoice, ShardData, ValueReader, data, defects, header,
+    span_of, start, value_or, versions,
 };
 use crate::source::{ByteSpan, Source};
 use crate::units;
@@ -60,7 +62,11 @@ pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReade
     }
     let has_node_errors = builder.reader.errors.len() > errors_before;
     builder.check_shared_addresses(file);
-    let Builder { roster: directory, nodes, .. } = builder;
+    let Builder { roster: directory, mut nodes, data_overrides, .. } = builder;
+    if !has_node_errors {
+        let masters = formed.as_ref().map(|(_, masters)| masters.as_slice());
+        data::assign(file, &data_overrides, masters, &mut nodes, reader);
+    }
 
     if directory.is_empty() && reader.errors.is_empty() {
         let offset = file.script.span.start;
@@ -104,6 +110,7 @@ struct Builder<'a, 's> {
     /// The source location of each node's address.
     address_spans: Vec<ByteSpan>,
     ids: BTreeMap<NodeId, ByteSpan>,
+    data_overrides: Vec<(NodeNo, Located<DataTable>)>,
     shared_directives: &'a Directives,
     reader: &'a mut ValueReader<'s>,
 }
@@ -123,6 +130,7 @@ impl<'a, 's> Builder<'a, 's> {
             nodes: Vec::new(),
             address_spans: Vec::new(),
             ids: BTreeMap::new(),
+            data_overrides: Vec::new(),
             shared_directives: &file.config,
             reader,
         }
@@ -315,8 +323,11 @@ impl<'a, 's> Builder<'a, 's> {
         }
     }
 
-    /// Gives a node the name, zone and host in its table.
-    fn assign_labels(&mut self, table: &NodeTable, node: NodeNo) {
+    /// Gives a node the data, name, zone and host in its table.
+    fn assign_properties(&mut self, table: &NodeTable, node: NodeNo) {
+        if let Some(data) = &table.data {
+            self.data_overrides.push((node, data.clone()));
+        }
         if let Some(name) = &table.name {
             self.assign_name(node, &name.value, &name.span);
         }
@@ -420,7 +431,7 @@ impl<'a, 's> Builder<'a, 's> {
         let server = self.server(table, version);
         let Some(node) = added else { return };
 
-        self.assign_labels(table, node);
+        self.assign_properties(table, node);
         let plan = &mut self.nodes[node.index()];
         plan.id = id;
         plan.pids = pids;
@@ -469,7 +480,7 @@ impl<'a, 's> Builder<'a, 's> {
                 self.roster.remove_from_group(kind, member);
             }
         }
-        self.assign_labels(table, member);
+        self.assign_properties(table, member);
         self.roster.configure(member, &config);
         let server = self.server(table, config.version);
 
@@ -545,6 +556,7 @@ impl<'a, 's> Builder<'a, 's> {
         self.nodes.push(NodePlan {
             address,
             config,
+            data: ShardData::default(),
             id: None,
             pids: Vec::new(),
             nodes_conf: None,

@@ -6,6 +6,7 @@
 
 use std::mem::swap;
 
+use crate::keys::ballast::Ballast;
 use crate::keys::keyspace::{Key, Keyspace, StoredValue};
 use sim_core::{Since, Slot, SlotSet};
 
@@ -141,9 +142,10 @@ impl Keyspace {
             deleted += database.clear_selected();
         }
 
-        // `clear_selected` only counts a flush if database 0 is selected.
+        // `clear_selected` only does this if database 0 is selected.
         if self.selected() != 0 {
             self.flush_count += 1;
+            self.ballast = Ballast::default();
         }
         deleted += self.clear_selected();
         deleted
@@ -164,6 +166,7 @@ impl Keyspace {
             }
         }
         self.select(selected);
+        self.ballast = snapshot.ballast;
     }
 }
 

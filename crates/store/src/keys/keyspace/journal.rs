@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::keys::ballast::Ballast;
 use crate::keys::footprint::{Footprint, MemoryUsage};
 use crate::keys::keyspace::{Keyspace, StoredValue};
 
@@ -17,13 +18,15 @@ pub(super) struct Journal {
     touched: bool,
     /// The flush count when the journal was started.
     flush_count: u32,
+    /// The ballast when the journal was started.
+    ballast: Ballast,
 }
 
 impl Journal {
     /// Returns an empty journal for another database, which is active if this one is.
     pub(super) fn for_other_database(&self) -> Journal {
         let entries = self.entries.as_ref().map(|_| BTreeMap::new());
-        Journal { entries, touched: false, flush_count: self.flush_count }
+        Journal { entries, touched: false, ..*self }
     }
 
     /// Returns true if the journal is active and has no entry for `key` yet.
@@ -52,6 +55,7 @@ impl Keyspace {
             entries: Some(BTreeMap::new()),
             touched: false,
             flush_count: self.flush_count,
+            ballast: self.ballast,
         };
         for (_, database) in &mut self.other_databases.unselected {
             database.journal = self.journal.for_other_database();
@@ -114,7 +118,10 @@ impl Keyspace {
 
         // Taking the entries disables the journal, so the rollback itself is not recorded.
         let Some(entries) = self.journal.entries.take() else { return self };
-        self.flush_count = self.journal.flush_count;
+        if self.flush_count != self.journal.flush_count {
+            self.flush_count = self.journal.flush_count;
+            self.ballast = self.journal.ballast;
+        }
         for (key, before) in entries {
             self.remove(&key);
             if let Some(entry) = before {

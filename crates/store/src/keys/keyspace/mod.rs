@@ -16,6 +16,7 @@ mod slot_table;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::keys::ballast::Ballast;
 use crate::keys::dump::SlotImport;
 use crate::keys::footprint::{self, Footprint, MemoryUsage};
 use crate::keys::keyspace::databases::OtherDatabases;
@@ -75,6 +76,8 @@ pub struct Keyspace {
     /// The sum of all key deadlines, for computing the average TTL.
     deadline_sum: i128,
     other_databases: OtherDatabases,
+    /// The data that has a size but no keys. It counts as part of database 0.
+    pub ballast: Ballast,
     /// The snapshot's save time, in Unix seconds.
     pub saved_at: Option<i64>,
     /// The format of the snapshot, or of the base of the append-only file. An append-only file that
@@ -258,7 +261,7 @@ impl Keyspace {
     /// Returns a copy that contains only the keys in `slots`.
     #[must_use]
     pub fn filter_slots(&self, slots: &SlotSet) -> Keyspace {
-        let mut copy = self.after_aof_replay();
+        let mut copy = Keyspace { ballast: Ballast::default(), ..self.after_aof_replay() };
         for slot in self.occupied_slots() {
             if !slots.contains(slot) {
                 copy.delete_slot(slot);
@@ -317,6 +320,7 @@ impl Keyspace {
         // Observers use this counter to detect a flush of database 0.
         if self.selected() == 0 {
             self.flush_count += 1;
+            self.ballast = Ballast::default();
         }
 
         let mut journal = std::mem::take(&mut self.journal);
@@ -328,6 +332,7 @@ impl Keyspace {
             other_databases: std::mem::take(&mut self.other_databases),
             libraries: std::mem::take(&mut self.libraries),
             journal,
+            ballast: self.ballast,
             snapshot_replid: self.snapshot_replid,
             flush_count: self.flush_count,
             ..Keyspace::default()

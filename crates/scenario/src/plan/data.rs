@@ -1,0 +1,164 @@
+//! Validates `[data]` and the `data` of `[[node]]`, which give each shard a size and a write rate.
+
+use crate::diagnostic::Diagnostic;
+use crate::file::{DataTable, ScenarioFile};
+use crate::hash_tag::hash_tag;
+use crate::located::Located;
+use crate::plan::{NodePlan, Plan, ValueReader, header};
+use crate::step::Step;
+use crate::units::{self, InvalidValue};
+use sim_core::{SlotSet, Span};
+use sim_engine::{InitialMaster, NodeNo};
+use sim_node::{ByteSize, WriteRate};
+use sim_store::keys::{Ballast, Keyspace};
+
+const SPEED_MIN: u64 = 100 << 10;
+const SPEED_MAX: u64 = 100 << 30;
+/// The default time limit covers this many restarts more than the script has, for the full resyncs
+/// that its commands and partitions cause.
+const SPARE_RESTARTS: u64 = 2;
+
+/// The data of a shard.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ShardData {
+    pub ballast: Ballast,
+    /// The bytes that the master replicates per second, if the scenario states them.
+    pub writes: Option<u64>,
+}
+
+impl ShardData {
+    /// Returns the stated write rate, or else the one that is assumed for data of some size.
+    #[must_use]
+    pub fn write_rate(self) -> WriteRate {
+        match self.writes {
+            Some(bytes_per_second) => WriteRate { bytes_per_second, is_assumed: false },
+            None if self.ballast.is_empty() => WriteRate::default(),
+            None => WriteRate::ASSUMED,
+        }
+    }
+
+    /// Returns the data that the pod option `loading` stands for.
+    #[must_use]
+    pub fn loading_for(self, time: Span) -> ShardData {
+        ShardData { ballast: self.ballast.loading_for(time), ..self }
+    }
+
+    /// Returns the dataset of a shard with these slots, unless it is empty. It has a key in its
+    /// first, middle and last slot, so that commands find it occupied and reports notice its loss.
+    #[must_use]
+    pub fn dataset(self, slots: &SlotSet) -> Option<Keyspace> {
+        let last = usize::from(slots.len()).checked_sub(1)?;
+        if self.ballast.is_empty() {
+            return None;
+        }
+
+        let mut keys = Keyspace::default();
+        keys.ballast = self.ballast;
+        for slot in [0, last / 2, last].into_iter().filter_map(|index| slots.iter().nth(index)) {
+            let key = format!("data:{{{}}}", hash_tag(slot));
+            keys.insert_string(key.as_bytes(), b"1");
+        }
+        Some(keys)
+    }
+}
+
+/// Gives each node the data of its shard. `overrides` are the `data` tables of `[[node]]`.
+pub(super) fn assign(
+    file: &ScenarioFile,
+    overrides: &[(NodeNo, Located<DataTable>)],
+    masters: Option<&[InitialMaster]>,
+    nodes: &mut [NodePlan],
+    reader: &mut ValueReader<'_>,
+) {
+    let mut shared = ShardData::default();
+    if let Some(table) = &file.data {
+        shared = read(&table.value, shared, reader);
+        if let (None, Some(size)) = (masters, &table.value.size) {
+            let label = "only a formed cluster starts with data";
+            let error = Diagnostic::new("`size` has no effect", size.span.clone(), label);
+            reader.report(error.hint("set `formed = true` in `[cluster]`, or remove this line"));
+        }
+    }
+    for node in nodes.iter_mut() {
+        node.data = shared;
+    }
+
+    for (node, table) in overrides {
+        let mut shards = masters.into_iter().flatten();
+        let Some(shard) = shards.find(|shard| shard.members().any(|member| member == *node)) else {
+            let label = "this node is in no shard of a formed cluster";
+            let error = Diagnostic::new("`data` has no effect", table.span.clone(), label);
+            reader.report(error.hint("use `[data]`, which also applies to nodes that join later"));
+            continue;
+        };
+        let data = read(&table.value, nodes[node.index()].data, reader);
+        for member in shard.members() {
+            nodes[member.index()].data = data;
+        }
+    }
+}
+
+/// Parses a table. A missing or invalid value is replaced by that of `base`.
+fn read(table: &DataTable, base: ShardData, reader: &mut ValueReader<'_>) -> ShardData {
+    let size = |text: &str| in_range(units::bytes(text)?, 0, Ballast::BYTES_MAX);
+    let speed = |text: &str| in_range(units::bytes_per_second(text)?, SPEED_MIN, SPEED_MAX);
+    let rate = |text: &str| in_range(units::bytes_per_second(text)?, 0, SPEED_MAX).map(Some);
+
+    let Ballast { bytes, save_speed, load_speed } = base.ballast;
+    let ballast = Ballast {
+        bytes: reader.parse_or("a size", table.size.as_ref(), bytes, size),
+        save_speed: reader.parse_or("a speed", table.save_speed.as_ref(), save_speed, speed),
+        load_speed: reader.parse_or("a speed", table.load_speed.as_ref(), load_speed, speed),
+    };
+    let writes = reader.parse_or("a rate", table.writes.as_ref(), base.writes, rate);
+    ShardData { ballast, writes }
+}
+
+fn in_range(bytes: u64, min: u64, max: u64) -> Result<u64, InvalidValue> {
+    if (min..=max).contains(&bytes) {
+        return Ok(bytes);
+    }
+    let problem = if bytes < min {
+        format!("must be at least `{}`", ByteSize(min))
+    } else {
+        format!("must be at most `{}`", ByteSize(max))
+    };
+    Err(InvalidValue { problem, hint: None })
+}
+
+impl Plan {
+    /// Returns the longest time that a shard's data adds to a restart, from the shutdown until the
+    /// node is a synced replica. It is zero for a scenario without a size.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restart_time(&self) -> Span {
+        let mut loading = Span::ZERO;
+        for planned in &self.steps {
+            if let Step::Pods(pods) = &planned.step {
+                loading = loading.max(pods.options.loading);
+            }
+        }
+
+        let sizes = self.nodes.iter().flat_map(|node| [node.data, node.data.loading_for(loading)]);
+        sizes.map(|data| data.ballast.restart_time()).max().unwrap_or_default()
+    }
+
+    /// Returns the time limit of a scenario that states none.
+    pub(super) fn default_limit(&self) -> Span {
+        let restart_time = self.restart_time();
+        if restart_time == Span::ZERO {
+            return header::LIMIT;
+        }
+
+        let mut restarts = SPARE_RESTARTS;
+        for planned in &self.steps {
+            restarts += match &planned.step {
+                Step::Pods(pods) => pods.nodes.len() as u64,
+                Step::Process(..) | Step::RestartAt(..) | Step::Upgrade(..) => 1,
+                _ => 0,
+            };
+        }
+        let extra = Span(restart_time.0.saturating_mul(restarts)).min(header::LIMIT_MAX);
+        (header::LIMIT + Span::secs(extra.as_millis() / 1_000)).min(header::LIMIT_MAX)
+    }
+}
