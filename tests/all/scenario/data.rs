@@ -49,7 +49,7 @@ fn assert_passes_everywhere(data: &str, config: &str, steps: &str) {
 /// Starts a full resync of 7003, whose transfer begins after 5 s.
 const RESYNC: &str = "kill 7003; wait 15s; start 7003";
 /// Leaves 7003 without a file, so that it returns empty and needs no time to start.
-const NO_FILES: &str = "save = ''\nrepl-diskless-load = 'on-empty-db'";
+const NO_FILES: &str = "save = ''\nrdb-del-sync-files = true";
 
 #[test]
 #[ignore = "slow"]

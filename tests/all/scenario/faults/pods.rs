@@ -82,14 +82,16 @@ fn a_loading_pod_replies_loading_and_is_not_ready() {
     let steps = [
         "send on 7000 set hello world",
         "after 1ms delete pod 7000 loading 20s for 1s same address readiness ping probe-period 1s",
-        "wait 10s",
+        "wait 19s",
+        "expect not 7000 stopped", // The final save takes as long as the load.
+        "wait 11s",
         "redis-cli -p 7000 ping",
         "expect output contains LOADING",
         "expect 7003 info role = master",
         "wait for pods",
     ];
     let printed = assert_passes(&CLUSTER, &steps);
-    assert!(events(&printed, "is ready")[0].0 > 21.0, "{printed}");
+    assert!(events(&printed, "is ready")[0].0 > 41.0, "{printed}");
 }
 
 #[test]
