@@ -74,6 +74,9 @@ fn promise_lines(report: &CampaignReport<'_>) -> Vec<String> {
     }
     if others > 0 {
         lines.push(format!("{} held wherever checked", plural(others, "`expect` step")));
+    } else if promises.iter().any(|result| !result.is_fuzzed()) {
+        // Only the script itself has checked such a step.
+        lines.extend(report.script_line());
     }
     lines.iter().flat_map(|line| wrap_with_indents(line, "  ", "    ")).collect()
 }

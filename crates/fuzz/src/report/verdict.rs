@@ -246,10 +246,16 @@ impl CampaignReport<'_> {
         for result in &self.verdict.promises {
             lines.push(format!("{}: {}", result.step(), self.promise_summary(result)));
         }
-        if !lines.is_empty() && self.verdict.script == Some(ScriptResult::Passed) {
-            lines.push("the script as written: no promise is broken".to_owned());
+        if !lines.is_empty() {
+            lines.extend(self.script_line());
         }
         lines
+    }
+
+    /// Returns a line for the script if it has passed.
+    pub(super) fn script_line(&self) -> Option<String> {
+        let has_passed = self.verdict.script == Some(ScriptResult::Passed);
+        has_passed.then(|| "the script as written: no promise is broken".to_owned())
     }
 
     /// Returns the result of the faults during the script in one line, and a description of each

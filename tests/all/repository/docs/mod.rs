@@ -348,6 +348,7 @@ fn quoted_scenarios_match_their_files() {
     assert_eq!(
         blocks(guide, "toml"),
         [
+            include_str!("../../../../examples/six_nodes.toml"),
             include_str!("../../../../examples/two_zones.toml"),
             include_str!("../../../../examples/shop.toml"),
             include_str!("../../../../examples/three_zones.toml"),
