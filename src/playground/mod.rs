@@ -256,11 +256,8 @@ fn check_goal(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
     };
     let verdict = lesson::check_goal(goal, "scenario", text.as_bytes());
     Ok(match verdict.map_err(|rejected| error::from_diagnostics(&rejected))? {
-        GoalResult::Reached => json!({ "reached": true }),
+        GoalResult::Reached(account) => json!({ "reached": true, "account": account }),
         GoalResult::NotReached(reason) => json!({ "reached": false, "why": reason }),
-        GoalResult::ForbiddenStep(step) => {
-            json!({ "reached": false, "why": format!("`{step}` is not allowed in this lesson") })
-        }
     })
 }
 

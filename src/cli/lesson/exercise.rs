@@ -131,14 +131,16 @@ impl Exercise for LessonExercise<'_> {
         let result = check_goal_with(goal, &name(path), scenario.as_bytes(), &loader(path))
             .map_err(CliError::InvalidScenario)?;
         print_verdict(&result, writer)?;
-        Ok(result == GoalResult::Reached)
+        Ok(matches!(result, GoalResult::Reached(_)))
     }
 }
 
 pub(super) fn print_verdict(result: &GoalResult, writer: &mut LessonWriter<'_>) -> io::Result<()> {
-    writer.paragraph(&match result {
-        GoalResult::Reached => "Goal reached.".to_owned(),
-        GoalResult::NotReached(reason) => format!("Not yet: {reason}"),
-        GoalResult::ForbiddenStep(step) => format!("This step is not allowed here: {step}"),
-    })
+    match result {
+        GoalResult::Reached(account) => {
+            writer.paragraph("Goal reached.")?;
+            writer.paragraph(account)
+        }
+        GoalResult::NotReached(reason) => writer.paragraph(&format!("Not yet: {reason}")),
+    }
 }

@@ -274,5 +274,8 @@ fn check(found: &LoadedLesson, file: &Path, writer: &mut LessonWriter<'_>) -> Cl
     let result = check_goal_with(goal, &name(file), &text(file)?, &loader(file))
         .map_err(CliError::InvalidScenario)?;
     print_verdict(&result, writer)?;
-    Ok(if result == GoalResult::Reached { ExitStatus::Success } else { ExitStatus::Failure })
+    Ok(match result {
+        GoalResult::Reached(_) => ExitStatus::Success,
+        GoalResult::NotReached(_) => ExitStatus::Failure,
+    })
 }

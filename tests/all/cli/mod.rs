@@ -292,18 +292,16 @@ fn lesson_shows_client_stats_only_if_its_script_uses_them() {
 
 #[test]
 #[ignore = "slow"]
-fn unmet_lesson_goal_names_the_condition() {
+fn unmet_lesson_goal_is_explained() {
     let starter = sim(&["lesson", "4", "--ground", "-"]);
     let text = stdout(&starter);
-    assert!(
-        text.starts_with(
-            "# Kill the same two nodes, 7000 and 7001, so that the cluster recovers.\n"
-        )
-    );
+    assert!(text.starts_with(
+        "# Kill the same two nodes, 7000 and 7001, so that the cluster recovers without"
+    ));
     assert!(text.contains("# Do not use these steps: start, restart.\n"), "{text}");
     let check = sim(&["lesson", "4", "--check", &file("ground_4.toml", text)]);
     assert_exits(&check, 1, "");
-    assert_eq!(stdout(&check), "Not yet: the goal is `7000 stopped`, but 7000 is running.\n");
+    assert_eq!(stdout(&check), "Not yet: No node has been killed yet.\n");
 }
 
 #[test]

@@ -147,7 +147,7 @@ fn a_solution_cannot_hide_a_forbidden_step_in_a_sequence() {
     let exported = sim(&["lesson", "2", "--export", "-"], "", 0);
     let solution = with_steps(&exported, &["wait 1s, kill 7000, wait 10s, start 7000"]);
     let verdict = sim(&["lesson", "2", "--solution", "-"], &solution, 1);
-    assert_eq!(verdict, "This step is not allowed here: kill 7000\n");
+    assert_eq!(verdict, "Not yet: `kill 7000` is not allowed in this lesson.\n");
 }
 
 #[test]

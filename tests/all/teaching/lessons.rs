@@ -80,7 +80,7 @@ fn each_goal_needs_and_accepts_its_solution() {
         let verdict =
             |text: &str| check_goal(goal, name, text.as_bytes()).expect("the scenario should load");
         assert!(matches!(verdict(&starter), GoalResult::NotReached(_)), "{name}");
-        assert_eq!(verdict(&solved), GoalResult::Reached, "{name}");
+        assert!(matches!(verdict(&solved), GoalResult::Reached(_)), "{name}");
     }
 }
 

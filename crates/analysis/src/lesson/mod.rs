@@ -6,9 +6,13 @@
 //! *Architecture invariant:* this module does not display lessons or read the learner's input.
 
 mod goal;
+mod history;
+mod shortfall;
 mod statistic;
 
 pub use crate::lesson::goal::{GoalResult, check_goal, check_goal_with, forbidden_step};
+pub use crate::lesson::history::check_kill_count;
+pub use crate::lesson::shortfall::{describe_node, describe_unmet_step};
 pub use crate::lesson::statistic::{
     PreparedStatistic, StatisticError, prepare_statistic, prepare_statistic_with,
 };

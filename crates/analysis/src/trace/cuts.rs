@@ -44,6 +44,13 @@ impl Cuts {
         self.0.is_empty()
     }
 
+    /// Returns true if the path between two nodes is cut in at least one direction.
+    #[must_use]
+    pub fn disconnects(&self, a: NodeNo, b: NodeNo) -> bool {
+        let (a, b) = (Site::Node(a), Site::Node(b));
+        self.0.contains(&(a, b)) || self.0.contains(&(b, a))
+    }
+
     /// Returns true if `nodes` fall into groups between which no traffic flows in either direction.
     pub fn separates(&self, nodes: impl Iterator<Item = NodeNo>) -> bool {
         let mut unreached: Vec<Site> = nodes.map(Site::Node).collect();

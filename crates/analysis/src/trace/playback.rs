@@ -214,6 +214,18 @@ impl<'s> Playback<'s> {
         }
     }
 
+    /// Returns the master that a node replicates in its own view.
+    #[must_use]
+    pub fn master_of(&self, node: NodeNo) -> Option<NodeNo> {
+        let NodeRole::Replica(master) = self.node(node).role() else { return None };
+        self.trace.node(master?)
+    }
+
+    #[must_use]
+    pub fn cuts(&self) -> &Cuts {
+        &self.cuts
+    }
+
     /// Returns the progress of a node's election, if one is under way.
     #[must_use]
     pub fn election_progress(&self, node: NodeNo) -> Option<&ElectionProgress> {

@@ -56,6 +56,14 @@ pub(crate) struct CheckTable {
     pub(crate) steps: Option<Vec<Located<String>>>,
     /// Steps that the learner may not use, identified by their first words, for example `kill`.
     pub(crate) without: Option<Vec<Located<String>>>,
+    /// The number of nodes that the learner must kill.
+    pub(crate) kills: Option<u16>,
+    /// The nodes that the learner must kill. No other node may be killed.
+    pub(crate) killed: Option<Vec<Located<String>>>,
+    /// A master whose slots another node must serve at some time.
+    pub(crate) replaced: Option<Located<String>>,
+    /// Incidents that the learner must not cause, whichever step leads to them, for example `pause`.
+    pub(crate) never: Option<Vec<Located<String>>>,
 }
 
 /// A statistic that is measured over many seeds.

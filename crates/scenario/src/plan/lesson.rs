@@ -3,6 +3,7 @@
 use crate::diagnostic::Diagnostic;
 use crate::file::{CheckTable, FigureTable, LessonTable, QuestionTable, ScenarioFile};
 use crate::located::Located;
+use crate::node_directory::NodeDirectory;
 use crate::plan::{PlannedStep, ValueReader};
 use crate::step::{Step, verbs};
 use crate::suggest;
@@ -52,7 +53,48 @@ pub struct Goal {
     pub forbidden_keywords: Vec<String>,
     /// The steps that precede the question. They run before the learner's steps.
     pub setup_steps: Vec<String>,
+    pub history: GoalHistory,
 }
+
+/// The parts of a goal that concern the whole run, and so cannot be tested by a step at its end.
+///
+/// Nodes are stored by name, because the learner can edit the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct GoalHistory {
+    /// The number of nodes to kill.
+    pub kill_count: Option<u16>,
+    /// The nodes to kill. If it is empty, the learner chooses them.
+    pub victims: Vec<String>,
+    /// A master whose slots another node must serve at some time.
+    pub replaced: Option<String>,
+    pub forbidden_incidents: Vec<GoalIncident>,
+}
+
+/// An event that a goal can rule out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GoalIncident {
+    /// A node is killed, crashes or loses power.
+    Kill,
+    /// A node shuts down cleanly.
+    Shutdown,
+    /// A node is paused, or blocked by DEBUG SLEEP.
+    Pause,
+    /// A node starts again.
+    Restart,
+    /// A workload's request fails or times out.
+    ClientError,
+    /// A fault or a cluster administration command follows the first kill.
+    ActionAfterKill,
+}
+
+const INCIDENTS: [(&str, GoalIncident); 6] = [
+    ("kill", GoalIncident::Kill),
+    ("shutdown", GoalIncident::Shutdown),
+    ("pause", GoalIncident::Pause),
+    ("restart", GoalIncident::Restart),
+    ("client-error", GoalIncident::ClientError),
+    ("action-after-kill", GoalIncident::ActionAfterKill),
+];
 
 /// A statistic that is measured over many seeds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,6 +158,7 @@ fn normalise(text: &str) -> String {
 pub(super) fn read(
     file: &ScenarioFile,
     steps: &[PlannedStep],
+    directory: &NodeDirectory,
     reader: &mut ValueReader<'_>,
 ) -> Option<Lesson> {
     // Skip this check after an error, since the `ask` step may be among the lines that failed to
@@ -139,7 +182,10 @@ pub(super) fn read(
         watch_hint: trimmed_or_empty(&table.see),
         answer: table.answer.value.trim().to_owned(),
         further_experiments: trimmed_or_empty(&table.more),
-        check: table.check.as_ref().and_then(|check| read_check(check, &before_ask, reader)),
+        check: table
+            .check
+            .as_ref()
+            .and_then(|check| read_check(check, &before_ask, directory, reader)),
         statistics: table.figure.iter().map(|table| read_statistic(table, reader)).collect(),
     })
 }
@@ -212,10 +258,16 @@ fn read_question(
 fn read_check(
     table: &CheckTable,
     setup_steps: &[String],
+    directory: &NodeDirectory,
     reader: &mut ValueReader<'_>,
 ) -> Option<Check> {
     match (&table.answer, &table.steps) {
         (Some(answer), None) => {
+            if read_history(table, directory, reader) != GoalHistory::default() {
+                let message = "`kills`, `killed`, `replaced` and `never` only apply to a goal";
+                let error = Diagnostic::new(message, answer.span.clone(), "this is a question");
+                reader.report(error.hint("replace `answer` with `steps`, or remove those keys"));
+            }
             let question = read_question(&table.question, table.choices.as_ref(), answer, reader);
             Some(Check::Question(question))
         }
@@ -226,6 +278,7 @@ fn read_check(
                 steps: texts(Some(steps)),
                 forbidden_keywords: texts(table.without.as_ref()),
                 setup_steps: setup_steps.to_vec(),
+                history: read_history(table, directory, reader),
             }))
         }
         _ => {
@@ -234,6 +287,39 @@ fn read_check(
             reader.report(error.hint("use `answer` for a question, or `steps` to verify a goal"));
             None
         }
+    }
+}
+
+fn read_history(
+    table: &CheckTable,
+    directory: &NodeDirectory,
+    reader: &mut ValueReader<'_>,
+) -> GoalHistory {
+    for name in table.killed.iter().flatten().chain(&table.replaced) {
+        if directory.find(&name.value).is_err() {
+            let span = reader.inside_quotes(&name.span);
+            reader.report(Diagnostic::new("unknown node in `check`", span, "expected a node"));
+        }
+    }
+
+    let mut forbidden_incidents = Vec::new();
+    for word in table.never.iter().flatten() {
+        if let Some(&(_, incident)) = INCIDENTS.iter().find(|(name, _)| *name == word.value) {
+            forbidden_incidents.push(incident);
+        } else {
+            let span = reader.inside_quotes(&word.span);
+            let error =
+                Diagnostic::new("unknown incident in `never`", span, "expected an incident");
+            let names = INCIDENTS.iter().map(|(name, _)| *name);
+            reader.report(error.maybe_hint(suggest::hint(&word.value, names)));
+        }
+    }
+
+    GoalHistory {
+        kill_count: table.kills,
+        victims: texts(table.killed.as_ref()),
+        replaced: table.replaced.as_ref().map(|name| name.value.clone()),
+        forbidden_incidents,
     }
 }
 

@@ -31,7 +31,9 @@ mod workloads;
 pub use crate::plan::builder::{ExtraStep, ScriptBuilder};
 pub use crate::plan::directive::bad_directive;
 pub use crate::plan::header::LIMIT;
-pub use crate::plan::lesson::{Check, Goal, Lesson, LessonStatistic, QuizQuestion};
+pub use crate::plan::lesson::{
+    Check, Goal, GoalHistory, GoalIncident, Lesson, LessonStatistic, QuizQuestion,
+};
 pub use crate::plan::nodes::is_group_name;
 pub use crate::plan::script::defined_name;
 pub use crate::plan::snapshot_test::TestSettings;
@@ -406,7 +408,7 @@ fn assemble(
     let recording = recording::read(file.recording.as_ref(), &mut reader);
     let script = script::read(&file.script, &[], &directory, &header, &mut reader);
     directory.new_pods = script.new_pods;
-    let lesson = lesson::read(file, &script.steps, &mut reader);
+    let lesson = lesson::read(file, &script.steps, &directory, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);
 
     let ValueReader { mut errors, notes, warnings, .. } = reader;
