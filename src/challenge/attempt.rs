@@ -21,7 +21,7 @@ const ATTEMPT_STEPS_MAX: usize = 200;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptResult {
     Solved(ChallengeSolution),
-    /// The goal was not reached. The string describes what happened instead.
+    /// The goal was not reached. Contains one sentence with the reason.
     Unsolved(String),
 }
 
@@ -38,6 +38,8 @@ pub struct ChallengeSolution {
 #[derive(Debug, Clone)]
 pub(crate) struct AttemptReview {
     pub(crate) result: AttemptResult,
+    /// A few sentences on what happened in the player's run.
+    pub(crate) account: String,
     /// The time from which the verdict is certain, unless the player adds a step.
     pub(crate) decided_at: Time,
     /// The time of the last change in the cluster, at most `decided`.
@@ -141,6 +143,7 @@ impl<'a> ChallengeAttempt<'a> {
         let (result, decided_at, settled_at) = outcome::verdict(challenge, trace, &moves);
         Ok(AttemptReview {
             result,
+            account: outcome::account(trace, &moves),
             decided_at,
             settled_at,
             moves,
@@ -164,11 +167,7 @@ pub(super) fn review(
     }
 
     let mut attempt = ChallengeAttempt::new(challenge, steps)?;
-    let options = Options {
-        without_logs: true,
-        judged: challenge.target_invariant.is_some(),
-        ..Options::default()
-    };
+    let options = Options { without_logs: true, ..Options::default() };
 
     // A step that fails counts as a typo, so repeat the run without it until no step fails.
     loop {

@@ -5,12 +5,12 @@
 //! cannot change how an attempt is judged.
 
 mod attempt;
+mod clause;
 mod input;
 mod link;
 mod outcome;
 mod start;
 mod step_pattern;
-mod summary;
 #[cfg(test)]
 mod tests;
 
@@ -27,8 +27,8 @@ use serde::Deserialize;
 use thiserror::Error;
 use toml_edit::DocumentMut;
 
+use crate::challenge::clause::GoalClause;
 use sim_core::Span;
-use sim_engine::Invariant;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest::nearest;
@@ -50,7 +50,7 @@ pub struct Challenge {
     pub(crate) task: String,
     /// The kinds of steps that the player may use.
     pub(crate) allowed_steps: Vec<StepPattern>,
-    /// The explanation that is shown once the challenge is solved.
+    /// The explanation of `solution`, which is shown once the challenge is solved.
     pub(crate) explanation: String,
     /// The steps of the shortest known solution.
     pub solution: Vec<String>,
@@ -64,8 +64,8 @@ pub struct Challenge {
     script_length: usize,
     /// Steps that run after the player's steps and must succeed.
     goal_steps: Vec<String>,
-    /// The invariant that a solution must violate, if any.
-    target_invariant: Option<Invariant>,
+    /// The other parts of the goal.
+    goal_clauses: Vec<GoalClause>,
 }
 
 #[derive(Deserialize)]
@@ -75,7 +75,8 @@ struct ChallengeTable {
     tools: Vec<String>,
     #[serde(default)]
     steps: Vec<String>,
-    breaks: Option<String>,
+    #[serde(default)]
+    requires: Vec<GoalClause>,
     begins: Option<String>,
     why: String,
     solution: Vec<String>,
@@ -151,12 +152,6 @@ impl Challenge {
         let title = file.get("title").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
         let table = file.get("challenge").cloned().ok_or("missing `[challenge]` table")?;
         let table = table.try_into::<ChallengeTable>().map_err(|error| error.to_string())?;
-        let target_invariant = match &table.breaks {
-            Some(name) => {
-                Some(Invariant::named(name).ok_or_else(|| format!("unknown invariant `{name}`"))?)
-            }
-            None => None,
-        };
 
         let plan = load(name, scenario.as_bytes(), &[]).map_err(|rejected| rejected.to_string())?;
         let (time_limit, setup_end) = durations(&plan);
@@ -182,7 +177,7 @@ impl Challenge {
             script_length: plan.steps.len(),
             base: scenario,
             goal_steps: table.steps,
-            target_invariant,
+            goal_clauses: table.requires,
         })
     }
 

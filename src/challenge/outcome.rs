@@ -1,10 +1,12 @@
 //! Decides whether a run reached the goal of a challenge, and at which moment.
 
-use crate::challenge::summary::describe_failure;
+use crate::challenge::clause::{ClauseMet, PlayedRun};
 use crate::challenge::{AttemptResult, Challenge, ChallengeSolution};
+use sim_analysis::lesson::describe_unmet_step;
+use sim_analysis::trace::format::DisplayNames;
 use sim_analysis::trace::{EventKind, Outage, Timeline, Trace, captions, summary};
 use sim_core::{SharedSort, Span, Time};
-use sim_engine::{Counter, Invariant, Violation};
+use sim_engine::Counter;
 use sim_node::Notice;
 use sim_runner::Ending;
 use sim_scenario::condition::{Comparison, Condition};
@@ -30,17 +32,10 @@ pub(super) fn verdict(
     let last_move = moves.last().map_or(starts_at, |(time, _)| *time);
     let settled_at = last_change(trace, &timeline).max(last_move);
 
-    let violation = match check_goal(challenge, trace, &timeline) {
-        Ok(violation) => violation,
-        Err(shortfall) => {
-            let opening = if moves.is_empty() {
-                "You made no move.".to_owned()
-            } else {
-                summary::opening_sentences(trace, &Outage::all(trace), &timeline.names)
-            };
-            let result = AttemptResult::Unsolved(format!("{opening} {shortfall}"));
-            return (result, trace.ended_at, settled_at);
-        }
+    let run = PlayedRun { trace, names: &timeline.names, starts_at };
+    let clauses = match check_goal(challenge, &run) {
+        Ok(clauses) => clauses,
+        Err(reason) => return (AttemptResult::Unsolved(reason + "."), trace.ended_at, settled_at),
     };
 
     // The goal is reached once all of its parts hold. Its steps are the last ones in the plan.
@@ -48,37 +43,36 @@ pub(super) fn verdict(
     for goal in trace.plan.steps.iter().rev().take(challenge.goal_steps.len()) {
         reached_at = reached_at.max(goal_met_at(trace, &goal.step, settled_at));
     }
-    if let Some(violation) = violation {
-        reached_at = reached_at.max(violation.at);
+    for clause in &clauses {
+        reached_at = reached_at.max(clause.at);
     }
 
     let decided_at = (reached_at + VERDICT_DELAY).min(trace.ended_at);
-    let key_events = summary(trace, &timeline, violation, first_move, decided_at);
+    let key_events = key_events(trace, &timeline, clauses, first_move, decided_at);
     let solution = ChallengeSolution { steps: moves.len(), key_events };
     (AttemptResult::Solved(solution), decided_at, settled_at.min(decided_at))
 }
 
-/// Returns the first violation of the target invariant, if the challenge has one. If the run missed
-/// the goal, fails with a sentence for the player.
-fn check_goal<'s>(
-    challenge: &Challenge,
-    trace: &'s Trace<'_>,
-    timeline: &Timeline,
-) -> Result<Option<&'s Violation>, String> {
-    if let Some(failure) = &trace.summary.failure {
-        return Err(describe_failure(trace, &timeline.names, failure));
+/// Describes the player's own run, whatever the verdict.
+pub(super) fn account(trace: &Trace<'_>, moves: &[(Time, String)]) -> String {
+    if moves.is_empty() {
+        return "You made no move.".to_owned();
     }
-    if trace.summary.ending != Ending::Done {
+    summary::opening_sentences(trace, &Outage::all(trace), &DisplayNames::of(&trace.plan.roster))
+}
+
+/// Checks every part of the goal. If the run missed one, fails with a sentence for the player.
+fn check_goal(challenge: &Challenge, run: &PlayedRun<'_>) -> Result<Vec<ClauseMet>, String> {
+    let summary = &run.trace.summary;
+    if summary.failure.is_none() && summary.ending != Ending::Done {
         return Err("The run ended early".to_owned());
     }
 
-    let Some(invariant) = challenge.target_invariant else { return Ok(None) };
-    let violations = trace.violations.iter().filter(|violation| violation.violates(invariant));
-    match violations.min_by_key(|violation| violation.at) {
-        Some(first) => Ok(Some(first)),
-        None => {
-            Err(format!("The goal is to break a guarantee that held: {}", invariant.description()))
-        }
+    let clauses = challenge.goal_clauses.iter().map(|clause| run.check(clause));
+    let clauses = clauses.collect::<Result<_, _>>()?;
+    match &summary.failure {
+        Some(failure) => Err(describe_unmet_step(run.trace, run.names, failure)),
+        None => Ok(clauses),
     }
 }
 
@@ -130,12 +124,12 @@ fn loss_goal_met_at(trace: &Trace<'_>, name: &str, goal: &WorkloadAssertion) -> 
     None
 }
 
-/// Lists the key events between `from` and `until`, and the violation of the target invariant.
+/// Lists the key events between `from` and `until`, and those that meet the clauses.
 /// Times are relative to the timeline's zero.
-fn summary(
+fn key_events(
     trace: &Trace<'_>,
     timeline: &Timeline,
-    violation: Option<&Violation>,
+    clauses: Vec<ClauseMet>,
     from: Time,
     until: Time,
 ) -> Vec<(Span, String)> {
@@ -154,17 +148,9 @@ fn summary(
         events.drain(KEY_EVENTS_MAX / 2..KEY_EVENTS_MAX / 2 + surplus);
     }
 
-    if let Some(violation) = violation {
-        let text = match violation.nodes.as_slice() {
-            [] => violation.kind.message().to_string(),
-            &[node, peer] if violation.invariant == Invariant::FailRequiresQuorum => {
-                let names = &timeline.names;
-                let decision = format!("{} marked {} as FAIL", names.name(node), names.name(peer));
-                format!("{} ({decision})", violation.kind.message())
-            }
-            nodes => format!("{} ({})", violation.kind.message(), timeline.names.list(nodes)),
-        };
-        let time = violation.at.since(timeline.time_origin);
+    for clause in clauses {
+        let Some(text) = clause.caption else { continue };
+        let time = clause.at.since(timeline.time_origin);
         let index = events.partition_point(|(event_time, _)| *event_time <= time);
         events.insert(index, (time, text));
     }

@@ -1,7 +1,7 @@
 //! The state in which the player finds the cluster, once the setup has ended.
 
 use crate::challenge::Challenge;
-use crate::challenge::summary::describe_node;
+use sim_analysis::lesson::describe_node;
 use sim_analysis::trace::format::DisplayNames;
 use sim_analysis::trace::{PeerHealth, Playback, Trace};
 use sim_core::Time;
@@ -55,7 +55,7 @@ pub(crate) fn describe_nodes(trace: &Trace<'_>, state: &Playback<'_>) -> Vec<Str
             .members()
             .any(|peer| state.unhealthy_peers(peer).get(&node) == Some(&PeerHealth::Failed));
         let mark = if is_marked { "; it is marked as FAIL" } else { "" };
-        let description = describe_node(trace, &names, state, node);
+        let description = describe_node(&names, state, node);
         sentences.push(format!("{} is {description}{mark}", names.name(node)));
     }
     sentences

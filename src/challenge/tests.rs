@@ -31,8 +31,9 @@ fn review(challenge: &Challenge, steps: &[&str]) -> AttemptReview {
 
 #[track_caller]
 fn explanation(challenge: &Challenge, steps: &[&str]) -> String {
-    let AttemptResult::Unsolved(reason) = review(challenge, steps).result else { panic!("solved") };
-    reason
+    let review = review(challenge, steps);
+    let AttemptResult::Unsolved(reason) = review.result else { panic!("solved") };
+    format!("{} {reason}", review.account)
 }
 
 #[test]
@@ -125,11 +126,11 @@ fn failed_attempt_is_explained_by_its_events() {
     assert_eq!(
         explanation(&short("lost-write"), &["after 5s kill 7000"]),
         "7000 was killed. 7003 replaced 7000 by election. Service returned after 3.82 s. No keys \
-         were lost. No acknowledged write was lost; the goal is at least 10"
+         were lost. No acknowledged write was lost; the goal is at least 10."
     );
     let reason = explanation(&short("one-kill"), &["after 5s kill 7003"]);
     let ending = "All slots were served throughout. At the end, the cluster is ok according to 7000, \
-                  7001, 7002 and 7005; the goal is that every node rejects requests";
+                  7001, 7002 and 7005; the goal is that every node rejects requests.";
     assert!(reason.contains("were marked as FAIL") && reason.ends_with(ending), "{reason}");
     let reason = explanation(&short("healthy-master"), &["after 5s cut 7000 -> 7004"]);
     assert!(reason.contains("flagged as PFAIL, but never by more than"), "{reason}");
@@ -150,8 +151,8 @@ fn failed_attempt_reports_the_outcome_of_the_timeline() {
         let challenge = custom(&keys, "'wait 6s'").unwrap();
         let steps: Vec<String> = moves.iter().map(|step| format!("after 1s {step}")).collect();
         let attempt = review(&challenge, &[&steps.join("\n")]);
-        let AttemptResult::Unsolved(reason) = attempt.result else { panic!("solved") };
-        assert!(reason.contains(expected), "{reason}");
+        let account = attempt.account;
+        assert!(account.contains(expected), "{account}");
 
         let plan = load("attempt", attempt.scenario.as_bytes(), &[]).unwrap();
         let trace = Trace::of(&plan, &Options::default(), &mut Silence);
@@ -160,9 +161,8 @@ fn failed_attempt_reports_the_outcome_of_the_timeline() {
         TimelineReport { trace: &trace, timeline: &timeline, from: None, to: None }
             .write_full_wrapped(Width::default(), &mut text)
             .unwrap();
-        let (opening, _) = reason.split_once(" At the end").unwrap();
         let words = Vec::from_iter(str::from_utf8(&text).unwrap().split_whitespace());
-        assert!(words.join(" ").contains(opening), "{reason}\n{words:?}");
+        assert!(words.join(" ").contains(&account), "{account}\n{words:?}");
     }
 }
 
@@ -173,7 +173,7 @@ fn custom_challenge_is_explained_without_quoting_its_goal() {
     assert_eq!(challenge.starts_at, Span::secs(2));
     let reason = explanation(&challenge, &["after 4s pause 7000 for 5s"]);
     assert!(reason.contains("7003 replaced 7000 by election"), "{reason}");
-    assert!(reason.ends_with("The goal is not met at the end: 7000 knows 6 nodes"), "{reason}");
+    assert!(reason.ends_with("The goal is not met at the end: 7000 knows 6 nodes."), "{reason}");
 }
 
 #[test]

@@ -76,12 +76,14 @@ pub(super) fn evaluate(name: &str, text: &str) -> Result<Value, PageErrors> {
                 "done": true,
                 "result": solution.describe(challenge.best_step_count()),
                 "moments": moments,
-                "why": challenge.explanation,
+                "solution": challenge.solution,
+                "explanation": challenge.explanation,
                 "link": link.to_string(),
             })
         }
     };
 
+    reply["account"] = json!(review.account);
     reply["decided"] = json!(review.decided_at.0);
     reply["settled"] = json!(review.settled_at.0);
     reply["moves"] = review.moves.iter().map(|(at, step)| json!([at.0, step])).collect();

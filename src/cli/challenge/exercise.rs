@@ -54,7 +54,7 @@ impl Exercise for Challenge {
 
     fn check(&self, lines: &[String], writer: &mut LessonWriter<'_>) -> CliResult<bool> {
         let (review, _) = review(self, lines).map_err(CliError::InvalidScenario)?;
-        print_verdict(self, &review.result, writer)?;
+        print_verdict(self, &review, writer)?;
         Ok(matches!(review.result, AttemptResult::Solved(_)))
     }
 }

@@ -70,7 +70,7 @@ fn report_review(
         let delay = duration(review.delay);
         writer.paragraph(&format!("The setup takes {setup}, so your steps run {delay} later."))?;
     }
-    print_verdict(challenge, &review.result, writer)?;
+    print_verdict(challenge, review, writer)?;
 
     if matches!(review.result, AttemptResult::Solved(_)) {
         return Ok(ExitStatus::Success);
@@ -98,17 +98,25 @@ fn play(challenge: &Challenge, writer: &mut LessonWriter<'_>) -> CliResult {
 
 fn print_verdict(
     challenge: &Challenge,
-    result: &AttemptResult,
+    review: &AttemptReview,
     writer: &mut LessonWriter<'_>,
 ) -> io::Result<()> {
-    match result {
-        AttemptResult::Unsolved(reason) => writer.paragraph(&format!("Not yet: {reason}.")),
+    match &review.result {
+        AttemptResult::Unsolved(reason) => {
+            writer.paragraph(&format!("Not yet: {reason}"))?;
+            writer.paragraph(&review.account)
+        }
         AttemptResult::Solved(solution) => {
             writer.heading(&solution.describe(challenge.best_step_count()))?;
             for (at, text) in &solution.key_events {
                 writer.list_item(&format!("{} s: {text}", rounded_seconds(*at, 1)))?;
             }
-            writer.heading("Why")?;
+            writer.paragraph(&review.account)?;
+
+            writer.heading("The author's solution")?;
+            for step in &challenge.solution {
+                writer.list_item(step)?;
+            }
             writer.paragraph(&challenge.explanation)
         }
     }
