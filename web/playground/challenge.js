@@ -119,7 +119,9 @@ async function keepMoves(moves, at) {
   notice();
   for (const [time, step] of moves) {
     const request = { ask: "act", text, at: time - runResult.began, step, lasts: Number.MAX_SAFE_INTEGER };
-    ({ text } = await ENGINE.ask(request));
+    const reply = await ENGINE.ask(request);
+    if (reply.mistakes) return refuseChange(reply.mistakes);
+    text = reply.text;
   }
   await showAttempt(text, at);
   if (challenge) seek(at);
@@ -135,7 +137,7 @@ addEventListener("moment", () => {
   if (challenge.shown.run !== runResult) {
     challenge.shown = { run: runResult, text: TEXT.value };
     challenge.draft = null;
-    if (!challenge.reviews.has(TEXT.value)) restoreAttempt(TEXT.value, now);
+    if (!challenge.reviews.get(TEXT.value)?.moves) restoreAttempt(TEXT.value, now);
   }
   if (challenge.shown.text === undefined) return;
   if (now < challenge.start) return seek(challenge.start);
@@ -208,42 +210,57 @@ function draftPanel() {
 
 const challengeVerdict = (mood, text) => paragraph(text, { class: `verdict ${mood}`, role: "status" });
 
-function winPanel({ result, moments, why, link }) {
+function winPanel({ result, account, moments, solution, explanation, link, text }) {
   const next = element("a", { class: "button primary", href: `#challenge=1.${challenge.next}` }, "Next challenge");
   const moment = ([at, text]) => element("li", {}, challengeTime(at), element("span", {}, text));
   return {
     body: [
       challengeVerdict("good", result),
-      paragraph(why),
+      paragraph(account),
+      replayOffer(text),
       element("ol", { "class": "challenge-list", "aria-label": "What happened" }, ...moments.map(moment)),
+      element("h3", {}, "The author's solution"),
+      element("ol", { class: "challenge-list" }, ...solution.map((step) => element("li", {}, element("code", {}, step)))),
+      paragraph(explanation),
     ],
     actions: [
       ...(challenge.next ? [next] : []),
-      button("Share", () => shareChallenge(link)),
+      button("Share", () => shareScore(link)),
       restartChallengeButton("Start over"),
     ],
   };
 }
 
-function lossPanel({ why, moves }) {
+function lossPanel({ why, account, moves }) {
   const back = moves.length ? [button("Back to my last step", () => seek(moves.at(-1)[0]))] : [];
   return {
-    body: [challengeVerdict("bad", "Not yet: the time is up."), paragraph(`${why}.`), ...moveList(moves)],
+    body: [challengeVerdict("bad", `Not yet: ${why}`), paragraph(account), ...moveList(moves)],
     actions: [restartChallengeButton("Try again", { class: "primary" }), ...back],
   };
 }
 
 const refusedPanel = ({ mistakes }) => ({
-  body: [challengeVerdict("bad", "The restored attempt cannot be judged."), paragraph(challengeError(mistakes[0]))],
-  actions: [restartChallengeButton("Start over", { class: "primary" })],
+  body: [problemParagraph("The attempt could not be checked."), paragraph(challengeError(mistakes[0]))],
+  actions: [
+    button("Check again", () => enqueue(() => challenge && showAttempt(TEXT.value, now)), { class: "primary" }),
+    restartChallengeButton("Start over"),
+  ],
 });
 
+const shareScore = (link) =>
+  shareLink(`${location.href.split("#")[0]}#challenge=${link}`, "It shows your score, but not your steps.");
+
+// Offers a link to a won lesson or challenge as a plain scenario, which anyone can play.
+function replayOffer(text) {
+  const share = async () => shareLink(await urlOf(text), "It replays your steps.");
+  return element("p", {}, button("Copy a link that replays your steps", share, { class: "inline" }));
+}
+
 // Copies the link to the clipboard. The link is also displayed in case clipboard access is denied.
-async function shareChallenge(link) {
-  const address = `${location.href.split("#")[0]}#challenge=${link}`;
+async function shareLink(address, purpose) {
   const isCopied = await navigator.clipboard?.writeText(address).then(() => true, () => false);
   const field = element("input", { "readonly": "", "value": address, "aria-label": "Link" });
   const isFile = location.protocol === "file:" ? " This page is a local file, so send the file as well." : "";
-  notice(isCopied ? "Link copied. " : "Copy this link: ", field, isFile);
+  notice(isCopied ? "Link copied. " : "Copy this link: ", field, ` ${purpose}`, isFile);
   field.select();
 }

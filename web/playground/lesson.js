@@ -70,6 +70,7 @@ async function updateLesson(update) {
   const updated = lesson;
   if (updated.isBusy) return;
   updated.isBusy = true;
+  updated.problem = null;
   $("task").setAttribute("aria-busy", true);
   try {
     await enqueue(() => lesson === updated && update(updated.progress));
@@ -108,6 +109,8 @@ async function enterStage(stage) {
   notice();
   if (["Predict", "Observe"].includes(stage)) Object.assign(progress, { step: 0, mark: lesson.start });
   else while (lesson.steps[progress.step]?.action && (await advanceLesson(progress)));
+  // The later stages describe the end of the experiment, which a failed request may have prevented.
+  if (!["Predict", "Observe"].includes(stage) && lesson.steps[progress.step]?.action) stage = "Observe";
   Object.assign(progress, { stage, verdict: null });
   await restoreMark(isGoalStage() ? lesson.start : progress.mark);
   showTerminal(false);
@@ -127,6 +130,17 @@ const choiceButtons = (choices, update) =>
 const verdictParagraph = ({ isRight, text }) =>
   paragraph(text, { class: `verdict ${isRight ? "good" : "bad"}`, role: "status" });
 
+// Returns true if the answer is right, or null if the engine could not check it.
+async function gradeAnswer(question, answer) {
+  const graded = lesson;
+  const { right, mistakes } = await ENGINE.ask({ ask: "answer", lesson: graded.name, question, answer });
+  if (!mistakes) return right;
+  graded.problem = `Your answer could not be checked: ${mistakes[0].message}. Choose it again to retry.`;
+  return null;
+}
+
+const problemParagraph = (text) => paragraph(text, { class: "problem", role: "alert" });
+
 function predictView({ isIntroduced }) {
   // A small panel cannot hold the introduction and the question together.
   if (isCompact() && !isIntroduced) {
@@ -134,8 +148,9 @@ function predictView({ isIntroduced }) {
     return { body: [paragraph(lesson.begin)], actions: [next] };
   }
   const choices = choiceButtons(lesson.predict.choices, async (progress, answer) => {
-    const reply = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "predict", answer });
-    progress.guess = { answer, isRight: reply.right };
+    const isRight = await gradeAnswer("predict", answer);
+    if (isRight === null) return;
+    progress.guess = { answer, isRight };
     await enterStage("Observe");
   });
   const question = paragraph(lesson.predict.text, { class: "question" });
@@ -174,8 +189,9 @@ function answerView({ guess }) {
   return {
     body: [
       guess ? verdictParagraph({ isRight: guess.isRight, text }) : "",
-      paragraph(lesson.predict.text, { class: "aside" }),
-      paragraph(lesson.answer),
+      // A small panel needs its room for the explanation.
+      isCompact() && guess ? "" : paragraph(lesson.predict.text, { class: "aside" }),
+      paragraph(lesson.answer, { class: "answer" }),
       lesson.statistics ? statisticsList(lesson.statistics) : "",
     ],
     actions: [stageButton("Check your understanding", "Check", PRIMARY)],
@@ -186,11 +202,16 @@ function answerView({ guess }) {
 async function checkGoal() {
   if (!lesson || !isGoalStage()) return;
   const [judged, text] = [lesson, TEXT.value];
-  const { reached, why, mistakes } = await ENGINE.ask({ ask: "judge", lesson: judged.name, text });
+  const { reached, why, account, mistakes } = await ENGINE.ask({ ask: "judge", lesson: judged.name, text });
   if (lesson !== judged || !isGoalStage() || text !== TEXT.value) return;
-  if (!mistakes && !(await playUntil(runResult.ended))) return;
-  const verdict = reached ? "Goal reached." : `Not yet: ${why ?? mistakes[0].message}`;
-  judged.progress.verdict = { isRight: Boolean(reached), text: verdict, mark: currentMark() };
+  judged.problem = mistakes && `Your solution could not be checked: ${mistakes[0].message}. Check it again to retry.`;
+  if (mistakes) {
+    judged.progress.verdict = null;
+  } else {
+    if (!(await playUntil(runResult.ended))) return;
+    const verdict = reached ? "Goal reached." : `Not yet: ${why}`;
+    judged.progress.verdict = { isRight: reached, text: verdict, account, mark: currentMark() };
+  }
   if (isCompact()) showTerminal(false);
   drawLesson();
 }
@@ -212,13 +233,17 @@ function checkView() {
   const verdict = currentVerdict();
   const body = [typed ? paragraph(text, { class: "question" }) : clickableParagraph(text)];
   if (verdict) body.push(verdictParagraph(verdict));
+  if (verdict?.account) body.push(paragraph(verdict.account), replayOffer(verdict.mark.text));
   if (verdict?.isRight) return { body, actions: [nextLessonButton(), stageButton("Explore further", "Explore")] };
   if (!typed) {
-    if (!verdict) body.push(paragraph("Click a node to act on it or to send it a command.", { class: "aside" }));
+    const { without } = lesson.check;
+    const rule = without.length ? ` Do not use these steps: ${without.join(", ")}.` : "";
+    if (!verdict) body.push(paragraph(`Click a node to act on it or to send it a command.${rule}`, { class: "aside" }));
     return { body, actions: [button("Check my solution", () => queue.then(checkGoal), PRIMARY), startOverButton()] };
   }
   const answer = async (progress, choice) => {
-    const { right } = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "check", answer: choice });
+    const right = await gradeAnswer("check", choice);
+    if (right === null) return void (progress.verdict = null);
     const verdict = right ? `Correct: ${choice}.` : `It is not “${choice}”. Try again.`;
     progress.verdict = { isRight: right, text: verdict };
   };
@@ -248,7 +273,8 @@ function drawLesson() {
   // This function runs on every frame of playback, so it only touches the DOM after a change.
   const { stage, step, isIntroduced } = progress;
   const waiting = isWaiting() && [isPlaying()];
-  const key = JSON.stringify([stage, step, isIntroduced, isAway, waiting, currentVerdict()?.text, isCompact()]);
+  const { problem } = lesson;
+  const key = JSON.stringify([stage, step, isIntroduced, isAway, waiting, currentVerdict()?.text, problem, isCompact()]);
   if (key === lesson.drawn) return;
   lesson.drawn = key;
   const done = stage === "Observe" ? (step + 1) / lesson.steps.length : 1;
@@ -259,6 +285,7 @@ function drawLesson() {
     stages: LESSON_STAGES.map((name) => stageButton(name, name, name === stage ? current : {})),
     ...(isAway ? awayView() : STAGE_VIEWS[stage](progress)),
   });
+  if (problem) $("task-body").prepend(problemParagraph(problem));
 }
 addEventListener("moment", drawLesson);
 addEventListener("resize", drawLesson);

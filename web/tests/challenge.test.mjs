@@ -229,6 +229,32 @@ test("the setup cannot be rewound, and typos and forbidden commands do not enter
   assert.equal(await verdict(page).count(), 0);
 });
 
+test("a win describes the player's run, labels the author's solution, and offers a replay", async (t) => {
+  const page = await open(t, "1.lost-write");
+  for (const action of ["+5 s", "7000: Kill", "+½ s", "7000: Start", "Play the outcome"]) await click(page, action);
+  const [own, authors] = (await panel(page).textContent()).split("The author's solution");
+  assert.match(own, /Solved in 2 steps.*7000 was killed/);
+  assert.doesNotMatch(own, /promoted/);
+  assert.match(authors, /cut 7000 -> 7003.*promoted/);
+
+  await press(panel(page), "Copy a link that replays your steps");
+  const link = await page.getByLabel("Link", { exact: true }).inputValue();
+  const replay = await openPlayground(t, link, { ...LAPTOP, isolated: true });
+  assert.match(await textOf(replay), /kill 7000.*start 7000/s);
+  assert.equal(await textOf(replay), await textOf(page));
+});
+
+test("a failed request is an error with a retry, and not a verdict", async (t) => {
+  const page = await open(t, "1.one-kill");
+  await page.route("**/engine?*", (route) => route.fulfill({ body: "a truncated reply" }));
+  await page.evaluate(() => skip(100));
+  await panel(page).getByText("The attempt could not be checked.").waitFor();
+  assert.equal(await verdict(page).count(), 0);
+  await page.unroute("**/engine?*");
+  await press(panel(page), "Check again");
+  await panel(page).getByText("Not yet: No node has been killed yet.").waitFor();
+});
+
 test("a stored attempt of an earlier release keeps its verdict, whatever else was edited", async (t) => {
   const stored = (replicas, step) =>
     `[cluster]\nmasters = 3\nreplicas-per-master = ${replicas}\nformed = true\n` +

@@ -245,6 +245,40 @@ test("a goal offers only allowed actions, and its verdict waits for the picture"
   assert.doesNotMatch(await taskText(page), /Goal reached/);
 });
 
+test("a miss is one sentence, and a win describes the run and offers a replay", async (t) => {
+  const page = await open(t, `${NATIVE}#lesson=1`, { ...LAPTOP, reducedMotion: "reduce" });
+  const verdict = page.locator("#task .verdict");
+  for (const action of ["Check", "Cut off 7004", "Check my solution"]) await perform(page, action);
+  assert.equal(await verdict.textContent(), "Not yet: No node has been killed yet.");
+
+  for (const action of ["Start over", "Kill 7004", "Check my solution"]) await perform(page, action);
+  await verdict.getByText("Goal reached.").waitFor();
+  assert.match(await taskText(page), /7004 was killed/);
+  await taskButton(page, "Copy a link that replays your steps").click();
+  const link = await page.getByLabel("Link", { exact: true }).inputValue();
+  assert.equal(await textOf(await open(t, link, { ...LAPTOP, isolated: true })), await textOf(page));
+});
+
+test("a failed request never becomes a verdict", async (t) => {
+  const page = await open(t, `${NATIVE}#lesson=1`, { ...LAPTOP, reducedMotion: "reduce" });
+  async function failThenRetry(name, problem) {
+    await page.route("**/engine?*", (route) => route.fulfill({ body: "a truncated reply" }));
+    await taskButton(page, name).click();
+    await page.locator("#task").getByText(problem).waitFor();
+    assert.equal(await page.locator("#task .verdict").count(), 0);
+    await page.unroute("**/engine?*");
+    await taskButton(page, name).click();
+    await page.locator("#task .problem").waitFor({ state: "detached" });
+  }
+
+  await failThenRetry("7003, its replica", "Your answer could not be checked");
+  await perform(page, "Answer");
+  assert.match(await taskText(page), /^You were right/);
+  for (const action of ["Check", "Kill 7004"]) await perform(page, action);
+  await failThenRetry("Check my solution", "Your solution could not be checked");
+  assert.match(await taskText(page), /Goal reached/);
+});
+
 test("lessons 11 to 13 draw the stalled link, the zones and the migration", async (t) => {
   const page = await open(t, `${NATIVE}#lesson=11`, LAPTOP);
   const drawn = (selector) =>
