@@ -2,6 +2,7 @@
 
 mod challenges;
 mod exercises;
+mod goals;
 pub mod lessons;
 mod messages;
 mod playground;
