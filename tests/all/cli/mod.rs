@@ -301,7 +301,7 @@ fn unmet_lesson_goal_is_explained() {
     assert!(text.contains("# Do not use these steps: start, restart.\n"), "{text}");
     let check = sim(&["lesson", "4", "--check", &file("ground_4.toml", text)]);
     assert_exits(&check, 1, "");
-    assert_eq!(stdout(&check), "Not yet: No node has been killed yet.\n");
+    assert_eq!(stdout(&check), "Not yet: You have not killed any node yet.\n");
 }
 
 #[test]

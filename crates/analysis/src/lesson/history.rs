@@ -9,11 +9,11 @@ use crate::trace::format::DisplayNames;
 use crate::trace::{EventKind, Trace};
 use sim_core::SlotSet;
 use sim_engine::{Fault, NodeNo};
-use sim_node::{Exit, Notice};
+use sim_node::{Exit, Notice, PromotionBasis};
 use sim_runner::report::count;
 use sim_scenario::plan::{GoalHistory, GoalIncident};
 
-const NO_KILL: &str = "No node has been killed yet";
+const NO_KILL: &str = "You have not killed any node yet";
 
 /// A change in the state of a node's process.
 #[derive(Debug, Clone, Copy)]
@@ -69,10 +69,8 @@ pub(super) fn check_history(
         }
     }
 
-    if let Some(name) = &goal.replaced
-        && !was_replaced(trace, find_node(trace, name)?)
-    {
-        return Err(format!("No other node has taken over the slots of {name} yet"));
+    if let Some(name) = &goal.replaced {
+        check_replaced(trace, find_node(trace, name)?, &names)?;
     }
     Ok(())
 }
@@ -195,9 +193,40 @@ fn check_no_action_after(
     Ok(())
 }
 
+/// Checks that `master` was replaced at some time, and not only in the view of a minority.
+fn check_replaced(trace: &Trace<'_>, master: NodeNo, names: &DisplayNames) -> Result<(), String> {
+    let mut usurper = None;
+    for event in &trace.events {
+        let EventKind::Notice(node, Notice::Promoted { old_master, basis, .. }) = event.kind else {
+            continue;
+        };
+        if trace.node(old_master) != Some(master) {
+            continue;
+        }
+        // An election suffices, because the old master can hold its clients for another ten
+        // seconds after a manual failover.
+        if matches!(basis, PromotionBasis::Votes { .. }) {
+            return Ok(());
+        }
+        usurper = Some(node);
+    }
+
+    if was_served_elsewhere(trace, master) {
+        return Ok(());
+    }
+    let name = names.name(master);
+    Err(match usurper {
+        Some(node) => format!(
+            "{} took over from {name}, but never served its slots on the majority side",
+            names.name(node)
+        ),
+        None => format!("No other node has taken over the slots of {name} yet"),
+    })
+}
+
 /// Returns true if other nodes ever served all the slots that `master` had at the start, for the
 /// clients on the majority side.
-fn was_replaced(trace: &Trace<'_>, master: NodeNo) -> bool {
+fn was_served_elsewhere(trace: &Trace<'_>, master: NodeNo) -> bool {
     let history = trace.service.majority_history();
     let mut cursor = history.cursor();
     let mut owned = SlotSet::default();

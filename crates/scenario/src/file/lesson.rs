@@ -60,7 +60,7 @@ pub(crate) struct CheckTable {
     pub(crate) kills: Option<u16>,
     /// The nodes that the learner must kill. No other node may be killed.
     pub(crate) killed: Option<Vec<Located<String>>>,
-    /// A master whose slots another node must serve at some time.
+    /// A master that another node must replace at some time.
     pub(crate) replaced: Option<Located<String>>,
     /// Incidents that the learner must not cause, whichever step leads to them, for example `pause`.
     pub(crate) never: Option<Vec<Located<String>>>,

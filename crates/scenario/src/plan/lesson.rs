@@ -65,7 +65,7 @@ pub struct GoalHistory {
     pub kill_count: Option<u16>,
     /// The nodes to kill. If it is empty, the learner chooses them.
     pub victims: Vec<String>,
-    /// A master whose slots another node must serve at some time.
+    /// A master that another node must replace at some time.
     pub replaced: Option<String>,
     pub forbidden_incidents: Vec<GoalIncident>,
 }

@@ -125,9 +125,9 @@ fn every_goal_has_a_restatement() {
 #[ignore = "slow"]
 fn a_miss_names_the_clause_that_is_not_met() {
     let misses = [
-        ("lessons/01", "", "No node has been killed yet."),
-        ("lessons/01", "0 restart 7004", "No node has been killed yet."),
-        ("lessons/01", "0 pause 7004", "No node has been killed yet."),
+        ("lessons/01", "", "You have not killed any node yet."),
+        ("lessons/01", "0 restart 7004", "You have not killed any node yet."),
+        ("lessons/01", "0 pause 7004", "You have not killed any node yet."),
         (
             "lessons/01",
             "0 kill 7003 7004",
@@ -139,6 +139,11 @@ fn a_miss_names_the_clause_that_is_not_met() {
             "7000 was paused by DEBUG SLEEP, which the task rules out.",
         ),
         ("lessons/02", "1 kill 7000", "`kill 7000` is not allowed in this lesson."),
+        (
+            "lessons/02",
+            "0 partition 7003 | rest; 1 on 7003 cluster failover takeover",
+            "7003 took over from 7000, but never served its slots on the majority side.",
+        ),
         ("lessons/04", "0 kill 7000", "7001 has not been killed yet."),
         (
             "lessons/05",

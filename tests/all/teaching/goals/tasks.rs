@@ -244,6 +244,7 @@ pub static TASKS: [Task; 16] = [
             "0 on 7004 cluster failover",
             "0 on 7001 debug segfault; 10 start 7001",
             "0 on 7001 shutdown; 10 start 7001",
+            "0 on 7004 cluster failover takeover; 0.5 on 7004 cluster reset",
             "0 on 7004 cluster failover; 10 on 7001 cluster replicate {7002.id}",
         ],
         probes: &[ROLE, GET_C, LOG],

@@ -38,7 +38,10 @@ impl Transcript {
         let output = child.wait_with_output().unwrap();
         let printed = String::from_utf8(output.stdout).unwrap();
         let error = String::from_utf8_lossy(&output.stderr);
-        assert_ne!(output.status.code(), Some(2), "{error}");
+        let is_impossible = ["cannot apply this fault", "this step has no effect"]
+            .iter()
+            .any(|message| error.contains(message));
+        assert!(output.status.code() != Some(2) || is_impossible, "{error}");
 
         let has_ended = printed.contains("<note end>");
         assert!(output.status.success() || !has_ended, "a probe failed: {text}\n{error}");
