@@ -216,9 +216,11 @@ function winPanel({ result, account, moments, solution, explanation, link, text 
   return {
     body: [
       challengeVerdict("good", result),
-      paragraph(account),
       replayOffer(text),
       element("ol", { "class": "challenge-list", "aria-label": "What happened" }, ...moments.map(moment)),
+      // The picture stops at the win, but the account goes on.
+      element("h3", {}, "Your run, up to the time limit"),
+      paragraph(account),
       element("h3", {}, "The author's solution"),
       element("ol", { class: "challenge-list" }, ...solution.map((step) => element("li", {}, element("code", {}, step)))),
       paragraph(explanation),

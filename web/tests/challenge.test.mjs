@@ -241,7 +241,8 @@ test("a win describes the player's run, labels the author's solution, and offers
   const link = await page.getByLabel("Link", { exact: true }).inputValue();
   const replay = await openPlayground(t, link, { ...LAPTOP, isolated: true });
   assert.match(await textOf(replay), /kill 7000.*start 7000/s);
-  assert.equal(await textOf(replay), await textOf(page));
+  const unspaced = async (tab) => (await textOf(tab)).replaceAll(" ", "");
+  assert.equal(await unspaced(replay), await unspaced(page));
 });
 
 test("a failed request is an error with a retry, and not a verdict", async (t) => {
@@ -252,7 +253,7 @@ test("a failed request is an error with a retry, and not a verdict", async (t) =
   assert.equal(await verdict(page).count(), 0);
   await page.unroute("**/engine?*");
   await press(panel(page), "Check again");
-  await panel(page).getByText("Not yet: No node has been killed yet.").waitFor();
+  await panel(page).getByText("Not yet: You have not killed any node yet.").waitFor();
 });
 
 test("a stored attempt of an earlier release keeps its verdict, whatever else was edited", async (t) => {

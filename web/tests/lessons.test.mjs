@@ -249,7 +249,7 @@ test("a miss is one sentence, and a win describes the run and offers a replay", 
   const page = await open(t, `${NATIVE}#lesson=1`, { ...LAPTOP, reducedMotion: "reduce" });
   const verdict = page.locator("#task .verdict");
   for (const action of ["Check", "Cut off 7004", "Check my solution"]) await perform(page, action);
-  assert.equal(await verdict.textContent(), "Not yet: No node has been killed yet.");
+  assert.equal(await verdict.textContent(), "Not yet: You have not killed any node yet.");
 
   for (const action of ["Start over", "Kill 7004", "Check my solution"]) await perform(page, action);
   await verdict.getByText("Goal reached.").waitFor();
