@@ -1,9 +1,10 @@
 //! Describes the state of the nodes, and why a run misses its goal. The sentences have no final full
 //! stop.
 
-use sim_analysis::trace::format::{DisplayNames, slots_phrase};
-use sim_analysis::trace::{Playback, Trace};
-use sim_engine::{Counter, NodeNo};
+use crate::trace::format::{DisplayNames, capitalize, slots_phrase};
+use crate::trace::{Playback, Trace};
+use sim_core::SlotSet;
+use sim_engine::{Counter, NodeNo, SlotService};
 use sim_node::NodeRole;
 use sim_runner::report::count;
 use sim_scenario::condition::{ClusterInfoState, Comparison, Condition};
@@ -11,19 +12,10 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::query::{ClientQuery, QueryTarget, ReplyCheck};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 
-fn master_of(trace: &Trace<'_>, state: &Playback<'_>, node: NodeNo) -> Option<NodeNo> {
-    let NodeRole::Replica(master) = state.node(node).role() else { return None };
-    trace.node(master?)
-}
-
 /// Describes a node's role as the complement of "NODE is".
-pub(super) fn describe_node(
-    trace: &Trace<'_>,
-    names: &DisplayNames,
-    state: &Playback<'_>,
-    node: NodeNo,
-) -> String {
-    let role = match (state.node(node).role(), master_of(trace, state, node)) {
+#[must_use]
+pub fn describe_node(names: &DisplayNames, state: &Playback<'_>, node: NodeNo) -> String {
+    let role = match (state.node(node).role(), state.master_of(node)) {
         (NodeRole::Unknown, _) => "a node without a role".to_owned(),
         (NodeRole::Master, _) => format!("a master with {}", slots_phrase(&state.own_slots(node))),
         (NodeRole::Replica(_), None) => "a replica".to_owned(),
@@ -36,7 +28,8 @@ pub(super) fn describe_node(
 }
 
 /// Contrasts the end of the run with the goal step that failed.
-pub(super) fn describe_failure(
+#[must_use]
+pub fn describe_unmet_step(
     trace: &Trace<'_>,
     names: &DisplayNames,
     failure: &Diagnostic,
@@ -47,17 +40,69 @@ pub(super) fn describe_failure(
     let step = trace.plan.steps.iter().find(|step| step.span.contains(&failure.span.start));
     let sentence = match step.map(|step| &step.step) {
         Some(Step::ExpectWorkload(name, goal)) => describe_workload(trace, name, goal),
-        Some(Step::ExpectReply(query)) => wanted_role(query).map(|(node, role)| {
-            let name = names.name(node);
-            let actual = describe_node(trace, names, &end, node);
-            format!("At the end, {name} is {actual}; the goal is that it runs as a {role}")
-        }),
-        Some(Step::Expect(Condition::Cluster(goal))) => {
-            describe_cluster_state(trace, names, &end, *goal)
+        Some(Step::ExpectReply(query) | Step::WaitReply(query, _)) => {
+            Some(describe_reply(names, &end, query))
+        }
+        Some(Step::Expect(condition) | Step::WaitUntil(condition, _)) => {
+            describe_condition(trace, names, &end, condition)
         }
         _ => None,
     };
-    sentence.unwrap_or_else(|| format!("The goal is not met at the end: {}", failure.bare_label()))
+    // The label states what was found, but may go on to quote output.
+    let found = failure.bare_label().lines().next().unwrap_or_default();
+    sentence.unwrap_or_else(|| format!("The goal is not met at the end: {found}"))
+}
+
+fn describe_condition(
+    trace: &Trace<'_>,
+    names: &DisplayNames,
+    end: &Playback<'_>,
+    condition: &Condition,
+) -> Option<String> {
+    match condition {
+        Condition::Cluster(goal) => describe_cluster_state(trace, names, end, *goal),
+        Condition::Served => describe_outage(trace),
+        Condition::Healthy => describe_outage(trace)
+            .or_else(|| describe_cluster_state(trace, names, end, ClusterInfoState::Ok)),
+        Condition::PeerStatus(node, peer, _) if node == peer => {
+            Some(describe_end(names, end, *node))
+        }
+        Condition::Output(_) => Some("The last command did not print the expected text".to_owned()),
+        _ => None,
+    }
+}
+
+fn describe_end(names: &DisplayNames, end: &Playback<'_>, node: NodeNo) -> String {
+    format!("At the end, {} is {}", names.name(node), describe_node(names, end, node))
+}
+
+/// Names the slots that are not served at the end, if there are any.
+fn describe_outage(trace: &Trace<'_>) -> Option<String> {
+    for history in [trace.service.majority_history(), &trace.service.clients] {
+        let served = history.cursor().seek(trace.ended_at).slots_where(SlotService::is_served);
+        if served.is_empty() {
+            return Some("No slots are served at the end".to_owned());
+        }
+        let unserved = SlotSet::full().without(&served);
+        if !unserved.is_empty() {
+            let verb = if unserved.len() == 1 { "is" } else { "are" };
+            let slots = capitalize(&slots_phrase(&unserved));
+            return Some(format!("{slots} {verb} not served at the end"));
+        }
+    }
+    None
+}
+
+/// Describes a reply that fails its test. The reply itself can be many lines long, so it is omitted.
+fn describe_reply(names: &DisplayNames, end: &Playback<'_>, query: &ClientQuery) -> String {
+    if let Some((node, role)) = wanted_role(query) {
+        return format!("{}; the goal is that it runs as a {role}", describe_end(names, end, node));
+    }
+    if let Some(field) = &query.field {
+        return format!("At the end, INFO does not report the {field} that the task requires");
+    }
+    let words: Vec<String> = query.command.iter().map(|word| word.at(0).to_string()).collect();
+    format!("At the end, the reply to `{}` is not the one that the task requires", words.join(" "))
 }
 
 /// Names the responsive nodes whose cluster state differs from `goal`, if there are any.
@@ -111,6 +156,16 @@ fn describe_workload(trace: &Trace<'_>, name: &str, goal: &WorkloadAssertion) ->
         Comparison::Greater => ("at least", wanted.saturating_add(1)),
         Comparison::AtLeast => ("at least", wanted),
     };
+
+    // The picture may show lost keys all the same.
+    if goal.counter == Counter::Lost && bound == "at least" && workload.unknown > 0 {
+        return Some(format!(
+            "The clients found {} of the {} missing writes that you need, because they cannot read \
+             back the writes in slots that are not served",
+            count(workload.counter(Counter::Lost)),
+            count(wanted)
+        ));
+    }
 
     let found = match (goal.counter, workload.counter(goal.counter)) {
         (Counter::Lost, 0) => "No acknowledged write was lost".to_owned(),
