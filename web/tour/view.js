@@ -93,10 +93,7 @@ export function drawActions(actions, links = []) {
     const button = kept && index === 0 ? kept : container.appendChild(element("button", { type: "button" }));
     button.textContent = label;
     button.className = style;
-    // The second click of a double click must not skip the step or answer the question that the first has opened.
-    button.onclick = ({ detail }) => {
-      if (detail < 2 || style === "primary") act();
-    };
+    button.onclick = act;
   }
   for (const { href, label } of links) {
     container.append(element("a", { href, class: container.children.length ? "" : "primary" }, label));
