@@ -176,7 +176,8 @@ function startTime(factor = 1) {
   drawMoment();
 }
 
-const toggleTime = () => (isPlaying() ? stopTime() : startTime());
+// A pending action has stopped the clock and may restart it, so the toggle must come after it.
+const toggleTime = () => (isPlaying() ? stopTime() : enqueue(() => (isPlaying() ? stopTime() : startTime())));
 
 // The number of seconds to skip for each shortcut key.
 const JUMPS = { "0": 0.5, "1": 1, "5": 5 };
@@ -192,7 +193,8 @@ $("jumps").append(
 // Shortcuts work everywhere except in form fields and the scrollable terminal output.
 function handleKey(event) {
   if (!runResult || $("playground-screen").hidden || event.defaultPrevented) return;
-  if (event.target.matches("select, textarea, input:not([type=checkbox]), #printed, #glossary")) return;
+  if (event.target.matches("select, textarea, input:not([type=checkbox], [type=range])")) return;
+  if (event.key !== " " && event.target.matches("#printed, #glossary")) return;
   if ($("picker").open || event.ctrlKey || event.metaKey || event.altKey) return;
   if (JUMPS[event.key]) skip(JUMPS[event.key]);
   else if (event.view === window) viewer.handleKey(event);

@@ -1,6 +1,7 @@
 // Connects the buttons, the keyboard, the slider and the timeline to the viewer.
 
 import { find, isPresentation, part } from "#web/viewer/dom.js";
+import { isFocusFromPointer } from "#web/viewer/pointer.js";
 
 /** @import { Viewer } from "./viewer.js" */
 
@@ -66,14 +67,23 @@ const KEYS = {
 };
 
 /**
+ * @param {Element} focused
+ * @param {string} key
+ */
+function needsKey(focused, key) {
+  if (key === " " && focused.matches("input[type=range]")) return false;
+  // A click leaves the focus on a button, but only a keyboard user means to press it with the space bar.
+  if (key === " " && focused.matches("button, summary, input[type=checkbox]")) return !isFocusFromPointer();
+  return focused.matches("select, textarea, input:not(#time)");
+}
+
+/**
  * Handles a keyboard shortcut unless the focused element needs the key. The playground forwards its key events here.
  * @param {Viewer} viewer
  * @param {KeyboardEvent} event
  */
 export function handleKey(viewer, event) {
-  const target = /** @type {Element} */ (event.target);
-  const isTaken =
-    target.matches("select, a, textarea, input:not(#time)") || (event.key === " " && target.matches("button, summary"));
+  const isTaken = needsKey(/** @type {Element} */ (event.target), event.key);
   if (isTaken || event.ctrlKey || event.metaKey || event.altKey || !KEYS[event.key]) return;
   event.preventDefault();
   KEYS[event.key](viewer);
