@@ -4,6 +4,9 @@
 // Each command advances the clock by one second, so that repeating a command shows how the cluster
 // changes over time.
 const SECONDS = 1;
+// On a slow network, the clock also waits for a reply that takes up to this many times the latency.
+// One command needs four trips, and `redis-cli --cluster check` needs several for each node.
+const REPLY_TRIPS_MAX = 100;
 // The command history for the arrow keys, and the current position in it.
 const COMMAND_HISTORY = [];
 let historyIndex = 0;
@@ -49,6 +52,19 @@ const isFinished = ({ until }) => until !== null && until <= now;
 const sentCommands = () => runResult.commands.filter(({ at }) => at <= now);
 const hasPendingCommand = () => !sentCommands().every(isFinished);
 
+// Returns the name and condition of the node that a command was sent to, if it is not running now.
+function stoppedReceiver(command) {
+  const request = runResult.page.requests.find(({ at }) => at === command.at);
+  return request ? viewer.stoppedNode(request.node) : null;
+}
+
+function outputOf(command) {
+  if (isFinished(command)) return command.printed.trimEnd();
+  const stopped = stoppedReceiver(command);
+  if (stopped) return `(no reply yet: ${stopped.name} is ${stopped.label})`;
+  return isPlaying() ? "(no reply yet)" : "(no reply yet: the clock is stopped)";
+}
+
 // Opens or closes the output. It is never shown while it is empty.
 function showTerminal(isOpen) {
   $("terminal").classList.toggle("open", isOpen);
@@ -72,12 +88,11 @@ let printedKey = "";
 
 function drawTerminal() {
   const sent = sentCommands();
-  const key = JSON.stringify(sent.map((command) => [command.line, isFinished(command) && command.printed]));
+  const key = JSON.stringify(sent.map((command) => [command.line, outputOf(command)]));
   if (key === printedKey) return;
   printedKey = key;
   const entries = sent.map((command) => {
-    const output = isFinished(command) ? command.printed.trimEnd() : "(no reply yet)";
-    const lines = output.split("\n").map(printedLine);
+    const lines = outputOf(command).split("\n").map(printedLine);
     return element("div", {}, element("b", {}, `$ ${command.line}`), element("pre", {}, ...lines));
   });
   $("printed").replaceChildren(...entries);
@@ -116,11 +131,24 @@ function typedStep(text, node, isFollowing = false) {
   return commands.length === 1 ? `${program} ${text}` : [program, ...commands.map((command) => `> ${command}`)].join("\n");
 }
 
+// Advances the clock to the replies that only the network delays, among the commands since a time.
+function awaitReplies(sentAt) {
+  const deadline = sentAt + REPLY_TRIPS_MAX * runResult.settings.latency;
+  for (const command of runResult.commands) {
+    const isPending = sentAt <= command.at && command.at <= now && !isFinished(command);
+    if (isPending && (command.until ?? Infinity) <= deadline && !stoppedReceiver(command)) seek(command.until);
+  }
+}
+
 // Adds a command step and lets its time pass. The caller must hold the action queue.
 async function sendNow(step) {
   if (!(await actNow(step))) return false;
   showTerminal(true);
-  if (!isPlaying()) await skipNow(SECONDS);
+  if (isPlaying()) return true;
+
+  const sentAt = now;
+  await skipNow(SECONDS);
+  awaitReplies(sentAt);
   return true;
 }
 

@@ -58,7 +58,7 @@ const LESSONS = [
   },
   {
     guess: "old",
-    shows: [/no reply yet\)$/, /set b new\(no reply yet\)$/, /7003=master.*set b newOK$/, /"old"$/],
+    shows: [/no reply yet: .*\)$/, /set b new\(no reply yet: .*\)$/, /7003=master.*set b newOK$/, /"old"$/],
     check: "less than 2 seconds",
     explored: /7003=master.*debug sleep 5OK$/,
   },

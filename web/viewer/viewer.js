@@ -11,7 +11,7 @@ import { Run, aligned } from "#web/viewer/run.js";
 import { RunView } from "#web/viewer/run-view.js";
 import { Stops } from "#web/viewer/stops.js";
 import { Timeline } from "#web/viewer/timeline.js";
-import { duration, elapsedText } from "#web/viewer/util.js";
+import { downLabel, duration, elapsedText } from "#web/viewer/util.js";
 
 /** @import { PackedRun, RunData } from "./format.d.ts" */
 /** @import { Host } from "./host.d.ts" */
@@ -233,6 +233,15 @@ export class Viewer {
 
   goToDifference() {
     if (this.difference) this.goToStop(this.stops.ofStep(this.difference.run, this.difference.step));
+  }
+
+  /**
+   * Describes a node that is not running at the current moment, or returns null.
+   * @param {number} node
+   */
+  stoppedNode(node) {
+    const { run, nodes } = this.views[0].state;
+    return nodes[node].up ? null : { name: run.name(node), label: downLabel(nodes[node].how) };
   }
 
   isPlaying() {
