@@ -119,6 +119,9 @@ function offerCommands(name) {
   $("command-list").firstElementChild?.focus();
 }
 
+// One command of a line. It extends to the next semicolon that is neither quoted nor escaped.
+const ONE_COMMAND = /(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|[^;])+/g;
+
 // Converts terminal input to a scenario step. A redis-cli command with `-p` or `--cluster` is used
 // as is, and anything else is sent to the selected node. Commands separated by `;` share one
 // connection.
@@ -127,8 +130,9 @@ function typedStep(text, node, isFollowing = false) {
   text = text.replace(/^redis-cli +/, "");
   const address = node.includes(":") ? `-h ${node.replace(/:\d+$/, "")} ` : "";
   const program = `redis-cli ${isFollowing ? "-c " : ""}${address}-p ${PORT.exec(node)[0]}`;
-  const commands = text.split(/;(?=(?:[^"]*"[^"]*")*[^"]*$)/).map((command) => command.trim());
-  return commands.length === 1 ? `${program} ${text}` : [program, ...commands.map((command) => `> ${command}`)].join("\n");
+  const commands = (text.match(ONE_COMMAND) ?? [text]).map((command) => command.trim());
+  if (commands.length === 1) return `${program} ${commands[0]}`;
+  return [program, ...commands.map((command) => `> ${command}`)].join("\n");
 }
 
 // Advances the clock to the replies that only the network delays, among the commands since a time.
