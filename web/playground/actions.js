@@ -36,13 +36,14 @@ function restrict(limits) {
 const isLocked = () => restrictions !== null && !restrictions.isEditable;
 const isAllowed = (step) => restrictions?.allows?.(step) ?? true;
 
-// Healing is only offered once the scenario contains a network fault.
-const canHeal = () => isAllowed("heal") && /(?<![\w-])(cut|partition|delay|drop|hold|flap|swizzle) /.test(scriptText());
-const scriptText = () => TEXT.value.slice(Math.max(0, TEXT.value.search(/^(\[script\]|script\b)/m)));
+// Healing is only offered while a path is cut, because it is an error otherwise.
+const canHeal = () => isAllowed("heal") && Boolean(viewer?.hasCuts());
+const drawHeal = () => $("heal").toggleAttribute("hidden", !canHeal());
+addEventListener("moment", drawHeal);
 
 // Shows or enables the controls that apply to the current scenario and restrictions.
 function drawActions() {
-  $("heal").hidden = !canHeal();
+  drawHeal();
   $("terminal").hidden = restrictions?.terminal === false;
   TEXT.readOnly = $("open").disabled = $("free-step").hidden = isLocked();
   drawUndo();
@@ -51,10 +52,10 @@ function drawActions() {
 
 // Returns the entries of a node's menu.
 function actionsFor(node) {
-  const { name, up, how, cut, others } = node;
+  const { name, up, how, others } = node;
   const actions = Object.entries(up ? ACTIONS : (ACTIONS_WHEN_DOWN[how] ?? ACTIONS_WHEN_DOWN.otherwise));
   const steps = actions.map(([text, step]) => [text, step(node)]).filter(([, step]) => isAllowed(step));
-  if (canHeal() || (cut.length && isAllowed("heal"))) steps.push(["Heal network", "heal"]);
+  if (canHeal()) steps.push(["Heal network", "heal"]);
   const entries = steps.map(([text, step]) => ({ text, title: step, act: () => act(step) }));
   // An alternative to dragging, for touch and keyboard users.
   const choices = others.filter((other) => isAllowed(linkStep(name, other, false)));

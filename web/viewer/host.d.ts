@@ -20,7 +20,7 @@ export interface Host {
   chosen(name: string): boolean;
   /** Returns the bus messages around a time. If they are not known yet, the host calls `redraw` once they are. */
   messages(at: number, chosen: number | null): MessageWindow | null;
-  actions(node: { name: string; up: boolean; how: string; cut: string[]; others: string[] }): Action[];
+  actions(node: { name: string; up: boolean; how: string; others: string[] }): Action[];
   /** Called after a drag between two nodes. */
   toggleLink(one: string, other: string, isCut: boolean): void;
   presentation(isOn: boolean): void;

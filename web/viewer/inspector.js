@@ -122,12 +122,11 @@ export class Inspector {
    * @param {State} state
    * @param {number} node
    */
-  drawMenu({ run, nodes, network }, node) {
+  drawMenu({ run, nodes }, node) {
     const { up, how } = nodes[node];
     const name = run.name(node);
     const others = run.members.filter((other) => other !== node);
-    const cut = others.filter((other) => !network.connects(node, other)).map(run.name);
-    const actions = this.host?.actions({ name, up, how, cut, others: others.map(run.name) }) ?? [];
+    const actions = this.host?.actions({ name, up, how, others: others.map(run.name) }) ?? [];
     const key = JSON.stringify([name, actions]);
     if (key === this.menuKey) return;
 

@@ -244,6 +244,10 @@ export class Viewer {
     return nodes[node].up ? null : { name: run.name(node), label: downLabel(nodes[node].how) };
   }
 
+  hasCuts() {
+    return this.views[0].state.network.hasCuts;
+  }
+
   isPlaying() {
     return this.player.segment !== null;
   }
