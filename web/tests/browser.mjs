@@ -160,8 +160,8 @@ async function boxOf(page, name) {
 // Cuts a link by dragging between two nodes, or through the menu on touch devices.
 async function drawLine(page, one, other) {
   if (await page.evaluate(() => navigator.maxTouchPoints)) {
-    await nodeButton(page, one).click();
-    return cluster(page).getByLabel("Cut link to…").selectOption(other);
+    await clickAction(page, one, "Cut link to…");
+    return clickAction(page, one, other);
   }
   const [from, to] = [await boxOf(page, one), await boxOf(page, other)];
   await page.mouse.move(from.x + from.width / 2, from.y + from.height / 2);

@@ -84,6 +84,17 @@ function summary(state, node) {
   return cut.length ? `${role}, cut from ${run.list(cut)}` : role;
 }
 
+/**
+ * @param {string} text
+ * @param {string} title
+ * @param {() => void} act
+ */
+function menuButton(text, title, act) {
+  const button = element("button", { type: "button", class: "control", title }, text);
+  button.addEventListener("click", act);
+  return button;
+}
+
 export class Inspector {
   /** Identifies the displayed actions, which must not be replaced while the user operates them. */
   menuKey = "";
@@ -107,7 +118,11 @@ export class Inspector {
    */
   draw(state, node) {
     this.root.hidden = node === null;
-    if (node === null) return;
+    if (node === null) {
+      // A list of choices must not be there when the sheet opens again.
+      this.menuKey = "";
+      return;
+    }
 
     const name = state.run.name(node);
     setText(part(this.root, "h2 b"), name);
@@ -137,16 +152,38 @@ export class Inspector {
   }
 
   /** @param {Action} action */
-  control({ text, title, choices, act }) {
-    const options = choices?.map((choice) => element("option", {}, choice));
-    const control = options
-      ? element("select", { title, "aria-label": text }, element("option", { value: "" }, text), ...options)
-      : element("button", { type: "button", class: "control", title }, text);
-    control.addEventListener(options ? "change" : "click", () => {
-      this.close();
-      act(control.value);
-      control.value = "";
-    });
-    return control;
+  control(action) {
+    const { text, title, choices } = action;
+    return menuButton(text, title, () => (choices ? this.offerChoices(action, choices) : this.perform(action)));
+  }
+
+  /**
+   * Replaces the menu with a button for each choice. A `select` would act on the first arrow key.
+   * @param {Action} action
+   * @param {string[]} choices
+   */
+  offerChoices(action, choices) {
+    const menu = part(this.root, ".menu");
+    const actions = [...menu.children];
+    const opener = document.activeElement;
+    const cancel = () => {
+      menu.replaceChildren(...actions);
+      if (opener instanceof HTMLElement) opener.focus();
+    };
+
+    const buttons = choices.map((choice) =>
+      menuButton(choice, `${action.text} ${choice}`, () => this.perform(action, choice)),
+    );
+    menu.replaceChildren(element("b", {}, action.text), ...buttons, menuButton("Cancel", "Back to the actions", cancel));
+    buttons[0].focus();
+  }
+
+  /**
+   * @param {Action} action
+   * @param {string} [choice]
+   */
+  perform(action, choice) {
+    this.close();
+    action.act(choice);
   }
 }
