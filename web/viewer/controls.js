@@ -64,6 +64,7 @@ const KEYS = {
   " ": togglePlay,
   "d": (viewer) => viewer.goToDifference(),
   "h": (viewer) => toggleMode(viewer, "presentation"),
+  "Escape": (viewer) => isPresentation() && toggleMode(viewer, "presentation"),
 };
 
 /**
@@ -71,6 +72,7 @@ const KEYS = {
  * @param {string} key
  */
 function needsKey(focused, key) {
+  if (key === "Escape") return !isPresentation() || focused.closest(".inspector, .message-sheet") !== null;
   if (key === " " && focused.matches("input[type=range]")) return false;
   // A click leaves the focus on a button, but only a keyboard user means to press it with the space bar.
   if (key === " " && focused.matches("button, summary, input[type=checkbox]")) return !isFocusFromPointer();
@@ -101,6 +103,9 @@ export function bindControls(viewer) {
   part(document, "#play").addEventListener("click", () => togglePlay(viewer));
   for (const button of document.querySelectorAll(".more")) {
     button.addEventListener("click", () => toggleMode(viewer, "detailed"));
+  }
+  for (const button of document.querySelectorAll(".leave")) {
+    button.addEventListener("click", () => toggleMode(viewer, "presentation"));
   }
 
   const slider = find(document, "#time", HTMLInputElement);
