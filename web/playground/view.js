@@ -11,8 +11,8 @@ let messageFeed = null;
 // The current time, in microseconds since the start of the run.
 let now = 0;
 let viewer = null;
-// The factor by which the current playback exceeds the selected speed.
-let speedFactor = 1;
+// The factor by which a timed playback exceeds the selected speed, or null in ordinary playback.
+let speedFactor = null;
 // Identifies the running call of `playUntil`, or is null if there is none.
 let fastForward = null;
 
@@ -43,7 +43,8 @@ function showResult() {
     get pauses() {
       return scriptPanel?.root.isConnected ? scriptPanel.pauses() : [];
     },
-    speed: () => SPEEDS[$("speed").value] * speedFactor,
+    speed: () => SPEEDS[$("speed").value] * (speedFactor ?? 1),
+    holdsCaptions: () => speedFactor === null,
     moved: (at) => {
       now = Math.round(at);
       stopTime();
@@ -157,7 +158,7 @@ const SPEEDS = [0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1];
 
 function drawSpeed() {
   const speed = SPEEDS[$("speed").value];
-  const text = speed === 1 ? "real time" : `1/${Math.round(1 / speed)}`;
+  const text = speed === 1 ? "full speed" : `1/${Math.round(1 / speed)}`;
   $("speed").nextElementSibling.value = text;
   $("speed").setAttribute("aria-valuetext", text);
 }
@@ -169,8 +170,9 @@ function setSpeed(speed) {
 }
 drawSpeed();
 
-// Starts playback.
-function startTime(factor = 1) {
+// Starts playback. With a factor, it is timed: it must take as long as its button says, so the clock
+// is not held at captions.
+function startTime(factor = null) {
   speedFactor = factor;
   viewer.play();
   drawMoment();

@@ -214,6 +214,7 @@ test("a lesson withdraws its text when the picture shows another moment", async 
     assert.deepEqual([await taskText(page), await textOf(page)], [sentence, text]);
   }
   // A wait is played, and the next sentence appears only when it is over.
+  await page.locator("#speed").fill("0");
   await click(page, primary(page));
   assert.match(await taskText(page), /^At first nothing happens/);
   await perform(page, "Skip ahead");

@@ -10,6 +10,8 @@ export interface Host {
   pauses?: number[];
   /** Returns the playback speed as a fraction of real time. */
   speed(): number;
+  /** Returns true if playback holds the clock at each step, so that its caption can be read. */
+  holdsCaptions(): boolean;
   /** Called when the user seeks, on every frame of playback, and when playback reaches the end. */
   moved(at: number): void;
   passed(at: number): void;

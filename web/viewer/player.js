@@ -65,8 +65,7 @@ export class Player {
     const to = isStop ? stop : stops.momentAt(host.end);
     const speed = host.speed();
     const normalMs = (to.at - from) / 1000 / speed;
-    // Speeds above real time are used to fast-forward, so they never hold the clock.
-    const isHeld = isStop && speed <= 1;
+    const isHeld = isStop && host.holdsCaptions();
     const isSkipped = isHeld && normalMs < MIN_GAP_MS && from === stops.all[reached]?.at;
     return { from, to, speed, durationMs: isSkipped ? 0 : normalMs, holdMs: isHeld ? holdMs : () => 0 };
   }
