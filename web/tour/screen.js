@@ -1,5 +1,6 @@
 // The tour's screen: it loads the runs and navigates between steps and questions.
 
+import { lastHash, rememberHash } from "#web/tour/bookmark.js";
 import { part } from "#web/tour/dom.js";
 import { Pace } from "#web/tour/pace.js";
 import { pictureAt } from "#web/tour/picture.js";
@@ -44,9 +45,10 @@ export class TourScreen {
     });
   }
 
-  /** Opens the step in the URL fragment. */
+  /** Opens the step in the URL fragment. A plain `#tour` continues where the student left. */
   show() {
-    const index = Number(/^#tour=(\d+)$/.exec(location.hash)?.[1]) - 1;
+    const hash = location.hash === "#tour" ? lastHash() : location.hash;
+    const index = Number(/^#tour=(\d+)$/.exec(hash)?.[1]) - 1;
     return this.#open(STEPS[index] ? index : 0);
   }
 
@@ -139,6 +141,7 @@ export class TourScreen {
     if (!this.#shown || STEPS[this.#shown.index].runs !== step.runs) view.createStages(step);
     this.#shown = { index, playback, choice };
     if (index || location.hash) history.replaceState(null, "", `#tour=${index + 1}`);
+    rememberHash(`#tour=${index + 1}`);
     view.drawProgress(index);
     this.#player.load(playback?.pace.duration ?? 0, plays);
 
