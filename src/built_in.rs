@@ -80,6 +80,13 @@ impl BuiltIn {
         title.map_or("", |rest| rest.trim_matches([' ', '=', '"']))
     }
 
+    /// Returns true if the scenario takes minutes, which is why `sim test` skips it by default.
+    pub(crate) fn is_slow(&self) -> bool {
+        let text = self.file.contents_utf8().unwrap_or_default();
+        let table: toml::Table = text.parse().unwrap_or_default();
+        table.get("test").is_some_and(|test| test.get("ignore").is_some())
+    }
+
     #[must_use]
     pub fn text(&self) -> &'static [u8] {
         self.file.contents()

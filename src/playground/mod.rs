@@ -186,7 +186,10 @@ fn viewer() -> String {
 }
 
 fn library() -> serde_json::Value {
-    let entry = |shipped: BuiltIn| json!({ "name": shipped.name(), "title": shipped.title() });
+    let entry = |shipped: BuiltIn| {
+        let is_slow = shipped.is_slow();
+        json!({ "name": shipped.name(), "title": shipped.title(), "is_slow": is_slow })
+    };
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
     let versions: Vec<_> = Version::one_per_series()
         .map(|(name, version)| json!({ "name": name, "title": version.title() }))

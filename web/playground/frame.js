@@ -1,5 +1,4 @@
-// The parts of the playground around the cluster: the picker, the notice, the task panel and the
-// tools drawer.
+// The parts of the playground around the cluster: the notice, the task panel and the tools drawer.
 
 // Returns true if the side panel is below the cluster or short, so that space is scarce.
 const isCompact = () => matchMedia("(max-width: 560px), (orientation: portrait), (max-height: 560px)").matches;
@@ -24,28 +23,6 @@ function drawTask({ kicker, title, stages = [], body, actions = [] }) {
   // The focused button has been replaced, so keyboard users would otherwise lose their place.
   if (hadFocus) ($("task").querySelector(".primary") ?? $("task-body")).focus({ preventScroll: true });
 }
-
-// Fills the picker. Each group has a `title` and `entries`, which are `[fragment, title]` pairs.
-function drawPicker(groups) {
-  const item = ([href, title]) => element("li", {}, element("a", { href }, title));
-  const section = ({ title, isNumbered, entries }) =>
-    element("section", {}, element("h3", {}, title), element(isNumbered ? "ol" : "ul", {}, ...entries.map(item)));
-  $("catalogue").replaceChildren(...groups.map(section));
-}
-
-$("pick").addEventListener("click", () => {
-  for (const link of $("catalogue").querySelectorAll("a")) {
-    link.setAttribute("aria-current", link.hash === location.hash);
-  }
-  $("picker").showModal();
-  $("picker").querySelector("[aria-current=true]")?.focus();
-});
-$("picker").addEventListener("click", ({ target }) => {
-  // A click on the backdrop has the dialog itself as its target.
-  if (target === $("picker") || target.closest("a, button")) $("picker").close();
-  // A link to the current fragment does not navigate, so restart its content here.
-  if (target.hash === location.hash) reopenPlayground();
-});
 
 // Shows one of the tools in place of the task and the terminal, or none if `name` is null.
 function showTool(name) {

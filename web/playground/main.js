@@ -150,13 +150,12 @@ async function loadPlayground() {
   const replies = await Promise.all(["viewer", "library", "challenges"].map((ask) => ENGINE.ask({ ask })));
   const { html, scenarios, lessons, challenges, words, versions } = Object.assign({}, ...replies);
   LIBRARY = { lessons, challenges, scenarios: scenarios.filter(({ name }) => !name.startsWith("lessons/")) };
-  const challengeEntry = ({ name, title, line }) => [`#challenge=1.${name}`, title ?? line];
-  drawPicker([
-    { title: "Free play", entries: [[SANDBOX, "Sandbox"]] },
-    { title: "Lessons", isNumbered: true, entries: lessons.map(({ title }, at) => [`#lesson=${at + 1}`, title]) },
-    { title: "Challenges", isNumbered: true, entries: challenges.map(challengeEntry) },
-    { title: "Scenarios", entries: LIBRARY.scenarios.map(({ name, title }) => [`#scenario=${name}`, title || name]) },
-  ]);
+  const { Picker } = await import("#web/playground/picker.js");
+  new Picker(LIBRARY, {
+    current: () => location.hash,
+    // The current fragment would not navigate, so its content is restarted.
+    choose: (hash) => (hash === location.hash ? reopenPlayground() : location.assign(hash)),
+  });
   $("server").append(...versions.map(({ name, title }) => element("option", { value: name }, title)));
   for (const [word, meaning] of Object.entries(words)) {
     $("words").append(element("dt", {}, ...prose(word)), element("dd", {}, ...prose(meaning)));
