@@ -110,6 +110,16 @@ export class Inspector {
     this.close = close;
     part(this.root, ".close").addEventListener("click", close);
     box.addEventListener("keydown", ({ key }) => key === "Escape" && close());
+    this.messagesButton = part(this.root, ".show-messages");
+    this.messagesButton.addEventListener("click", () => this.showMessages(this.messagesButton.matches("[aria-pressed=false]")));
+  }
+
+  /**
+   * Switches a small sheet between the node's actions and its last messages.
+   * @param {boolean} isShown
+   */
+  showMessages(isShown) {
+    this.messagesButton.setAttribute("aria-pressed", String(isShown));
   }
 
   /**
@@ -121,6 +131,7 @@ export class Inspector {
     if (node === null) {
       // A list of choices must not be there when the sheet opens again.
       this.menuKey = "";
+      this.showMessages(false);
       return;
     }
 
