@@ -18,12 +18,21 @@ pub(super) struct PageError {
     /// The range to underline, in UTF-16 code units to match JavaScript string indices.
     from: usize,
     to: usize,
+    /// True if the request was not completed, so that repeating it may give another reply.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unanswered: bool,
 }
 
 impl PageError {
     /// Creates an error without a source location.
     pub(super) fn plain(message: impl Into<String>) -> PageError {
         PageError { message: message.into(), ..PageError::default() }
+    }
+
+    /// Creates the error for a request that was not completed.
+    #[cfg(feature = "terminal")]
+    pub(super) fn unanswered(message: String) -> PageError {
+        PageError { unanswered: true, ..PageError::plain(message) }
     }
 
     pub(super) fn hint(self, hint: impl Into<String>) -> PageError {
@@ -43,6 +52,7 @@ impl PageError {
             line: Some(source.location(diagnostic.span.start).line),
             from: units(diagnostic.span.start),
             to: units(diagnostic.span.end),
+            unanswered: false,
         }
     }
 }

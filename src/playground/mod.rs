@@ -111,7 +111,7 @@ pub fn handle_request(request: &[u8]) -> Vec<u8> {
 /// Returns the reply to a request that could not be completed.
 #[cfg(feature = "terminal")]
 pub(crate) fn error_reply(message: String, hint: &str) -> Vec<u8> {
-    to_json(&json!({ "mistakes": [PageError::plain(message).hint(hint)] }))
+    to_json(&json!({ "mistakes": [PageError::unanswered(message).hint(hint)] }))
 }
 
 /// Loads a scenario that is about to be run, and checks it against the [`limits`].
