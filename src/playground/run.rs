@@ -33,6 +33,8 @@ struct SliderValues {
     timeout: i64,
     /// The maximum network latency in microseconds.
     latency: u64,
+    /// The minimum network latency in microseconds.
+    latency_low: u64,
     /// The number of replicas per master, or `None` if the scenario has no `[cluster]` table.
     replicas: Option<usize>,
     /// The server version of the first node.
@@ -45,6 +47,7 @@ impl SliderValues {
             seed: plan.header.seed.0.to_string(),
             timeout: plan.nodes.first().map_or(0, |node| node.config.node_timeout.0),
             latency: plan.header.network.latency_high.0,
+            latency_low: plan.header.network.latency_low.0,
             replicas: plan.masters.first().map(|master| master.replicas.len()),
             version: plan.version().series_name(),
         }

@@ -45,7 +45,8 @@ addEventListener("moment", drawHeal);
 function drawActions() {
   drawHeal();
   $("terminal").hidden = restrictions?.terminal === false;
-  TEXT.readOnly = $("open").disabled = $("free-step").hidden = isLocked();
+  $("open").disabled = $("free-step").hidden = isLocked();
+  TEXT.readOnly = isLocked() || !session;
   drawUndo();
   drawCommands();
 }
@@ -77,52 +78,95 @@ function toggleLink(node, other, isCut = false) {
 
 const nodes = () => runResult.page.nodes.map(({ name }) => name);
 
-function refuseChange([{ message, label, hint }]) {
-  notice(`Cannot apply this change: ${message}`, label ? ` (${label})` : "", hint ? `. Hint: ${hint}` : "");
+const errorText = ({ message, label, hint }) => `${message}${label ? ` (${label})` : ""}${hint ? `. Hint: ${hint}` : ""}`;
+
+function refuseChange(mistakes) {
+  RequestFailure.check(mistakes);
+  notice(...prose(`Cannot apply this change: ${errorText(mistakes[0])}`));
   return false;
 }
 
-// Asks the engine to edit the scenario, then runs the result. Returns true on success.
-async function change(request) {
-  const { text, mistakes } = await ENGINE.ask(request);
-  const objection = !mistakes && request.step && (await restrictions?.vet?.(request.step, text));
+// Asks the engine to edit the scenario, and runs the result. The scenario only changes if that run
+// is valid, and `findError` returns no error for it. Returns true on success.
+async function change(request, findError = () => null, action = currentAction) {
+  if (!session) return refuseChange([{ message: "the scenario has not been loaded yet" }]);
+  const [edited, original] = [session, TEXT.value];
+  const { text, mistakes } = await askEngine({ ...request, text: original });
+  if (mistakes) return refuseChange(mistakes);
+  const objection = request.step && (await restrictions?.vet?.(request.step, text));
   if (objection) {
     notice(...prose(objection));
     return false;
   }
-  if (mistakes) return refuseChange(mistakes);
+
+  const reply = await askEngine({ ask: "run", name: "scenario", text });
+  if (session !== edited) return refuseChange([{ message: "another scenario has been opened" }]);
+  // The user has typed in the meantime.
+  if (TEXT.value !== original) return change(request, findError, action);
+  const error = reply.mistakes?.[0] ?? findError(reply);
+  if (error) return refuseChange([error]);
+
   notice();
-  replaceText(text);
-  return run();
+  replaceText(text, action);
+  return showRun(text, reply);
 }
 
 // Actions and time jumps are queued because the engine may still be busy when the next button is
 // pressed.
 let queue = Promise.resolve();
-function enqueue(action) {
-  const done = queue.then(action);
+// Identifies the running action, or is null if there is none.
+let currentAction = null;
+
+// Queues `perform`, and returns its result. If a request fails, the result is false, and the user
+// can retry. Calls with the same `action` are undone together.
+function enqueue(perform, action = {}) {
+  const done = queue.then(async () => {
+    const start = { text: TEXT.value, at: now };
+    currentAction = action;
+    try {
+      return await perform();
+    } catch (error) {
+      if (!(error instanceof RequestFailure)) throw error;
+      const repeat = async () => {
+        // The part of the action that has succeeded must not happen twice.
+        if (session?.wasLastEditedBy(action)) await restoreMark(start);
+        await perform();
+        drawMoment();
+      };
+      failures.show("action", error, () => enqueue(repeat, action));
+      return false;
+    } finally {
+      currentAction = null;
+    }
+  });
   queue = done.catch(() => {});
   return done;
 }
 
-// Adds a step at the current time. The step is rolled back if it is invalid, such as killing a dead
+// Returns the reason why a step that is due at `due` has no effect in the run `reply`, or null.
+function findStepError({ ending, ended, failure }, due) {
+  const isNewlyImpossible = ending === "impossible" && (runResult.ending !== "impossible" || ended < runResult.ended);
+  if (isNewlyImpossible) return { message: failure.message, label: failure.label };
+  if (ending === "done" || ended > Math.min(due, runResult.ended)) return null;
+  return { message: endOfRunText(failure), hint: "go back to an earlier moment, or edit the scenario under Tools" };
+}
+
+const endOfRunText = (failure) => `the run ends here${failure ? ` (${failure.message})` : ""}`;
+
+// Adds a step at the current time. The step is refused if it is invalid, such as killing a dead
 // node.
 const act = async (step) => takeLessonStep(step) || enqueue(() => actNow(step));
 
 async function actNow(step) {
   const wasPlaying = isPlaying();
-  const wasPossible = runResult.ending !== "impossible";
   stopTime();
+  // The step's time refers to the displayed run, which lags behind the editor after a failed request.
+  if (TEXT.value !== runText && TEXT.value !== invalidText) await run();
   const lasts = Math.max(0, runResult.ended - runResult.began);
   const at = Math.max(0, now - runResult.began);
-  let isDone = await change({ ask: "act", text: TEXT.value, at, step, lasts });
-  if (isDone && wasPossible && runResult.ending === "impossible") {
-    const { message, label } = runResult.failure;
-    await undo();
-    notice(`Cannot apply this change: ${message} (${label})`);
-    isDone = false;
-  }
-  if (isDone) seek(runResult.began + Math.max(1, Math.ceil(at / 1000)) * 1000);
+  const due = runResult.began + Math.max(1, Math.ceil(at / 1000)) * 1000;
+  const isDone = await change({ ask: "act", at, step, lasts }, (reply) => findStepError(reply, due));
+  if (isDone) seek(due);
   if (wasPlaying) startTime();
   return isDone;
 }

@@ -18,11 +18,11 @@ const CHALLENGE_QUERIES = ["cluster nodes", "cluster info", "role", "dbsize"];
 const challengeError = ({ message, label }) =>
   `${message[0].toUpperCase()}${message.slice(1)}${label ? ` (${label})` : ""}.`;
 
-const reviewAttempt = (text) => ENGINE.ask({ ask: "attempt", challenge: challenge.name, text });
+const reviewAttempt = (text) => askEngine({ ask: "attempt", challenge: challenge.name, text });
 
 // Opens the challenge that `link` refers to, and returns false if the link is invalid.
 async function playChallenge(link) {
-  const details = await ENGINE.ask({ ask: "challenge", link });
+  const details = await askEngine({ ask: "challenge", link });
   if (details.mistakes) {
     const [{ message, hint }] = details.mistakes;
     notice(`Cannot open the challenge: ${message}`, hint ? `. Hint: ${hint}` : "");
@@ -106,12 +106,7 @@ async function showAttempt(text, at) {
 }
 
 // Takes over a stored attempt, which can contain anything that an earlier release let the player type.
-const restoreAttempt = (text, at) =>
-  enqueue(async () => {
-    if (challenge) await showAttempt(text, at);
-    markUndoStart();
-    drawUndo();
-  });
+const restoreAttempt = (text, at) => enqueue(() => challenge && showAttempt(text, at), AMENDMENT);
 
 // Replaces the attempt with these moves.
 async function keepMoves(moves, at) {
@@ -119,7 +114,9 @@ async function keepMoves(moves, at) {
   notice();
   for (const [time, step] of moves) {
     const request = { ask: "act", text, at: time - runResult.began, step, lasts: Number.MAX_SAFE_INTEGER };
-    ({ text } = await ENGINE.ask(request));
+    const reply = await ENGINE.ask(request);
+    if (reply.mistakes) return refuseChange(reply.mistakes);
+    text = reply.text;
   }
   await showAttempt(text, at);
   if (challenge) seek(at);
@@ -149,7 +146,11 @@ function drawChallenge() {
   if (isDecided && review.isPending) {
     const { reviews } = challenge;
     reviews.delete(shown.text);
-    reviewAttempt(shown.text).then((judged) => (reviews.set(shown.text, judged), challenge && drawChallenge()));
+    enqueue(async () => {
+      if (challenge?.reviews !== reviews) return;
+      reviews.set(shown.text, await reviewAttempt(shown.text));
+      drawChallenge();
+    });
     return;
   }
   const contents = [review, isDecided, draft];

@@ -1,35 +1,36 @@
-// The scenario editor, with undo, saving, opening and sharing. The scenario text is the
-// playground's only source of truth.
+// The scenario editor, with undo, saving, opening and sharing. Every change of its text goes
+// through the open session.
 
 const TEXT = $("text");
-// The undo stack.
-const HISTORY = [];
-// The height of the undo stack when the current scenario was loaded.
-let undoStart = 0;
 
-function markUndoStart() {
-  undoStart = HISTORY.length;
-}
+// Returns a text as the editor holds it, with normalised line endings.
+const editorText = (text) => text.replace(/\r\n?/g, "\n");
 
-// The Undo button in the playback bar stops at the start of the scenario. The one in the editor
-// goes further back, so that loading a scenario never loses the previous one.
 function drawUndo() {
-  undoStart = Math.min(undoStart, HISTORY.length);
-  $("undo-action").hidden = HISTORY.length === undoStart;
-  $("undo").disabled = HISTORY.length === (isLocked() ? undoStart : 0);
+  $("undo-action").hidden = $("undo").disabled = !session?.canUndo;
 }
 
-// Replaces the scenario text and pushes the old text onto the undo stack.
-function replaceText(text) {
-  if (text === TEXT.value) return;
-  if (TEXT.value) HISTORY.push(TEXT.value);
-  TEXT.value = text;
+// Replaces the scenario text. Undo removes all the changes of one action together.
+function replaceText(text, action = currentAction ?? {}) {
+  if (text !== TEXT.value) TEXT.value = text;
+  session?.edit(TEXT.value, action);
+  publishSession();
 }
 
 function undo() {
-  if (!HISTORY.length) return false;
-  TEXT.value = HISTORY.pop();
-  return run();
+  const revision = session?.undo();
+  if (!revision) return;
+  notice();
+  TEXT.value = revision.text;
+  if (revision.place) {
+    // A restart has also reset the clock and the lesson, which must not be stored over the restored ones.
+    session = openedHash = null;
+    showPlayground();
+  } else {
+    publishSession();
+    // This is a separate action, so that a retry does not undo a second one.
+    enqueue(run);
+  }
 }
 
 // Underlines errors in the editor and lists them below it.
@@ -75,12 +76,13 @@ async function textFromLink(code) {
 
 for (const id of ["undo", "undo-action"]) $(id).addEventListener("click", () => enqueue(undo));
 $("save").addEventListener("click", () => {
-  const name = (/^title\s*=\s*"([^"]*)"/m.exec(TEXT.value)?.[1] ?? "scenario").toLowerCase();
+  const name = (session?.title ?? "").toLowerCase();
   const file = `${name.replace(/[^a-z0-9]+/g, "-").replace(/^-|-$/g, "") || "scenario"}.toml`;
   const address = URL.createObjectURL(new Blob([TEXT.value], { type: "text/plain" }));
   element("a", { href: address, download: file }).click();
   setTimeout(() => URL.revokeObjectURL(address));
-  notice("Saved. ", element("code", {}, `sim run ${file}`), " replays it.");
+  if (TEXT.value === runText) notice("Saved. ", element("code", {}, `sim run ${file}`), " replays it.");
+  else notice(`Saved as ${file}.`, TEXT.value === invalidText ? " The scenario has errors, so it does not run yet." : "");
 });
 // A file is opened as a link, and browsers limit the length of a URL to 2 MB.
 const FILE_BYTES_MAX = 1_000_000;
@@ -91,7 +93,7 @@ $("file").addEventListener("change", async () => {
   $("file").value = "";
   if (file.size > FILE_BYTES_MAX) return notice(`${file.name} is too large: the playground opens files of up to 1 MB.`);
   const address = await urlOf(await file.text());
-  if (address === location.href) reopenPlayground();
+  if (address === location.href) notice(`${file.name} is already open.`);
   else location.assign(address);
 });
 $("share").addEventListener("click", async () => {
@@ -107,23 +109,26 @@ TEXT.addEventListener("scroll", () => {
 });
 // Rerun the scenario after a short pause in typing.
 let typing;
-let before = null;
-// True if the input since the last run has replaced the whole text, and so begins another scenario.
+// The action that the typing belongs to. It lasts until the editor loses the focus.
+let typingAction = {};
+// True if the current input replaces the whole text, and so begins another scenario.
 let isReplaced = false;
 TEXT.addEventListener("beforeinput", ({ inputType }) => {
-  isReplaced ||= inputType.startsWith("insert") && TEXT.selectionEnd - TEXT.selectionStart === TEXT.value.length;
+  const isAllSelected = TEXT.selectionEnd - TEXT.selectionStart === TEXT.value.length;
+  isReplaced = isAllSelected && inputType.startsWith("insert");
+  if (isAllSelected) typingAction = {};
 });
 TEXT.addEventListener("input", () => {
-  if (before !== null && !typing) HISTORY.push(before);
+  if (isReplaced) openEditedText();
+  isReplaced = false;
+  session?.edit(TEXT.value, typingAction);
   drawUndo();
   showErrors([]);
   clearTimeout(typing);
   typing = setTimeout(() => {
     typing = null;
-    before = TEXT.value;
-    if (isReplaced) openEditedText();
-    else run();
-    isReplaced = false;
+    publishSession();
+    enqueue(() => session && run());
   }, 150);
 });
-TEXT.addEventListener("focus", () => (before = TEXT.value));
+TEXT.addEventListener("blur", () => (typingAction = {}));

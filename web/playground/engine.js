@@ -38,7 +38,15 @@ onmessage = async ({ data: { module, question } }) => {
   }
 };`;
 
-const failed = (message, hint) => ({ mistakes: [{ message, hint, label: "", from: 0, to: 0 }] });
+const failed = (message, hint) => ({ mistakes: [{ message, hint, label: "", from: 0, to: 0, unanswered: true }] });
+
+// Returns the engine's reply, or throws a `RequestFailure` if there is none. The action queue and the
+// opening of a link report that failure, and offer to retry.
+async function askEngine(request) {
+  const reply = await ENGINE.ask(request);
+  RequestFailure.check(reply.mistakes);
+  return reply;
+}
 
 class Engine {
   constructor(module) {
@@ -115,10 +123,22 @@ class Engine {
 // Compiles the WebAssembly module, which is either embedded in the page or fetched from the same
 // directory.
 async function loadModule() {
-  const bytes = window.embeddedEngine ?? new Uint8Array(await (await fetch("engine.wasm.gz")).arrayBuffer());
+  const bytes = window.embeddedEngine ?? await downloadModule();
   // If the server sent `Content-Encoding: gzip`, the browser has already decompressed the file.
   const isCompressed = bytes[0] === 0x1f;
   return WebAssembly.compile(isCompressed ? await gunzip(bytes).arrayBuffer() : bytes);
+}
+
+class DownloadError extends Error {}
+
+async function downloadModule() {
+  try {
+    const response = await fetch("engine.wasm.gz");
+    if (!response.ok) throw new Error(`HTTP status ${response.status}`);
+    return new Uint8Array(await response.arrayBuffer());
+  } catch (error) {
+    throw new DownloadError(error.message);
+  }
 }
 
 // Decompresses gzip data.

@@ -29,7 +29,7 @@ function isWaiting() {
 
 async function restoreMark({ text, at }) {
   stopTime();
-  if (text !== TEXT.value) {
+  if (text !== TEXT.value || text !== runText) {
     replaceText(text);
     now = at;
     await run();
@@ -40,7 +40,7 @@ async function restoreMark({ text, at }) {
 // Opens a lesson at its start, or continues it with the progress of a saved session.
 async function openLesson(number, progress = null) {
   const { name, title } = LIBRARY.lessons[number - 1];
-  const { text, lesson: details, mistakes } = await ENGINE.ask({ ask: "open", name });
+  const { text, lesson: details, mistakes } = await askEngine({ ask: "open", name });
   if (mistakes) return notice(mistakes[0].message);
   await begin(text);
   // The question refers to the moment one minute before the end of the script.

@@ -2,23 +2,40 @@
 
 // The built-in lessons, challenges and scenarios. They are loaded when the screen is first shown.
 let LIBRARY = null;
-// The fragment of the content that is open.
+// The open `Session`, or null while its content is loading.
+let session = null;
+// The ID of the session that is open or loading.
 let openedHash = null;
 // The class is loaded with the library. Lessons and challenges have no panel.
 let ScriptPanel = null;
 let scriptPanel = null;
 addEventListener("moment", () => scriptPanel?.root.isConnected && scriptPanel.draw(now));
-// The text of the scenario on the command line, without the changes made on this page.
-let givenText = null;
+// The latest text that the engine has rejected.
+let invalidText = null;
 
-// `run` executes the scenario and displays the result. If the scenario is invalid, the previous
-// result stays visible. This counter is used to discard stale replies.
+// `run` executes the scenario and displays the result. If the scenario is invalid or the request
+// fails, the previous result stays visible. This counter is used to discard stale replies.
 let runCount = 0;
 async function run() {
   const number = ++runCount;
   const text = TEXT.value;
   const reply = await ENGINE.ask({ ask: "run", name: "scenario", text });
   if (number !== runCount) return false;
+  const isValid = showRun(text, reply);
+  // The action that needs this run must not go on.
+  RequestFailure.check(reply.mistakes);
+  return isValid;
+}
+
+// Displays the engine's reply for a text. Returns false if the text is invalid or the request has failed.
+function showRun(text, reply) {
+  if (reply.mistakes?.[0].unanswered) {
+    failures.show("action", new RequestFailure(reply.mistakes[0]), () => enqueue(run));
+  } else {
+    failures.clear("action");
+    messageFeed.resume();
+    if (reply.mistakes) invalidText = text;
+  }
   showErrors(reply.mistakes ?? (reply.failure ? [reply.failure] : []));
   document.body.classList.toggle("wrong", Boolean(reply.mistakes));
   if (openedHash === SANDBOX && !reply.mistakes && !reply.failure) drawSandboxTask(reply);
@@ -38,7 +55,6 @@ async function begin(text) {
   stopTime();
   now = 0;
   replaceText(text);
-  markUndoStart();
   return run();
 }
 
@@ -50,15 +66,24 @@ function drawScenarioTask(reply) {
     seek(at, isBeforeActions);
   };
   scriptPanel = mistakes ? null : new ScriptPanel(reply, { seek: goTo, formatLine: printedLine });
-  const advice = mistakes
-    ? "The picture shows the last valid scenario until the errors are fixed."
-    : "Press Run, or click a step to go there. Click a node to inject a fault.";
+  let title = page?.title || "Untitled";
+  let advice = "Press Run, or click a step to go there. Click a node to inject a fault.";
+  if (mistakes?.[0].unanswered) {
+    title = "The scenario has not run";
+    advice = "The picture shows another run. You can still edit and save this scenario.";
+  } else if (mistakes) {
+    title = "Invalid scenario";
+    advice = "The picture shows the last valid scenario until the errors are fixed.";
+  }
   const problem = mistakes ? mistakes[0].message : failure && `The run ends early: ${failure.message}`;
   drawTask({
     kicker: "Scenario",
-    title: mistakes ? "Invalid scenario" : page.title || "Untitled",
+    title,
     body: [paragraph(advice), problem ? paragraph(problem, { class: "verdict bad" }) : "", scriptPanel?.root ?? ""],
-    actions: [button("Edit the scenario", () => showTool("script")), button("Settings", () => showTool("settings"))],
+    actions: [
+      button("Edit the scenario", () => showTool("script")),
+      openedHash === SANDBOX ? button("Start over", reopenPlayground) : button("Settings", () => showTool("settings")),
+    ],
   });
 }
 
@@ -80,65 +105,98 @@ function drawSandboxTask({ page }) {
 }
 
 // Treats the editor's text as a new scenario, with its own title, clock and link.
-async function openEditedText() {
-  const text = TEXT.value;
-  closeLesson();
-  restrict(null);
-  if (openedHash === SANDBOX) setSpeed(1);
-  openedHash = null;
-  const running = begin(text);
-  openedHash = replaceHash(new URL(await urlOf(text)).hash);
-  await running;
+function openEditedText() {
+  if (!session) return;
+  const previous = session;
+  closeContent();
+  attachSession(SESSIONS.fork(previous, TEXT.value));
+  history.replaceState({ session: session.id }, "");
+  now = 0;
 }
 
-// Opens a scenario's text. If it is invalid, the editor shows its errors beside a default cluster.
-async function openScenario(text) {
-  if (await begin(text)) return;
-  if (!runResult) {
-    await begin((await ENGINE.ask({ ask: "open", name: LIBRARY.lessons[0].name })).text);
-    await begin(text);
-  }
-  showTool("script");
+// Opens a scenario's text. If it is invalid or takes too long, the editor shows it beside another cluster.
+async function openScenario(source) {
+  const text = editorText(source);
+  const reply = await ENGINE.ask({ ask: "run", name: "scenario", text });
+  if (reply.mistakes && !runResult) await begin((await askEngine({ ask: "open", name: LIBRARY.lessons[0].name })).text);
+
+  now = 0;
+  replaceText(text);
+  showRun(text, reply);
 }
 
 // Opens the scenario on the command line. If its file has changed, it replaces the session's text.
-async function openGiven(session) {
+async function openGiven(stored) {
   const given = await ENGINE.givenScenario?.();
   if (!given) return rejectLink("This playground was started without a scenario.");
 
-  // The editor normalises line endings.
-  givenText = given.text.replaceAll("\r\n", "\n");
-  await openScenario(givenText);
-  if (session && session.givenText !== givenText) {
-    if (![session.givenText, givenText].includes(session.text)) {
-      HISTORY.push(session.text);
-      drawUndo();
-      notice("The file has changed. Undo restores the version with your changes from this page.");
-    }
-    session.text = TEXT.value;
+  const text = editorText(given.text);
+  await openScenario(text);
+  if (stored && stored.start !== text) {
+    const hasOwnChanges = stored.isEdited && stored.text !== text;
+    stored.edit(text, hasOwnChanges ? {} : AMENDMENT);
+    if (hasOwnChanges) notice("The file has changed. Undo restores the version with your changes from this page.");
   }
   if (given.error) notice(...prose(`${given.error}. Showing the last valid version: fix the file and reload.`));
 }
 
-// The session is saved in `sessionStorage` so that it survives a reload.
-const STORAGE_KEY = "playground";
-addEventListener("pagehide", () => {
-  const session = { hash: openedHash, progress: lesson?.progress, text: TEXT.value, at: now, givenText };
-  try {
-    if (runResult) sessionStorage.setItem(STORAGE_KEY, JSON.stringify(session));
-  } catch {
-    // Some browsers disable storage for file: URLs.
-  }
+async function loadSessions() {
+  const sessionModule = await import("#web/playground/session.js");
+  const failureModule = await import("#web/playground/failure.js");
+  ({ AMENDMENT } = sessionModule);
+  ({ RequestFailure } = failureModule);
+  SESSIONS = new sessionModule.SessionStore();
+  failures = new failureModule.FailureBanner(prose);
+  $("notice").before(failures.root);
+  enableControls(false);
+  drawTourExit();
+}
+
+// The tour leads to the sandbox, unless the user has left a scenario of their own.
+function drawTourExit() {
+  document.querySelector("#tour-screen .exit").href = SESSIONS.latest?.isDraft ? "#playground" : SANDBOX;
+}
+
+// Stores all sessions, with the current time and progress. Returns false if the storage fails.
+function saveSessions() {
+  if (session) session.place = { at: now, progress: lesson?.progress ?? null };
+  return SESSIONS?.save() ?? true;
+}
+addEventListener("pagehide", saveSessions);
+// A phone can discard a hidden tab without any further event.
+document.addEventListener("visibilitychange", saveSessions);
+addEventListener("beforeunload", (event) => {
+  if (!saveSessions() && SESSIONS.all.some(({ isEdited }) => isEdited)) event.preventDefault();
 });
 
-function savedSession() {
-  try {
-    const session = JSON.parse(sessionStorage.getItem(STORAGE_KEY));
-    // Earlier releases stored the whole address, and the time as `now`.
-    return session?.address ? { hash: new URL(session.address).hash, text: session.text, at: session.now } : session;
-  } catch {
-    return null;
-  }
+// The latest update of the address, which is asynchronous because it compresses the text.
+let addressing = Promise.resolve();
+
+// Makes Undo, the storage and the address follow the open session.
+function publishSession() {
+  drawUndo();
+  if (!session) return;
+  saveSessions();
+  drawTourExit();
+  addressing = addressing.then(writeAddress).catch(() => {
+    // Safari limits the rate of updates. The next one catches up.
+  });
+}
+
+async function writeAddress() {
+  if (!session) return;
+  const { id, text, isAddressedByText } = session;
+  const hash = isAddressedByText ? new URL(await urlOf(text)).hash : id;
+  // The user may have moved on to another history entry.
+  if (history.state?.session === id && hash !== location.hash) history.replaceState(history.state, "", hash);
+}
+
+// Opens an entry of the picker. Choosing the open one must not discard its work.
+function openPicked(hash) {
+  if (hash === session?.id) notice("This is already open. ", button("Start afresh", reopenPlayground));
+  // The address stays the same after a failure to open it, so it would not navigate.
+  else if (hash === location.hash) showPlayground();
+  else location.assign(hash);
 }
 
 $("computing").addEventListener("click", () => ENGINE.cancel());
@@ -146,15 +204,15 @@ $("computing").addEventListener("click", () => ENGINE.cancel());
 async function loadPlayground() {
   ({ ScriptPanel } = await import("#web/playground/script-panel.js"));
   const { MessageFeed } = await import("#web/playground/message-feed.js");
-  messageFeed = new MessageFeed(ENGINE, () => viewer.redraw());
-  const replies = await Promise.all(["viewer", "library", "challenges"].map((ask) => ENGINE.ask({ ask })));
+  messageFeed = new MessageFeed(ENGINE, failures, () => viewer.redraw());
+  const replies = await Promise.all(["viewer", "library", "challenges"].map((ask) => askEngine({ ask })));
   const { html, scenarios, lessons, challenges, words, versions } = Object.assign({}, ...replies);
   LIBRARY = { lessons, challenges, scenarios: scenarios.filter(({ name }) => !name.startsWith("lessons/")) };
   const { Picker } = await import("#web/playground/picker.js");
   new Picker(LIBRARY, {
-    current: () => location.hash,
-    // The current fragment would not navigate, so its content is restarted.
-    choose: (hash) => (hash === location.hash ? reopenPlayground() : location.assign(hash)),
+    current: () => openedHash,
+    work: () => SESSIONS.all.filter(({ isDraft, isEdited }) => isDraft || isEdited).reverse(),
+    choose: openPicked,
   });
   $("server").append(...versions.map(({ name, title }) => element("option", { value: name }, title)));
   for (const [word, meaning] of Object.entries(words)) {
@@ -169,20 +227,22 @@ const OPENERS = new Map(
   Object.entries({
     async sandbox() {
       setSpeed(SANDBOX_SPEED);
-      await begin((await ENGINE.ask({ ask: "sandbox" })).text);
+      await begin((await askEngine({ ask: "sandbox" })).text);
     },
-    async lesson(number, session) {
+    async lesson(number, stored) {
       if (!/^\d+$/.test(number) || !LIBRARY.lessons[number - 1]) {
         return rejectLink(`There is no lesson ${number}: lessons are numbered from 1 to ${LIBRARY.lessons.length}.`);
       }
-      await openLesson(Number(number), session?.progress);
+      await openLesson(Number(number), stored?.place.progress);
     },
     challenge: (link) => playChallenge(link),
     async scenario(name) {
       if (!LIBRARY.scenarios.some((known) => known.name === name)) return rejectLink(`There is no scenario ${name}.`);
-      await openScenario((await ENGINE.ask({ ask: "open", name })).text);
+      await openScenario((await askEngine({ ask: "open", name })).text);
     },
-    given: (_, session) => openGiven(session),
+    given: (_, stored) => openGiven(stored),
+    // A draft is opened from its session, so this one is unknown.
+    draft: () => rejectLink("This link only works in the tab that created it."),
     async s(code) {
       const text = await textFromLink(code).catch(() => null);
       return text === null ? rejectLink(TRUNCATED_LINK) : openScenario(text);
@@ -196,7 +256,8 @@ function rejectLink(problem) {
   return false;
 }
 
-async function openHash(hash, session) {
+async function openHash(hash, stored) {
+  if (stored?.isDraft) return openScenario(stored.text);
   const [, kind, encoded = ""] = /^#(\w+)(?:=(.*))?$/.exec(hash) ?? [];
   if (!OPENERS.has(kind)) return rejectLink("This link was created by a newer version of the playground.");
   let value;
@@ -205,60 +266,128 @@ async function openHash(hash, session) {
   } catch {
     return rejectLink(TRUNCATED_LINK);
   }
-  return OPENERS.get(kind)(value, session);
+  return OPENERS.get(kind)(value, stored);
 }
 
-function replaceHash(hash) {
-  // The user may have moved on to another screen while the content was loading.
-  if (!$("playground-screen").hidden) history.replaceState(null, "", hash);
-  return hash;
-}
-
-async function openWanted() {
-  const saved = LIBRARY ? null : savedSession();
-  if (!LIBRARY) await loadPlayground();
-  if ($("playground-screen").hidden) return;
+// Returns the ID of the session that the current history entry stands for, or else its fragment.
+function wantedSession() {
+  if (SESSIONS.get(history.state?.session)) return history.state.session;
   // `#playground` returns to the content that was open last.
-  const hash = location.hash === "#playground" ? replaceHash(openedHash ?? saved?.hash ?? "#lesson=1") : location.hash;
-  if (hash !== openedHash) await openContent(hash, saved);
-  const isShown = !$("playground-screen").hidden && openedHash === SANDBOX;
-  if (isShown && !matchMedia("(prefers-reduced-motion: reduce)").matches) startTime();
+  return location.hash === "#playground" ? (SESSIONS.latest?.id ?? FIRST_LESSON) : location.hash;
+}
+const FIRST_LESSON = "#lesson=1";
+
+async function openWanted(isRestart) {
+  if (!LIBRARY) await loadPlayground();
+  await queue;
+  if (wantedScreen().name !== "playground") return;
+
+  const [id, hash, entry] = [wantedSession(), location.hash, history.state?.session];
+  const stored = SESSIONS.get(id);
+  const hasEdits = Boolean(stored?.canUndo && stored.isEdited);
+  if (isRestart && stored) {
+    closeContent();
+    stored.restart();
+  }
+  if (id !== session?.id) await openContent(id);
+
+  // The user may have moved on while the content was loading.
+  if (location.hash !== hash || history.state?.session !== entry) return;
+  history.replaceState({ session: session.id }, "");
+  publishSession();
+  if (hasEdits && $("notice").hidden) {
+    if (isRestart) notice("Started over. ", button("Restore my changes", () => enqueue(undo)));
+    else if (!entry && hash === id && !session.isDraft) notice("Your changes are kept. ", button("Start afresh", reopenPlayground));
+  }
+  const isLive = openedHash === SANDBOX && TEXT.value === runText;
+  if (isLive && !matchMedia("(prefers-reduced-motion: reduce)").matches) startTime();
 }
 
-async function openContent(hash, saved) {
-  const session = saved?.hash === hash ? saved : null;
-  await queue;
+// Leaves the open session, which keeps its state.
+function closeContent() {
+  stopTime();
+  saveSessions();
+  session = null;
+  TEXT.readOnly = true;
   closeLesson();
   closeChallenge();
   restrict(null);
+  sliderStops.clear();
   notice();
-  showTool(null);
-  showTerminal(false);
+  failures.clear();
   // Lessons are timed for real time.
   if (openedHash === SANDBOX) setSpeed(1);
-  openedHash = hash;
-  if ((await openHash(hash, session)) === false) {
-    openedHash = location.hash === hash ? replaceHash("#lesson=1") : "#lesson=1";
-    await openLesson(1);
-  } else if (session) {
-    await restoreMark(session);
+  openedHash = null;
+}
+
+function attachSession(opened) {
+  session = SESSIONS.open(opened);
+  openedHash = session.id;
+  enableControls(true);
+  drawSettings();
+  drawActions();
+}
+
+// The controls need a run to act on.
+function enableControls(isEnabled) {
+  for (const id of ["view", "playback", "terminal", "settings", "free-step"]) $(id).inert = !isEnabled;
+}
+
+// Opens the content of a fragment from its start, and then restores its session if there is one.
+async function openContent(id) {
+  closeContent();
+  showTool(null);
+  showTerminal(false);
+  openedHash = id;
+  if ((await openHash(id, SESSIONS.get(id))) === false) {
+    id = openedHash = FIRST_LESSON;
+    await openHash(id, SESSIONS.get(id));
   }
+
+  let opened = SESSIONS.get(id);
+  opened ??= id.startsWith("#s=") ? SESSIONS.openDraft(TEXT.value) : SESSIONS.create(id, TEXT.value);
+  if (!opened.isDraft) opened.start = TEXT.value;
+  const at = opened.place.at ?? now;
+  if (opened.text !== TEXT.value) {
+    replaceText(opened.text);
+    // If this run fails, the session still opens, because the user may have to shorten it.
+    await enqueue(() => restoreMark({ text: TEXT.value, at }), AMENDMENT);
+  } else if (at !== now) {
+    seek(at);
+  }
+  attachSession(opened);
+  // A challenge may have corrected a stored attempt in the meantime.
+  replaceText(TEXT.value, AMENDMENT);
+  if (TEXT.value === invalidText) showTool("script");
+}
+
+// Reports that the wanted content could not be loaded. The editor shows its stored text, so that it can be saved.
+function showOpeningFailure(failure) {
+  closeContent();
+  enableControls(false);
+  showTool(null);
+  TEXT.value = SESSIONS.get(wantedSession())?.text ?? "";
+  document.body.classList.add("wrong");
+  drawUndo();
+  const retry = button("Retry", () => showPlayground(), { class: "primary" });
+  const body = [paragraph(failure.sentence, { class: "verdict bad" }), paragraph("Your work in this tab is kept.")];
+  drawTask({ kicker: "Error", title: "Cannot open this page", body, actions: [retry] });
 }
 
 // Links are opened one after another, because each takes several requests to the engine.
 let opening = Promise.resolve();
 
-function showPlayground() {
-  const done = opening.then(openWanted);
+function showPlayground({ isRestart = false } = {}) {
+  const done = opening.then(() => openWanted(isRestart)).catch((error) => {
+    if (!(error instanceof RequestFailure)) throw error;
+    showOpeningFailure(error);
+  });
   opening = done.catch(() => {});
   return done;
 }
 
-// Opens the content of the current fragment again, from its start.
-function reopenPlayground() {
-  openedHash = null;
-  return showPlayground();
-}
+// Opens the current content again, from its start. Undo restores the edits.
+const reopenPlayground = () => showPlayground({ isRestart: true });
 
 function hidePlayground() {
   stopTime();

@@ -1,8 +1,10 @@
 // Fetches the bus messages around the displayed time. Each request runs the scenario again.
 
+import { RequestFailure } from "#web/playground/failure.js";
 import { DART_NODES_MAX } from "#web/viewer/traffic.js";
 
 /** @import { MessageWindow } from "../viewer/format.d.ts" */
+/** @import { FailureBanner } from "#web/playground/failure.js" */
 /** @typedef {{ text: string, at: number, nodes: number, chosen: number | null }} Moment */
 
 /** The next window is requested when this fraction of the current one remains. */
@@ -12,14 +14,24 @@ export class MessageFeed {
   /** @type {{ text: string, node: number | null, window: MessageWindow | null } | null} */
   #known = null;
   #isFetching = false;
+  /** True after a failed request, which would otherwise be repeated on every frame. */
+  #isSuspended = false;
 
   /**
    * @param {{ ask(request: object): Promise<any> }} engine
+   * @param {FailureBanner} failures
    * @param {() => void} onArrival
    */
-  constructor(engine, onArrival) {
+  constructor(engine, failures, onArrival) {
     this.engine = engine;
+    this.failures = failures;
     this.onArrival = onArrival;
+  }
+
+  /** Allows requests again after a failure. */
+  resume() {
+    this.#isSuspended = false;
+    this.failures.clear("messages");
   }
 
   /**
@@ -46,11 +58,20 @@ export class MessageFeed {
    * @param {number | null} node
    */
   async #fetch(text, at, node) {
-    if (this.#isFetching) return;
+    if (this.#isFetching || this.#isSuspended) return;
     this.#isFetching = true;
     const reply = await this.engine.ask({ ask: "messages", text, at, node });
     this.#isFetching = false;
-    // A request that has failed or was cancelled is not repeated.
+
+    if (reply.mistakes?.[0].unanswered) {
+      this.#isSuspended = true;
+      this.failures.show("messages", new RequestFailure(reply.mistakes[0]), () => {
+        this.resume();
+        this.onArrival();
+      });
+      return;
+    }
+
     this.#known = { text, node, window: reply.mistakes ? null : reply };
     this.onArrival();
   }

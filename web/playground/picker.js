@@ -9,7 +9,8 @@ import { element, find, part, setText } from "#web/viewer/dom.js";
  * @property {{ name: string, title: string, is_slow: boolean }[]} scenarios
  *
  * @typedef {object} PickerHost
- * @property {() => string} current Returns the URL fragment of the content that is open.
+ * @property {() => string | null} current Returns the URL fragment of the content that is open.
+ * @property {() => { id: string, title: string }[]} work Returns the fragments and titles of the user's own or edited texts.
  * @property {(hash: string) => void} choose Receives the fragment of the chosen entry, even if it is the current one.
  *
  * @typedef {{ hash: string, title: string, name?: string }} Entry
@@ -19,7 +20,7 @@ import { element, find, part, setText } from "#web/viewer/dom.js";
 /** The headings of the scenarios' directories, in the order of the groups. */
 const DIRECTORIES = new Map([
   ["", "Examples"],
-  ["found", "Bugs of Redis 6.2"],
+  ["found", "Known bugs"],
   ["later", "Bugs of later versions"],
   ["redis-suite", "Redis's own tests"],
 ]);
@@ -134,12 +135,22 @@ export class Picker {
     }
   }
 
+  /**
+   * Returns the user's work to which no other entry leads.
+   * @returns {Group}
+   */
+  #ownGroup() {
+    const listed = new Set(this.#groups.flatMap(({ entries }) => entries.map(({ hash }) => hash)));
+    const own = this.#host.work().filter(({ id }) => !listed.has(id));
+    return { title: "Your work in this tab", entries: own.map(({ id, title }) => ({ hash: id, title: title || "Untitled" })) };
+  }
+
   /** Lists the entries that match the search. */
   #draw() {
     const query = wordsOf(this.#search.value);
     const sections = [];
     const shortcuts = [];
-    for (const group of this.#groups) {
+    for (const group of [this.#ownGroup(), ...this.#groups]) {
       const entries = group.entries.filter((entry) => matches(query, entry, group));
       if (!entries.length) continue;
 

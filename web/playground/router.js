@@ -2,6 +2,12 @@
 
 let ENGINE;
 let tour;
+// The exports of session.js and failure.js, which a classic script cannot import statically.
+let AMENDMENT;
+let RequestFailure;
+// The `SessionStore` and the `FailureBanner`.
+let SESSIONS;
+let failures;
 
 // The first screen whose pattern matches the fragment is shown. `show` is called again whenever the
 // fragment changes within a screen.
@@ -17,8 +23,11 @@ const SCREENS = [
 ];
 let currentScreen = null;
 
+// Returns the screen for the current fragment, which changes some time before `hashchange` is fired.
+const wantedScreen = () => SCREENS.find(({ hash }) => hash.test(location.hash));
+
 function route() {
-  const wanted = SCREENS.find(({ hash }) => hash.test(location.hash));
+  const wanted = wantedScreen();
   if (wanted !== currentScreen) currentScreen?.hide();
   currentScreen = wanted;
   document.body.dataset.screen = wanted.name;
@@ -33,9 +42,12 @@ async function startEngine() {
   } else {
     ENGINE = new Engine(await loadModule());
   }
+  await loadSessions();
   const { TourScreen } = await import("#web/tour/screen.js");
   tour = new TourScreen(ENGINE);
   addEventListener("hashchange", route);
+  // Two history entries can have the same fragment, but different sessions.
+  addEventListener("popstate", ({ state }) => state?.session && currentScreen === wantedScreen() && showPlayground());
   await route();
 }
 
@@ -43,7 +55,9 @@ startEngine().catch((error) => {
   const isFile = location.protocol === "file:" && !window.embeddedEngine;
   if (isFile) return location.replace(`playground.html${location.hash}`);
   $("unsupported").textContent =
-    `This browser cannot run the simulator: ${error.message}. ` +
-    "Use a browser from 2023 or later, with support for WebAssembly and compression streams.";
+    error instanceof DownloadError
+      ? `The simulator could not be downloaded: ${error.message}. Reload the page to retry.`
+      : `This browser cannot run the simulator: ${error.message}. ` +
+        "Use a browser from 2023 or later, with support for WebAssembly and compression streams.";
   $("unsupported").hidden = false;
 });

@@ -1,8 +1,11 @@
 // The client for the engine of `sim playground`. It has the interface of the WebAssembly `Engine`.
 
+import { RequestFailure } from "#web/playground/failure.js";
+
 /** The delay before the busy indicator appears. */
 const BUSY_DELAY_MS = 500;
 const HEADERS = { "Content-Type": "application/json" };
+const NO_SERVER = `the server does not answer. Start it again with \`sim playground --port ${location.port}\``;
 
 export class ServerEngine {
   /** @type {Promise<unknown>} The reply to the latest request. */
@@ -38,8 +41,12 @@ export class ServerEngine {
    * @returns {Promise<{ text: string, error?: string } | null>}
    */
   async givenScenario() {
-    const reply = await (await fetch("/scenario")).json();
-    return typeof reply === "string" ? { text: reply } : reply;
+    try {
+      const reply = await (await fetch("/scenario")).json();
+      return typeof reply === "string" ? { text: reply } : reply;
+    } catch {
+      throw new RequestFailure({ message: NO_SERVER });
+    }
   }
 
   /** @param {object} request */
@@ -50,7 +57,7 @@ export class ServerEngine {
       const response = await fetch(`/engine?${this.#id}`, { method: "POST", headers: HEADERS, body });
       return response.ok ? await response.json() : failure(await response.text());
     } catch {
-      return failure(`the server does not answer: start it again with \`sim playground --port ${location.port}\``);
+      return failure(NO_SERVER);
     } finally {
       clearTimeout(timer);
       this.#indicator.hidden = true;
@@ -60,5 +67,5 @@ export class ServerEngine {
 
 /** @param {string} message */
 function failure(message) {
-  return { mistakes: [{ message, label: "", from: 0, to: 0 }] };
+  return { mistakes: [{ message, label: "", from: 0, to: 0, unanswered: true }] };
 }

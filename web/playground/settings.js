@@ -1,49 +1,90 @@
 // The settings panel. Like every other control, it works by editing the scenario text.
 
-const MILLISECONDS = [500, 1000, 2000, 5000, 15_000, 30_000];
-const LATENCIES = ["200us..1ms", "5ms", "20ms", "50ms", "200ms"];
-const microseconds = (text) => {
-  const [, number, unit] = /(\d+)(us|ms)$/.exec(text);
-  return Number(number) * (unit === "ms" ? 1000 : 1);
-};
+const spanText = (us) => (us % 1000 ? `${us}us` : `${us / 1000}ms`);
+const latencyText = ([low, high]) => (low === high ? spanText(low) : `${spanText(low)}..${spanText(high)}`);
 
-// Returns the index of the closest value.
-const nearest = (values, value) =>
-  values.reduce((best, each, at) => (Math.abs(each - value) < Math.abs(values[best] - value) ? at : best), 0);
-
-const SLIDERS = {
-  // Pass the seed as a string because numbers above 2^53 lose precision.
-  seed: { key: "seed", value: (_, text) => text },
-  timeout: { key: "config.cluster-node-timeout", value: (at) => MILLISECONDS[at], text: (at) => `${MILLISECONDS[at] / 1000} s` },
-  replicas: { key: "cluster.replicas-per-master", value: (at) => at, text: (at) => at },
-  latency: { key: "network.latency", value: (at) => LATENCIES[at], text: (at) => LATENCIES[at].replace("..", " to ") },
+// `read` returns a setting's value in the engine's reply, and `write` formats it for the scenario.
+// `size` orders the values of a slider.
+const SETTINGS = {
+  // The seed is a string because numbers above 2^53 lose precision.
+  seed: { key: "seed", read: ({ seed }) => seed },
+  server: { key: "cluster.version", read: ({ version }) => version, write: JSON.stringify },
+  timeout: {
+    key: "config.cluster-node-timeout",
+    presets: [500, 1000, 2000, 4000, 5000, 15_000, 30_000],
+    read: ({ timeout }) => timeout,
+    label: (ms) => `${ms / 1000} s`,
+  },
+  replicas: { key: "cluster.replicas-per-master", presets: [0, 1, 2, 3], read: ({ replicas }) => replicas ?? 0 },
+  latency: {
+    key: "network.latency",
+    presets: [[200, 1000], [5000, 5000], [20_000, 20_000], [50_000, 50_000], [200_000, 200_000], [200_000, 350_000]],
+    read: ({ latency_low, latency }) => [latency_low, latency],
+    write: latencyText,
+    label: (range) => latencyText(range).replace("..", " to "),
+    size: ([low, high]) => low + high,
+  },
 };
+const isSameValue = (one, other) => String(one) === String(other);
+
+// The positions of each slider: its presets, and every other value that the open scenario has had.
+const sliderStops = new Map();
+// The latest value of each control that the engine has not yet accepted or refused.
+const pendingSettings = new Map();
+
+function drawSlider(id, value) {
+  const { presets, label = String, size = Number } = SETTINGS[id];
+  let stops = sliderStops.get(id) ?? presets;
+  if (!stops.some((stop) => isSameValue(stop, value))) stops = [...stops, value].sort((a, b) => size(a) - size(b));
+  sliderStops.set(id, stops);
+  $(id).max = stops.length - 1;
+  $(id).value = stops.findIndex((stop) => isSameValue(stop, value));
+  $(id).nextElementSibling.value = label(value);
+  $(id).setAttribute("aria-valuetext", label(value));
+}
 
 function drawSettings() {
-  const { seed, timeout, replicas, latency, version } = runResult.settings;
+  const { settings } = runResult;
   $("settings").disabled = isLocked();
   $("locked").hidden = !isLocked();
-  $("server").value = version;
-  // Without a `[cluster]` table, the version is set per node and cannot be changed here.
-  $("server").disabled = replicas === null;
-  $("seed").value = seed;
-  $("timeout").value = nearest(MILLISECONDS, timeout);
-  $("replicas").value = replicas ?? 0;
-  $("replicas").disabled = replicas === null;
-  $("latency").value = nearest(LATENCIES.map(microseconds), latency);
-  Object.entries(SLIDERS).forEach(([id, { text }]) => {
-    if (text) $(id).nextElementSibling.value = text(Number($(id).value));
-  });
-  // Show the exact timeout even if it falls between two slider positions.
-  $("timeout").nextElementSibling.value = `${timeout / 1000} s`;
+  // Without a `[cluster]` table, these are set per node and cannot be changed here.
+  $("server").disabled = $("replicas").disabled = settings.replicas === null;
+  for (const [id, { presets, read }] of Object.entries(SETTINGS)) {
+    // A reply must not overwrite newer input.
+    if (pendingSettings.has(id) || (id === "seed" && document.activeElement === $(id))) continue;
+    if (presets) drawSlider(id, read(settings));
+    else $(id).value = read(settings);
+  }
 }
 
-for (const [id, { key, value }] of Object.entries(SLIDERS)) {
-  $(id).addEventListener("input", () =>
-    change({ ask: "set", text: TEXT.value, key, value: String(value(Number($(id).value), $(id).value)) }),
-  );
+function changeSetting(id, value, action) {
+  const { key, read, write = String } = SETTINGS[id];
+  const findError = ({ settings }) =>
+    isSameValue(read(settings), value) ? null : { message: `another part of the scenario overrides \`${key}\`` };
+  pendingSettings.set(id, value);
+  return enqueue(async () => {
+    const isSuperseded = pendingSettings.has(id) && pendingSettings.get(id) !== value;
+    if (isSuperseded) return;
+    try {
+      await change({ ask: "set", key, value: write(value) }, findError);
+    } finally {
+      if (pendingSettings.get(id) === value) pendingSettings.delete(id);
+      drawSettings();
+    }
+  }, action);
 }
 
-$("server").addEventListener("change", () =>
-  change({ ask: "set", text: TEXT.value, key: "cluster.version", value: JSON.stringify($("server").value) }),
-);
+// One drag of a slider, or one number typed, is one action.
+let settingAction = {};
+$("settings").addEventListener("change", () => (settingAction = {}));
+
+for (const id of ["timeout", "replicas", "latency"]) {
+  $(id).addEventListener("input", () => changeSetting(id, sliderStops.get(id)[$(id).value], settingAction));
+}
+$("server").addEventListener("change", () => changeSetting("server", $("server").value, {}));
+
+const isSeedValid = () => /^\d+$/.test($("seed").value);
+// The field is empty or incomplete for a moment while the user types, which is not yet an error.
+$("seed").addEventListener("input", () => isSeedValid() && changeSetting("seed", String(BigInt($("seed").value)), settingAction));
+$("seed").addEventListener("change", () => isSeedValid() || refuseChange([{ message: "the seed must be a whole number, 0 or more" }]));
+$("seed").addEventListener("blur", () => drawSettings());

@@ -56,7 +56,7 @@ function showResult() {
       drawMoment();
     },
     ended: async () => {
-      if (await extendScript()) startTime();
+      if (await enqueue(extendScript)) startTime();
       else drawMoment();
     },
     toggle: toggleTime,
@@ -112,7 +112,7 @@ function stopTime() {
 // Extends the script by one minute. Returns false if the run ended with a failure or has a fixed
 // end.
 const extendScript = async () =>
-  runResult.ending === "done" && restrictions?.end === undefined && change({ ask: "go-on", text: TEXT.value });
+  runResult.ending === "done" && restrictions?.end === undefined && change({ ask: "go-on" }, undefined, AMENDMENT);
 
 // The duration of one leg of `playUntil`, and the maximum number of legs.
 const LEG_MS = 400;
@@ -149,6 +149,7 @@ async function skipNow(seconds) {
   stopTime();
   const at = now + seconds * 1e6;
   while (at > runResult.ended && (await extendScript()));
+  if (now >= runResult.ended && runResult.ending !== "done") notice(`No more time can pass: ${endOfRunText(runResult.failure)}.`);
   seek(at);
   if (wasPlaying) startTime();
 }
@@ -174,6 +175,7 @@ drawSpeed();
 // is not held at captions.
 function startTime(factor = null) {
   speedFactor = factor;
+  messageFeed.resume();
   viewer.play();
   drawMoment();
 }
@@ -194,7 +196,7 @@ $("jumps").append(
 
 // Shortcuts work everywhere except in form fields and the scrollable terminal output.
 function handleKey(event) {
-  if (!runResult || $("playground-screen").hidden || event.defaultPrevented) return;
+  if (!session || $("playground-screen").hidden || event.defaultPrevented) return;
   if (event.target.matches("select, textarea, input:not([type=checkbox], [type=range])")) return;
   if (event.key !== " " && event.target.matches("#printed, #glossary")) return;
   if ($("picker").open || event.ctrlKey || event.metaKey || event.altKey) return;

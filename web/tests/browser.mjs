@@ -105,7 +105,7 @@ export async function open(t, address = NATIVE, options = {}) {
 export const settle = (page) =>
   page.evaluate(async () => {
     let last;
-    while (last !== queue) await (last = queue).then(() => opening).then(() => new Promise(setTimeout));
+    while (last !== queue) await (last = queue).then(() => opening).then(() => addressing).then(() => new Promise(setTimeout));
   });
 
 // Chooses a lesson, challenge or scenario in the picker.

@@ -67,6 +67,9 @@ test("the picker, links and the Back button switch the content", async (t) => {
   await kind("Lesson 4 of 13");
   assert.match(await textOf(page), /kill 7000/);
   await pick(page, "Ten of twelve");
+  assert.match(await textOf(page), /kill 7000/);
+  await page.getByRole("button", { name: "Start afresh" }).click();
+  await settle(page);
   assert.equal(await textOf(page), start);
   await pick(page, await page.locator('#catalogue a[href^="#scenario="]').first().textContent());
   await kind("Scenario");
@@ -151,7 +154,7 @@ test("the command box accepts steps", async (t) => {
   assert.match(await page.locator("#printed").textContent(), /-p 7002 pingPONG/);
   await page.locator("#command").fill("kill 7009");
   await page.keyboard.press("Enter");
-  await page.locator("#notice").getByText("7009").waitFor();
+  await page.locator("#notice").getByText("unknown node 7009").waitFor();
   assert.equal(await page.locator("#command").inputValue(), "kill 7009");
 });
 
@@ -263,6 +266,7 @@ test("a long run on the server can be cancelled", async (t) => {
   const endless = scenario(["wait 1000h"], "limit = '2000h'");
   await Promise.all([write(page, endless), page.locator("#computing").click()]);
   assert.match(await page.locator("#mistakes").textContent(), /the simulation was stopped(?! after)/);
+  await page.locator("#failure").getByRole("button", { name: "Retry" }).waitFor();
   await write(page, scenario(["kill 7000", "wait 1m"]));
   assert.equal(await page.locator("#mistakes").textContent(), "");
 });
