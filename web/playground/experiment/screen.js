@@ -15,13 +15,14 @@ class TradeoffScreen {
 
   constructor(root, timeouts) {
     const redraw = () => this.draw();
-    const remeasure = () => this.measure();
+    const reselect = () => (this.writeAddress(), this.draw());
+    const remeasure = () => (this.writeAddress(), this.measure());
     const { JITTERS_MS, PAUSES_S } = TradeoffScreen;
     const limit = (us) => (us ? `up to ${TradeoffChart.setting(us)}` : "none");
-    this.timeout = this.slider("timeout", "Node timeout", timeouts, 2e6, TradeoffChart.setting, redraw);
+    this.timeout = this.slider("timeout", "Node timeout", timeouts, 2e6, TradeoffChart.setting, reselect);
     this.pause = this.slider("pause", "Pauses", PAUSES_S.map((s) => s * 1e6), 10e6, limit, remeasure);
     this.jitter = this.slider("jitter", "Jitter", JITTERS_MS.map((ms) => ms * 1e3), 100e3, limit, remeasure);
-    root.append(...this.layout());
+    root.replaceChildren(...this.layout());
     new ResizeObserver(redraw).observe($("tradeoff-chart"));
   }
 
@@ -38,7 +39,20 @@ class TradeoffScreen {
     set(initial);
     input.addEventListener("input", () => (set(get()), changed()));
     const parts = [element("label", { for: id }, title), shown, input];
-    return { get, set, field: (hint) => element("div", { class: `field ${name}` }, ...parts, paragraph(hint)) };
+    return { name, values, get, set, field: (hint) => element("div", { class: `field ${name}` }, ...parts, paragraph(hint)) };
+  }
+
+  // Moves the sliders to the values in a fragment such as `#experiment=timeout:2000ms,jitter:100ms`.
+  readAddress() {
+    for (const { name, values, set } of [this.timeout, this.pause, this.jitter]) {
+      const value = RegExp(`[=,]${name}:(\\d+)ms(,|$)`).exec(location.hash)?.[1] * 1000;
+      if (values.includes(value)) set(value);
+    }
+  }
+
+  writeAddress() {
+    const values = [this.timeout, this.pause, this.jitter].map(({ name, get }) => `${name}:${get() / 1000}ms`);
+    if (wantedScreen().name === "experiment") history.replaceState(null, "", `#experiment=${values}`);
   }
 
   layout() {
@@ -49,13 +63,14 @@ class TradeoffScreen {
       toggle.textContent = $("tradeoff-table").hidden ? "Show table" : "Show chart";
       this.draw();
     });
+    const retry = button("Retry", () => this.measure(), { id: "tradeoff-retry", class: "primary", hidden: "" });
     const table = { id: "tradeoff-table", hidden: "", tabindex: 0, role: "region", "aria-label": "Results" };
     const figure = element(
       "figure",
       {},
       element("div", { id: "tradeoff-chart" }),
       element("div", table),
-      element("figcaption", {}, element("span", { id: "tradeoff-status" }), toggle),
+      element("figcaption", {}, element("span", { id: "tradeoff-status" }), retry, toggle),
     );
     const method = element(
       "details",
@@ -97,17 +112,21 @@ class TradeoffScreen {
     const curve = (this.curve = this.curves.get(key));
     curve.error = null;
     this.draw();
-    curve.outline ??= await ENGINE.ask({ ask: "tradeoff", under });
+    if (!curve.outline) {
+      const reply = await ENGINE.ask({ ask: "tradeoff", under });
+      if (!reply.mistakes) curve.outline = reply;
+      else if (generation === this.generation) curve.error = reply.mistakes[0].message;
+    }
     while (generation === this.generation) {
       this.draw();
-      const timeout_us = this.nextTimeout();
-      if (timeout_us === undefined || curve.error) return;
+      const timeout_us = curve.error ? undefined : this.nextTimeout();
+      if (timeout_us === undefined) return;
       const samples = curve.results.get(timeout_us)?.samples ?? [];
       const wanted = samples.length ? samples.length + TradeoffScreen.MORE_RUNS : TradeoffScreen.FIRST_RUNS;
       const runs = Math.min(wanted, curve.outline.runs);
       const reply = await ENGINE.ask({ ask: "tradeoff-point", under, timeout_us, runs, samples });
-      if (reply.mistakes) curve.error = reply.mistakes[0].message;
-      else curve.results.set(timeout_us, { ...reply, link: reply.example && (await urlOf(reply.example)) });
+      if (!reply.mistakes) curve.results.set(timeout_us, { ...reply, link: reply.example && (await urlOf(reply.example)) });
+      else if (generation === this.generation) curve.error = reply.mistakes[0].message;
     }
   }
 
@@ -131,15 +150,17 @@ class TradeoffScreen {
     const points = [...results.values()].map(({ point }) => point).sort((a, b) => a.timeout_us - b.timeout_us);
     const { point, link } = results.get(selected) ?? {};
     const isComplete = Boolean(outline) && this.nextTimeout() === undefined;
-    const select = (timeout) => (this.timeout.set(timeout), this.draw());
+    const select = (timeout) => (this.timeout.set(timeout), this.writeAddress(), this.draw());
     TradeoffChart.draw($("tradeoff-chart"), { points, selected, isComplete }, select);
     $("tradeoff-table").replaceChildren(TradeoffChart.table(points, selected));
     // Screen readers announce the sentence only once its numbers are final.
     $("tradeoff-sentence").setAttribute("aria-busy", !isComplete && !error);
-    $("tradeoff-sentence").replaceChildren(...(point ? this.sentence(point) : [error ? "" : "Running the cluster…"]));
-    $("tradeoff-status").textContent = error ? `The experiment stopped: ${error}.` : this.status(points, isComplete);
+    const sentence = point ? this.sentence(point) : ["Running the cluster…"];
+    $("tradeoff-sentence").replaceChildren(...(error ? prose(`The experiment stopped: ${error}.`) : sentence));
+    $("tradeoff-status").textContent = error ? "The results are incomplete." : this.status(points, isComplete);
+    $("tradeoff-retry").hidden = !error;
     $("tradeoff-command").textContent = outline?.command ?? "";
-    $("tradeoff-example").textContent = link ? "Watch a false failover" : "No false failover to watch";
+    $("tradeoff-example").textContent = link || !point || error ? "Watch a false failover" : "No false failover to watch";
     if (link) $("tradeoff-example").href = link;
     else $("tradeoff-example").removeAttribute("href");
   }
@@ -179,13 +200,21 @@ let tradeoffScreen = null;
 
 async function showExperiment() {
   const root = $("experiment-screen");
-  tradeoffScreen ??= ENGINE.ask({ ask: "tradeoff", under: { jitter_us: 0, pause_us: 0 } }).then(
-    ({ timeouts_us }) => new TradeoffScreen(root, timeouts_us),
-  );
-  const screen = await tradeoffScreen;
-  if (!root.hidden) screen.measure();
+  if (!tradeoffScreen) {
+    const { timeouts_us, mistakes } = await ENGINE.ask({ ask: "tradeoff", under: { jitter_us: 0, pause_us: 0 } });
+    if (timeouts_us) tradeoffScreen ??= new TradeoffScreen(root, timeouts_us);
+    if (!tradeoffScreen) {
+      const problem = paragraph(`The experiment cannot start: ${mistakes[0].message}.`, { role: "alert" });
+      const retry = button("Retry", showExperiment, { class: "primary" });
+      return root.replaceChildren(element("div", { class: "unavailable" }, problem, retry));
+    }
+  }
+  if (root.hidden) return;
+  tradeoffScreen.readAddress();
+  tradeoffScreen.writeAddress();
+  tradeoffScreen.measure();
 }
 
 function hideExperiment() {
-  tradeoffScreen?.then((screen) => screen.stop());
+  tradeoffScreen?.stop();
 }
