@@ -133,7 +133,9 @@ export class TourScreen {
     try {
       playback = await this.#load(index);
     } catch (error) {
-      if (this.#wanted === index) view.drawCaption(`Step ${index + 1} cannot be shown`, `${error}.`);
+      if (this.#wanted !== index) return;
+      view.drawCaption(`Step ${index + 1} cannot be shown`, `${error}.`);
+      view.drawActions([{ label: "Retry", style: "primary", act: () => this.#open(index, { plays, choice }) }]);
       return;
     }
     if (this.#wanted !== index) return;
