@@ -111,7 +111,7 @@ pub fn handle_request(request: &[u8]) -> Vec<u8> {
 /// Returns the reply to a request that could not be completed.
 #[cfg(feature = "terminal")]
 pub(crate) fn error_reply(message: String, hint: &str) -> Vec<u8> {
-    to_json(&json!({ "mistakes": [PageError::plain(message).hint(hint)] }))
+    to_json(&json!({ "mistakes": [PageError::unanswered(message).hint(hint)] }))
 }
 
 /// Loads a scenario that is about to be run, and checks it against the [`limits`].
@@ -186,7 +186,10 @@ fn viewer() -> String {
 }
 
 fn library() -> serde_json::Value {
-    let entry = |shipped: BuiltIn| json!({ "name": shipped.name(), "title": shipped.title() });
+    let entry = |shipped: BuiltIn| {
+        let is_slow = shipped.is_slow();
+        json!({ "name": shipped.name(), "title": shipped.title(), "is_slow": is_slow })
+    };
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
     let versions: Vec<_> = Version::one_per_series()
         .map(|(name, version)| json!({ "name": name, "title": version.title() }))

@@ -10,6 +10,8 @@ export interface Host {
   pauses?: number[];
   /** Returns the playback speed as a fraction of real time. */
   speed(): number;
+  /** Returns true if playback holds the clock at each step, so that its caption can be read. */
+  holdsCaptions(): boolean;
   /** Called when the user seeks, on every frame of playback, and when playback reaches the end. */
   moved(at: number): void;
   passed(at: number): void;
@@ -20,7 +22,7 @@ export interface Host {
   chosen(name: string): boolean;
   /** Returns the bus messages around a time. If they are not known yet, the host calls `redraw` once they are. */
   messages(at: number, chosen: number | null): MessageWindow | null;
-  actions(node: { name: string; up: boolean; how: string; cut: string[]; others: string[] }): Action[];
+  actions(node: { name: string; up: boolean; how: string; others: string[] }): Action[];
   /** Called after a drag between two nodes. */
   toggleLink(one: string, other: string, isCut: boolean): void;
   presentation(isOn: boolean): void;

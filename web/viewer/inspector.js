@@ -84,6 +84,17 @@ function summary(state, node) {
   return cut.length ? `${role}, cut from ${run.list(cut)}` : role;
 }
 
+/**
+ * @param {string} text
+ * @param {string} title
+ * @param {() => void} act
+ */
+function menuButton(text, title, act) {
+  const button = element("button", { type: "button", class: "control", title }, text);
+  button.addEventListener("click", act);
+  return button;
+}
+
 export class Inspector {
   /** Identifies the displayed actions, which must not be replaced while the user operates them. */
   menuKey = "";
@@ -99,6 +110,16 @@ export class Inspector {
     this.close = close;
     part(this.root, ".close").addEventListener("click", close);
     box.addEventListener("keydown", ({ key }) => key === "Escape" && close());
+    this.messagesButton = part(this.root, ".show-messages");
+    this.messagesButton.addEventListener("click", () => this.showMessages(this.messagesButton.matches("[aria-pressed=false]")));
+  }
+
+  /**
+   * Switches a small sheet between the node's actions and its last messages.
+   * @param {boolean} isShown
+   */
+  showMessages(isShown) {
+    this.messagesButton.setAttribute("aria-pressed", String(isShown));
   }
 
   /**
@@ -107,7 +128,12 @@ export class Inspector {
    */
   draw(state, node) {
     this.root.hidden = node === null;
-    if (node === null) return;
+    if (node === null) {
+      // A list of choices must not be there when the sheet opens again.
+      this.menuKey = "";
+      this.showMessages(false);
+      return;
+    }
 
     const name = state.run.name(node);
     setText(part(this.root, "h2 b"), name);
@@ -122,12 +148,11 @@ export class Inspector {
    * @param {State} state
    * @param {number} node
    */
-  drawMenu({ run, nodes, network }, node) {
+  drawMenu({ run, nodes }, node) {
     const { up, how } = nodes[node];
     const name = run.name(node);
     const others = run.members.filter((other) => other !== node);
-    const cut = others.filter((other) => !network.connects(node, other)).map(run.name);
-    const actions = this.host?.actions({ name, up, how, cut, others: others.map(run.name) }) ?? [];
+    const actions = this.host?.actions({ name, up, how, others: others.map(run.name) }) ?? [];
     const key = JSON.stringify([name, actions]);
     if (key === this.menuKey) return;
 
@@ -138,16 +163,38 @@ export class Inspector {
   }
 
   /** @param {Action} action */
-  control({ text, title, choices, act }) {
-    const options = choices?.map((choice) => element("option", {}, choice));
-    const control = options
-      ? element("select", { title, "aria-label": text }, element("option", { value: "" }, text), ...options)
-      : element("button", { type: "button", class: "control", title }, text);
-    control.addEventListener(options ? "change" : "click", () => {
-      this.close();
-      act(control.value);
-      control.value = "";
-    });
-    return control;
+  control(action) {
+    const { text, title, choices } = action;
+    return menuButton(text, title, () => (choices ? this.offerChoices(action, choices) : this.perform(action)));
+  }
+
+  /**
+   * Replaces the menu with a button for each choice. A `select` would act on the first arrow key.
+   * @param {Action} action
+   * @param {string[]} choices
+   */
+  offerChoices(action, choices) {
+    const menu = part(this.root, ".menu");
+    const actions = [...menu.children];
+    const opener = document.activeElement;
+    const cancel = () => {
+      menu.replaceChildren(...actions);
+      if (opener instanceof HTMLElement) opener.focus();
+    };
+
+    const buttons = choices.map((choice) =>
+      menuButton(choice, `${action.text} ${choice}`, () => this.perform(action, choice)),
+    );
+    menu.replaceChildren(element("b", {}, action.text), ...buttons, menuButton("Cancel", "Back to the actions", cancel));
+    buttons[0].focus();
+  }
+
+  /**
+   * @param {Action} action
+   * @param {string} [choice]
+   */
+  perform(action, choice) {
+    this.close();
+    action.act(choice);
   }
 }
