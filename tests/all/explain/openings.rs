@@ -168,6 +168,19 @@ fn a_takeover_is_named_with_its_split_brain() {
 }
 
 #[test]
+fn a_client_follows_a_takeover_into_the_minority() {
+    let split = ["partition 7000 7002 7004 | rest", "failover 7003 takeover", "wait 20s"];
+    let project = project(CLUSTER, &split);
+    let text = unwrapped(project.sim("timeline a.toml")).stdout.to_lowercase();
+    assert!(text.contains("service returned"), "{text}");
+    assert!(!text.contains("no working replica"), "{text}");
+
+    let picture = project.sim("watch a.toml --at 19s").stdout;
+    let headline = picture.lines().nth(1);
+    assert_eq!(headline, Some("All slots are served by two masters at once."), "{picture}");
+}
+
+#[test]
 #[ignore = "slow"]
 fn unfinished_work_is_named() {
     let reshard = "redis-cli --cluster reshard 127.0.0.1:7002 --cluster-from {7000.id} \

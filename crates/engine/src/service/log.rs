@@ -105,7 +105,10 @@ impl ServiceLog {
             return record;
         }
 
-        let followed = MinorityPeriod::retain_harmful(periods, &record);
+        let mut followed = MinorityPeriod::retain_harmful(periods, &record);
+        for period in &mut followed {
+            period.follow_takeovers(silent);
+        }
         let (majority, _) =
             replay(&self.excluding_masters(silent), end, ReplayDetail::ClientsOnly, followed);
         // A master that is avoided from the beginning does not prolong the startup.

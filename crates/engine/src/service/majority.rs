@@ -52,6 +52,25 @@ impl MinorityPeriod {
         Some(MinorityPeriod { from, to: Time(u64::MAX), is_in_majority, excluded_masters })
     }
 
+    /// Lets the client follow a master of its own side to a successor on the other side.
+    ///
+    /// A takeover can replace a master from within the minority. A client that left that master but
+    /// stayed on its side would have an outage that no real client has.
+    pub(super) fn follow_takeovers(&mut self, silent: &[UnresponsiveMaster]) {
+        let has_left_master = silent.iter().any(|master| {
+            let overlaps = master.from < self.to && master.to.is_none_or(|to| self.from < to);
+            overlaps && self.is_in_majority[master.node.index()]
+        });
+        if !has_left_master {
+            return;
+        }
+
+        // The other nodes of the minority matter only once they claim slots.
+        for (node, is_reached) in (0..).map(NodeNo).zip(&mut self.is_in_majority) {
+            *is_reached = !self.excluded_masters.contains(&node);
+        }
+    }
+
     /// Keeps the exclusions that lead to an outage or to doomed writes. Clients that reach both sides
     /// never notice the others.
     pub(super) fn retain_harmful(
