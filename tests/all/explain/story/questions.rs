@@ -553,3 +553,28 @@ fn a_manual_failover_that_succeeds_has_no_timeout_to_explain() {
     let question = "why did the manual failover time out?";
     explains("", &["failover 7003", "wait 6s"], question, "no manual failover timed out");
 }
+
+#[test]
+fn a_question_can_quote_a_caption() {
+    let plan = plan("", &["kill 7000", "wait 6s"]);
+    for (caption, condition) in [
+        ("why did 7001 mark 7000 as FAIL", "7001 sees 7000 fail"),
+        ("7001 also marks 7000 as FAIL.", "7001 sees 7000 fail"),
+        ("why was 7000 marked as FAIL by 7001?", "7001 sees 7000 fail"),
+        ("why did 7000 mark 7001 as FAIL", "7000 sees 7001 fail"),
+        ("why did 7001 not mark 7002 as FAIL?", "not 7001 sees 7002 fail"),
+        ("why does 7001 flag 7000 as PFAIL?", "7001 sees 7000 pfail"),
+        ("7001 flags 7000 as PFAIL: no reply for 2 s.", "7001 sees 7000 pfail"),
+        ("why did 7000 become a replica of 7003?", "7000 sees 7000 replica of 7003"),
+        ("why did 7001 forget 7000?", "7001 sees 7000 unknown"),
+    ] {
+        let parse = |text| Question::parse(text, &plan).unwrap_or_else(|_| panic!("{text}"));
+        assert_eq!(parse(caption), parse(condition), "{caption}");
+    }
+
+    let answer = ask(&plan, "why did 7001 mark 7000 as FAIL");
+    assert!(answer.starts_with("7001 has 7000 marked as FAIL"), "{answer}");
+    for unclear in ["why did 7001 mark 7000 as slow", "why did 7001 mark 7099 as FAIL"] {
+        assert!(Question::parse(unclear, &plan).is_err(), "{unclear}");
+    }
+}

@@ -6,6 +6,7 @@
 
 mod addresses;
 mod blockers;
+mod caption_wording;
 mod chain;
 mod claim;
 mod decisions;

@@ -3,6 +3,7 @@
 //! Every word must be recognised. A question with an unknown word is rejected, to avoid answering a
 //! different question by mistake.
 
+use crate::trace::why::caption_wording;
 use crate::trace::why::incident::Incident;
 use crate::trace::why::question::Question;
 use crate::trace::why::subject::Subject;
@@ -130,6 +131,9 @@ pub(super) fn parse_query(
     }
 
     let mut words = normalised_words(text);
+    if let Some(question) = caption_wording::parse(&words, directory) {
+        return Ok(question);
+    }
     let slot = take_slot(&mut words);
     let has_duration = take_duration(&mut words);
 
