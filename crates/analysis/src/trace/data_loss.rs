@@ -6,7 +6,7 @@ use crate::trace::clients::ClientRow;
 use crate::trace::dual_masters::DualMasterPeriod;
 use crate::trace::format::{DisplayNames, NAMED_NODES_MAX, join, slots_phrase, verb};
 use crate::trace::formatter::{self, describe_loss};
-use crate::trace::writes::LostScriptWrite;
+use crate::trace::writes::{LostScriptWrite, WriteHistory, WriteState};
 use crate::trace::{PlaybackCaption, Trace};
 use sim_core::{Span, Time};
 use sim_engine::{
@@ -266,14 +266,36 @@ fn undecided_writes(trace: &Trace<'_>) -> Option<String> {
     })
 }
 
-/// Returns a row for the writes of steps that each event has lost.
-pub(super) fn write_rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientRow> {
-    let mut groups: BTreeMap<(Time, NodeNo), Vec<&LostScriptWrite>> = BTreeMap::new();
+/// Returns the writes of steps that are lost, each with the time of its loss.
+fn dated_losses<'t>(trace: &'t Trace<'_>) -> Vec<(Time, &'t LostScriptWrite)> {
+    let mut losses = Vec::new();
     for write in trace.script_writes.lost.iter().filter(|write| !is_on_old_master(trace, write)) {
         let decided_at =
             dual_master_period_of(trace, write).and_then(|dual_period| dual_period.decided_at);
-        let (acknowledged_at, node) = write.acknowledged;
+        let (acknowledged_at, _) = write.acknowledged;
         let at = decided_at.or(write.lost_at).unwrap_or(trace.ended_at).max(acknowledged_at);
+        losses.push((at, write));
+    }
+    losses
+}
+
+/// Returns the acknowledged writes of steps. A lost one is lost from the time of its timeline row.
+#[must_use]
+pub fn write_histories(trace: &Trace<'_>) -> Vec<WriteHistory> {
+    let mut histories = trace.script_writes.histories.clone();
+    for (lost_at, write) in dated_losses(trace) {
+        let states = &mut histories[write.history].states;
+        states.retain(|&(at, _)| at < lost_at);
+        states.push((lost_at, WriteState::Lost));
+    }
+    histories
+}
+
+/// Returns a row for the writes of steps that each event has lost.
+pub(super) fn write_rows(trace: &Trace<'_>, names: &DisplayNames) -> Vec<ClientRow> {
+    let mut groups: BTreeMap<(Time, NodeNo), Vec<&LostScriptWrite>> = BTreeMap::new();
+    for (at, write) in dated_losses(trace) {
+        let (_, node) = write.acknowledged;
         groups.entry((at, node)).or_default().push(write);
     }
 

@@ -13,7 +13,7 @@ const PERIOD: Span = Span::millis(20);
 /// shows a sign of change, so that the cost does not grow with both the keys and the run's length.
 const KEYS_PER_PERIOD: usize = 32;
 /// The maximum cluster size for key tracking. The HTML page has no room for more nodes.
-const NODES_MAX: usize = 20;
+pub(super) const NODES_MAX: usize = 20;
 /// Longer values are truncated to this many characters.
 const LENGTH_MAX: usize = 24;
 

@@ -69,6 +69,7 @@ pub use crate::trace::shard::QuorumCount;
 pub use crate::trace::timeline::{
     MasterCount, RowContent, Shard, StartKind, StopCause, Timeline, TimelineRow,
 };
+pub use crate::trace::writes::{WriteHistory, WriteState};
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -206,7 +207,7 @@ impl<'a> Trace<'a> {
     }
 
     /// Like [`Trace::with_options`], but also attaches `observer`, and returns the final state.
-    pub(crate) fn with_observer(
+    pub fn with_observer(
         plan: &'a Plan,
         options: &Options,
         recording: &RecordingOptions,

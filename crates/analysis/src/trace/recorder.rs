@@ -397,8 +397,10 @@ impl SinkHooks for ScriptRecorder<'_> {
             Some(detector) => detector.reads_links(),
             None => self.options.condition.is_some() || self.options.query.is_some(),
         };
-        let has_keys = self.keys.as_ref().is_some_and(KeySampler::is_needed);
-        has_query || has_keys || self.recorder.borrow().address_watch.is_needed()
+        let recorder = self.recorder.borrow();
+        let has_writes = recorder.writes.as_ref().is_some_and(WriteLog::follows_writes);
+        let has_samples = self.keys.as_ref().is_some_and(|keys| keys.is_needed() || has_writes);
+        has_query || has_samples || recorder.address_watch.is_needed()
     }
 
     /// Samples keys and stale addresses, and records when the watched condition or query changes
@@ -407,6 +409,9 @@ impl SinkHooks for ScriptRecorder<'_> {
         let now = world.now();
         if let Some(keys) = &mut self.keys {
             keys.sample(world);
+            if let Some(writes) = &mut self.recorder.borrow_mut().writes {
+                writes.sample_copies(world);
+            }
         }
 
         let stale_addresses = self.recorder.borrow_mut().address_watch.scan(world);

@@ -138,7 +138,7 @@ impl HistoryTree {
         };
         if self.are_related(write.history, owner_history) {
             // The slot may have left its shard and returned, so any fork since then can matter.
-            let has_migrated = self.imports.get(&slot).is_some_and(|&at| at >= write.at);
+            let has_migrated = self.has_migrated_since(slot, write.at);
             let mut forks = self.forks.iter().flatten();
             if has_migrated && forks.any(|fork| fork.may_drop_writes_since(write.at)) {
                 return WriteStatus::Unknown;
@@ -160,6 +160,31 @@ impl HistoryTree {
         }
     }
 
+    pub(super) fn has_migrated_since(&self, slot: Slot, since: Time) -> bool {
+        self.imports.get(&slot).is_some_and(|&import| import >= since)
+    }
+
+    /// Decides whether a dataset has `write`. The dataset has all of the history `head`, or only
+    /// the part up to `offset`.
+    pub(super) fn status_at(
+        &self,
+        write: AppliedWrite,
+        head: HistoryId,
+        offset: Option<u64>,
+    ) -> WriteStatus {
+        if !self.are_related(write.history, head) {
+            return WriteStatus::Lost(None);
+        }
+
+        // Offsets can start again at a restart. A replica of that history has had a full resync.
+        let mut forks = self.ancestry(head).take_while(|fork| fork.parent >= write.history);
+        let has_restarted = forks.any(|fork| fork.cause == ForkCause::Restart);
+        if !has_restarted && offset.is_some_and(|offset| offset < write.offset) {
+            return WriteStatus::Lost(None);
+        }
+        self.status_in_history(write, head)
+    }
+
     /// Returns the place of a write in the dataset of `node`, which has returned its value at `at`.
     pub(super) fn position_of_read(
         &self,
@@ -169,8 +194,7 @@ impl HistoryTree {
         node: NodeNo,
     ) -> Option<AppliedWrite> {
         let history = self.current(node)?;
-        let has_migrated = self.imports.get(&slot).is_some_and(|&import| import >= write.at);
-        let offset = if has_migrated {
+        let offset = if self.has_migrated_since(slot, write.at) {
             // The key may have arrived at any offset.
             u64::MAX
         } else if history == write.history {

@@ -5,10 +5,13 @@
 //! mean, and have their own audit.
 
 mod ancestry;
+mod copies;
 mod layout;
 mod read_back;
 mod script;
 
-pub(crate) use ancestry::{AppliedWrite, HistoryTree, WriteStatus};
+pub(crate) use ancestry::{AppliedWrite, HistoryId, HistoryTree, WriteStatus};
+pub use copies::WriteState;
 pub use layout::ShardLayout;
+pub use script::WriteHistory;
 pub(super) use script::{LostScriptWrite, ScriptWrites, WriteLog};

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::trace::clients::{ClientLoss, ClientTraffic};
+use crate::trace::writes::copies::CopySampler;
 use crate::trace::writes::read_back::WrittenValues;
-use crate::trace::writes::{AppliedWrite, HistoryTree, ShardLayout, WriteStatus};
+use crate::trace::writes::{AppliedWrite, HistoryTree, ShardLayout, WriteState, WriteStatus};
 use sim_core::{Reply, Slot, Time};
 use sim_engine::{
     ClientEvent, ClientNo, ClientOwner, NodeNo, RecordPayload, TrafficRecord, World, WriteLossCause,
@@ -32,6 +33,33 @@ pub(in crate::trace) struct ScriptWrites {
     pub(in crate::trace) undecided: Vec<UndecidedWrite>,
     /// True after a write without a key, such as FLUSHALL, whose fate is not followed.
     pub(in crate::trace) is_incomplete: bool,
+    /// In the order in which they were sent.
+    pub(in crate::trace) histories: Vec<WriteHistory>,
+}
+
+/// An acknowledged write of the script, with its states over time.
+#[derive(Debug, Clone)]
+pub struct WriteHistory {
+    /// The command with its arguments, which may be shortened.
+    pub text: String,
+    /// The node that executed the write.
+    pub node: NodeNo,
+    pub acknowledged_at: Time,
+    /// Each change of the state. Only a loss is known unless deliveries were recorded.
+    pub states: Vec<(Time, WriteState)>,
+    is_queued: bool,
+}
+
+impl WriteHistory {
+    /// Returns true if the reply to a command with these words can acknowledge the write.
+    #[must_use]
+    pub fn is_acknowledged_by(&self, args: &[Vec<u8>]) -> bool {
+        match args.first() {
+            None => false,
+            Some(name) if self.is_queued => name.eq_ignore_ascii_case(b"exec"),
+            Some(_) => format_command(args) == self.text,
+        }
+    }
 }
 
 /// A write that may or may not have survived.
@@ -43,6 +71,8 @@ pub(in crate::trace) struct UndecidedWrite {
 
 #[derive(Debug)]
 pub(in crate::trace) struct LostScriptWrite {
+    /// The index in [`ScriptWrites::histories`].
+    pub(in crate::trace) history: usize,
     /// The command with its arguments, which may be shortened.
     pub(in crate::trace) text: String,
     name: &'static str,
@@ -60,6 +90,7 @@ pub(in crate::trace) struct WriteLog {
     connections: BTreeMap<ClientNo, ScriptConnection>,
     writes: Vec<SentWrite>,
     values: WrittenValues,
+    copies: CopySampler,
     /// The servers that are not in cluster mode. Their keys belong to no slot owner.
     standalone: BTreeSet<NodeNo>,
     has_keyless_write: bool,
@@ -93,6 +124,7 @@ struct SentWrite {
     keys: Vec<Vec<u8>>,
     /// The state in which the command leaves its keys, if the command or its reply shows that.
     result: Option<KeyState>,
+    is_queued: bool,
     applied: Option<AppliedWrite>,
     acknowledged_at: Option<Time>,
     /// The write's place in the last dataset from which a step has read its value.
@@ -108,6 +140,7 @@ enum KeyState {
 impl WriteLog {
     pub(in crate::trace) fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
         self.histories.record(at, payload);
+        self.copies.record(at, payload);
         match *payload {
             RecordPayload::Traffic(traffic) => self.record_traffic(at, traffic),
             RecordPayload::Started { node, mode: Mode::Standalone, .. } => {
@@ -123,6 +156,16 @@ impl WriteLog {
             RecordPayload::ClientEvent { client, event } => self.record_reply(at, client, event),
             _ => {}
         }
+    }
+
+    /// Returns true if [`Self::sample_copies`] has work to do.
+    pub(in crate::trace) fn follows_writes(&self) -> bool {
+        self.copies.is_needed()
+    }
+
+    /// Records which nodes have the recent writes.
+    pub(in crate::trace) fn sample_copies(&mut self, world: &World) {
+        self.copies.sample(world, &self.histories);
     }
 
     fn record_traffic(&mut self, at: Time, record: TrafficRecord<'_>) {
@@ -214,6 +257,9 @@ impl WriteLog {
         for index in command.writes {
             let write = &mut self.writes[index];
             write.acknowledged_at = Some(at);
+            if let Some(applied) = write.applied {
+                self.copies.follow(at, index, applied, Slot::of_key(&write.keys[0]));
+            }
 
             // The reply of a counter is its new value.
             if let ("incr" | "incrby" | "decr" | "decrby", Reply::Int(value)) = (write.name, reply)
@@ -236,6 +282,13 @@ impl WriteLog {
                 continue;
             };
             outcome.acknowledged += 1;
+            outcome.histories.push(WriteHistory {
+                text: write.text.clone(),
+                node: applied.node,
+                acknowledged_at,
+                states: self.copies.states_of(index).to_vec(),
+                is_queued: write.is_queued,
+            });
 
             let slot = Slot::of_key(&write.keys[0]);
             let owner = layout.owner(slot).unwrap_or(applied.node);
@@ -269,6 +322,7 @@ impl WriteLog {
                 }
             };
             outcome.lost.push(LostScriptWrite {
+                history: outcome.histories.len() - 1,
                 text: write.text.clone(),
                 name: write.name,
                 keys: write.keys.clone(),
@@ -346,6 +400,7 @@ impl SentWrite {
             name,
             keys,
             result,
+            is_queued,
             applied: None,
             acknowledged_at: None,
             read_back: None,

@@ -1,0 +1,160 @@
+//! Finds the nodes that have each recent write, by their positions in the replication stream.
+
+use std::collections::VecDeque;
+
+use crate::trace::key_samples::NODES_MAX;
+use crate::trace::writes::{AppliedWrite, HistoryId, HistoryTree, ShardLayout, WriteStatus};
+use sim_core::{Slot, Span, Time};
+use sim_engine::{NodeNo, RecordPayload, World};
+use sim_node::Notice;
+
+/// The interval between samples. No record reports the progress of a replica.
+const PERIOD: Span = Span::millis(20);
+/// The number of recent writes that are followed.
+const WRITES_MAX: usize = 50;
+
+/// The state of an acknowledged write at one time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum WriteState {
+    /// The running or paused nodes that have the write. There may be none.
+    Held(Vec<NodeNo>),
+    /// The master that owns the slot does not have the write.
+    MissingFrom(NodeNo),
+    Lost,
+    /// A migration or a restart hides the history, or the write is no longer followed.
+    Unknown,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct DatasetPosition {
+    node: NodeNo,
+    history: HistoryId,
+    /// The offset of a replica. A master has all of its history.
+    offset: Option<u64>,
+}
+
+#[derive(Debug)]
+struct FollowedWrite {
+    index: usize,
+    applied: AppliedWrite,
+    slot: Slot,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct CopySampler {
+    followed: VecDeque<FollowedWrite>,
+    last_sample: Time,
+    /// The time of the last change that must not wait for the next period.
+    changed_at: Option<Time>,
+    positions: Vec<DatasetPosition>,
+    masters: Vec<NodeNo>,
+    /// The changes of each write's state, by the index of the write.
+    states: Vec<Vec<(Time, WriteState)>>,
+}
+
+impl CopySampler {
+    /// Starts to follow a write that is acknowledged at `at`.
+    pub(super) fn follow(&mut self, at: Time, index: usize, applied: AppliedWrite, slot: Slot) {
+        if self.states.len() <= index {
+            self.states.resize_with(index + 1, Vec::new);
+        }
+        self.changed_at = Some(at);
+        self.followed.push_back(FollowedWrite { index, applied, slot });
+        if self.followed.len() > WRITES_MAX
+            && let Some(oldest) = self.followed.pop_front()
+        {
+            self.states[oldest.index].push((at, WriteState::Unknown));
+        }
+    }
+
+    pub(super) fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
+        if matches!(
+            payload,
+            RecordPayload::Exited { .. }
+                | RecordPayload::Crashed { .. }
+                | RecordPayload::Fault(_)
+                | RecordPayload::Notice {
+                    notice: Notice::Promoted { .. }
+                        | Notice::AdminCommandSucceeded(_)
+                        | Notice::SlotsImported { .. },
+                    ..
+                }
+        ) {
+            self.changed_at = Some(at);
+        }
+    }
+
+    pub(super) fn is_needed(&self) -> bool {
+        !self.followed.is_empty()
+    }
+
+    pub(super) fn sample(&mut self, world: &World, histories: &HistoryTree) {
+        if world.node_count() > NODES_MAX {
+            self.followed.clear();
+        }
+        let changed_at = self.changed_at.take();
+        let is_due = changed_at.is_some() || world.now() >= self.last_sample + PERIOD;
+        if self.followed.is_empty() || !is_due {
+            return;
+        }
+        self.last_sample = world.now();
+
+        let layout = ShardLayout::of(world);
+        let positions = positions(world, histories);
+        if changed_at.is_none() && positions == self.positions && layout.masters == self.masters {
+            return;
+        }
+
+        for write in &self.followed {
+            let state = write.state(&positions, &layout, histories);
+            let states = &mut self.states[write.index];
+            if states.last().is_none_or(|(_, last)| *last != state) {
+                states.push((changed_at.unwrap_or(world.now()), state));
+            }
+        }
+        self.positions = positions;
+        self.masters = layout.masters;
+    }
+
+    pub(super) fn states_of(&self, index: usize) -> &[(Time, WriteState)] {
+        self.states.get(index).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Returns the position of each node that has a process and has loaded its data.
+fn positions(world: &World, histories: &HistoryTree) -> Vec<DatasetPosition> {
+    let position = |node| {
+        let server = world.node(node)?;
+        let state = server.dataset_state();
+        let history = histories.current(node).filter(|_| state.is_serving)?;
+        let offset = (!state.is_master).then_some(server.replication.history.offset);
+        Some(DatasetPosition { node, history, offset })
+    };
+    (0..world.node_count() as u32).map(NodeNo).filter_map(position).collect()
+}
+
+impl FollowedWrite {
+    fn state(
+        &self,
+        positions: &[DatasetPosition],
+        layout: &ShardLayout,
+        histories: &HistoryTree,
+    ) -> WriteState {
+        if histories.has_migrated_since(self.slot, self.applied.at) {
+            return WriteState::Unknown;
+        }
+
+        let mut holders = Vec::new();
+        for &DatasetPosition { node, history, offset } in positions {
+            match histories.status_at(self.applied, history, offset) {
+                WriteStatus::Kept => holders.push(node),
+                WriteStatus::Lost(_) => {}
+                WriteStatus::Unknown => return WriteState::Unknown,
+            }
+        }
+        match layout.owner(self.slot) {
+            Some(owner) if !holders.contains(&owner) => WriteState::MissingFrom(owner),
+            _ => WriteState::Held(holders),
+        }
+    }
+}
